@@ -66,8 +66,8 @@ The JSON documents of --observe:
 
 Exit status:
   as that of leasehold run, but for 70: a lost lead is campaigned for again, unless SIGTERM or SIGINT
-  had come to leasehold, which mean its end, or the program had ended by itself; and for 69, which without --wait comes only at the start:
-  later a store that is away is waited for";
+  had come to leasehold, which mean its end, or the program had ended by itself; and for 69, which
+  without --wait comes only at the start: later a store that is away is waited for";
 
 pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client(store)?;
