@@ -363,8 +363,8 @@ impl Client {
                 Arc::clone(&store),
                 self.shared.deadlock_depth,
             ));
-            let language = self.shared.language;
-            let who = Who { host: host_name(), pid: process_id(), language };
+            let (host, pid) = runtime.sys.process();
+            let who = Who { host, pid, language: self.shared.language };
             Ok(Live::new(runtime, desk, who))
         })?;
         // Not where it is made: two threads may each make one, and a store tells one desk only.
@@ -404,26 +404,6 @@ fn shared_runtime() -> Result<Arc<Runtime>> {
 #[cfg(not(feature = "native"))]
 fn shared_runtime() -> Result<Arc<Runtime>> {
     Err(Error::invalid("a build without an operating system needs ClientOptions::runtime"))
-}
-
-#[cfg(feature = "native")]
-fn host_name() -> String {
-    crate::sys::host_name()
-}
-
-#[cfg(not(feature = "native"))]
-fn host_name() -> String {
-    String::new()
-}
-
-#[cfg(feature = "native")]
-fn process_id() -> u32 {
-    std::process::id()
-}
-
-#[cfg(not(feature = "native"))]
-fn process_id() -> u32 {
-    0
 }
 
 #[cfg(feature = "sqlite")]

@@ -115,6 +115,11 @@ impl Sys {
         self.executor.sleep_until(until)
     }
 
+    /// The host's name and the process id.
+    pub(crate) fn process(&self) -> (String, u32) {
+        self.executor.process()
+    }
+
     /// The parts, for a store that must read time in its own transaction.
     #[must_use]
     pub fn clock(&self) -> Arc<dyn Clock> {
@@ -178,6 +183,10 @@ impl Executor for Hosted {
 
     fn sleep_until(&self, until: BootTime) -> super::BoxFuture<'static, ()> {
         self.rest.sleep_until(until)
+    }
+
+    fn process(&self) -> (String, u32) {
+        self.rest.process()
     }
 }
 

@@ -44,4 +44,13 @@ pub trait Executor: MaybeSend + MaybeSync {
     /// Completes at `until` on the boot clock, or up to a second late after the machine was
     /// suspended.
     fn sleep_until(&self, until: BootTime) -> BoxFuture<'static, ()>;
+
+    /// The host's name and the id of the process that tasks run in, for people who look at a lock: the operating
+    /// system's, where there is one. They are sent with each ask, so a simulator has its own.
+    fn process(&self) -> (String, u32) {
+        cfg_select! {
+            feature = "native" => (super::host_name(), std::process::id()),
+            _ => (String::new(), 0),
+        }
+    }
 }

@@ -384,6 +384,12 @@ impl Executor for Hands {
         let at = clock.when(i128::from(until.as_nanos()));
         Box::pin(self.kernel.sleep(at))
     }
+
+    /// Not the simulator's own: the length of a request decides where it is split, and a seed is played again on
+    /// another host.
+    fn process(&self) -> (String, u32) {
+        (format!("m{}", self.life.machine), self.life.number as u32 + 1)
+    }
 }
 
 /// Completes at a true time.

@@ -1,6 +1,7 @@
 //! What the oracles know, and how they are told.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hasher};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -75,6 +76,8 @@ pub(super) struct State {
     pub(super) epoch: u32,
     verdict: Option<String>,
     log: Vec<String>,
+    /// All that clients sent.
+    said: DefaultHasher,
     pub(crate) coverage: Coverage,
     pub(super) steps: u64,
 }
@@ -108,6 +111,7 @@ impl Judge {
             epoch: 0,
             verdict: None,
             log: Vec::new(),
+            said: DefaultHasher::new(),
             coverage: Coverage::default(),
             steps: 0,
         };
@@ -160,14 +164,14 @@ impl Judge {
         )
     }
 
-    /// Numbers that are the same for the same history.
+    /// Numbers that are the same for the same history, to the last byte that was sent.
     pub(crate) fn prints(&self) -> Vec<u64> {
         let state = self.state();
         let of = |op: &Op| {
             let (ended, _) = op.ended.unwrap_or((0, Ending::Tidy));
             [op.started, op.held_since, ended, op.deadline.unwrap_or_default()]
         };
-        state.ops.iter().flat_map(of).collect()
+        state.ops.iter().flat_map(of).chain([state.said.finish()]).collect()
     }
 
     /// A class of faults struck at this step.
@@ -311,6 +315,7 @@ impl Judge {
     /// A client writes `bytes` to its connection.
     pub(crate) fn sent(&self, life: Life, purpose: Purpose, bytes: &[u8]) {
         self.learn();
+        self.state().said.write(bytes);
         let local = self.kernel.boot(life.machine).as_nanos();
         let mut bytes = bytes.to_vec();
         while let Ok(Some(args)) = take_request(&mut bytes) {

@@ -183,7 +183,6 @@ impl Net {
         self.judge.sent(wire.life, wire.purpose, bytes);
         let mut pieces = vec![bytes];
         if self.swarm.has(Fault::Split) && bytes.len() > 1 && self.random.below(4) == 0 {
-            // A share and no number of bytes: a host's name may be longer where the seed is played again.
             let middle = 1 + (bytes.len() - 1) * self.random.below(1000) as usize / 1000;
             let (first, rest) = bytes.split_at(middle);
             pieces = vec![first, rest];
