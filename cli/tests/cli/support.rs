@@ -12,8 +12,10 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use leasehold::Client;
+use leasehold::sys::child::ignores;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Far more than any test takes on a loaded machine.
 const LIMIT: Duration = Duration::from_secs(90);
@@ -25,6 +27,7 @@ pub(crate) struct Place {
 
 impl Place {
     pub(crate) fn new() -> Self {
+        pass_on_no_ignoring();
         Self { dir: tempfile::Builder::new().prefix("leasehold-cli-").tempdir().unwrap() }
     }
 
@@ -109,6 +112,16 @@ impl Place {
             pause(Duration::from_millis(10));
         }
         panic!("{count} never waited for lock {name:?}");
+    }
+}
+
+/// Under `nohup`, or after a script's `&`, all children would ignore these signals, too. A handler that nobody listens to
+/// does the same for us, and is not inherited.
+fn pass_on_no_ignoring() {
+    for ignored in [Signal::HUP, Signal::INT, Signal::QUIT].into_iter().filter(|it| ignores(*it)) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+        let _within = runtime.enter();
+        drop(signal(SignalKind::from_raw(ignored.as_raw())).unwrap());
     }
 }
 
