@@ -43,7 +43,8 @@ impl Contest<'_> {
         let (processes, each) = self.shape;
         let (mut server, mut crews) = lab.use_both();
         let list = list_of(LOCK);
-        server.run(&["DEL", LOCK, &format!("{LOCK}:queue"), &list])?;
+        // Each begins with nothing that the contest before it has left.
+        server.run(&["FLUSHDB"])?;
         if self.rival == "BLPOP" {
             server.run(&["LPUSH", &list, "token"])?;
         }
