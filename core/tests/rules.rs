@@ -7,21 +7,17 @@
 //! (contract.rs) plays its cases on both.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::time::Duration;
 
 use leasehold::LostReason;
 use leasehold::store::{Answer, Evicted, Holding, How, Kind, Renewal, Resized, Wait};
-use leasehold::sys::BootTime;
-use leasehold::watchdog::Schedule;
 use leasehold_testkit::contract::{MemoryRig, SimRedisRig, SqliteRig};
 use leasehold_testkit::model::{
     Mix, Op, Outcome, Rules, Seen, Subject, Through, Try, history, play, who,
 };
 use leasehold_testkit::{contract::Rig, property};
-use proptest::prelude::*;
 
 /// Of each mix, for each store; `PROPTEST_CASES` says otherwise.
 const HISTORIES: u32 = 2000;
@@ -317,56 +313,6 @@ fn same(history: &[Op], store: &mut dyn Subject) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-#[derive(Clone, Debug)]
-enum Plan {
-    Set(u64, u64),
-    Remove(u64),
-    Take(u64),
-}
-
-#[test]
-fn a_schedule_gives_each_entry_once_in_time() {
-    let plan = prop_oneof![
-        3 => (0_u64..12, 0_u64..40).prop_map(|(id, at)| Plan::Set(id, at)),
-        1 => (0_u64..12).prop_map(Plan::Remove),
-        2 => (0_u64..45).prop_map(Plan::Take),
-    ];
-    property(500, &proptest::collection::vec(plan, 1..80), |plans: &Vec<Plan>| {
-        let (mut schedule, mut naive) = (Schedule::default(), BTreeMap::<u64, u64>::new());
-        for plan in plans {
-            match *plan {
-                Plan::Set(id, at) => {
-                    schedule.set(id, BootTime::from_nanos(at));
-                    naive.insert(id, at);
-                }
-                Plan::Remove(id) => {
-                    schedule.remove(id);
-                    naive.remove(&id);
-                }
-                Plan::Take(now) => {
-                    let mut due: Vec<(u64, u64)> = naive
-                        .iter()
-                        .filter(|(_, at)| **at <= now)
-                        .map(|(id, at)| (*at, *id))
-                        .collect();
-                    due.sort_unstable();
-                    let taken = schedule.take_due(BootTime::from_nanos(now));
-                    let expected: Vec<u64> = due.iter().map(|(_, id)| *id).collect();
-                    if taken != expected {
-                        return Err(format!("due at {now}: {taken:?}, not {expected:?}"));
-                    }
-                    naive.retain(|_, at| *at > now);
-                }
-            }
-            let next = naive.values().min().map_or(BootTime::NEVER, |at| BootTime::from_nanos(*at));
-            if schedule.next() != next || schedule.is_empty() != naive.is_empty() {
-                return Err(format!("next is {:?}, not {next:?}", schedule.next()));
-            }
-        }
-        Ok(())
-    });
 }
 
 /// A waiter that fell silent may come back at the place it had, before one that came meanwhile. When

@@ -31,7 +31,7 @@ use crate::runtime::within;
 use crate::store::{FenceSource, Kind};
 use crate::sys::fork::Inherited;
 use crate::sys::{BootTime, OwnMap};
-use crate::watchdog::Held;
+use crate::watchdog::{EntryId, Held};
 use crate::{Error, ErrorKind, Lease, LostReason, Name, Result};
 
 /// How many hold one tenure in turn, at most: by then the round trip is a small part of each. So many that
@@ -74,7 +74,7 @@ type Place = (i64, u64);
 
 /// What the store granted, and how much of it is used.
 struct Tenure {
-    id: u64,
+    id: EntryId,
     /// The last fence of it, and how many there are; how many are used.
     last: u64,
     fences: u32,

@@ -23,7 +23,7 @@ use crate::options::{HEARTBEAT, REQUEST_TIMEOUT};
 use crate::runtime::{Nap, within};
 use crate::store::{Answer, Ask, Cancel, Grant, Hold, Pushed, Store};
 use crate::sys::{BootTime, OwnMap, Sys, Token};
-use crate::watchdog::{Held, Schedule, believed_until, claimed_until};
+use crate::watchdog::{EntryId, Held, Schedule, believed_until, claimed_until};
 use crate::{Error, ErrorKind, Lease, Name, Result};
 
 /// Asks in one heartbeat request.
@@ -78,10 +78,8 @@ struct State {
     under_way: OwnMap<Token, Hold>,
     running: bool,
     nap: Nap,
-    last_id: u64,
-    entries: OwnMap<u64, Entry>,
-    ids: OwnMap<Token, u64>,
-    schedule: Schedule,
+    ids: OwnMap<Token, EntryId>,
+    schedule: Schedule<Entry>,
 }
 
 struct Entry {
@@ -194,15 +192,13 @@ impl Desk {
         if !state.under_way.contains_key(&ask.token) {
             return Err(shut_down(&ask.name));
         }
-        state.last_id += 1;
-        let id = state.last_id;
-        state.ids.insert(ask.token, id);
-        let ask = ask.clone();
+        let (token, ask) = (ask.token, ask.clone());
         let (under_way, stray, pushed) = (0, false, false);
         let place = None;
         let (queued_at, failing) = (sent, Failing::default());
         let entry = Entry { ask, joins, place, queued_at, failing, under_way, stray, pushed, to };
-        state.entries.insert(id, entry);
+        let (id, _) = state.schedule.add(|_| entry);
+        state.ids.insert(token, id);
         Ok(outcome)
     }
 
@@ -212,7 +208,7 @@ impl Desk {
         let mut state = self.state();
         let Some(id) = state.ids.get(token).copied() else { return };
         state.schedule.set(id, at);
-        if let Some(entry) = state.entries.get_mut(&id).filter(|it| it.joins && it.place.is_none())
+        if let Some(entry) = state.schedule.get_mut(id).filter(|it| it.joins && it.place.is_none())
         {
             entry.place = Some(self.lines.join(&entry.ask.name));
         }
@@ -262,9 +258,8 @@ impl Desk {
         state.closed |= good;
         self.ends.fetch_add(1, Ordering::Release);
         let under_way = std::mem::take(&mut state.under_way);
-        let entries = std::mem::take(&mut state.entries);
+        let entries = std::mem::take(&mut state.schedule);
         state.ids.clear();
-        state.schedule = Schedule::default();
         drop(state);
         // After it is known to be an end: who is let go here must not ask anew.
         self.cohorts.close();
@@ -323,7 +318,7 @@ impl Desk {
         let (mut asks, mut gone) = (Vec::new(), Vec::new());
         let mut state = self.state();
         for id in state.schedule.take_due(now) {
-            let Some(entry) = state.entries.get_mut(&id) else { continue };
+            let Some(entry) = state.schedule.get_mut(id) else { continue };
             if entry.to.is_closed() {
                 let token = entry.ask.token;
                 gone.extend(state.take(&token));
@@ -404,13 +399,11 @@ impl Desk {
 
 impl State {
     fn entry(&mut self, token: &Token) -> Option<&mut Entry> {
-        self.entries.get_mut(self.ids.get(token)?)
+        self.schedule.get_mut(*self.ids.get(token)?)
     }
 
     fn take(&mut self, token: &Token) -> Option<Entry> {
-        let id = self.ids.remove(token)?;
-        self.schedule.remove(id);
-        self.entries.remove(&id)
+        self.schedule.remove(self.ids.remove(token)?)
     }
 }
 
@@ -474,10 +467,9 @@ impl Pushed for Desk {
     fn hint(&self, name: &Name) {
         let now = self.sys.now();
         let mut state = self.state();
-        let State { entries, schedule, .. } = &mut *state;
-        let same = entries.iter().filter(|(_, entry)| entry.ask.name == *name);
-        for (id, _) in same {
-            schedule.set(*id, now);
+        let same = state.schedule.iter().filter(|(_, entry)| entry.ask.name == *name);
+        for id in same.map(|(id, _)| id).collect::<Vec<_>>() {
+            state.schedule.set(id, now);
         }
         drop(state);
         self.wake.notify_one();
@@ -493,7 +485,7 @@ impl Pushed for Desk {
         let mut state = self.state();
         // Only those that wait for their next look: the others have an ask under way, whose answer
         // sets it.
-        for id in state.schedule.ids() {
+        for id in state.schedule.coming() {
             state.schedule.set(id, now);
         }
         drop(state);
@@ -514,11 +506,10 @@ async fn run(desk: Arc<Desk>) {
             let mut state = desk.state();
             // Not "no entries": one whose first ask is under way has no time yet, and starts this
             // anew when it is queued.
-            if state.schedule.is_empty() {
+            let Some(next) = state.schedule.next() else {
                 state.running = false;
                 return;
-            }
-            let next = state.schedule.next();
+            };
             state.nap = Nap::until(next);
             next
         };

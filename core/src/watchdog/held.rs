@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use super::schedule::EntryId;
 use crate::options::{CLAIM, TOMBSTONE};
 use crate::store::{Cancel, Hold, Kind, Store};
 use crate::sys::{BootTime, MaybeSend, Sys};
@@ -55,35 +56,38 @@ pub(crate) struct Terms {
 }
 
 /// A tenure that this process holds or held.
+///
+/// Laid out as written, with what a renewal reads first: of thousands none is in the processor's cache any more.
+#[repr(C)]
 pub(crate) struct Held {
-    id: u64,
-    sys: Sys,
+    id: EntryId,
+    deadline: AtomicU64,
+    limit: AtomicU64,
+    ttl: AtomicU64,
+    state: AtomicU8,
+    unreachable: AtomicBool,
+    renew: bool,
+    /// Whether a lock that one or many may hold is held alone.
+    alone: AtomicBool,
+    /// Leases of this tenure: more than one by re-entry.
+    leases: AtomicU32,
     store: Arc<dyn Store>,
     hold: Hold,
+    sys: Sys,
     owner: Option<Owner>,
     /// As the store knows it.
     fence: AtomicU64,
-    renew: bool,
     /// In nanoseconds; 0 for none.
     max_hold: AtomicU64,
+    /// The longest that it was asked to be kept for: a store never shortens a tenure.
+    longest: AtomicU64,
+    /// The longest of those that it is known to have had.
+    confirmed: AtomicU64,
     strays: AtomicBool,
     /// Whether an upgrade was never answered.
     may_write: AtomicBool,
     /// Whether a reader is to become a writer just now, or the other way round.
     changing: AtomicBool,
-    /// Whether a lock that one or many may hold is held alone.
-    alone: AtomicBool,
-    /// Leases of this tenure: more than one by re-entry.
-    leases: AtomicU32,
-    ttl: AtomicU64,
-    /// The longest that it was asked to be kept for: a store never shortens a tenure.
-    longest: AtomicU64,
-    /// The longest of those that it is known to have had.
-    confirmed: AtomicU64,
-    deadline: AtomicU64,
-    limit: AtomicU64,
-    state: AtomicU8,
-    unreachable: AtomicBool,
     lost: Notify,
     /// Whether somebody looks at one of its leases, and is to be told of its release. Written before the release
     /// is looked for, and read after it is written, both in the one order that all threads agree on.
@@ -94,7 +98,13 @@ pub(crate) struct Held {
 }
 
 impl Held {
-    pub(crate) fn new(id: u64, sys: Sys, store: Arc<dyn Store>, hold: Hold, terms: Terms) -> Self {
+    pub(crate) fn new(
+        id: EntryId,
+        sys: Sys,
+        store: Arc<dyn Store>,
+        hold: Hold,
+        terms: Terms,
+    ) -> Self {
         let alone = hold.kind == Kind::Exclusive;
         let limit = terms.max_hold.map_or(BootTime::NEVER, |span| sys.now() + span);
         let max_hold = AtomicU64::new(terms.max_hold.map_or(0, nanos));
@@ -126,7 +136,7 @@ impl Held {
         }
     }
 
-    pub(crate) fn id(&self) -> u64 {
+    pub(crate) fn id(&self) -> EntryId {
         self.id
     }
 

@@ -8,4 +8,4 @@ mod schedule;
 pub(crate) use belief::{believed_until, claimed_until};
 pub(crate) use held::{Held, Terms};
 pub(crate) use renew::Watchdog;
-pub use schedule::Schedule;
+pub use schedule::{EntryId, Schedule};

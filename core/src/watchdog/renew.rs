@@ -16,7 +16,7 @@ use crate::LostReason;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Burial, Nap, Reaper, within};
 use crate::store::{Hold, Renewal, Store};
-use crate::sys::{BootTime, OwnMap, Sys};
+use crate::sys::{BootTime, Sys};
 
 /// Renewals in one request.
 const BATCH: usize = 500;
@@ -40,9 +40,7 @@ pub(crate) struct Watchdog {
 struct State {
     running: bool,
     nap: Nap,
-    last_id: u64,
-    schedule: Schedule,
-    held: OwnMap<u64, Watched>,
+    schedule: Schedule<Watched>,
 }
 
 struct Watched {
@@ -81,12 +79,12 @@ impl Watchdog {
             }
         };
         let mut state = self.state();
-        state.last_id += 1;
-        let held = Arc::new(Held::new(state.last_id, self.sys.clone(), store, hold, terms));
-        let watched = Watched { held: Arc::clone(&held), renew_at };
-        let due = watched.due();
-        state.schedule.set(held.id(), due);
-        state.held.insert(held.id(), watched);
+        let (id, watched) = state.schedule.add(|id| {
+            let held = Arc::new(Held::new(id, self.sys.clone(), store, hold, terms));
+            Watched { held, renew_at }
+        });
+        let (held, due) = (Arc::clone(&watched.held), watched.due());
+        state.schedule.set(id, due);
         let wake = state.running && state.nap.is_too_long_for(due, now);
         let start = !std::mem::replace(&mut state.running, true);
         drop(state);
@@ -100,9 +98,7 @@ impl Watchdog {
 
     /// Lets a tenure go out of its care.
     pub(crate) fn forget(&self, held: &Held) {
-        let mut state = self.state();
-        state.schedule.remove(held.id());
-        state.held.remove(&held.id());
+        self.state().schedule.remove(held.id());
     }
 
     /// Ends `held` as lost. False if it was over already.
@@ -120,7 +116,7 @@ impl Watchdog {
     pub(crate) fn rearm(&self, held: &Held) {
         let now = self.sys.now();
         let mut state = self.state();
-        let Some(due) = state.held.get(&held.id()).map(Watched::due) else { return };
+        let Some(due) = state.schedule.get_mut(held.id()).map(|it| it.due()) else { return };
         state.schedule.set(held.id(), due);
         let wake = state.running && state.nap.is_too_long_for(due, now);
         drop(state);
@@ -132,7 +128,7 @@ impl Watchdog {
     /// The tenures in its care that `which` picks.
     pub(crate) fn held(&self, which: impl Fn(&Held) -> bool) -> Vec<Arc<Held>> {
         let state = self.state();
-        let all = state.held.values().map(|watched| &watched.held);
+        let all = state.schedule.iter().map(|(_, watched)| &watched.held);
         all.filter(|held| which(held)).cloned().collect()
     }
 
@@ -179,9 +175,9 @@ impl Watchdog {
     fn take_due(&self, now: BootTime) -> (Vec<Arc<Held>>, Vec<Arc<Held>>) {
         let (mut renew, mut over) = (Vec::new(), Vec::new());
         let mut state = self.state();
-        let State { schedule, held, .. } = &mut *state;
+        let schedule = &mut state.schedule;
         for id in schedule.take_due(now) {
-            let Some(watched) = held.get_mut(&id) else { continue };
+            let Some(watched) = schedule.get_mut(id) else { continue };
             if watched.held.deadline() <= now {
                 over.push(Arc::clone(&watched.held));
                 continue;
@@ -190,7 +186,8 @@ impl Watchdog {
                 renew.push(Arc::clone(&watched.held));
                 watched.renew_at = BootTime::NEVER;
             }
-            schedule.set(id, watched.due());
+            let due = watched.due();
+            schedule.set(id, due);
         }
         (renew, over)
     }
@@ -253,10 +250,10 @@ impl Watchdog {
     fn renew_next(&self, next: &[(&Arc<Held>, BootTime)]) {
         let now = self.sys.now();
         let mut state = self.state();
-        let State { schedule, held: all, nap, running, .. } = &mut *state;
+        let State { schedule, nap, running } = &mut *state;
         let mut wake = false;
         for (held, at) in next {
-            let Some(watched) = all.get_mut(&held.id()) else { continue };
+            let Some(watched) = schedule.get_mut(held.id()) else { continue };
             watched.renew_at = if held.renews() { *at } else { BootTime::NEVER };
             let due = watched.due();
             schedule.set(held.id(), due);
@@ -311,11 +308,10 @@ async fn run(watchdog: Arc<Watchdog>) {
         let notified = watchdog.wake.notified();
         let until = {
             let mut state = watchdog.state();
-            if state.schedule.is_empty() {
+            let Some(next) = state.schedule.next() else {
                 state.running = false;
                 return;
-            }
-            let next = state.schedule.next();
+            };
             state.nap = Nap::until(next);
             next
         };

@@ -163,7 +163,7 @@ impl Scene {
     }
 
     /// Has the next ask lost that is of no attempt for which `spared` holds.
-    fn lose(&self, spared: impl Fn(u64) -> bool) {
+    fn lose(&self, spared: impl Fn(EntryId) -> bool) {
         let state = self.desk.state();
         let spared = state.ids.iter().filter(|(_, id)| spared(**id)).map(|(token, _)| *token);
         *self.slow.lose.lock().unwrap() = Some(spared.collect());
@@ -174,13 +174,18 @@ impl Scene {
         while self.next() != what {}
     }
 
+    /// The last that came.
+    fn last(&self) -> EntryId {
+        *self.desk.state().ids.values().max().expect("one waits")
+    }
+
     /// Has the last that came send its heartbeat now, before those of the others are due.
     fn hurry_the_last(&self) {
         loop {
+            let last = self.last();
             let mut state = self.desk.state();
-            let last = state.last_id;
             // It may not have seen the answer to its first ask yet.
-            if state.schedule.ids().contains(&last) {
+            if state.schedule.coming().contains(&last) {
                 state.schedule.set(last, self.desk.sys.now());
                 break;
             }
@@ -250,7 +255,7 @@ fn a_neighbour_with_a_lost_ask_is_handed_no_lock() {
             scene.come();
         } else {
             scene.one_more();
-            let last = scene.desk.state().last_id;
+            let last = scene.last();
             scene.lose(|id| id != last);
             scene.hurry_the_last();
         }
