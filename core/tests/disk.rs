@@ -59,6 +59,13 @@ fn assert_refused(path: &Path, names: &str) {
     }
 }
 
+/// Takes a lock and gives it back. Not by `release_all`, which would end the attempts of the tests beside this one.
+fn use_once(url: &str) {
+    let client = Client::connect(url).expect("a client");
+    block_on(client.lock("x").acquire_blocking().expect("free").release());
+    assert!(block_on(client.shutdown(std::time::Duration::from_secs(10))));
+}
+
 fn a_directory_is_refused() {
     let folder = folder("disk").expect("a folder");
     assert_refused(folder.path(), "is a directory");
@@ -89,8 +96,7 @@ fn a_damaged_database_is_refused() {
     let folder = folder("disk").expect("a folder");
     let path = folder.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
-    drop(Client::connect(&url).expect("a client").lock("x").acquire_blocking().expect("free"));
-    leasehold::runtime::release_all(std::time::Duration::from_secs(10));
+    use_once(&url);
     let connection = rusqlite::Connection::open(&path).expect("a database");
     connection.pragma_update(None, "wal_checkpoint", "TRUNCATE").expect("a checkpoint");
     drop(connection);
@@ -285,8 +291,7 @@ fn root_locks_no_owner_out() -> Result<Completion, Failed> {
     let path = folder.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
     let take = || drop(Client::connect(&url).expect("a client").lock("x").acquire_blocking());
-    take();
-    leasehold::runtime::release_all(std::time::Duration::from_secs(10));
+    use_once(&url);
     let beside = ["-flock", "-wake"].map(|suffix| folder.path().join(format!("locks.db{suffix}")));
     std::fs::remove_file(&beside[0])?;
     std::fs::remove_dir_all(&beside[1])?;
