@@ -10,6 +10,7 @@ use pyo3::prelude::*;
 use crate::held::Held;
 use crate::mailbox::Mailbox;
 use crate::plain::Failure;
+use crate::store::Store;
 use crate::task::{Awaited, Here};
 use crate::wait::Wait;
 
@@ -17,7 +18,7 @@ use crate::wait::Wait;
 /// lock is another's and the attempt does not wait, or a `Failure`. Dropping it before that cancels
 /// it.
 #[pyclass(frozen, module = "leasehold._native")]
-pub(crate) struct Attempt(Arc<Bridge>);
+pub(crate) struct Attempt(Arc<Bridge>, Store);
 
 #[pymethods]
 impl Attempt {
@@ -57,7 +58,11 @@ impl Awaited for Attempt {
 
 impl Attempt {
     pub(crate) fn of(attempt: Bridge) -> Self {
-        Self(Arc::new(attempt))
+        Self::at(Store::Any, attempt)
+    }
+
+    pub(crate) fn at(store: Store, attempt: Bridge) -> Self {
+        Self(Arc::new(attempt), store)
     }
 
     fn plain(&self, py: Python<'_>, outcome: Option<Outcome>) -> PyResult<Option<Py<PyAny>>> {
@@ -65,7 +70,7 @@ impl Attempt {
         let plain = match outcome {
             Outcome::Busy => false.into_py_any(py)?,
             Outcome::Held { .. } => match self.0.held() {
-                Some(held) => Py::new(py, Held::of(held, self.0.each()))?.into_any(),
+                Some(held) => Py::new(py, Held::of(held, self.0.each(), self.1))?.into_any(),
                 // Cancelled since the outcome was read.
                 None => Outcome::Cancelled.error().map(Failure::from).into_py_any(py)?,
             },

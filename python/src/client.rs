@@ -13,6 +13,7 @@ use crate::convert::{flag, number, rank, seconds, text};
 use crate::latch::Latch;
 use crate::observer::Observer;
 use crate::plain::Failure;
+use crate::store::Store;
 
 /// What is asked of a lock. Its values are checked by the attempt, their types here.
 #[pyclass(frozen, module = "leasehold._native")]
@@ -60,7 +61,7 @@ impl Request {
 
 /// Access to one store.
 #[pyclass(frozen, module = "leasehold._native")]
-pub(crate) struct Client(Bridge);
+pub(crate) struct Client(Bridge, Store);
 
 #[pymethods]
 impl Client {
@@ -76,7 +77,10 @@ impl Client {
     ) -> PyResult<Py<PyAny>> {
         let request = request(url, deadlock_depth, audit_file, trail);
         match py.detach(|| Bridge::connect(request)) {
-            Ok(client) => Ok(Py::new(py, Self(client))?.into_any()),
+            Ok(client) => {
+                let store = if client.has_server() { Store::Server } else { Store::Any };
+                Ok(Py::new(py, Self(client, store))?.into_any())
+            }
             Err(error) => Ok(Py::new(py, Failure::from(error))?.into_any()),
         }
     }
@@ -89,8 +93,7 @@ impl Client {
 
     /// Starts one try to take a lock.
     fn attempt(&self, py: Python<'_>, request: &Request) -> Attempt {
-        // The first step may be a transaction of the embedded store, in this thread.
-        Attempt::of(py.detach(|| self.0.attempt(&request.0)))
+        Attempt::at(self.1, self.1.start(py, || self.0.attempt(&request.0)))
     }
 
     /// Starts one try to take a lock with the ttl and the wait that `adaptive` chooses now.

@@ -7,10 +7,11 @@ use pyo3::prelude::*;
 use crate::call::Call;
 use crate::mailbox::Mailbox;
 use crate::plain::{Failure, Who, who};
+use crate::store::Store;
 
 /// A tenure. Dropping the last handle gives the lock back in the background.
 #[pyclass(frozen, module = "leasehold._native")]
-pub(crate) struct Held(Bridge, Vec<(Outcome, Option<Bridge>)>);
+pub(crate) struct Held(Bridge, Vec<(Outcome, Option<Bridge>)>, Store);
 
 #[pymethods]
 impl Held {
@@ -134,7 +135,7 @@ impl Held {
 
     /// Gives the lock back, and goes on with that if nobody waits for the result.
     fn release(&self, py: Python<'_>) -> Call {
-        Call::of(py.detach(|| self.0.release()))
+        Call::of(self.2.start(py, || self.0.release()))
     }
 
     /// Has `key` put into `mailbox` when the lease is lost: at once, if it is.
@@ -145,8 +146,8 @@ impl Held {
 }
 
 impl Held {
-    pub(crate) fn of(held: Bridge, outcomes: Vec<(Outcome, Option<Bridge>)>) -> Self {
-        Self(held, outcomes)
+    pub(crate) fn of(held: Bridge, outcomes: Vec<(Outcome, Option<Bridge>)>, store: Store) -> Self {
+        Self(held, outcomes, store)
     }
 
     /// Gives the lock back with nobody waiting for that, and with no Python code that an interrupt
@@ -156,6 +157,6 @@ impl Held {
     }
 
     fn one(held: Bridge) -> Self {
-        Self(held, Vec::new())
+        Self(held, Vec::new(), Store::Any)
     }
 }

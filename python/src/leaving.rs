@@ -67,12 +67,12 @@ impl Leaving {
         failed.map_or(Ok(false), |failed| failed.kind.bind(py).is_subclass_of::<T>())
     }
 
-    /// What is to be said of the end, which `call` came to.
-    fn ended(&self, call: &Bound<'_, Call>, ours: bool) -> PyResult<()> {
+    /// What is to be said of the end, which `call` came to with this `result`.
+    fn ended(&self, call: &Bound<'_, Call>, result: Option<Py<PyAny>>, ours: bool) -> PyResult<()> {
         static VALUE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         let py = call.py();
         let lease = self.body.lease.bind(py);
-        let result = call.get().poll(py)?.into_pyobject(py)?;
+        let result = result.into_pyobject(py)?;
         let Ok(state) = result.cast::<PyString>() else {
             let name = lease.getattr("_held")?.getattr("name")?;
             let value = VALUE.import(py, "leasehold._calls", "value")?.call1((call, name));
@@ -93,12 +93,14 @@ impl Steps for Leaving {
     fn step(&mut self, py: Python<'_>) -> PyResult<Step> {
         let Some((call, ours)) = &self.begun else { return Ok(Step::Done(None)) };
         let call = call.bind(py);
-        if call.get().poll(py)?.is_none()
-            && let Some(wait) = Here::running(py)?.until(py, call.get())?
-        {
-            return Ok(Step::Wait(wait));
+        let mut result = call.get().poll(py)?;
+        if result.is_none() {
+            if let Some(wait) = Here::running(py)?.until(py, call.get())? {
+                return Ok(Step::Wait(wait));
+            }
+            result = call.get().poll(py)?;
         }
-        self.ended(call, *ours)?;
+        self.ended(call, result, *ours)?;
         self.over = true;
         Ok(Step::Done(None))
     }

@@ -22,6 +22,7 @@ mod manager;
 mod observer;
 mod plain;
 mod scope;
+mod store;
 mod task;
 mod wait;
 

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use leasehold_bridge::{Attempt, OwnMap};
 use pyo3::exceptions::PyOSError;
 use pyo3::gc::{PyTraverseError, PyVisit};
-use pyo3::intern;
 use pyo3::prelude::*;
 
 use crate::body::Watch;
@@ -60,16 +59,19 @@ impl Mailbox {
     }
 
     /// Has those tasks of the running `event_loop` go on that wait here, and takes the numbers of all
-    /// others. The loop calls `flush` once it has gone on with those whose they are.
-    #[pyo3(signature = (event_loop = None))]
-    fn drain(slf: Py<Self>, py: Python<'_>, event_loop: Option<Py<PyAny>>) -> PyResult<Vec<u64>> {
+    /// others. The loop calls `flush` once it has gone on with those whose they are. Where it `nests`, the tasks go on
+    /// in callbacks of their own.
+    #[pyo3(signature = (event_loop = None, nests = false, /))]
+    fn drain(
+        slf: Py<Self>,
+        py: Python<'_>,
+        event_loop: Option<Py<PyAny>>,
+        nests: bool,
+    ) -> PyResult<Vec<u64>> {
         let this = slf.get();
         let keys = this.letters.drain();
         match event_loop {
             Some(of) if !keys.is_empty() => {
-                // A notebook's loop may run again within a task (nest_asyncio). The news of others, which lies here
-                // then, would not come before that task is through.
-                let nests = of.bind(py).hasattr(intern!(py, "_nest_patched"))?;
                 Here::in_turn(of, slf.clone_ref(py)).during(|| this.tell(py, keys, nests))
             }
             _ => Ok(keys),

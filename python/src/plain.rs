@@ -4,8 +4,8 @@ use leasehold_bridge::{
     ErrorInfo, HealthInfo, HolderInfo, LeaderInfo, LockInfo, PlacedInfo, Release, Returned,
     WaiterInfo,
 };
-use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
+use pyo3::{IntoPyObjectExt, intern};
 
 /// An error as data: the Python half has the exception classes.
 #[pyclass(frozen, get_all, module = "leasehold._native")]
@@ -44,7 +44,11 @@ impl Plain for bool {
 
 impl Plain for Release {
     fn plain(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        self.state.into_py_any(py)
+        match self.state {
+            // At the end of nearly every scope.
+            "released" => intern!(py, "released").into_py_any(py),
+            state => state.into_py_any(py),
+        }
     }
 }
 

@@ -61,6 +61,11 @@ impl Here {
         Ok(Self { of: of.unbind(), mailbox, in_turn: false })
     }
 
+    /// Whether a mailbox is being emptied in this thread.
+    pub(crate) fn is_in_turn() -> bool {
+        TURN.with_borrow(Option::is_some)
+    }
+
     /// Calls `turn` in a callback of the loop. In there asyncio lets no other loop run in this thread.
     pub(crate) fn during<T>(self, turn: impl FnOnce() -> T) -> T {
         struct Before(Option<Here>);

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine
@@ -18,7 +19,7 @@ from typing import Any
 import leasehold
 import pytest
 import uvloop
-from conftest import PATIENCE, Child, Redis, eventually, queued
+from conftest import PATIENCE, Child, Redis, collected, eventually, queued
 from leasehold import LockLost, LostReason, Release
 
 Runner = Callable[[Coroutine[Any, Any, None]], None]
@@ -315,6 +316,53 @@ def test_a_thread_is_told_though_another_keeps_the_interpreter(
     assert lease.lost.wait(PATIENCE)
     eventually(lambda: bool(told), "the callback")
     assert told[0] <= free + SLACK
+
+
+@RUNNERS
+def test_a_task_keeps_the_interpreter_while_it_sends(client: leasehold.Client, run: Runner) -> None:
+    """A thread that computes would keep it for a switch interval, with each call of each task."""
+    tasks = 200
+    turns = 0
+    over = False
+    interrupted: list[int] = []
+
+    def beside() -> None:
+        nonlocal turns
+        while not over:
+            turns += 1
+            time.sleep(0)
+
+    async def one() -> None:
+        lock = client.lock("a")
+        # It waits, so it goes on in a turn of the mailbox.
+        await lock.__aenter__()
+        before = turns
+        leaving = lock.__aexit__(None, None, None)
+        interrupted.append(turns - before)
+        await leaving
+
+    async def main() -> None:
+        async with client.lock("a"):
+            waiting = [asyncio.create_task(one()) for _ in range(tasks)]
+            while (await client.inspect_async("a")).waiting < tasks:
+                await asyncio.sleep(0)
+        await asyncio.gather(*waiting)
+
+    # What other tests have left may give the interpreter up when it is collected.
+    collected()
+    interval = sys.getswitchinterval()
+    # So the other thread runs only where the interpreter is given up.
+    sys.setswitchinterval(3600)
+    thread = threading.Thread(target=beside)
+    thread.start()
+    try:
+        run(main())
+    finally:
+        over = True
+        thread.join()
+        sys.setswitchinterval(interval)
+    assert turns > 0
+    assert interrupted == [0] * tasks
 
 
 def test_a_stopped_server(redis: Redis, client: leasehold.Client) -> None:

@@ -254,7 +254,9 @@ impl Attempt {
             return Vec::new();
         }
         let state = self.slot.state();
-        let Some(held) = &state.held else { return Vec::new() };
+        let Some(held) = state.held.as_ref().filter(|_| !state.each.is_empty()) else {
+            return Vec::new();
+        };
         let mut leases = held.each().into_iter();
         let lease = |outcome: Outcome| match outcome {
             Outcome::Held { .. } => (outcome, leases.next()),

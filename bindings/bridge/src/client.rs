@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leasehold::options::seconds;
 use leasehold::store::{Evict, Evicted, Kind};
-use leasehold::{Deadlocks, Lock, LockAll, Name};
+use leasehold::{Deadlocks, Lock, LockAll, Name, StoreUrl};
 
 use crate::{
     AdaptiveTtl, Attempt, ClientRequest, ErrorInfo, Latch, LeaderInfo, LockInfo, LockRequest,
@@ -32,6 +32,12 @@ impl Client {
     #[must_use]
     pub fn url(&self) -> String {
         self.0.url().map(ToString::to_string).unwrap_or_default()
+    }
+
+    /// Whether the store is a server: then to start a call waits for nothing.
+    #[must_use]
+    pub fn has_server(&self) -> bool {
+        matches!(self.0.url(), Some(StoreUrl::Redis(_)))
     }
 
     /// Starts one try to take a lock.

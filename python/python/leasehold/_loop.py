@@ -34,8 +34,13 @@ class Courier(Postbox):
             self.pass_on(bellringer)
 
     def _arrived(self) -> None:
+        loop = self.loop()
+        # A notebook's loop may run again within a task (nest_asyncio): the news of others would not
+        # come before that task is through. Asked here, for in the stable ABI a no is an exception.
+        nests = hasattr(loop, "_nest_patched")
         try:
-            self._tell(iter(self.mailbox.drain(self.loop())))
+            if others := self.mailbox.drain(loop, nests):
+                self._tell(iter(others))
         finally:
             # After the tasks that went on just now: what they asked for is sent together.
             self.mailbox.flush()

@@ -141,9 +141,8 @@ class Lock(_One[Lease]):
 
     __slots__ = ()
 
-    def _got(self, held: Held | None) -> Lease:
-        assert held is not None, "an attempt that waits has a lease or an error"
-        return Lease(held)
+    # An attempt that waits has a lease or an error, never None.
+    _got = Lease  # type: ignore[assignment]
 
 
 class TryLock(_One[Lease | None]):
