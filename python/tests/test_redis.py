@@ -330,6 +330,7 @@ def test_a_task_keeps_the_interpreter_while_it_sends(client: leasehold.Client, r
         nonlocal turns
         while not over:
             turns += 1
+            # Waits for nothing: it gives the interpreter back, which no switch would here.
             time.sleep(0)
 
     async def one() -> None:
