@@ -358,11 +358,7 @@ impl Client {
                 }
                 Source::Given(store) => Arc::clone(store),
             };
-            let desk = Arc::new(Desk::new(
-                runtime.sys.clone(),
-                Arc::clone(&store),
-                self.shared.deadlock_depth,
-            ));
+            let desk = Arc::new(Desk::new(&runtime, store, self.shared.deadlock_depth));
             let (host, pid) = runtime.sys.process();
             let who = Who { host, pid, language: self.shared.language };
             Ok(Live::new(runtime, desk, who))

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
 use super::apart;
+use super::attempt::burial;
 use super::cells::Watchers;
 use super::cohort::Cohorts;
 use super::cycle::{Deadlocks, Searches};
@@ -20,8 +21,8 @@ use super::line::{Lines, Place};
 use super::reentry::Reentry;
 use super::silence::{Failing, SILENCE};
 use crate::options::{HEARTBEAT, REQUEST_TIMEOUT};
-use crate::runtime::{Nap, within};
-use crate::store::{Answer, Ask, Cancel, Grant, Hold, Pushed, Store};
+use crate::runtime::{Nap, Reaper, Runtime, within};
+use crate::store::{Answer, Ask, Grant, Hold, Pushed, Store};
 use crate::sys::{BootTime, OwnMap, Sys, Token};
 use crate::watchdog::{EntryId, Held, Schedule, believed_until, claimed_until};
 use crate::{Error, ErrorKind, Lease, Name, Result};
@@ -57,6 +58,7 @@ pub(super) struct Behind {
 /// The waiters of one client.
 pub(crate) struct Desk {
     sys: Sys,
+    reaper: Reaper,
     /// What the tokens of this client begin with.
     mark: [u8; 4],
     store: Arc<dyn Store>,
@@ -93,23 +95,26 @@ struct Entry {
     queued_at: BootTime,
     /// Since when the store has not answered. Not since it last did: the machine may have slept meanwhile.
     failing: Failing,
-    /// Heartbeats that the store has not answered yet.
-    under_way: u32,
+    /// Whether a heartbeat has not been answered yet. There is one at a time, and until its answer the entry is
+    /// taken off the desk by nothing but the end of its attempt.
+    under_way: bool,
     /// Whether one was never answered.
     stray: bool,
-    /// A hand-off came meanwhile.
+    /// A hand-off or a hint came meanwhile.
     pushed: bool,
     to: oneshot::Sender<Outcome>,
 }
 
 impl Desk {
     /// `depth`: of the search for deadlocks.
-    pub(crate) fn new(sys: Sys, store: Arc<dyn Store>, depth: u32) -> Self {
+    pub(crate) fn new(runtime: &Runtime, store: Arc<dyn Store>, depth: u32) -> Self {
+        let (sys, reaper) = (runtime.sys.clone(), runtime.reaper.clone());
         let (reentry, searches) = (Reentry::default(), Searches::new(depth));
         let (watchers, cohorts) = (Watchers::default(), Arc::<Cohorts>::default());
         let [a, b, c, d, ..] = *sys.token().as_bytes();
         Self {
             sys,
+            reaper,
             mark: [a, b, c, d],
             store,
             reentry,
@@ -193,7 +198,7 @@ impl Desk {
             return Err(shut_down(&ask.name));
         }
         let (token, ask) = (ask.token, ask.clone());
-        let (under_way, stray, pushed) = (0, false, false);
+        let (under_way, stray, pushed) = (false, false, false);
         let place = None;
         let (queued_at, failing) = (sent, Failing::default());
         let entry = Entry { ask, joins, place, queued_at, failing, under_way, stray, pushed, to };
@@ -202,16 +207,21 @@ impl Desk {
         Ok(outcome)
     }
 
-    /// The waiter's first ask found it in the queue: from now on the desk asks for it.
+    /// The waiter's ask found it in the queue: the desk makes its next.
     pub(crate) fn queued(self: &Arc<Self>, token: &Token, look_again_in: Duration, first: bool) {
-        let at = self.next_look(look_again_in, first);
         let mut state = self.state();
         let Some(id) = state.ids.get(token).copied() else { return };
-        state.schedule.set(id, at);
-        if let Some(entry) = state.schedule.get_mut(id).filter(|it| it.joins && it.place.is_none())
-        {
+        let Some(entry) = state.schedule.get_mut(id) else { return };
+        // The hand-off came after this ask took place, or before the store lost what it knew: then
+        // the lock may be another's by now. Asking again tells.
+        let at = match std::mem::take(&mut entry.pushed) {
+            true => self.next_look(Duration::ZERO, true),
+            false => self.next_look(look_again_in, first),
+        };
+        if entry.joins && entry.place.is_none() {
             entry.place = Some(self.lines.join(&entry.ask.name));
         }
+        state.schedule.set(id, at);
         let wake = state.nap.is_too_long_for(at, self.sys.now());
         let start = !std::mem::replace(&mut state.running, true);
         drop(state);
@@ -234,7 +244,7 @@ impl Desk {
         let entry = state.entry(token)?;
         let fits = entry.joins
             && entry.ask.ttl == held.ttl()
-            && entry.under_way == 0
+            && !entry.under_way
             && !entry.stray
             && !entry.to.is_closed();
         if !fits || !held.hand_on(now) {
@@ -323,7 +333,7 @@ impl Desk {
                 let token = entry.ask.token;
                 gone.extend(state.take(&token));
             } else {
-                entry.under_way += 1;
+                entry.under_way = true;
                 asks.push(entry.ask.clone());
             }
         }
@@ -335,19 +345,14 @@ impl Desk {
     fn answered(self: &Arc<Self>, ask: &Ask, sent: BootTime, answer: Answer) {
         let outcome = match answer {
             Answer::Queued { first, look_again_in, .. } => {
-                let pushed = {
-                    let mut state = self.state();
-                    let Some(entry) = state.entry(&ask.token) else { return };
+                let waits = self.state().entry(&ask.token).map(|entry| {
                     entry.queued_at = sent;
                     entry.failing = Failing::default();
-                    entry.under_way = entry.under_way.saturating_sub(1);
-                    std::mem::take(&mut entry.pushed)
-                };
-                // The hand-off came after this ask took place, or before the store lost what it knew: then
-                // the lock may be another's by now. Asking again tells.
-                match pushed {
-                    true => self.queued(&ask.token, Duration::ZERO, true),
-                    false => self.queued(&ask.token, look_again_in, first),
+                    entry.under_way = false;
+                });
+                match waits {
+                    Some(()) => self.queued(&ask.token, look_again_in, first),
+                    None => self.undo(ask),
                 }
                 return;
             }
@@ -356,25 +361,21 @@ impl Desk {
         if let Some(entry) = self.take(&ask.token) {
             let outcome = match outcome {
                 Outcome::Granted { fence, deadline, claimed, behind, .. } => {
-                    // A store's hint may have sent a second heartbeat after this one.
-                    let stray = entry.stray || entry.under_way > 1;
-                    Outcome::Granted { fence, deadline, claimed, behind, stray }
+                    Outcome::Granted { fence, deadline, claimed, behind, stray: entry.stray }
                 }
                 other => other,
             };
             // A receiver that is gone has the reaper give the grant back.
             let _ = entry.to.send(outcome);
-        } else if matches!(outcome, Outcome::Granted { .. })
-            && !self.store.capabilities().tombstones
-        {
-            // The end of its attempt went before it, and has left nothing that would keep it out.
-            let (store, hold) = (Arc::clone(&self.store), Hold::of(ask));
-            self.sys.spawn(Box::pin(async move {
-                if let Err(error) = store.release(&[hold], Cancel::No).await {
-                    tracing::debug!(%error, "a lock that came too late is left to its end");
-                }
-            }));
+        } else if matches!(outcome, Outcome::Granted { .. }) {
+            self.undo(ask);
         }
+    }
+
+    /// The store has the lock or a place for an attempt that is over. Its end may have gone before the heartbeat and
+    /// not kept it out: a store may keep no tombstones, and a server's clock may step past one.
+    fn undo(self: &Arc<Self>, ask: &Ask) {
+        self.reaper.bury(burial(&self.sys, self, Hold::of(ask)));
     }
 
     /// A heartbeat was not answered. Waiting goes on unless trying again can't help, or the store
@@ -383,7 +384,7 @@ impl Desk {
         let silent = {
             let mut state = self.state();
             let Some(entry) = state.entry(&ask.token) else { return };
-            entry.under_way = entry.under_way.saturating_sub(1);
+            entry.under_way = false;
             entry.stray = true;
             entry.failing.too_long(sent, self.sys.now())
         };
@@ -446,7 +447,7 @@ impl Pushed for Desk {
         let entry = {
             let mut state = self.state();
             match state.entry(&grant.token) {
-                Some(entry) if entry.under_way > 0 => {
+                Some(entry) if entry.under_way => {
                     entry.pushed = true;
                     return;
                 }
@@ -469,7 +470,12 @@ impl Pushed for Desk {
         let mut state = self.state();
         let same = state.schedule.iter().filter(|(_, entry)| entry.ask.name == *name);
         for id in same.map(|(id, _)| id).collect::<Vec<_>>() {
-            state.schedule.set(id, now);
+            if state.schedule.is_coming(id) {
+                state.schedule.set(id, now);
+            } else if let Some(entry) = state.schedule.get_mut(id) {
+                // It has an ask under way.
+                entry.pushed = true;
+            }
         }
         drop(state);
         self.wake.notify_one();

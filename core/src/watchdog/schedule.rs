@@ -112,6 +112,11 @@ impl<T> Schedule<T> {
         self.order.values().flatten().copied().collect()
     }
 
+    /// Whether `id` is one of those.
+    pub(crate) fn is_coming(&mut self, id: EntryId) -> bool {
+        self.entry(id).is_some_and(|entry| entry.due.is_some())
+    }
+
     /// When the next is due, if any will be.
     #[must_use]
     pub fn next(&self) -> Option<BootTime> {

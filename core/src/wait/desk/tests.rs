@@ -8,9 +8,11 @@ use tokio::sync::SemaphorePermit;
 
 use super::*;
 use crate::owner::Who;
-use crate::runtime::{Runtime, block_on, native_sys};
+use crate::runtime::{block_on, native_sys};
 use crate::store::memory::{MemoryStore, Shared};
-use crate::store::{Capabilities, Evict, Evicted, How, LockView, Query, Released, Renewal, Wait};
+use crate::store::{
+    Cancel, Capabilities, Evict, Evicted, How, LockView, Query, Released, Renewal, Wait,
+};
 use crate::sys::BoxFuture;
 use crate::wait::{Attempt, Live, Request};
 use crate::{LockOptions, Result};
@@ -18,7 +20,8 @@ use crate::{LockOptions, Result};
 /// A store whose asks can be kept on their way, or be lost.
 struct Slow {
     store: MemoryStore,
-    capabilities: Capabilities,
+    /// Without them it is a store that keeps none, or whose clock has stepped past them.
+    tombstones: bool,
     gate: tokio::sync::Semaphore,
     /// The next ask of any attempt but these is lost.
     lose: Mutex<Option<Vec<Token>>>,
@@ -27,7 +30,7 @@ struct Slow {
 
 impl Store for Slow {
     fn capabilities(&self) -> &Capabilities {
-        &self.capabilities
+        self.store.capabilities()
     }
     fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
         Box::pin(async move {
@@ -54,7 +57,7 @@ impl Store for Slow {
         holds: &'a [Hold],
         cancel: Cancel,
     ) -> BoxFuture<'a, Result<Vec<Released>>> {
-        if self.capabilities.tombstones {
+        if self.tombstones {
             return self.store.release(holds, cancel);
         }
         Box::pin(async move {
@@ -121,15 +124,15 @@ impl Scene {
         let holder = MemoryStore::new(Arc::clone(&shared), sys.clock());
         let store = MemoryStore::new(shared, sys.clock());
         let slow = Arc::new(Slow {
-            capabilities: Capabilities { tombstones, ..store.capabilities().clone() },
             store,
+            tombstones,
             gate: tokio::sync::Semaphore::new(1),
             lose: Mutex::default(),
             told,
         });
-        let runtime = Arc::new(Runtime::new(sys.clone()));
+        let runtime = Arc::new(Runtime::new(sys));
         runtime.reaper.start();
-        let desk = Arc::new(Desk::new(sys, Arc::clone(&slow) as Arc<dyn Store>, 64));
+        let desk = Arc::new(Desk::new(&runtime, Arc::clone(&slow) as Arc<dyn Store>, 64));
         let pushed: Arc<dyn Pushed> = Arc::clone(&desk) as _;
         slow.subscribe(Arc::downgrade(&pushed));
 
@@ -185,7 +188,7 @@ impl Scene {
             let last = self.last();
             let mut state = self.desk.state();
             // It may not have seen the answer to its first ask yet.
-            if state.schedule.coming().contains(&last) {
+            if state.schedule.is_coming(last) {
                 state.schedule.set(last, self.desk.sys.now());
                 break;
             }
@@ -268,7 +271,8 @@ fn a_neighbour_with_a_lost_ask_is_handed_no_lock() {
     }
 }
 
-/// The same on a store that keeps no tombstones: its grant is given back when it comes.
+/// The same where no tombstone keeps it out: its grant is given back when it comes. Found by the simulator, with a
+/// server whose clock stepped ahead.
 #[test]
 fn a_heartbeat_that_comes_after_its_end_is_undone() {
     let scene = Scene::without_waiters(false);
@@ -284,6 +288,24 @@ fn a_heartbeat_that_comes_after_its_end_is_undone() {
     assert_eq!((scene.next(), scene.next()), ("answered", "released"), "for nobody");
     let next = block_on(scene.holder.acquire(std::slice::from_ref(&scene.held), How::EachAlone));
     assert!(matches!(next.unwrap()[0], Answer::Granted { .. }));
+}
+
+/// The answer to a second ask would find the waiter gone from the desk, and have its lock given back under it.
+#[test]
+fn a_hint_sends_no_heartbeat_beside_an_ask_under_way() {
+    let scene = Scene::without_waiters(true);
+    let hinted = || {
+        scene.desk.hint(&scene.request.name);
+        scene.desk.take_due(scene.desk.sys.now()).len()
+    };
+    let closed = block_on(scene.slow.gate.acquire()).unwrap();
+    scene.come();
+    assert_eq!((scene.next(), hinted()), ("sent", 0), "its first ask");
+    drop(closed);
+    assert_eq!(scene.next(), "answered");
+    let closed = block_on(scene.slow.gate.acquire()).unwrap();
+    assert_eq!((scene.next(), hinted()), ("sent", 0), "its heartbeat");
+    scene.give_back_before(closed, 1);
 }
 
 /// A server hands the lock over, crashes and loses it, and lets another have it; then it hears the
