@@ -95,12 +95,9 @@ if #ARGV[1] ~= 32 then
     return done
   end
   local now = math.floor(us / 1000)
-  -- The server collects garbage after each 50th script, and that one takes three times as long. A queue
-  -- leaves much behind, so who asks for a place does a part of it. The same in release.lua.
-  collectgarbage('step', 0)
-  local lives, claim, limit, rank, channel, due, till
+  local lives, claim, limit, rank, channel, due, till, terms
   -- A pattern that reads long words, and a number as a word of a command, cost more than most commands.
-  local match = string.match
+  local match, find = string.match, string.find
   -- Those who wait for one lock get their places together: all, or it is left to the functions below.
   for _, line in ipairs(lines) do
     local at = each * (line[1] - 1)
@@ -114,66 +111,67 @@ if #ARGV[1] ~= 32 then
     local queue = held and known[1] == held and call('ZRANGE', Q, '0', '0')
     local head, tombs = queue and queue[1], false
     if head and byte(head) ~= 120 then
-      -- Tombstones come last.
-      tombs = byte(call('ZRANGE', Q, '-1', '-1')[1]) == 120
+      tombs = call('ZCOUNT', Q, '1', '+inf') > 0
     elseif head and not none and call('ZSCORE', Q, head) - now * 4 > 3 then
       -- Nothing else is there, and none is over, for the functions below clear those away.
       head, tombs, none = nil, true, true
     end
     if queue and none == not head and (none or byte(head) ~= 120) then
-      local ahead, tokens = head and sub(head, 27) or '', {}
-      local fields = { 'k', 'z', 'a' .. ahead, 's' }
-      for index = 1, #line do
-        local token = sub(ARGV[3 + line[index]], 14, 45)
-        tokens[index], fields[4 + index] = token, 'w' .. token
-      end
+      local ahead, size = head and sub(head, 27) or '', #line
+      -- A list that grows is made anew each time it doubles. `unpack` gives these their room at once.
+      local tokens = { unpack(line) }
+      for index = 1, size do tokens[index] = sub(ARGV[3 + line[index]], 14, 45) end
       local count = 0
-      known = none and {} or call('HMGET', H, unpack(fields))
+      known = none and {} or call('HMGET', H, 'k', 'z', ahead, 's', unpack(tokens))
       -- Tombstones are no waiters.
       if not none then count = tombs and call('ZCOUNT', Q, '0', '0') or call('ZCARD', Q) end
+      -- The server collects garbage after each 50th script, and that one takes three times as long. The heartbeats
+      -- of a crowd leave much behind, so each does a part of it. A short queue would pay a twentieth of its hand-offs.
+      if count >= 100 then collectgarbage('step', 0) end
       if not lives then
         lives, claim, limit, rank, channel = match(wait, '^(%S+) (%S+) (%S+) (%S+) ()')
-        due, limit, channel = now + lives, tonumber(limit), sub(wait, channel)
+        due, limit = now + lives, limit + 0
         till = format('%.0f', due)
+        terms = till .. ' ' .. claim .. ' ' .. sub(wait, channel)
       end
       -- H and Q need not be kept for longer; whoever is first is alive; there is room.
-      local fine = none or tonumber(known[1] or 0) >= due + 1800000
-      local alive = none or tonumber(known[3] or 0) > now
-      local new, seen = 0, { [held] = true }
-      for index = 1, #tokens do
+      local fine = none or (known[1] or 0) - due >= 1800000
+      local alive = none or known[3] and match(known[3], '^%d+', 27) - now > 0
+      local new = 0
+      for index = 1, size do
         local token = tokens[index]
         alive = alive or token == ahead
         if not known[4 + index] then new = new + 1 end
-        fine = fine and alive and not seen[token] and (known[4 + index] or count + new <= limit)
+        for before = 1, index - 1 do fine = fine and tokens[before] ~= token end
+        fine = fine and alive and token ~= held and (known[4 + index] or count + new <= limit)
           and not (tombs and call('ZSCORE', Q, 'x' .. token))
-        seen[token] = true
       end
       if fine then
-        local places, entries = {}, tonumber(known[2] or 0) > due and { 'z', till } or {}
-        local seq = tonumber((none and call('HGET', H, 's') or known[4]) or 0)
+        local places, entries = { unpack(line, 1, 2 * new) }, { unpack(line, 1, 2 * size + 6) }
+        local seq = (none and call('HGET', H, 's') or known[4] or 0) + 0
         -- A "%d" has 32 bits on some servers.
         local whole = seq + new < 2147483648 and 'd' or '.0f'
-        local digits = '%016' .. whole
-        if new > 0 then entries[#entries + 1], entries[#entries + 2] = 's', format('%' .. whole, seq + new) end
+        local digits = rank .. '%016' .. whole
         -- Which of these is first in line.
-        local first = false
-        local terms = ' ' .. claim .. ' ' .. channel
-        for index = 1, #line do
+        local first, front, placed = false, head and sub(head, 1, 26), 0
+        for index = 1, size do
           local token, waiter, own = tokens[index], known[4 + index], ARGV[3 + line[index]]
           local place = waiter and sub(waiter, 1, 26)
           if not waiter then
             seq = seq + 1
-            place = rank .. format(digits, seq)
-            places[#places + 1], places[#places + 2] = '0', place .. token
+            place = format(digits, seq)
+            places[placed + 1], places[placed + 2], placed = '0', place .. token, placed + 2
           end
-          local entry = place .. terms .. sub(own, match(own, '^%S+ %S+()', 47))
-          entries[#entries + 1], entries[#entries + 2] = 'a' .. token, till
-          if entry ~= waiter then
-            entries[#entries + 1], entries[#entries + 2] = fields[4 + index], entry
-          end
-          if not head or place < sub(head, 1, 26) then head, ahead = place .. token, token end
+          -- Its profile is behind "grace 0".
+          entries[2 * index - 1] = token
+          entries[2 * index] = place .. terms .. sub(own, find(own, ' ', 47, true) + 2)
+          if not front or place < front then front, ahead = place, token end
           if ahead == token then first = line[index] end
         end
+        local words = 2 * size
+        local function put(field, value) entries[words + 1], entries[words + 2], words = field, value, words + 2 end
+        if new > 0 then put('s', format('%' .. whole, seq)) end
+        if (known[2] or 0) - due > 0 then put('z', till) end
         left = left - #line
         -- Who stands behind others has no use for it.
         local rest = first and call('PTTL', L)
@@ -181,8 +179,8 @@ if #ARGV[1] ~= 32 then
         local keep = lives + 3600000
         -- A tombstone may want Q for longer, and H and S last as long.
         if none and tombs then keep = math.max(keep, call('PTTL', Q)) end
-        if none then entries[#entries + 1], entries[#entries + 2] = 'k', format('%.0f', now + keep) end
-        call('HSET', H, unpack(entries))
+        if none then put('k', format('%.0f', now + keep)) end
+        call('HSET', H, unpack(entries, 1, words))
         if new > 0 then call('ZADD', Q, unpack(places)) end
         if none then
           call('PEXPIRE', H, keep)

@@ -20,8 +20,8 @@ local function crowded(s, limit)
   if due > now then return true end
   due = math.huge
   for _, entry in ipairs(call('ZRANGEBYSCORE', s.Q, 0, 0)) do
-    local till = tonumber(call('HGET', s.H, 'a' .. sub(entry, 27)) or 0)
-    if till > now then due = math.min(due, till) else strike(s, entry) end
+    local _, till = alive(s, sub(entry, 27))
+    if till then due = math.min(due, till) else strike(s, entry) end
   end
   if not first(s) then
     -- H went with the last of them, and Q may have: what was read of them is void.
@@ -38,24 +38,20 @@ local function taken(s, token, m, wait, span, who)
   local lives, claim, limit, rank, channel =
     string.match(wait, '^(%S+) (%S+) (%S+) (%S+) (%S+)$')
   lives = tonumber(lives)
-  local rest = ' ' .. claim .. ' ' .. channel .. ' ' .. string.match(m, '^%S+ %S+ (.*)$')
-  local known = s.q and call('HMGET', s.H, 'w' .. token, 'k') or { false, false }
+  local till = string.format('%.0f', now + lives)
+  local rest = till .. ' ' .. claim .. ' ' .. channel .. ' ' .. string.match(m, '^%S+ %S+ (.*)$')
+  local known = s.q and call('HMGET', s.H, token, 'k') or { false, false }
   if not known[1] then
     if crowded(s, tonumber(limit)) then return { 4, tonumber(limit) } end
     local place = rank .. string.format('%016.0f', call('HINCRBY', s.H, 's', 1))
-    call('HSET', s.H, 'w' .. token, place .. rest, 'a' .. token, now + lives)
+    call('HSET', s.H, token, place .. rest)
     call('ZADD', s.Q, 0, place .. token)
     s.changed = s.changed or not s.q
     s.q = true
     local due = tonumber(call('HGET', s.H, 'z') or 0)
-    if due > now + lives then call('HSET', s.H, 'z', now + lives) end
+    if due > now + lives then call('HSET', s.H, 'z', till) end
   else
-    local entry = sub(known[1], 1, 26) .. rest
-    if entry == known[1] then
-      call('HSET', s.H, 'a' .. token, now + lives)
-    else
-      call('HSET', s.H, 'w' .. token, entry, 'a' .. token, now + lives)
-    end
+    call('HSET', s.H, token, sub(known[1], 1, 26) .. rest)
   end
   keep(s, lives, not s.fresh and known[2])
   return head(s, token) == token and { 2, s.t and 1 or 2, span } or { 2 }

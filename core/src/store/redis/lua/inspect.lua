@@ -19,12 +19,10 @@ local function inspect(s)
   local seen, waiting = { kind, s.f, left(s), tonumber(grace), tonumber(claimed), profile, 0 }, 0
   if kind == 3 then seen = { 3, several, all, 0, 0, '', 0 } end
   for _, entry in ipairs(s.q and not ARGV[2] and call('ZRANGEBYSCORE', s.Q, 0, 0) or {}) do
-    local token = sub(entry, 27)
-    local till = tonumber(call('HGET', s.H, 'a' .. token) or 0)
-    if till > now then
+    local waiter, till = alive(s, sub(entry, 27))
+    if waiter then
       waiting = waiting + 1
       if waiting <= tonumber(ARGV[1]) then
-        local waiter = call('HGET', s.H, 'w' .. token) or ''
         seen[#seen + 1] = till - now
         seen[#seen + 1] = string.match(waiter, '^%S+ %S+ %S+ (.*)$') or ''
       end
@@ -36,16 +34,16 @@ end
 
 local answers = {}
 for index = 1, #KEYS / EACH do
-  local token, known = ARGV[1 + index], {}
+  local token = ARGV[1 + index]
   -- Of one that waits no more nothing else is read: most that are asked about may be such.
-  if token then known = call('HMGET', KEYS[EACH * (index - 1) + 3], 'a' .. token, 'w' .. token) end
-  if token and tonumber(known[1] or 0) <= now then
+  local waiter = token and alive({ H = KEYS[EACH * (index - 1) + 3] }, token)
+  if token and not waiter then
     answers[index] = {}
   else
     local s = load(index)
     answers[index] = inspect(s)
     if token then
-      local rank, profile = string.match(known[2] or '', '^(..........)%S+ %S+ %S+ (.*)$')
+      local rank, profile = string.match(waiter, '^(..........)%S+ %S+ %S+ (.*)$')
       answers[index] = s.q and rank and { answers[index], rank, profile } or {}
     end
   end

@@ -178,10 +178,8 @@ local function make()
       local entry = call('ZRANGE', s.Q, skip, skip)[1]
       if not entry or string.byte(entry) == 120 then return nil end
       local token = sub(entry, 27)
-      local known = call('HMGET', s.H, 'a' .. token, 'w' .. token)
-      if tonumber(known[1] or 0) > now then
-        return token, known[2], tag_of(string.match(known[2], '^%S+ %S+ %S+ (.*)$') or '')
-      end
+      local waiter = alive(s, token)
+      if waiter then return token, waiter, tag_of(string.match(waiter, '^%S+ %S+ %S+ (.*)$') or '') end
       strike(s, entry)
     end
   end
@@ -197,7 +195,7 @@ local function make()
   -- Grants the lock to a waiter if it can be told.
   local function hand(s, token, waiter, tag, deaf)
     if tag == 'x' then return hand_to(s, token, waiter, deaf) end
-    local place, claim, channel, profile = string.match(waiter, '^(%S+) (%d+)%S* (%S+) (.*)$')
+    local claim, channel, profile = string.match(waiter, '^%S+ (%d+)%S* (%S+) (.*)$')
     if deaf[channel] then return false end
     local fence = tag == 's' and epoch(s) or next_fence(s)
     local word = token .. ' ' .. string.format('%.0f', fence) .. ' ' .. claim
@@ -205,7 +203,7 @@ local function make()
       deaf[channel] = true
       return false
     end
-    strike(s, place .. token)
+    strike(s, sub(waiter, 1, 26) .. token)
     set(s, {
       token = token, till = now + claim, f = fence, grace = 0, claimed = '1', profile = profile,
       tag = tag,
@@ -238,10 +236,10 @@ local function make()
       if token == caller then
         waits = true
       else
-        local known = call('HMGET', s.H, 'a' .. token, 'w' .. token)
-        if tonumber(known[1] or 0) <= now then
+        local waiter = alive(s, token)
+        if not waiter then
           strike(s, list[index])
-        elseif hand(s, token, known[2], 's', deaf) then
+        elseif hand(s, token, waiter, 's', deaf) then
           granted = true
         end
       end
@@ -411,7 +409,7 @@ local function make()
     end
     if not holder then return { 3, -2, '' } end
     if wait ~= '' then
-      local known = s.q and call('HGET', s.H, 'w' .. token)
+      local known = s.q and call('HGET', s.H, token)
       local other = known and tag_of(string.match(known, '^%S+ %S+ %S+ (.*)$') or '')
       if other and other ~= tag then
         leave(s, token)
@@ -428,9 +426,9 @@ local function make()
     local refused
     m, refused = follow(s, m)
     local tag, holder = tag_of(string.match(m, '^%S+ %S+ (.*)$')), live(s)
-    local known = s.q and call('HMGET', s.H, 'a' .. token, 'w' .. token) or {}
-    if tonumber(known[1] or 0) > now then
-      local waits = tag_of(string.match(known[2], '^%S+ %S+ %S+ (.*)$') or '')
+    local waiter = s.q and alive(s, token)
+    if waiter then
+      local waits = tag_of(string.match(waiter, '^%S+ %S+ %S+ (.*)$') or '')
       if waits ~= tag then
         leave(s, token)
         pass(s, holder)
@@ -549,7 +547,7 @@ local function make()
       change(field, call('HGET', s.H, field))
     end
     for _, entry in ipairs(call('ZRANGEBYSCORE', s.Q, 0, 0)) do
-      local field = 'w' .. sub(entry, 27)
+      local field = sub(entry, 27)
       if not change(field, call('HGET', s.H, field)) then strike(s, entry) end
     end
     if s.one then s.one = one(s) end

@@ -11,10 +11,9 @@
 --      word of it, 13 digits; its token, 32; a space, or "+" where the 15 fences after the last are of
 --      those who may hold its tenure in turn; then "grace claimed profile". Counts only while L has that
 --      token
---   H  hash, while anyone waits: w<token> "place claim channel profile", the claim with "/16" behind it
---      where so many fences are wanted, a<token> until when it is
---      alive, s last place given out, z when the next of them may be found dead, k until when H and
---      Q are kept
+--   H  hash, while anyone waits: <token> its place, 26 digits, and then "until when it is alive, claim,
+--      channel, profile", the claim with "/16" behind it where so many fences are wanted; s last place
+--      given out, z when the next of them may be found dead, k until when H and Q are kept
 --   Q  sorted set: the waiters by rank and arrival at score 0, each entry ending in the token; and
 --      x<token> for each tombstone, at end * 4 + kind
 -- All times are in ms of the server's clock. L ends on its own, the others half an hour to an hour later, for renewals
@@ -155,10 +154,16 @@ local function shown(s)
   return s.t and string.match(s.m, '^%S+ %S+ (.*)$') or ''
 end
 
+-- What H has of a waiter that is alive, and until when it is.
+local function alive(s, token)
+  local waiter = call('HGET', s.H, token)
+  local till = waiter and tonumber(string.match(waiter, '^%d+', 27))
+  if till and till > now then return waiter, till end
+end
+
 local function strike(s, entry)
-  local token = sub(entry, 27)
   call('ZREM', s.Q, entry)
-  call('HDEL', s.H, 'w' .. token, 'a' .. token)
+  call('HDEL', s.H, sub(entry, 27))
   s.changed = true
 end
 
@@ -174,7 +179,7 @@ local function first(s)
 end
 
 local function leave(s, token)
-  local waiter = s.q and call('HGET', s.H, 'w' .. token)
+  local waiter = s.q and call('HGET', s.H, token)
   if not waiter then return false end
   strike(s, sub(waiter, 1, 26) .. token)
   first(s)
@@ -189,8 +194,8 @@ local function head(s, living)
     if not entry then return nil end
     local token = sub(entry, 27)
     if token == living then return token end
-    local known = call('HMGET', s.H, 'a' .. token, 'w' .. token)
-    if tonumber(known[1] or 0) > now then return token, known[2] end
+    local waiter = alive(s, token)
+    if waiter then return token, waiter end
     strike(s, entry)
   end
 end
@@ -204,7 +209,7 @@ end
 
 -- Grants the lock to a waiter if it can be told. If not, its client may be connecting anew.
 local function hand_to(s, token, waiter, deaf)
-  local place, claim, channel, profile = string.match(waiter, '^(%S+) (%S+) (%S+) (.*)$')
+  local claim, channel, profile = string.match(waiter, '^%S+ (%S+) (%S+) (.*)$')
   local alone
   if dual then channel, alone = dual.ear(s, channel) end
   if not channel or deaf[channel] then return false end
@@ -214,7 +219,7 @@ local function hand_to(s, token, waiter, deaf)
     deaf[channel] = true
     return false
   end
-  strike(s, place .. token)
+  strike(s, sub(waiter, 1, 26) .. token)
   first(s)
   grant(s, token, fence, tonumber(span), '0 1 ' .. profile, alone)
   return true
@@ -231,8 +236,8 @@ local function pass_on(s, caller)
     if string.byte(entry) == 120 then return nil end
     token = sub(entry, 27)
     if token == caller then return token end
-    local known = call('HMGET', s.H, 'a' .. token, 'w' .. token)
-    if tonumber(known[1] or 0) > now and hand_to(s, token, known[2], deaf) then return token end
+    waiter = alive(s, token)
+    if waiter and hand_to(s, token, waiter, deaf) then return token end
   end
 end
 

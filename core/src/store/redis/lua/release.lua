@@ -24,13 +24,9 @@ if #KEYS == 4 then
     local s = both[2] or call('GET', S)
     -- Those who held it before are first in line still. Of the others as many as of this client, and one: it is
     -- likely that no more are the next one's.
-    local queue, gone = call('ZRANGE', Q, '0', whole(math.min(2 * turns + 1, turns + 15))), {}
-    for at = 1, turns do
-      local turn = sub(queue[at] or '', 27)
-      if turn ~= ARGV[at] then break end
-      gone[2 * at - 1], gone[2 * at], done[at] = 'a' .. turn, 'w' .. turn, 2
-    end
-    local head, other = #gone == 2 * turns and queue[turns + 1], queue[turns + 2]
+    local queue = call('ZRANGE', Q, '0', whole(math.min(2 * turns + 1, turns + 15)))
+    local head, other = queue[turns + 1], queue[turns + 2]
+    for at = 1, turns do head = head and sub(queue[at], 27) == ARGV[at] and head end
     local waits = head and string.byte(head) ~= 120
     if not s or string.byte(s) ~= 49 or sub(s, 31, 62) ~= token then
       waits = false
@@ -40,53 +36,53 @@ if #KEYS == 4 then
       return 1
     end
     if waits then
-      -- As in acquire.lua.
-      collectgarbage('step', 0)
       local next = sub(head, 27)
-      local time, known = redis.call('TIME'), call('HMGET', H, 'a' .. next, 'w' .. next, 'k')
+      local time, known = redis.call('TIME'), call('HMGET', H, next, 'k')
       local clock = time[1] * 1000000 + time[2]
       local now = math.floor(clock / 1000)
-      local waiter = known[2] or ''
-      local claim, count, channel, profile = string.match(waiter, '^(%d+)/?(%d*) (%S+) ()', 28)
+      local waiter, kept = known[1] or '', known[2]
+      local till, claim, count, channel, profile = string.match(waiter, '^(%d+) (%d+)/?(%d*) (%S+) ()', 27)
       local fence = sub(s, 2, 17) + (sub(s, 63, 63) == '+' and 15 or 0) + (tonumber(count) or 1)
       local last = math.max(fence, clock)
-      if claim and known[3] and tonumber(known[1] or 0) > now and last <= 9007199254740991 then
+      if till and kept and till - now > 0 and last <= 9007199254740991 then
         local digits = time[1] .. sub('00000' .. time[2], -6)
         fence = last == clock and #digits == 16 and digits or format('%016.0f', last)
-        local words = { next, sub(fence, string.match(fence, '^0*()')), claim }
+        local word = next .. ' ' .. (fence == digits and fence or format('%.0f', last)) .. ' ' .. claim
         -- Tokens of one client begin alike.
         local client = sub(next, 1, 8)
-        if count == '' and sub(other or '', 27, 34) == client then
+        local near = count == '' and sub(other or '', 27, 34) == client
+        if near then
           -- Those of the same client behind it, and whether others follow.
           if #queue == 2 * turns + 2 and sub(queue[#queue], 27, 34) == client then
             queue = call('ZRANGE', Q, '0', whole(turns + 15))
           end
           for at = turns + 2, #queue do
-            local near = sub(queue[at], 27)
-            if sub(near, 1, 8) ~= client then
-              if string.byte(queue[at]) ~= 120 then words[#words + 1] = '+' end
+            if sub(queue[at], 27, 34) ~= client then
+              if string.byte(queue[at]) ~= 120 then word = word .. ' +' end
               break
             end
-            words[#words + 1] = near
+            word = word .. ' ' .. sub(queue[at], 27)
           end
         end
         -- As `tell` in lock.lua, this is a write before it.
         call('ZREMRANGEBYRANK', Q, '0', whole(turns))
-        local heard = redis.pcall('PUBLISH', channel, table.concat(words, ' '))
+        local heard = redis.pcall('PUBLISH', channel, word)
         if type(heard) == 'number' and heard > 0 then
           local flag = other and '1' or '0'
           if other and string.byte(other) ~= 120 then
-            call('HDEL', H, 'a' .. next, 'w' .. next, unpack(gone))
+            call('HDEL', H, next, unpack(ARGV, 1, turns))
           else
             call('DEL', H)
           end
           local span, ahead = claim - 1, math.floor(last / 1000) - now
           call('SET', L, next, 'PX', whole(math.max(span, 1)))
-          local keep = math.max(math.max(span + 1, ahead) + 3600000, other and known[3] - now or 0)
+          local keep = math.max(math.max(span + 1, ahead) + 3600000, other and kept - now or 0)
           local lasts = format(span < 2147483648 and '%013d' or '%013.0f', span - ahead)
-          local note = next .. (words[4] and '+0 1 ' or ' 0 1 ') .. sub(waiter, profile)
+          local note = next .. (near and '+0 1 ' or ' 0 1 ') .. sub(waiter, profile)
           call('SET', S, flag .. fence .. lasts .. note, 'PX', whole(keep))
           if turns == 0 then return 1 end
+          done = { unpack(ARGV) }
+          for at = 1, turns do done[at] = 2 end
           done[turns + 1] = 1
           return done
         end
@@ -95,10 +91,9 @@ if #KEYS == 4 then
         local places = {}
         for at = 1, turns + 1 do places[2 * at - 1], places[2 * at] = '0', queue[at] end
         call('ZADD', Q, unpack(places))
-        if not other then call('PEXPIRE', Q, whole(known[3] - now)) end
+        if not other then call('PEXPIRE', Q, whole(kept - now)) end
       end
     end
-    done = {}
   end
 else
   local call, held, queues, free, each = redis.call, {}, {}, #KEYS <= 16000, #KEYS / #ARGV
