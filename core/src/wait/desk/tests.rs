@@ -271,23 +271,31 @@ fn a_neighbour_with_a_lost_ask_is_handed_no_lock() {
     }
 }
 
-/// The same where no tombstone keeps it out: its grant is given back when it comes. Found by the simulator, with a
-/// server whose clock stepped ahead.
+/// The same where no tombstone keeps it out: its grant, or its place in the queue, is given back when it comes. Found
+/// by the simulator, with a server whose clock stepped ahead.
 #[test]
 fn a_heartbeat_that_comes_after_its_end_is_undone() {
-    let scene = Scene::without_waiters(false);
-    let mut waits = Box::pin(scene.attempt.acquire(&scene.request));
-    assert!(waits.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-    assert_eq!((scene.next(), scene.next()), ("sent", "answered"), "its first ask");
-    let closed = block_on(scene.slow.gate.acquire()).unwrap();
-    assert_eq!(scene.next(), "sent", "its heartbeat");
-    drop(waits);
-    assert_eq!(scene.next(), "released", "its end");
-    scene.give_back();
-    drop(closed);
-    assert_eq!((scene.next(), scene.next()), ("answered", "released"), "for nobody");
-    let next = block_on(scene.holder.acquire(std::slice::from_ref(&scene.held), How::EachAlone));
-    assert!(matches!(next.unwrap()[0], Answer::Granted { .. }));
+    for finds_it_free in [true, false] {
+        let scene = Scene::without_waiters(false);
+        let mut waits = Box::pin(scene.attempt.acquire(&scene.request));
+        assert!(waits.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        assert_eq!((scene.next(), scene.next()), ("sent", "answered"), "its first ask");
+        let closed = block_on(scene.slow.gate.acquire()).unwrap();
+        assert_eq!(scene.next(), "sent", "its heartbeat");
+        drop(waits);
+        assert_eq!(scene.next(), "released", "its end");
+        if finds_it_free {
+            scene.give_back();
+        }
+        drop(closed);
+        assert_eq!((scene.next(), scene.next()), ("answered", "released"), "for nobody");
+        if !finds_it_free {
+            scene.give_back();
+        }
+        let asks = std::slice::from_ref(&scene.held);
+        let next = block_on(scene.holder.acquire(asks, How::EachAlone)).unwrap();
+        assert!(matches!(next[0], Answer::Granted { .. }), "free: {finds_it_free}, {next:?}");
+    }
 }
 
 /// The answer to a second ask would find the waiter gone from the desk, and have its lock given back under it.
