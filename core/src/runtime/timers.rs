@@ -19,6 +19,12 @@ use tokio::sync::Notify;
 use super::nap::Nap;
 use crate::sys::{BootClock, BootTime, Clock};
 
+/// While short limits are set and dropped, as by a lock that goes from hand to hand, the schedule is looked at this often:
+/// then none that is at least as long wakes a thread, which costs more than to wake by oneself, and stirs up others.
+const TICK: Duration = Duration::from_millis(10);
+/// A longer limit wakes a thread seldom enough.
+const SHORT: Duration = Duration::from_millis(50);
+
 /// The sleeps of one pool.
 #[derive(Default)]
 pub(super) struct Timers {
@@ -31,12 +37,14 @@ struct State {
     sleeps: BTreeMap<(BootTime, u64), Waker>,
     last_id: u64,
     nap: Nap,
+    /// Whether a short sleep was dropped before its end since the last look.
+    lively: bool,
 }
 
 impl Timers {
     /// Completes at `until`.
     pub(super) fn sleep_until(self: &Arc<Self>, until: BootTime) -> Sleep {
-        Sleep { timers: Arc::clone(self), until, id: None }
+        Sleep { timers: Arc::clone(self), until, id: None, short: false }
     }
 
     /// Wakes sleeps when they are due, for ever. To be run on the pool.
@@ -54,6 +62,7 @@ impl Timers {
                     due.push(first.remove());
                 }
                 let next = state.sleeps.keys().next().map_or(BootTime::NEVER, |(at, _)| *at);
+                let nap = if std::mem::take(&mut state.lively) { TICK } else { nap };
                 let end = next.min(now + nap);
                 state.nap = Nap::until(end);
                 end.since(now)
@@ -77,6 +86,7 @@ pub(super) struct Sleep {
     timers: Arc<Timers>,
     until: BootTime,
     id: Option<u64>,
+    short: bool,
 }
 
 impl Future for Sleep {
@@ -87,6 +97,7 @@ impl Future for Sleep {
             return Poll::Ready(());
         }
         let this = &mut *self;
+        this.short = this.until.since(now) < SHORT;
         let mut state = this.timers.state();
         let id = *this.id.get_or_insert_with(|| {
             state.last_id += 1;
@@ -105,7 +116,10 @@ impl Future for Sleep {
 impl Drop for Sleep {
     fn drop(&mut self) {
         if let Some(id) = self.id {
-            let waker = self.timers.state().sleeps.remove(&(self.until, id));
+            let mut state = self.timers.state();
+            let waker = state.sleeps.remove(&(self.until, id));
+            state.lively |= self.short && waker.is_some();
+            drop(state);
             drop(waker);
         }
     }
@@ -117,10 +131,36 @@ mod tests {
 
     use super::*;
 
+    const LONG: Duration = Duration::from_secs(20);
+
+    #[test]
+    fn it_wakes_by_itself_only_while_short_limits_are_dropped() {
+        let timers = Arc::<Timers>::default();
+        let runtime = Builder::new_current_thread().enable_time().build().expect("a runtime");
+        let _entered = runtime.enter();
+        let mut run = Box::pin(Arc::clone(&timers).run(LONG));
+        let context = || Context::from_waker(Waker::noop());
+        let set_and_drop = |span| {
+            let sleep = || Box::pin(timers.sleep_until(BootClock.now() + span));
+            // A busy machine may have it over before it is set.
+            while sleep().as_mut().poll(&mut context()).is_ready() {}
+        };
+        let mut must_be_woken = || {
+            let before = BootClock.now();
+            assert!(run.as_mut().poll(&mut context()).is_pending());
+            timers.state().nap.is_too_long_for(BootClock.now() + TICK, before)
+        };
+        set_and_drop(LONG);
+        assert!(must_be_woken(), "long limits");
+        set_and_drop(TICK);
+        assert!(!must_be_woken(), "a short one");
+        timers.nearer.notify_one();
+        assert!(must_be_woken(), "none since");
+    }
+
     /// The runtime's clock stood still meanwhile: what was left of its nap is still to come.
     #[test]
     fn what_is_set_after_the_machine_was_suspended_ends_in_time() {
-        const LONG: Duration = Duration::from_secs(20);
         let timers = Arc::<Timers>::default();
         let runtime = Builder::new_current_thread().enable_time().build().expect("a runtime");
         runtime.block_on(async {
