@@ -121,7 +121,27 @@ fn it_does_not_wait_for_long_where_the_last_of_them_keeps_the_lock() {
     assert_eq!(stage.view("hot").waiting, there + 1);
 }
 
-/// A wait that is shorter than that ends in time, with no place in the queue.
+/// The last holder asks anew when its release is answered, not before.
+#[test]
+fn it_waits_on_for_the_answer_to_their_release_but_not_for_long() {
+    for answered in [true, false] {
+        let (stage, last, _other) = handed_on();
+        let mut again = waiting(&stage, hot(&stage.client));
+        let mut release = Box::pin(last.release());
+        assert!(stage.world.poll_once(release.as_mut()).is_pending());
+        assert!(is_waiting(&stage, &mut again));
+        assert_eq!(stage.view("hot").waiting, 0, "the other holds it, and nobody has asked");
+        if answered {
+            stage.world.run(release);
+        } else {
+            stage.world.advance(IN_TURN);
+        }
+        assert!(is_waiting(&stage, &mut again));
+        assert_eq!(stage.view("hot").waiting, 1, "answered: {answered}");
+    }
+}
+
+/// A wait that is shorter than these ends in time, with no place in the queue.
 #[test]
 fn a_short_wait_is_not_kept_from_its_end() {
     let (stage, _holder, _first) = one_waits();

@@ -67,9 +67,7 @@ impl Lease {
         let found = poll_fn(|context| {
             let found = done.as_mut().poll(context);
             // The request is on its way: the next one's comes after it.
-            if found.is_ready() || !ending.next_may_wait() {
-                ending.tell_next();
-            }
+            ending.tell_next();
             found
         });
         let found = Release::of_all(&found.await);
@@ -144,10 +142,6 @@ impl Ending<'_> {
     /// All that is to be given back; the tenure last, for then the lock is the next one's.
     fn holds(&self) -> impl Iterator<Item = Hold> {
         self.turns.iter().flat_map(Unsure::holds).chain([self.held.hold()]).cloned()
-    }
-
-    fn next_may_wait(&self) -> bool {
-        self.after.is_some_and(|(after, _)| after.may_wait())
     }
 
     fn tell_next(&mut self) {

@@ -34,14 +34,6 @@ impl After {
         }
     }
 
-    /// Whether the next of those who wait here may be told as late as when the store has the tenure back.
-    pub(crate) fn may_wait(&self) -> bool {
-        match self {
-            Self::Cohort(_) => false,
-            Self::Run(run) => run.may_wait(),
-        }
-    }
-
     /// The tenure is on its way back to the store: has the next of those who wait here ask for the lock.
     pub(crate) fn next(&self, name: &Name, live: &Live) {
         match self {

@@ -154,11 +154,12 @@ impl Attempt {
         let shares = joins
             && options.wait != Patience::None
             && !self.desk.store().capabilities().local_clock;
-        let behind_own = shares && self.desk.lines.come(sys, &request.name, give_up).await;
+        let lines = &self.desk.lines;
+        let coming = if shares { lines.come(sys, &request.name, give_up).await } else { None };
         let mut ask = ask_of(self, request);
         if let Some(wait) = &mut ask.wait {
             wait.fences = cohort.unwrap_or(1);
-            wait.behind_own = behind_own;
+            wait.behind_own = coming.is_some();
         }
         let mut unsure = Unsure::new(self, &ask)?;
         let mut strays = false;

@@ -36,7 +36,7 @@ struct Line {
     followed: usize,
     /// Of both, those that were handed on.
     handed: usize,
-    /// About to ask.
+    /// Those who ask with others, or are about to.
     coming: usize,
     go: Arc<Notify>,
 }
@@ -63,20 +63,25 @@ impl Lines {
         Place(Inherited::new((Arc::clone(self), name.clone(), among)))
     }
 
-    /// Waits until those who ask for the lock should do so together. False where nobody of this client waits
-    /// for it or hands it on.
-    pub(super) async fn come(self: &Arc<Self>, sys: &Sys, name: &Name, give_up: BootTime) -> bool {
-        let (go, most) = match self.locked().get(name) {
-            None => return false,
-            Some(line) if line.is_open() => return true,
-            Some(line) => {
-                let most = if line.handed > 0 { IN_TURN } else { TOGETHER };
-                (Arc::clone(&line.go).notified_owned(), most)
-            }
+    /// Waits until those who ask for the lock should do so together; the next who comes sees this one for as long as it
+    /// keeps the place. None where nobody of this client waits for the lock or hands it on.
+    pub(super) async fn come(
+        self: &Arc<Self>,
+        sys: &Sys,
+        name: &Name,
+        give_up: BootTime,
+    ) -> Option<Place> {
+        let closed = {
+            let lines = self.locked();
+            let line = lines.get(name)?;
+            let most = if line.handed > 0 { IN_TURN } else { TOGETHER };
+            (!line.is_open()).then(|| (Arc::clone(&line.go).notified_owned(), most))
         };
-        let _coming = self.stand(name, |line| &mut line.coming);
-        within(sys, give_up.min(sys.now() + most), go).await;
-        true
+        let coming = self.stand(name, |line| &mut line.coming);
+        if let Some((go, most)) = closed {
+            within(sys, give_up.min(sys.now() + most), go).await;
+        }
+        Some(coming)
     }
 
     fn locked(&self) -> MutexGuard<'_, HashMap<Name, Line>> {

@@ -28,8 +28,6 @@ const SPAN: Duration = Duration::from_millis(1);
 /// Those who may have a tenure after its first holder, and those who had it.
 pub(crate) struct Run {
     until: BootTime,
-    /// Whether others than this client's waiters stand behind it.
-    followed: bool,
     state: Mutex<State>,
 }
 
@@ -52,7 +50,7 @@ impl Run {
         behind.reverse();
         let places = [Some(lines.run(&held.hold().name, followed)), None];
         let state = State { behind, fence: held.fence(), turns: Vec::new(), places };
-        Self { until: now + SPAN, followed, state: Mutex::new(state) }
+        Self { until: now + SPAN, state: Mutex::new(state) }
     }
 
     /// Hands the tenure, whose last lease was left, to the next in the queue. False where the store is to do so.
@@ -92,11 +90,6 @@ impl Run {
     /// What stands for those who held the tenure, in their order.
     pub(crate) fn end(&self) -> Vec<Unsure> {
         std::mem::take(&mut self.state().turns)
-    }
-
-    /// Whether those who ask for the lock anew may do so together with its last holder: others go first anyway.
-    pub(super) fn may_wait(&self) -> bool {
-        self.followed
     }
 
     /// The tenure is on its way back to the store.

@@ -19,6 +19,7 @@ mod reader;
 #[path = "driven.rs"]
 mod reader;
 mod resp;
+mod returns;
 mod script;
 mod session;
 mod store;

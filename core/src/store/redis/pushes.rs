@@ -10,6 +10,9 @@ use crate::Name;
 use crate::store::{Grant, Pushed};
 use crate::sys::{Sys, Token};
 
+/// So many digits of an entry of the queue come before its token.
+const PLACE: usize = 26;
+
 /// Takes the server's pushes to the client.
 pub(super) struct Pushes {
     /// Whom to tell.
@@ -69,7 +72,7 @@ impl Ear for Pushes {
     }
 }
 
-/// "token fence claim", the tokens of those behind, and "+" where others follow, as release.lua tells it.
+/// "token fence claim", the queue's entries of those behind, and "+" where others follow, as release.lua tells it.
 fn grant(word: &[u8]) -> Option<Grant> {
     let word = std::str::from_utf8(word).ok()?;
     let named = word.strip_suffix(" +");
@@ -81,6 +84,6 @@ fn grant(word: &[u8]) -> Option<Grant> {
     };
     let (first, fence, _claim) =
         (token(parts.next()?)?, parts.next()?.parse().ok()?, parts.next()?);
-    let behind = parts.map(token).collect::<Option<_>>()?;
+    let behind = parts.map(|entry| token(entry.get(PLACE..)?)).collect::<Option<_>>()?;
     Some(Grant { token: first, fence, claim_until: None, behind, followed })
 }

@@ -9,6 +9,7 @@ use super::keys::Places;
 use super::link::{Dial, Purpose};
 use super::pushes::{Heard, Pushes};
 use super::resp::{self, Value};
+use super::returns::Returns;
 use super::script::{ASKS, Call, Once, Script, Scripts, waiters_of_both};
 use super::session::{Session, refused};
 use super::words::{
@@ -84,6 +85,7 @@ pub struct RedisStore {
     /// Where watchers of cells are told: where waiters of one lock are.
     pub(super) whole: String,
     ear: Arc<Pushes>,
+    returns: Arc<Returns>,
     pub(super) requests: Session,
     pub(super) renewals: Session,
     capabilities: Capabilities,
@@ -138,7 +140,19 @@ impl RedisStore {
             survives: Survives { holder_crash: true, store_restart: false, clock_step: false },
         };
         let sys = sys.clone();
-        Self { sys, places, scripts, channel, whole, ear, requests, renewals, capabilities }
+        let returns = Arc::default();
+        Self {
+            sys,
+            places,
+            scripts,
+            channel,
+            whole,
+            ear,
+            returns,
+            requests,
+            renewals,
+            capabilities,
+        }
     }
 
     /// Calls `script`, which the server may not know yet. With `again`, once more where the
@@ -213,6 +227,9 @@ impl RedisStore {
             };
             call
         };
+        if call.patient {
+            self.returns.over(&self.sys, &asks[0].name).await;
+        }
         let script = if exclusive { &self.scripts.acquire } else { &self.scripts.acquire_any };
         let value = self.call(&self.requests, script, &call, &mut false).await?;
         let glance = || self.sys.jitter(GLANCE);
@@ -289,7 +306,12 @@ impl RedisStore {
             }
             call
         };
+        let _on_its_way = call.apart.then(|| self.returns.begin(&holds[0].name));
         let value = self.call(&self.requests, &self.scripts.release, &call, &mut again).await?;
+        if value.text() == Some(b"in turn") {
+            let turns = std::iter::repeat_n(Released::LeftQueue, holds.len() - 1);
+            return Ok(turns.chain([Released::Released]).collect());
+        }
         each(&value, holds, |_, value| match released(value)? {
             Released::NotHeld if !again => Some(Released::Released),
             released => Some(released),

@@ -17,6 +17,10 @@ use crate::{Error, ErrorKind, LostReason, Name, Owner, Profile, Result};
 /// `glance` says when to look again at the lock of another library.
 pub(super) fn answer(ask: &Ask, value: &Value, glance: impl Fn() -> Duration) -> Option<Answer> {
     let stored_for = ask.ttl + ask.grace;
+    let behind = || Some(Answer::Queued { first: false, look_again_in: ask.wait?.heartbeat });
+    if value.text() == Some(b"queued") {
+        return behind();
+    }
     if let Some(fence) = value.text() {
         // Never a number, which is what another script answers: a grant must not be a reply gone
         // astray.
@@ -26,7 +30,7 @@ pub(super) fn answer(ask: &Ask, value: &Value, glance: impl Fn() -> Duration) ->
     let (code, rest) = value.list()?.split_first()?;
     Some(match (code.int()?, rest) {
         (1, [fence]) => Answer::Granted { fence: u64::try_from(fence.int()?).ok()?, stored_for },
-        (2, []) => Answer::Queued { first: false, look_again_in: ask.wait.as_ref()?.heartbeat },
+        (2, []) => behind()?,
         (2, [code, left]) => {
             let heartbeat = ask.wait.as_ref()?.heartbeat;
             let look = if code.int()? == 2 { glance().min(heartbeat) } else { heartbeat };

@@ -5,7 +5,8 @@
 -- Or five for each lock: token, ms to keep less 1, ms for S, that, "alive …"; and one more at the end: "all"
 -- for all or nothing, "held" for what the tokens hold already.
 --
--- Answers a fence, which all have; a list with one answer, which all have; or for each ask that or:
+-- Answers a fence, which all have; "queued", where all are and none is first, for a list costs the server as much as a
+-- command; or for each ask a fence or:
 -- {1, fence} granted, {2} queued, {2, 1, left} for the first in line behind a holder of ours, {2, 2, left} behind
 -- another library's; {3, left, holder} busy, {4, limit} the queue is full,
 -- {5} cancelled, an error.
@@ -29,13 +30,18 @@ if #ARGV[1] ~= 32 then
   -- that is taken, by lock, and those that wait.
   local left, taken, lines
   -- Where several ask for one lock, it is held, as a rule: both L and S are wanted then.
-  local both = each == 0 and asks > 1 and call('MGET', KEYS[1], KEYS[2])
+  local both = each == 0 and asks > 1 and wait ~= '' and call('MGET', KEYS[1], KEYS[2])
   if both and not both[1] then both = false end
-  for index = 1, asks do
+  if both then
+    -- A list that grows is made anew each time it doubles. `unpack` gives it its room at once, here and below.
+    left, done, lines = asks, {}, { { unpack(ARGV, 4) } }
+    for index = 1, asks do lines[1][index] = index end
+  end
+  for index = 1, both and 0 or asks do
     local at, own = each * (index - 1), ARGV[3 + index]
     local L, S = KEYS[at + 1], KEYS[at + 2]
     local line, fine = left and taken[L], false
-    if not line and not both and fence < '9007199254740992' and call('SET', L, sub(own, 14, 45), 'NX', 'PX', span) then
+    if not line and fence < '9007199254740992' and call('SET', L, sub(own, 14, 45), 'NX', 'PX', span) then
       local s = redis.pcall('SET', S, '0' .. fence .. own, 'PX', keep, 'GET')
       local odd, tombs = s and s.err, false
       fine = not s
@@ -118,7 +124,6 @@ if #ARGV[1] ~= 32 then
     end
     if queue and none == not head and (none or byte(head) ~= 120) then
       local ahead, size = head and sub(head, 27) or '', #line
-      -- A list that grows is made anew each time it doubles. `unpack` gives these their room at once.
       local tokens = { unpack(line) }
       for index = 1, size do tokens[index] = sub(ARGV[3 + line[index]], 14, 45) end
       local count = 0
@@ -187,7 +192,7 @@ if #ARGV[1] ~= 32 then
           call('PEXPIRE', Q, keep)
           call('SET', S, '1' .. sub(s, 2), 'PX', math.max(keep, math.max(rest, sub(s, 2, 14) - now) + 3600000))
         end
-        if #line == asks and not first then return { { 2 } } end
+        if #line == asks and not first then return 'queued' end
         for index = 1, #line do done[line[index]] = { 2 } end
         if first then done[first] = { 2, 1, rest } end
       end

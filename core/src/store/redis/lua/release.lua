@@ -1,8 +1,8 @@
 -- ARGV: each token, with "ms of the tombstone " before it where it is to have one. KEYS for each, or once where
 -- all are of one lock: then the last holds it, and the others held the same tenure before (wait/run.rs). Or L and Q
 -- alone for each of three or more, as in acquire.lua: answers false where it is not as simple, and nothing was done.
--- Answers 1, where all were released, or for each token: 1 released, 2 left the queue, 3 neither held nor
--- waited, or an error.
+-- Answers 1, where all were released; "in turn", where the last was and the others left the queue; or for each token:
+-- 1 released, 2 left the queue, 3 neither held nor waited, or an error.
 --
 -- What comes most comes first, for the functions below cost more than all of this: locks that are
 -- held, alone and waited for by nobody, and one lock whose first waiter is alive and hears. S stays as
@@ -52,17 +52,14 @@ if #KEYS == 4 then
         local client = sub(next, 1, 8)
         local near = count == '' and sub(other or '', 27, 34) == client
         if near then
-          -- Those of the same client behind it, and whether others follow.
+          -- The entries of those of the same client behind it, and whether others follow.
           if #queue == 2 * turns + 2 and sub(queue[#queue], 27, 34) == client then
             queue = call('ZRANGE', Q, '0', whole(turns + 15))
           end
-          for at = turns + 2, #queue do
-            if sub(queue[at], 27, 34) ~= client then
-              if string.byte(queue[at]) ~= 120 then word = word .. ' +' end
-              break
-            end
-            word = word .. ' ' .. sub(queue[at], 27)
-          end
+          local past = turns + 3
+          while queue[past] and sub(queue[past], 27, 34) == client do past = past + 1 end
+          local followed = queue[past] and string.byte(queue[past]) ~= 120
+          word = word .. ' ' .. table.concat(queue, ' ', turns + 2, past - 1) .. (followed and ' +' or '')
         end
         -- As `tell` in lock.lua, this is a write before it.
         call('ZREMRANGEBYRANK', Q, '0', whole(turns))
@@ -80,11 +77,7 @@ if #KEYS == 4 then
           local lasts = format(span < 2147483648 and '%013d' or '%013.0f', span - ahead)
           local note = next .. (near and '+0 1 ' or ' 0 1 ') .. sub(waiter, profile)
           call('SET', S, flag .. fence .. lasts .. note, 'PX', whole(keep))
-          if turns == 0 then return 1 end
-          done = { unpack(ARGV) }
-          for at = 1, turns do done[at] = 2 end
-          done[turns + 1] = 1
-          return done
+          return turns == 0 and 1 or 'in turn'
         end
         -- Nobody heard it, or it is forbidden. All get their places back, and the functions below look for one who
         -- hears.
