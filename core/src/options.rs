@@ -168,6 +168,7 @@ impl LockOptions {
             priority: self.priority,
             fences: 1,
             behind_own: false,
+            after_own: false,
         })
     }
 }

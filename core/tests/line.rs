@@ -141,6 +141,25 @@ fn it_waits_on_for_the_answer_to_their_release_but_not_for_long() {
     }
 }
 
+/// There it would miss the next run, whose end would find nobody in the queue.
+#[test]
+fn it_does_not_wait_for_that_answer_where_its_own_are_next() {
+    let (stage, holder, mut first) = one_waits();
+    let mut second = waiting(&stage, hot(&stage.client));
+    stage.world.advance(TOGETHER);
+    assert!(is_waiting(&stage, &mut second));
+    stage.world.run(holder.release());
+    stage.world.run(granted(&stage, &mut first).release());
+    let last = granted(&stage, &mut second);
+    let (_next, mut behind) =
+        (waiting(&stage, hot(&stage.client)), waiting(&stage, hot(&stage.client)));
+    let mut release = Box::pin(last.release());
+    assert!(stage.world.poll_once(release.as_mut()).is_pending());
+    stage.world.advance(TOGETHER);
+    assert!(is_waiting(&stage, &mut behind));
+    assert_eq!(stage.view("hot").waiting, 1, "the next holds it, and this one has asked");
+}
+
 /// A wait that is shorter than these ends in time, with no place in the queue.
 #[test]
 fn a_short_wait_is_not_kept_from_its_end() {

@@ -105,9 +105,10 @@ fn what_an_attempt_holds_decides_what_it_may_hold_instead() {
 const END: u64 = 1 + TTL.as_secs() + GRACE.as_secs();
 
 fn waiting(attempt: u8, kind: Kind, alive_for: Duration) -> Ask {
-    let (max_queue, priority, fences, behind_own) = (9, 0, 1, false);
+    let (max_queue, priority, fences, behind_own, after_own) = (9, 0, 1, false, false);
     let (claim, heartbeat) = (TTL, TTL);
-    let wait = Wait { alive_for, claim, heartbeat, max_queue, priority, fences, behind_own };
+    let wait =
+        Wait { alive_for, claim, heartbeat, max_queue, priority, fences, behind_own, after_own };
     Ask { wait: Some(wait), ..ask(attempt, kind) }
 }
 

@@ -94,6 +94,9 @@ pub struct Wait {
     /// Whether others of the same client stand in the queue already: the request need not hurry, and may
     /// travel with theirs.
     pub behind_own: bool,
+    /// Whether its client had the lock from hand to hand, and it goes to another next: the request may wait for the
+    /// answer to that release, when the last holder can ask too.
+    pub after_own: bool,
 }
 
 impl Ask {

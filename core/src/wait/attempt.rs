@@ -155,11 +155,12 @@ impl Attempt {
             && options.wait != Patience::None
             && !self.desk.store().capabilities().local_clock;
         let lines = &self.desk.lines;
-        let coming = if shares { lines.come(sys, &request.name, give_up).await } else { None };
+        let came = if shares { lines.come(sys, &request.name, give_up).await } else { None };
         let mut ask = ask_of(self, request);
         if let Some(wait) = &mut ask.wait {
             wait.fences = cohort.unwrap_or(1);
-            wait.behind_own = coming.is_some();
+            wait.behind_own = came.is_some();
+            wait.after_own = came.as_ref().is_some_and(|came| came.after_own.is_some());
         }
         let mut unsure = Unsure::new(self, &ask)?;
         let mut strays = false;

@@ -36,9 +36,16 @@ struct Line {
     followed: usize,
     /// Of both, those that were handed on.
     handed: usize,
-    /// Those who ask with others, or are about to.
+    /// About to ask, or asking after a run that others followed.
     coming: usize,
     go: Arc<Notify>,
+}
+
+/// One who asks beside others of its client.
+pub(super) struct Came {
+    /// Where it came during a run that others wait behind: by this the run's last holder sees it, and asks with it. Not
+    /// otherwise: then the store is to hear of it before the run's end, or finds nobody to hand the lock to.
+    pub(super) after_own: Option<Place>,
 }
 
 impl Lines {
@@ -63,25 +70,24 @@ impl Lines {
         Place(Inherited::new((Arc::clone(self), name.clone(), among)))
     }
 
-    /// Waits until those who ask for the lock should do so together; the next who comes sees this one for as long as it
-    /// keeps the place. None where nobody of this client waits for the lock or hands it on.
+    /// Waits until those who ask for the lock should do so together. None where nobody of this client waits
+    /// for it or hands it on.
     pub(super) async fn come(
         self: &Arc<Self>,
         sys: &Sys,
         name: &Name,
         give_up: BootTime,
-    ) -> Option<Place> {
-        let closed = {
-            let lines = self.locked();
-            let line = lines.get(name)?;
-            let most = if line.handed > 0 { IN_TURN } else { TOGETHER };
-            (!line.is_open()).then(|| (Arc::clone(&line.go).notified_owned(), most))
+    ) -> Option<Came> {
+        let (go, most, followed) = match self.locked().get(name)? {
+            line if line.is_open() => return Some(Came { after_own: None }),
+            line => {
+                let most = if line.handed > 0 { IN_TURN } else { TOGETHER };
+                (Arc::clone(&line.go).notified_owned(), most, line.followed > 0)
+            }
         };
         let coming = self.stand(name, |line| &mut line.coming);
-        if let Some((go, most)) = closed {
-            within(sys, give_up.min(sys.now() + most), go).await;
-        }
-        Some(coming)
+        within(sys, give_up.min(sys.now() + most), go).await;
+        Some(Came { after_own: followed.then_some(coming) })
     }
 
     fn locked(&self) -> MutexGuard<'_, HashMap<Name, Line>> {

@@ -346,6 +346,7 @@ impl Queue {
             priority: 0,
             fences: 1,
             behind_own: false,
+            after_own: false,
         };
         Ask {
             name: self.name.clone(),

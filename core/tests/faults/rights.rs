@@ -170,6 +170,7 @@ fn waiting(sys: &Sys, max_queue: u32) -> Ask {
         priority: 0,
         fences: 1,
         behind_own: false,
+        after_own: false,
     };
     Ask { wait: Some(wait), ..ask_for(sys, "rights") }
 }

@@ -87,6 +87,7 @@ impl<'r> Scene<'r> {
             priority: 0,
             fences: 1,
             behind_own: false,
+            after_own: false,
         };
         Ask { wait: Some(wait), ..self.ask(name) }
     }

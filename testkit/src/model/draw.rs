@@ -179,6 +179,7 @@ impl Draw {
             priority,
             fences,
             behind_own: false,
+            after_own: false,
         });
         Try { name: self.name(), attempt, kind, ttl: self.ttl(), grace: millis(100), wait }
     }

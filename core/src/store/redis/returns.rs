@@ -1,8 +1,8 @@
 //! Tenures that several held in turn, while they are on their way back to the server.
 //!
-//! Their last holder asks anew, if at all, when its release is answered. The others make their asks ready meanwhile, when
-//! the client has nothing else to do, and send them with that one's: so they stay neighbours, and are one script. The trap:
-//! a server far away, for whose answer they must not wait long, since others may ask before them in that time.
+//! Their last holder asks anew, if at all, when its release is answered. Where another client is next, the others make their
+//! asks ready meanwhile, and send them with that one's: so they stay neighbours, and are one script. The trap: a server far
+//! away, for whose answer they must not wait long, since others may ask before them in that time.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -227,8 +227,10 @@ impl RedisStore {
             };
             call
         };
-        if call.patient {
-            self.returns.over(&self.sys, &asks[0].name).await;
+        if let [Ask { name, wait: Some(wait), .. }] = asks
+            && wait.after_own
+        {
+            self.returns.over(&self.sys, name).await;
         }
         let script = if exclusive { &self.scripts.acquire } else { &self.scripts.acquire_any };
         let value = self.call(&self.requests, script, &call, &mut false).await?;

@@ -221,8 +221,8 @@ pub(super) fn profile_text(ask: &Ask) -> String {
 /// Whether two asks have the same terms, as [`write_terms`] writes them.
 pub(super) fn same_terms(one: &Ask, other: &Ask) -> bool {
     // Who stands behind others of its client is not written.
-    let terms =
-        |ask: &Ask| (ask.ttl, ask.grace, ask.wait.map(|wait| Wait { behind_own: false, ..wait }));
+    let written = |wait| Wait { behind_own: false, after_own: false, ..wait };
+    let terms = |ask: &Ask| (ask.ttl, ask.grace, ask.wait.map(written));
     terms(one) == terms(other)
 }
 
