@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::store::Wait;
+use crate::store::{Company, Wait};
 use crate::sys::{BootTime, Sys};
 use crate::{Error, Owner, Profile, Result};
 
@@ -167,8 +167,7 @@ impl LockOptions {
             max_queue: self.max_queue,
             priority: self.priority,
             fences: 1,
-            behind_own: false,
-            after_own: false,
+            company: Company::None,
         })
     }
 }

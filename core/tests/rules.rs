@@ -12,7 +12,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use leasehold::LostReason;
-use leasehold::store::{Answer, Evicted, Holding, How, Kind, Renewal, Resized, Wait};
+use leasehold::store::{Answer, Company, Evicted, Holding, How, Kind, Renewal, Resized, Wait};
 use leasehold_testkit::contract::{MemoryRig, SimRedisRig, SqliteRig};
 use leasehold_testkit::model::{
     Mix, Op, Outcome, Rules, Seen, Subject, Through, Try, history, play, who,
@@ -92,17 +92,8 @@ fn what_nobody_gives_back_is_gone_in_time() {
     let ask = |attempt, kind, waits: bool| {
         let millis = Duration::from_millis;
         let (alive_for, claim, heartbeat) = (millis(250), millis(150), millis(100));
-        let (max_queue, priority, fences, behind_own, after_own) = (2, 0, 1, false, false);
-        let wait = Wait {
-            alive_for,
-            claim,
-            heartbeat,
-            max_queue,
-            priority,
-            fences,
-            behind_own,
-            after_own,
-        };
+        let (max_queue, priority, fences, company) = (2, 0, 1, Company::None);
+        let wait = Wait { alive_for, claim, heartbeat, max_queue, priority, fences, company };
         let wait = waits.then_some(wait);
         let (ttl, grace) = (millis(500), millis(100));
         Op::Ask(vec![Try { name: 1, attempt, kind, ttl, grace, wait }], How::EachAlone)
@@ -129,17 +120,8 @@ fn a_dead_waiter_that_a_holder_does_not_fit_keeps_its_place() {
     let ask = |attempt, count, capacity, alive_for, priority| {
         let (ttl, grace, kind) = (millis(900), millis(100), Kind::Permits { count, capacity });
         let (claim, heartbeat, max_queue) = (millis(150), millis(100), 10_000);
-        let (fences, behind_own, after_own) = (1, false, false);
-        let wait = Some(Wait {
-            alive_for,
-            claim,
-            heartbeat,
-            max_queue,
-            priority,
-            fences,
-            behind_own,
-            after_own,
-        });
+        let (fences, company) = (1, Company::None);
+        let wait = Some(Wait { alive_for, claim, heartbeat, max_queue, priority, fences, company });
         Op::Ask(vec![Try { name: 1, attempt, kind, ttl, grace, wait }], How::EachAlone)
     };
     let history = [
@@ -344,8 +326,7 @@ fn the_oracle_takes_an_uncertain_order_from_the_fences() {
             max_queue: 9,
             priority: i32::from(attempt == 3),
             fences: 1,
-            behind_own: false,
-            after_own: false,
+            company: Company::None,
         });
         let (ttl, grace) = (Duration::from_millis(500), Duration::from_millis(100));
         let kind = Kind::Permits { count, capacity: 4 };

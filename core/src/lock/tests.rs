@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{Book, Event, Rows, acquire, available, renew, resize};
 use crate::store::memory::Locks;
-use crate::store::{Answer, Ask, Hold, Kind, Renewal, Resize, Wait};
+use crate::store::{Answer, Ask, Company, Hold, Kind, Renewal, Resize, Wait};
 use crate::sys::{BootTime, Token};
 use crate::{LostReason, Name, Profile};
 
@@ -105,10 +105,9 @@ fn what_an_attempt_holds_decides_what_it_may_hold_instead() {
 const END: u64 = 1 + TTL.as_secs() + GRACE.as_secs();
 
 fn waiting(attempt: u8, kind: Kind, alive_for: Duration) -> Ask {
-    let (max_queue, priority, fences, behind_own, after_own) = (9, 0, 1, false, false);
+    let (max_queue, priority, fences, company) = (9, 0, 1, Company::None);
     let (claim, heartbeat) = (TTL, TTL);
-    let wait =
-        Wait { alive_for, claim, heartbeat, max_queue, priority, fences, behind_own, after_own };
+    let wait = Wait { alive_for, claim, heartbeat, max_queue, priority, fences, company };
     Ask { wait: Some(wait), ..ask(attempt, kind) }
 }
 

@@ -91,12 +91,20 @@ pub struct Wait {
     /// one for each of those who hold it in turn. The one that the store answers is the largest of
     /// them, and none of them is another tenure's.
     pub fences: u32,
-    /// Whether others of the same client stand in the queue already: the request need not hurry, and may
-    /// travel with theirs.
-    pub behind_own: bool,
-    /// Whether its client had the lock from hand to hand, and it goes to another next: the request may wait for the
+    /// Whom of its own client the request may wait for. No rule of a lock looks at it.
+    pub company: Company,
+}
+
+/// Whether others of a waiter's client want the same lock, so that their requests can be one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Company {
+    /// Nobody: the request goes at once.
+    None,
+    /// They stand in the queue already: the request need not hurry, and may travel with theirs.
+    Queued,
+    /// They also had the lock from hand to hand, and it goes to another client next: the request may wait for the
     /// answer to that release, when the last holder can ask too.
-    pub after_own: bool,
+    Releasing,
 }
 
 impl Ask {

@@ -17,7 +17,7 @@ use crate::options::{
     CLAIM, LockOptions, MAX_QUEUE, Order, Patience, REQUEST_TIMEOUT, TOMBSTONE, grace,
 };
 use crate::runtime::{Burial, unless, within};
-use crate::store::{Answer, Ask, Cancel, Hold, How, Kind};
+use crate::store::{Answer, Ask, Cancel, Company, Hold, How, Kind};
 use crate::sys::fork::Inherited;
 use crate::sys::{BootTime, Sys, Token};
 use crate::watchdog::{Held, Terms};
@@ -155,12 +155,15 @@ impl Attempt {
             && options.wait != Patience::None
             && !self.desk.store().capabilities().local_clock;
         let lines = &self.desk.lines;
-        let came = if shares { lines.come(sys, &request.name, give_up).await } else { None };
+        let (company, _place) = if shares {
+            lines.come(sys, &request.name, give_up).await
+        } else {
+            (Company::None, None)
+        };
         let mut ask = ask_of(self, request);
         if let Some(wait) = &mut ask.wait {
             wait.fences = cohort.unwrap_or(1);
-            wait.behind_own = came.is_some();
-            wait.after_own = came.as_ref().is_some_and(|came| came.after_own.is_some());
+            wait.company = company;
         }
         let mut unsure = Unsure::new(self, &ask)?;
         let mut strays = false;

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use crate::Name;
 use crate::runtime::within;
+use crate::store::Company;
 use crate::sys::fork::Inherited;
 use crate::sys::{BootTime, Sys};
 
@@ -41,13 +42,6 @@ struct Line {
     go: Arc<Notify>,
 }
 
-/// One who asks beside others of its client.
-pub(super) struct Came {
-    /// Where it came during a run that others wait behind: by this the run's last holder sees it, and asks with it. Not
-    /// otherwise: then the store is to hear of it before the run's end, or finds nobody to hand the lock to.
-    pub(super) after_own: Option<Place>,
-}
-
 impl Lines {
     /// One more stands in the store's queue, until its place is dropped.
     pub(super) fn join(self: &Arc<Self>, name: &Name) -> Place {
@@ -70,24 +64,27 @@ impl Lines {
         Place(Inherited::new((Arc::clone(self), name.clone(), among)))
     }
 
-    /// Waits until those who ask for the lock should do so together. None where nobody of this client waits
-    /// for it or hands it on.
+    /// Waits until those who ask for the lock should do so together.
+    ///
+    /// Who came during a run that others wait behind keeps a place: by this the run's last holder sees it, and asks with
+    /// it. Not otherwise: then the store is to hear of it before the run's end, or finds nobody to hand the lock to.
     pub(super) async fn come(
         self: &Arc<Self>,
         sys: &Sys,
         name: &Name,
         give_up: BootTime,
-    ) -> Option<Came> {
-        let (go, most, followed) = match self.locked().get(name)? {
-            line if line.is_open() => return Some(Came { after_own: None }),
-            line => {
+    ) -> (Company, Option<Place>) {
+        let (go, most, followed) = match self.locked().get(name) {
+            None => return (Company::None, None),
+            Some(line) if line.is_open() => return (Company::Queued, None),
+            Some(line) => {
                 let most = if line.handed > 0 { IN_TURN } else { TOGETHER };
                 (Arc::clone(&line.go).notified_owned(), most, line.followed > 0)
             }
         };
         let coming = self.stand(name, |line| &mut line.coming);
         within(sys, give_up.min(sys.now() + most), go).await;
-        Some(Came { after_own: followed.then_some(coming) })
+        if followed { (Company::Releasing, Some(coming)) } else { (Company::Queued, None) }
     }
 
     fn locked(&self) -> MutexGuard<'_, HashMap<Name, Line>> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use leasehold::options::REQUEST_TIMEOUT;
 use leasehold::store::redis::{Keys, RedisStore, TcpDial};
-use leasehold::store::{Answer, Ask, Cancel, Hold, How, Kind, Released, Store, Wait};
+use leasehold::store::{Answer, Ask, Cancel, Company, Hold, How, Kind, Released, Store, Wait};
 use leasehold::sys::{BootTime, Sys, Token};
 use leasehold::{Batcher, Lease, Lock, Name, Release, Result, StoreUrl, block_on};
 use leasehold_testkit::proxy::{Direction, Fault, Which};
@@ -345,8 +345,7 @@ impl Queue {
             max_queue: 100_000,
             priority: 0,
             fences: 1,
-            behind_own: false,
-            after_own: false,
+            company: Company::None,
         };
         Ask {
             name: self.name.clone(),

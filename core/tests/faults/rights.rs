@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::store::redis::{RedisStore, TcpDial};
-use leasehold::store::{Answer, Ask, Cancel, Evict, Hold, How, Kind, Query, Renewal, Store, Wait};
+use leasehold::store::{
+    Answer, Ask, Cancel, Company, Evict, Hold, How, Kind, Query, Renewal, Store, Wait,
+};
 use leasehold::sys::Sys;
 use leasehold::{ErrorKind, Name, Result, StoreUrl, block_on};
 use leasehold_testkit::contract::MINIMAL_ACL;
@@ -169,8 +171,7 @@ fn waiting(sys: &Sys, max_queue: u32) -> Ask {
         max_queue,
         priority: 0,
         fences: 1,
-        behind_own: false,
-        after_own: false,
+        company: Company::None,
     };
     Ask { wait: Some(wait), ..ask_for(sys, "rights") }
 }

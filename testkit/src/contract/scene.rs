@@ -8,8 +8,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::store::{
-    Answer, Ask, Cancel, Capabilities, Cell, Cells, Evict, Evicted, Hold, How, Kind, LockView,
-    Query, Released, Renewal, Resize, Resized, Store, Wait, Wanting, Watched,
+    Answer, Ask, Cancel, Capabilities, Cell, Cells, Company, Evict, Evicted, Hold, How, Kind,
+    LockView, Query, Released, Renewal, Resize, Resized, Store, Wait, Wanting, Watched,
 };
 use leasehold::sys::Token;
 use leasehold::{Name, Owner, Profile, Result};
@@ -86,8 +86,7 @@ impl<'r> Scene<'r> {
             max_queue: 10_000,
             priority: 0,
             fences: 1,
-            behind_own: false,
-            after_own: false,
+            company: Company::None,
         };
         Ask { wait: Some(wait), ..self.ask(name) }
     }

@@ -9,7 +9,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use leasehold::store::{How, Kind, Wait};
+use leasehold::store::{Company, How, Kind, Wait};
 use proptest::prelude::Rng as _;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -178,8 +178,7 @@ impl Draw {
             max_queue: self.of([0, 2, 2, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000]),
             priority,
             fences,
-            behind_own: false,
-            after_own: false,
+            company: Company::None,
         });
         Try { name: self.name(), attempt, kind, ttl: self.ttl(), grace: millis(100), wait }
     }

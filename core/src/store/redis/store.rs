@@ -19,9 +19,9 @@ use super::words::{
 };
 use crate::runtime::all;
 use crate::store::{
-    Answer, Ask, Cancel, Capabilities, Cells, Evict, Evicted, FenceSource, Hold, How, Kind, Kinds,
-    LockView, Pushed, Query, Released, Renewal, Resize, Resized, SHOWN, Store, Survives, TtlScope,
-    WaitsFor,
+    Answer, Ask, Cancel, Capabilities, Cells, Company, Evict, Evicted, FenceSource, Hold, How,
+    Kind, Kinds, LockView, Pushed, Query, Released, Renewal, Resize, Resized, SHOWN, Store,
+    Survives, TtlScope, WaitsFor,
 };
 use crate::sys::{BootTime, BoxFuture, Sys};
 use crate::{Name, Result};
@@ -217,7 +217,8 @@ impl RedisStore {
             call.apart = asks.len() > count;
             call.wanted = true;
             call.once = if of_one { Once::May } else { Once::No };
-            call.patient = asks.iter().all(|ask| ask.wait.is_some_and(|wait| wait.behind_own));
+            call.patient =
+                asks.iter().all(|ask| ask.wait.is_some_and(|wait| wait.company != Company::None));
             // Who stands behind others finds the lock taken.
             call.whole = call.patient;
             match how {
@@ -228,7 +229,7 @@ impl RedisStore {
             call
         };
         if let [Ask { name, wait: Some(wait), .. }] = asks
-            && wait.after_own
+            && wait.company == Company::Releasing
         {
             self.returns.over(&self.sys, name).await;
         }

@@ -8,8 +8,8 @@ use super::resp::Value;
 use super::script::Call;
 use super::session::refused;
 use crate::store::{
-    Answer, Ask, Hold, HolderView, Holding, Kind, LockView, Released, Renewal, Resized, Wait,
-    WaiterView, Wanting,
+    Answer, Ask, Company, Hold, HolderView, Holding, Kind, LockView, Released, Renewal, Resized,
+    Wait, WaiterView, Wanting,
 };
 use crate::sys::{Sys, Token};
 use crate::{Error, ErrorKind, LostReason, Name, Owner, Profile, Result};
@@ -220,8 +220,8 @@ pub(super) fn profile_text(ask: &Ask) -> String {
 
 /// Whether two asks have the same terms, as [`write_terms`] writes them.
 pub(super) fn same_terms(one: &Ask, other: &Ask) -> bool {
-    // Who stands behind others of its client is not written.
-    let written = |wait| Wait { behind_own: false, after_own: false, ..wait };
+    // The company is not written.
+    let written = |wait| Wait { company: Company::None, ..wait };
     let terms = |ask: &Ask| (ask.ttl, ask.grace, ask.wait.map(written));
     terms(one) == terms(other)
 }
