@@ -22,7 +22,7 @@ use super::reentry::Reentry;
 use super::silence::{Failing, SILENCE};
 use crate::options::{HEARTBEAT, REQUEST_TIMEOUT};
 use crate::runtime::{Nap, Reaper, Runtime, within};
-use crate::store::{Answer, Ask, Grant, Hold, Pushed, Store};
+use crate::store::{Answer, Ask, Company, Grant, Hold, Pushed, Store};
 use crate::sys::{BootTime, OwnMap, Sys, Token};
 use crate::watchdog::{EntryId, Held, Schedule, believed_until, claimed_until};
 use crate::{Error, ErrorKind, Lease, Name, Result};
@@ -334,6 +334,12 @@ impl Desk {
                 gone.extend(state.take(&token));
             } else {
                 entry.under_way = true;
+                // It has its place: no last holder's ask is to go with this one.
+                if let Some(wait) = &mut entry.ask.wait
+                    && wait.company == Company::Releasing
+                {
+                    wait.company = Company::Queued;
+                }
                 asks.push(entry.ask.clone());
             }
         }

@@ -34,7 +34,8 @@ impl Store for Slow {
     }
     fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
         Box::pin(async move {
-            let _ = self.told.send("sent");
+            let held_back = |ask: &Ask| ask.wait.is_some_and(|it| it.company == Company::Releasing);
+            let _ = self.told.send(if asks.iter().any(held_back) { "held back" } else { "sent" });
             let _pass = self.gate.acquire().await;
             let lost = {
                 let mut lose = self.lose.lock().unwrap();
@@ -332,4 +333,37 @@ fn a_hand_off_that_the_store_has_forgotten_is_no_grant() {
     scene.give_back();
     let fence = scene.done.recv_timeout(LONG).expect("granted in the end");
     assert_ne!(fence, FORGOTTEN, "the lock was another's");
+}
+
+/// Its claim runs meanwhile, and may be over before the next heartbeat.
+#[test]
+fn who_was_handed_the_lock_while_its_heartbeat_failed_asks_again_at_once() {
+    let scene = Scene::new();
+    let closed = block_on(scene.slow.gate.acquire()).unwrap();
+    assert_eq!(scene.next(), "sent", "its heartbeat");
+    scene.give_back();
+    let (desk, last) = (&scene.desk, scene.last());
+    let ask = desk.state().schedule.get_mut(last).expect("it waits for the answer").ask.clone();
+    desk.failed(&ask, desk.sys.now(), &Error::new(ErrorKind::StoreUnavailable, "a test"));
+    // None where it has gone out already.
+    let due = desk.state().schedule.next();
+    assert!(due.is_none_or(|due| due <= desk.sys.now() + Duration::from_millis(1)), "{due:?}");
+    drop(closed);
+    scene.done.recv_timeout(LONG).expect("granted");
+}
+
+#[test]
+fn a_heartbeat_waits_for_no_release_as_its_first_ask_did() {
+    let scene = Scene::without_waiters(true);
+    let closed = block_on(scene.slow.gate.acquire()).unwrap();
+    scene.come();
+    assert_eq!(scene.next(), "sent", "its first ask");
+    let last = scene.last();
+    let mut state = scene.desk.state();
+    let wait = state.schedule.get_mut(last).and_then(|entry| entry.ask.wait.as_mut());
+    wait.expect("it waits").company = Company::Releasing;
+    drop((state, closed));
+    assert_eq!((scene.next(), scene.next()), ("answered", "sent"), "its heartbeat");
+    scene.give_back();
+    scene.done.recv_timeout(LONG).expect("granted");
 }
