@@ -141,6 +141,43 @@ fn it_waits_on_for_the_answer_to_their_release_but_not_for_long() {
     }
 }
 
+/// Or another client's ask comes between its own and theirs.
+#[test]
+fn who_came_before_they_had_the_lock_waits_for_that_answer_too() {
+    let (stage, holder, mut first) = one_waits();
+    let mut second = waiting(&stage, hot(&stage.client));
+    stage.world.advance(TOGETHER);
+    assert!(is_waiting(&stage, &mut second));
+    let _other = waiting(&stage, hot(&stage.other));
+    let mut early = waiting(&stage, hot(&stage.client));
+    stage.world.run(holder.release());
+    stage.world.run(granted(&stage, &mut first).release());
+    let last = granted(&stage, &mut second);
+    let mut release = Box::pin(last.release());
+    assert!(stage.world.poll_once(release.as_mut()).is_pending());
+    assert!(is_waiting(&stage, &mut early));
+    assert_eq!(stage.view("hot").waiting, 0, "the other holds it, and nobody has asked");
+    stage.world.run(release);
+    assert!(is_waiting(&stage, &mut early));
+    assert_eq!(stage.view("hot").waiting, 1);
+}
+
+/// Or it stands apart in its turn, and so does one of them for ever.
+#[test]
+fn the_last_holder_asks_with_them_though_one_of_its_own_stands_apart() {
+    let (stage, last, _other) = handed_on();
+    let mut apart = waiting(&stage, hot(&stage.client));
+    stage.world.advance(IN_TURN);
+    assert!(is_waiting(&stage, &mut apart));
+    let mut again = waiting(&stage, hot(&stage.client));
+    stage.world.run(last.release());
+    let _last_again = waiting(&stage, hot(&stage.client));
+    assert!(is_waiting(&stage, &mut again));
+    assert_eq!(stage.view("hot").waiting, 3, "no time has passed, and both asked");
+    let _later = waiting(&stage, hot(&stage.client));
+    assert_eq!(stage.view("hot").waiting, 3, "it is too late to go with them");
+}
+
 /// There it would miss the next run, whose end would find nobody in the queue.
 #[test]
 fn it_does_not_wait_for_that_answer_where_its_own_are_next() {

@@ -39,12 +39,17 @@ struct Line {
     handed: usize,
     /// About to ask, or asking after a run that others followed.
     coming: usize,
+    /// Such a run has ended, and nobody has got a place in the queue since.
+    released: bool,
     go: Arc<Notify>,
 }
 
 impl Lines {
     /// One more stands in the store's queue, until its place is dropped.
     pub(super) fn join(self: &Arc<Self>, name: &Name) -> Place {
+        if let Some(line) = self.locked().get_mut(name) {
+            line.released = false;
+        }
         self.stand(name, |line| &mut line.waiting)
     }
 
@@ -66,25 +71,30 @@ impl Lines {
 
     /// Waits until those who ask for the lock should do so together.
     ///
-    /// Who came during a run that others wait behind keeps a place: by this the run's last holder sees it, and asks with
-    /// it. Not otherwise: then the store is to hear of it before the run's end, or finds nobody to hand the lock to.
+    /// Who is let go by the end of a run that others wait behind keeps a place: by this the run's last holder sees it, and
+    /// asks with it, also where more of this client wait. Left behind, it would hold the lock alone, and be the reason why
+    /// the next run's last holder is left behind. After another run the store is to hear of the ask before the release, or
+    /// finds nobody to hand the lock to.
     pub(super) async fn come(
         self: &Arc<Self>,
         sys: &Sys,
         name: &Name,
         give_up: BootTime,
     ) -> (Company, Option<Place>) {
-        let (go, most, followed) = match self.locked().get(name) {
+        let (go, most) = match self.locked().get(name) {
             None => return (Company::None, None),
-            Some(line) if line.is_open() => return (Company::Queued, None),
+            Some(line) if line.is_open() || line.released && line.followed == 0 => {
+                return (Company::Queued, None);
+            }
             Some(line) => {
                 let most = if line.handed > 0 { IN_TURN } else { TOGETHER };
-                (Arc::clone(&line.go).notified_owned(), most, line.followed > 0)
+                (Arc::clone(&line.go).notified_owned(), most)
             }
         };
         let coming = self.stand(name, |line| &mut line.coming);
         within(sys, give_up.min(sys.now() + most), go).await;
-        if followed { (Company::Releasing, Some(coming)) } else { (Company::Queued, None) }
+        let released = self.locked().get(name).is_some_and(|line| line.released);
+        if released { (Company::Releasing, Some(coming)) } else { (Company::Queued, None) }
     }
 
     fn locked(&self) -> MutexGuard<'_, HashMap<Name, Line>> {
@@ -113,8 +123,9 @@ impl Drop for Place {
         let (lines, name, among) = &*self.0;
         let mut lines = lines.locked();
         let Some(line) = lines.get_mut(name) else { return };
-        let before = (line.is_open(), line.handed);
+        let before = (line.is_open(), line.handed, line.followed);
         *among(line) -= 1;
+        line.released |= line.followed < before.2;
         // Also where a tenure ended before all had it: the others may wait for long.
         let go = line.is_open() && !before.0 || line.handed < before.1;
         let go = go.then(|| Arc::clone(&line.go));
