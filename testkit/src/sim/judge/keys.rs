@@ -117,9 +117,10 @@ pub(super) fn queued(engine: &Engine, keys: &Keys, now_ms: i64) -> Vec<Queued> {
     let waits = queue.0.iter().filter(|(score, entry)| *score == 0.0 && entry.len() > PLACE);
     let lives = waits.filter_map(|(_, entry)| {
         let (place, token) = entry.split_at(PLACE);
-        let until = std::str::from_utf8(hash.get(&[b"a", token].concat())?).ok()?;
-        let waiter = hash.get(&[b"w", token].concat())?;
-        let channel = waiter.split(|byte| *byte == b' ').nth(2)?;
+        // Behind its place: "until claim channel profile".
+        let mut words = hash.get(token)?.get(PLACE..)?.split(|byte| *byte == b' ');
+        let until = std::str::from_utf8(words.next()?).ok()?;
+        let channel = words.nth(1)?;
         let heard = engine.channels.get(channel).is_some_and(|ears| !ears.is_empty());
         let lives = until.parse::<f64>().is_ok_and(|until| until > now_ms as f64);
         let reads = place[0] >= b'A';
@@ -133,7 +134,7 @@ pub(super) fn place(db: &Db, keys: &Keys, token: &[u8], now_ms: i64) -> Option<V
     let Some(Value::Hash(hash)) = db.peek(&keys.hash, now_ms).map(|entry| &entry.value) else {
         return None;
     };
-    hash.get(&[b"w", token].concat()).map(|waiter| waiter[..PLACE.min(waiter.len())].to_vec())
+    hash.get(token).map(|waiter| waiter[..PLACE.min(waiter.len())].to_vec())
 }
 
 /// "fence grace claimed profile", with a tag before the profile.
