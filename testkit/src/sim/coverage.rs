@@ -12,6 +12,8 @@ use super::net::Step;
 pub struct Coverage {
     struck: BTreeMap<(Fault, Step), u64>,
     granted: BTreeMap<&'static str, u64>,
+    /// Steps whose grants were held against others in the server's queue. None: the judge can't read the queue.
+    pub(crate) turns: u64,
 }
 
 impl Coverage {
@@ -33,6 +35,7 @@ impl Coverage {
         for (what, count) in &other.granted {
             *self.granted.entry(what).or_default() += count;
         }
+        self.turns += other.turns;
     }
 
     /// How many classes struck at all, but for those that go with each request.
@@ -75,6 +78,6 @@ impl fmt::Display for Coverage {
         for (index, (what, count)) in self.granted.iter().enumerate() {
             write!(f, "{} {count} {what}", if index > 0 { "," } else { "" })?;
         }
-        Ok(())
+        write!(f, "; {} times while others waited", self.turns)
     }
 }

@@ -198,6 +198,12 @@ mod tests {
     use super::*;
     use crate::sim::net::Step;
 
+    /// It reads their keys by itself. Where their layout changes, it sees nobody who could be overtaken.
+    #[test]
+    fn the_judge_sees_whom_the_scripts_have_queued() {
+        assert!((1..=5).any(|seed| run(seed, false).coverage.turns > 0));
+    }
+
     #[test]
     fn a_schedule_without_grants_does_not_count() {
         let mut coverage = Coverage::default();

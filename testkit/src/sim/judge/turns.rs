@@ -146,7 +146,7 @@ impl State {
 
     /// What is wrong with whom a step granted the lock, whose owners were `old`.
     pub(super) fn turns(
-        &self,
+        &mut self,
         lock: usize,
         old: &Owners,
         cause: Option<&Cause<'_>>,
@@ -166,6 +166,7 @@ impl State {
             cause.is_none_or(|cause| !cause.names(&waiter.token))
                 && self.queue.get(&waiter.token) == Some(&waiter.place)
         });
+        self.coverage.turns += u64::from(!queue.is_empty());
         let left = |how| {
             old.iter().any(|(token, was)| {
                 was.how == how && log.owners.get(token).is_none_or(|is| is.how != how)
