@@ -15,7 +15,7 @@ SHELL := bash
 # One cargo at a time: two would wait for each other's lock on the target folder.
 .NOTPARALLEL:
 
-# One target folder for cargo and maturin, so that nothing is built twice because of its place.
+# One target folder for everything, so that nothing is built twice because of its place.
 export CARGO_TARGET_DIR := $(CURDIR)/target
 # One that is too old is not taken, whoever names it.
 override PYTHON := $(shell PYTHON='$(PYTHON)' scripts/preflight --python)
@@ -29,6 +29,8 @@ NATIVE = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 # Both what builds the extension module and what lints it must see the same Python, or cargo builds
 # pyo3 anew at every change of target.
 export PYO3_PYTHON := $(VENV)/bin/python
+# Builds the extension module without linking libpython, as maturin does.
+export PYO3_BUILD_EXTENSION_MODULE := 1
 export VIRTUAL_ENV := $(VENV)
 # Beside VIRTUAL_ENV, maturin refuses it.
 unexport CONDA_PREFIX
@@ -52,13 +54,16 @@ unexport LEASEHOLD_URL
 # What programs say is read, by the demo and for the ledger.
 unexport FORCE_COLOR PY_COLORS CARGO_TERM_COLOR
 
-# The extension module links against no libpython, so cargo can't make tests of it: maturin builds
-# it and pytest tests it.
-RUST := --workspace --exclude leasehold-python
 SUITE := scripts/suite
+# Cargo unifies features per invocation. All tests therefore select the whole workspace, so that no crate is
+# built twice with different features.
+CARGO_TEST := LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/debug cargo test --workspace --no-fail-fast
+# Most tests wait more than they compute, so they use more workers than there are cores.
+export RUST_TEST_THREADS ?= 4
+PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the runners of the scenarios say what they have played.
 PLAYED := $(CARGO_TARGET_DIR)/scenarios
-SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 kotlin/scripts/bench kotlin/scripts/maven kotlin/scripts/place node/scripts/fetch .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 kotlin/scripts/bench kotlin/scripts/maven kotlin/scripts/place node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
 ##@ To begin with
 
@@ -69,16 +74,28 @@ help: ## Show this list
 	  /^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: build-demo python build-node ## All languages that are built contend for one lock; one is killed, one is paused
+demo: build-demo ## All languages that are built contend for one lock; one is killed, one is paused
 	@$(CARGO_TARGET_DIR)/debug/demo
+
+.PHONY: test-quick
+test-quick: preflight $(VENV)/ready ## The edit loop: unit, model and contract tests on memory, SQLite and Redis
+	@scripts/servers $(LEASEHOLD_SERVERS) redis || [ $$? = 2 ]
+	cargo build --workspace --bins --tests
+	$(CARGO_TEST) --quiet --lib --test api
+	$(CARGO_TEST) --quiet --test contract -- $(QUICK_SKIPS)
+# The contract suite's other variants of Redis.
+QUICK_SKIPS := $(addprefix --skip ,redis- redis6 redis8 valkey nolua)
 
 .PHONY: test
 test: export LEDGER := test
-test: preflight ## Build, run every test and the demo, and show what each suite cost
+test: preflight ## Build, test every store and language, run the demo, and show what each suite cost
 	@rm -rf $(PLAYED)
 	@$(SUITE) begin
-	@code=0; $(MAKE) --no-print-directory -k servers peers test-build test-rust test-simulate test-porcupine test-faces test-scenarios test-demo || code=$$?; \
+	@code=0; $(MAKE) --no-print-directory -k servers peers test-build test-rust test-simulate test-porcupine test-bindings test-scenarios test-demo || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
+
+.PHONY: soak
+soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Full matrices, large counts, long simulations and mutants; each part also runs separately
 
 .PHONY: check
 check: export LEDGER := check
@@ -102,11 +119,10 @@ bench: ## Measure against the physical limit and other libraries, in every langu
 	$(MAKE) --no-print-directory bench-faces || code=$$?; exit $$code
 
 .PHONY: bench-core
-bench-core: preflight servers $(VENV)/bench ## The part of Rust and Python (ARGS=--quick)
-	$(VENV)/bin/maturin develop --release --quiet --manifest-path python/Cargo.toml
+bench-core: preflight servers $(VENV)/bench python ## The part of Rust and Python (ARGS=--quick)
 	cargo run --release -p leasehold-bench -- --png $(CARGO_TARGET_DIR)/bench.png $(ARGS)
 
-bench-node bench-kotlin bench-faces: PROFILE := release
+bench-core bench-node bench-kotlin bench-faces: PROFILE := release
 .PHONY: bench-node
 bench-node: preflight servers peers build-node ## Measure the Node package beside other libraries, on one Redis (release build)
 	cargo build -p leasehold-testkit --bin redis
@@ -118,23 +134,23 @@ bench-kotlin: preflight servers peers build-kotlin ## Measure the Kotlin package
 	kotlin/scripts/bench $(CARGO_TARGET_DIR) $(LEASEHOLD_PEERS) $(ARGS)
 
 .PHONY: bench-faces
-bench-faces: preflight $(VENV)/ready servers build-node build-kotlin ## Measure hand-offs between languages beside Rust to Rust (release build)
-	$(VENV)/bin/maturin develop --release --quiet --manifest-path python/Cargo.toml
+bench-faces: preflight servers python build-node build-kotlin ## Measure hand-offs between languages beside Rust to Rust (release build)
 	cargo bench -p leasehold-testkit --bench handoffs
 
 .PHONY: simulate
 simulate: preflight ## Run 112,500 simulated schedules of Redis under faults, of which 100,000 count (ARGS="--schedules 1000")
 	cargo run --release -p leasehold-testkit --bin simulate -- --schedules 112500 --jobs 2 $(ARGS)
 
-.PHONY: rules
-rules: preflight ## Hold 100,000 random histories of each kind on each store to the rules (PROPTEST_CASES=2000)
-	PROPTEST_CASES=$${PROPTEST_CASES:-100000} cargo test --release -p leasehold --test rules -- --show-output $(ARGS)
+.PHONY: soak-rust soak-model soak-bindings
+soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
+soak-rust: servers peers test-build ## The Rust tests with full matrices and counts, except the model tests
+	cargo build --release --workspace --bins
+	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace --no-fail-fast --test '*' -- --skip rules:: $(ARGS)
 
-.PHONY: full
-full: preflight servers ## Run at full size the tests of which `make test` does a share, and hold 50,000 locks (half an hour)
-	LEASEHOLD_FULL=1 cargo test --release -p leasehold --test names --test kinds_real --test cycles --test many -- --show-output
-	LEASEHOLD_FULL=1 cargo test --release -p leasehold --test faults -- --show-output cycles::
-	$(MAKE) --no-print-directory bench-core ARGS="--only redis-held50k"
+soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
+	cargo test --release --workspace --test api -- --show-output rules:: $(ARGS)
+
+soak-bindings: test-bindings ## The bindings' tests on every store, and the wheel
 
 .PHONY: docs
 docs: preflight ## Build the Rust documentation into target/doc
@@ -158,17 +174,24 @@ preflight-check:
 	@scripts/preflight --check
 
 .PHONY: build
-build: preflight ## Build the Rust libraries and programs (dev profile)
-	cargo build $(RUST) --all-targets
+build: preflight $(VENV)/ready ## Build the Rust libraries, programs and tests (dev profile)
+	cargo build --workspace --all-targets
 
-# Only what the demo runs: a newcomer should not wait for the tests to be built.
+# Only what the demo runs, in one invocation: a newcomer should not wait for the test kit's dependencies.
 .PHONY: build-demo
-build-demo: preflight
-	cargo build -p leasehold-cli -p leasehold-examples -p leasehold-testkit --bins
+build-demo: preflight $(VENV)/ready node/node_modules/ready
+	cargo build --no-default-features -p leasehold-cli -p leasehold-examples -p leasehold-testkit \
+	  -p leasehold-python $$($(NODE_BUILT_QUIETLY) && echo -p leasehold-node) \
+	  --lib --bin leasehold --bin demo --bin demo-contender --bin oracle-step
+	@$(MAKE) --no-print-directory python build-node PROFILE=dev CARGO_BUILD=true
+
+# The targets below build one binding's native module. `CARGO_BUILD=true` skips that if it was built already.
+CARGO_BUILD = cargo build --profile $(PROFILE)
 
 .PHONY: python
 python: preflight $(VENV)/ready ## Build the Python package into the virtual environment
-	$(VENV)/bin/maturin develop --quiet --profile $(PROFILE) --manifest-path python/Cargo.toml
+	$(CARGO_BUILD) -p leasehold-python
+	@python/scripts/place $(NATIVE) $(VENV)
 
 $(VENV)/ready: python/requirements-dev.txt
 	@scripts/preflight
@@ -186,7 +209,7 @@ $(VENV)/bench: $(VENV)/ready bench/requirements.txt
 .PHONY: build-node
 build-node: preflight node/node_modules/ready ## Build the Node package, its native half included, where Node is
 	@if scripts/preflight --node && [ -e node/node_modules/ready ]; then \
-	  cargo build --profile $(PROFILE) -p leasehold-node && node node/scripts/place.mjs $(NATIVE) && \
+	  $(CARGO_BUILD) -p leasehold-node && node node/scripts/place.mjs $(NATIVE) && \
 	  npm run --silent --prefix node build; \
 	fi
 
@@ -197,14 +220,14 @@ node/node_modules/ready: node/package-lock.json
 # Fails and says why, where the package was left out.
 NODE_BUILT := scripts/preflight --node && { [ -e node/node_modules/ready ] || \
   { echo "npm could not fetch what the Node package needs"; false; }; }
+NODE_BUILT_QUIETLY := { $(NODE_BUILT); } >/dev/null
 
 # Where there is no Java or no Maven, or Maven can't fetch, its package is left out, and said to be.
-KOTLIN_CRATES := -p leasehold-kotlin -p leasehold-kotlin-bindgen
 .PHONY: kotlin build-kotlin
 kotlin: build-kotlin test-kotlin ## Build and test the Kotlin package, where Java and Maven are
 build-kotlin: preflight
 	@if scripts/preflight --kotlin; then \
-	  cargo build --profile $(PROFILE) $(KOTLIN_CRATES) && \
+	  $(CARGO_BUILD) -p leasehold-kotlin -p leasehold-kotlin-bindgen && \
 	  kotlin/scripts/place $(NATIVE) && \
 	  { $(MAVEN) --quiet install dependency:build-classpath -DskipTests \
 	    -DincludeScope=runtime -Dmdep.outputFile=target/classpath || [ $$? = 2 ]; }; \
@@ -225,21 +248,19 @@ servers: ## Fetch the real servers that tests run against
 peers: ## Fetch and build the locks of others that tests run against
 	@$(SUITE) run peers --absent 2 -- scripts/peers $(LEASEHOLD_PEERS) python node go rust jvm
 
-# Kotlin's crates are built with the rest: by themselves they have other features, and take minutes more.
 .PHONY: test-build
 test-build: preflight $(VENV)/ready
-	@$(SUITE) run build -- $(MAKE) --no-print-directory build python build-node build-kotlin \
-	  KOTLIN_CRATES="$(RUST) --all-targets"
+	@$(SUITE) run build -- $(MAKE) --no-print-directory build python build-node build-kotlin CARGO_BUILD=true
 
 .PHONY: test-rust
 test-rust: servers peers test-build ## Test the Rust crates, the command and the examples
 	@rm -rf $(CARGO_TARGET_DIR)/histories
-	@LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/debug $(SUITE) run rust -- cargo test $(RUST) --no-fail-fast -- --show-output
+	@$(SUITE) run rust -- env $(CARGO_TEST) -- --show-output
 
-# A minute's share of the full run (`make simulate`), from the same seed on each time.
+# A short part of the full run (`make simulate`), from the same seed on each time.
 .PHONY: test-simulate
 test-simulate: test-build
-	@$(SUITE) run simulate -- $(CARGO_TARGET_DIR)/debug/simulate --schedules 2000 --seconds 60 --seed 1 --jobs 2
+	@$(SUITE) run simulate -- $(CARGO_TARGET_DIR)/debug/simulate --schedules 2000 --seconds 20 --seed 1 --jobs 2
 
 # After the tests that write the histories.
 .PHONY: test-porcupine
@@ -248,7 +269,8 @@ test-porcupine: test-rust
 
 .PHONY: test-python
 test-python: servers test-build ## Test the Python package
-	@$(SUITE) run python -- $(VENV)/bin/python -m pytest python
+	@rm -f $(PLAYED)/python.tsv
+	@$(SUITE) run python -- $(PYTEST) python
 
 .PHONY: test-node
 test-node: servers test-build ## Test the Node package
@@ -259,18 +281,18 @@ test-node: servers test-build ## Test the Node package
 .PHONY: test-kotlin
 test-kotlin: servers test-build ## Test the Kotlin package
 	@if why=$$(scripts/preflight --kotlin); then \
-	  $(SUITE) run kotlin --absent 2 -- $(MAVEN) test; \
+	  $(SUITE) run kotlin --absent 2 -- $(MAVEN) surefire:test; \
 	else $(SUITE) absent kotlin "$$why"; fi
 
 # Side by side: each waits most of the time. What one says comes when it is done, so that they don't mix. Not by
 # the shell's `&`, which has them ignore Ctrl-C.
-FACES := python node kotlin
-.PHONY: test-faces
-test-faces: servers test-build
-	@echo "== side by side: $(FACES)"; said=$(CARGO_TARGET_DIR)/suites code=0; \
-	printf '%s\n' $(FACES) | xargs -P 3 -I FACE $(SHELL) -c \
-	  "$(MAKE) --no-print-directory -o servers -o test-build test-FACE >$$said/FACE.said 2>&1" || code=1; \
-	cat $(patsubst %,$$said/%.said,$(FACES)); exit $$code
+BINDINGS := python node kotlin
+.PHONY: test-bindings
+test-bindings: servers test-build
+	@echo "== side by side: $(BINDINGS)"; said=$(CARGO_TARGET_DIR)/suites code=0; \
+	printf '%s\n' $(BINDINGS) | xargs -P 3 -I BINDING $(SHELL) -c \
+	  "$(MAKE) --no-print-directory -o servers -o test-build test-BINDING >$$said/BINDING.said 2>&1" || code=1; \
+	cat $(patsubst %,$$said/%.said,$(BINDINGS)); exit $$code
 
 # After the runs that it is held to.
 .PHONY: test-scenarios
@@ -279,11 +301,11 @@ test-scenarios:
 
 .PHONY: scenarios
 scenarios: servers test-build ## Play the scenarios in all languages, and write the tables into FEATURES.md
-	cargo test -p leasehold --test contract
-	cargo test -p leasehold-bridge --test scenarios
-	$(VENV)/bin/python -m pytest --quiet python/tests/test_scenarios.py
+	rm -rf $(PLAYED)
+	$(CARGO_TEST) --test contract --test scenarios
+	$(PYTEST) --quiet python/tests/test_scenarios.py
 	npm run --silent --prefix node build-tests && node node/test/run.mjs scenarios
-	$(MAVEN) test -Dtest=ScenariosTest
+	$(MAVEN) surefire:test -Dtest=ScenariosTest
 	$(PYTHON) scripts/scenarios write $(PLAYED)
 
 .PHONY: test-demo

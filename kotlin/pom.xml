@@ -169,6 +169,9 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>
         <configuration>
+          <!-- The tests mostly wait, so two JVMs share the work. -->
+          <forkCount>2</forkCount>
+          <argLine>-XX:TieredStopAtLevel=1</argLine>
           <trimStackTrace>false</trimStackTrace>
           <forkedProcessExitTimeoutInSeconds>60</forkedProcessExitTimeoutInSeconds>
           <!-- Of all tests together: one that hangs would hold up the run for ever. -->

@@ -105,7 +105,7 @@ impl From<leasehold::Error> for Failure {
             ErrorKind::Timeout | ErrorKind::QueueFull | ErrorKind::Cancelled => code::TEMPORARY,
             ErrorKind::Lost => code::LOST,
             ErrorKind::StoreUnavailable => code::UNAVAILABLE,
-            ErrorKind::StoreFailed => code::STORE,
+            ErrorKind::StoreFailed | ErrorKind::StateLost => code::STORE,
             _ => code::SYSTEM,
         };
         Self { code, message: error.message().to_owned(), causes: error.causes() }

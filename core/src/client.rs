@@ -11,8 +11,8 @@ use crate::options::{MAX_DEPTH, check_depth};
 use crate::owner::Who;
 use crate::runtime::Runtime;
 use crate::store::{self, Capabilities, Evict, Evicted, LockView, Query, Store};
-use crate::sys::Sys;
 use crate::sys::fork::{Inherited, PerProcess};
+use crate::sys::{BootTime, Sys};
 use crate::url::StoreUrl;
 use crate::wait::{Attempt, Desk, Live, Shelf};
 use crate::{Deadlocks, Error, ErrorKind, LockOptions, Name, Owner, Profile, Result};
@@ -149,7 +149,7 @@ impl Client {
     /// Describes a lock; awaiting or acquiring it yields a [`Lease`](crate::Lease). The name is
     /// checked then.
     pub fn lock(&self, name: impl AsRef<str>) -> Lock {
-        Lock::new(self.clone(), Name::new(name))
+        Lock::new(self.clone(), Name::from_caller(name))
     }
 
     /// Describes a read-write lock. The name is checked when it is acquired.
@@ -164,18 +164,18 @@ impl Client {
 
     /// Describes an election. The name is checked when someone campaigns or observes.
     pub fn election(&self, name: impl AsRef<str>) -> Election {
-        Election::new(self.clone(), self.lock(&name), Name::new(name))
+        Election::new(self.clone(), self.lock(&name), Name::from_caller(name))
     }
 
     /// Describes a latch that opens once it was counted down by `count`. The name is checked when it is
     /// used. Who counts down several times should keep the object: the latch remembers each.
     pub fn latch(&self, name: impl AsRef<str>, count: u64) -> Latch {
-        Latch::new(self.clone(), Name::new(name), count)
+        Latch::new(self.clone(), Name::from_caller(name), count)
     }
 
     /// Describes a double barrier for so many parties. The name is checked when it is used.
     pub fn barrier(&self, name: impl AsRef<str>, parties: u32) -> Barrier {
-        Barrier::new(self.clone(), Name::new(name), parties)
+        Barrier::new(self.clone(), Name::from_caller(name), parties)
     }
 
     /// Describes several locks of this client, to be taken all or none. Each has its own options.
@@ -220,7 +220,8 @@ impl Client {
     /// # Errors
     /// For a name out of bounds, and as the store fails.
     pub async fn inspect(&self, name: &str) -> Result<LockView> {
-        let name = Name::new(name)?;
+        let name = Name::from_caller(name)?;
+        self.live()?.desk.await_cleanup(&name, BootTime::NEVER).await;
         let views = self.look(&Query::Name(name.clone())).await?;
         views.into_iter().next().ok_or_else(|| {
             Error::new(ErrorKind::Internal, format!("the store has no view of lock {name}"))
@@ -249,7 +250,7 @@ impl Client {
     /// For a name out of bounds, and as the store fails; as the client's
     /// [`AuditSink`] fails, and nothing is ended then unless the message says so.
     pub async fn evict(&self, name: &str, why: &Evict) -> Result<Evicted> {
-        let name = Name::new(name)?;
+        let name = Name::from_caller(name)?;
         let matter =
             Matter { action: AuditAction::Evict, name: &name, fence: why.fence, why: &why.why };
         let audit = self.audit(matter)?;
@@ -310,12 +311,17 @@ impl Client {
     }
 
     /// Ends this client and its clones: its holders are told (`shutdown`), its waiters refused, its
-    /// leases given back. Waits for that at most `grace`; answers whether it was enough. Releases of other clients
-    /// that are under way in this process are waited for, too.
+    /// leases given back. Waits for that at most `grace`; answers whether it was enough. After it returns true, the
+    /// client no longer touches an embedded store's files.
     pub async fn shutdown(&self, grace: Duration) -> bool {
         self.shared.closed.store(true, Ordering::SeqCst);
         let Some(live) = self.shared.live.get() else { return true };
-        live.runtime.end(grace, Some(live.store()), true).await
+        let done = live.runtime.end(grace, Some(live.store()), true).await;
+        // Otherwise the remaining releases continue in the background, and need the store.
+        if done {
+            live.store().close();
+        }
+        done
     }
 
     pub(crate) fn attempt(&self) -> Result<Attempt> {

@@ -37,6 +37,9 @@ pub enum ErrorKind {
     /// The store refused, is unusable or broken: rights, disk full, not a database. The caller
     /// MUST have it mended; a retry fails alike.
     StoreFailed,
+    /// The store no longer has the state of a latch, barrier or election that the caller had seen,
+    /// so its outcome is unknown. The caller MUST NOT assume that it completed.
+    StateLost,
     /// The lease or client was inherited through `fork`. The child MUST take its own.
     Forked,
     /// The client was shut down. The caller MUST make a new one.
@@ -47,7 +50,7 @@ pub enum ErrorKind {
 
 impl ErrorKind {
     /// Every kind, in the order of the list of codes.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::InvalidInput,
         Self::Unsupported,
         Self::Timeout,
@@ -57,6 +60,7 @@ impl ErrorKind {
         Self::Lost,
         Self::StoreUnavailable,
         Self::StoreFailed,
+        Self::StateLost,
         Self::Forked,
         Self::ShutDown,
         Self::Internal,
@@ -75,6 +79,7 @@ impl ErrorKind {
             Self::Lost => "LOCK_LOST",
             Self::StoreUnavailable => "STORE_UNAVAILABLE",
             Self::StoreFailed => "STORE_FAILED",
+            Self::StateLost => "STATE_LOST",
             Self::Forked => "FORKED",
             Self::ShutDown => "SHUT_DOWN",
             Self::Internal => "INTERNAL",

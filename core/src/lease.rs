@@ -212,7 +212,9 @@ impl Lease {
         }
     }
 
-    /// Changes the lease's length to `ttl` and renews it now. Also for a fixed term.
+    /// Renews the lease now for `ttl`, and uses that ttl for later renewals. This also works for a
+    /// non-renewing lease. It never shortens the current deadline: a smaller ttl takes effect once
+    /// that deadline is reached.
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for a ttl out of bounds;
@@ -234,6 +236,12 @@ impl Lease {
             self.inner.held.touch();
             self.runtime().watchdog.rearm(&self.inner.held);
         }
+    }
+
+    /// Makes [`runtime::release_all`](crate::runtime::release_all) skip this lease, so that it expires
+    /// after the process exits. Use it if the holder is a thread that may still be working at exit.
+    pub fn expire_at_exit(&self) {
+        self.inner.held.set_expires_at_exit();
     }
 
     fn is_released(&self) -> bool {
@@ -340,7 +348,7 @@ impl Drop for Inner {
             return self.held.tidy();
         }
         // An exit that finds the belief ended must wait for what follows.
-        let _under_way = runtime.reaper.wait_for_mine();
+        let _under_way = runtime.reaper.wait_for_mine(self.held.store());
         if self.held.end() {
             runtime.watchdog.forget(&self.held);
             drop(self.after.as_ref().map(After::end));

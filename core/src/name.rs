@@ -18,6 +18,9 @@ impl Name {
     /// The longest name, in bytes of UTF-8.
     pub const MAX_BYTES: usize = 1024;
 
+    /// Names of locks and recipes must not start with this.
+    pub const RESERVED_PREFIX: &str = "leasehold:";
+
     /// Checks `name`.
     ///
     /// # Errors
@@ -35,6 +38,19 @@ impl Name {
                 shown(name)
             ))),
         }
+    }
+
+    /// Validates a name that a caller supplied, which must not be in the internal namespace.
+    pub(crate) fn from_caller(name: impl AsRef<str>) -> Result<Self> {
+        let name = Self::new(name)?;
+        if name.0.starts_with(Self::RESERVED_PREFIX) {
+            return Err(Error::invalid(format!(
+                "the name {name} starts with {:?}, which is reserved for internal records; choose \
+                 another name",
+                Self::RESERVED_PREFIX
+            )));
+        }
+        Ok(name)
     }
 
     /// The name, exactly as given.

@@ -39,20 +39,21 @@ impl StoreUrl {
     /// [`InvalidInput`](ErrorKind::InvalidInput) for what is no URL of a store, naming the part
     /// that is wrong; [`Unsupported`](ErrorKind::Unsupported) for a store this version lacks.
     pub fn parse(text: &str) -> Result<Self> {
-        let Some((scheme, rest)) = text.split_once(':') else {
-            return Err(Error::invalid(format!(
-                "{} is not a store URL: it has no scheme, such as sqlite:///path or memory://",
-                shown(&redacted(text))
-            )));
-        };
-        match scheme {
-            "memory" => memory(text, rest),
-            "sqlite" => sqlite(text, rest),
-            "redis" | "rediss" => RedisUrl::read(&authority(text)?).map(StoreUrl::Redis),
-            _ if PLANNED.contains(&scheme) => Err(planned(text, scheme)),
+        match text.split_once(':') {
+            Some(("memory", rest)) => memory(text, rest),
+            Some(("sqlite", rest)) => sqlite(text, rest),
+            Some(("redis" | "rediss", _)) => RedisUrl::read(&authority(text)?).map(StoreUrl::Redis),
+            Some((scheme, _)) if PLANNED.contains(&scheme) => Err(planned(text, scheme)),
+            // Without the slashes, the text before the colon may be a user name.
+            Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
+                Err(Error::invalid(format!(
+                    "unknown scheme {} in the store URL {}: this version has memory, sqlite and redis",
+                    shown(scheme),
+                    shown(&redacted(text))
+                )))
+            }
             _ => Err(Error::invalid(format!(
-                "unknown scheme {} in the store URL {}: this version has memory, sqlite and redis",
-                shown(&redacted(scheme)),
+                "{} is not a store URL: it has no scheme, as in redis://host or sqlite:///path",
                 shown(&redacted(text))
             ))),
         }
@@ -118,17 +119,20 @@ fn planned(text: &str, scheme: &str) -> Error {
 
 /// A URL with a host.
 fn authority(text: &str) -> Result<url::Url> {
+    let invalid = |problem: &str| {
+        let hint = if text.contains('@') {
+            ": in the user and the password write / as %2F, ? as %3F, # as %23 and % as %25, and \
+             after the host write @ as %40"
+        } else {
+            ""
+        };
+        Error::invalid(format!("{} {problem}{hint}", shown(&redacted(text))))
+    };
     match url::Url::parse(text) {
-        Err(cause) => {
-            // What is shown has no password, and looks right.
-            let hint = if text.contains('@') {
-                ": in the user and the password write / as %2F, ? as %3F, # as %23 and % as %25"
-            } else {
-                ""
-            };
-            let text = format!("{} is not a URL{hint}", shown(&redacted(text)));
-            Err(Error::invalid(text).caused_by(cause))
-        }
+        Err(cause) => Err(invalid("is not a URL").caused_by(cause)),
+        // An unescaped delimiter ends the authority early. Parts of the password would then be taken
+        // for the host, path or query, and be shown in later messages.
+        Ok(url) if url[url::Position::BeforePath..].contains('@') => Err(invalid("is ambiguous")),
         Ok(url) if url.host_str().is_none_or(str::is_empty) => {
             Err(Error::invalid(format!("the store URL {} has no host", shown(&redacted(text)))))
         }
@@ -136,17 +140,20 @@ fn authority(text: &str) -> Result<url::Url> {
     }
 }
 
-/// `text` without what stands before its last `@`, but for the scheme, and without the query: both
-/// may hold secrets. Not by the grammar of URLs: a password that should have been percent-encoded
-/// and was not may hold anything.
+/// Returns `text` for an error message, with everything after the scheme hidden if it could contain a
+/// credential. A malformed URL cannot be split reliably, because an unescaped password may contain
+/// any delimiter.
 pub(crate) fn redacted(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
     let (scheme, rest) = match text.split_once("://") {
-        Some((scheme, _)) if scheme.chars().all(plain) => text.split_at(scheme.len() + 3),
+        Some((scheme, _)) if is_scheme(scheme) => text.split_at(scheme.len() + 3),
         _ => ("", text),
     };
-    let rest = rest.rsplit_once('@').map_or(rest.to_owned(), |(_, host)| format!("***@{host}"));
-    format!("{scheme}{}", rest.split(['?', '#']).next().unwrap_or_default())
+    let rest = if rest.contains([':', '@', '?', '#', '=']) { "***" } else { rest };
+    format!("{scheme}{rest}")
+}
+
+fn is_scheme(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
 }
 
 impl fmt::Display for StoreUrl {
@@ -246,18 +253,28 @@ mod tests {
         }
     }
 
+    /// Tries every pair of delimiters, unescaped, between the parts of a password.
     #[test]
-    fn no_error_shows_a_password() {
-        for text in [
-            "redis://user:canary@",
-            "redis://user:canary@host:bad/0",
-            "redis://user:can%40ary@host",
-            "pigeon://user:canary@host?password=canary",
-            "canary",
-        ] {
-            let Err(error) = StoreUrl::parse(text) else { continue };
-            let shown = format!("{error:?} {error}");
-            assert!(text == "canary" || !shown.contains("canary"), "{shown}");
+    fn no_output_shows_any_part_of_a_credential() {
+        let delimiters = ["", "@", "/", "?", "#", ":", "%", "=", "&", "://", "?prefix=", " ", "\\"];
+        for (a, b) in delimiters.iter().flat_map(|a| delimiters.map(|b| (a, b))) {
+            let password = format!("canary{a}canary{b}canary");
+            for text in [
+                format!("redis://:{password}@host:1"),
+                format!("redis://canary:{password}@host:bad/0"),
+                format!("redis://canary:1{a}{password}@host"),
+                format!("redis://host?password={password}"),
+                format!("sqlite://canary:{password}@host/path"),
+                format!("pigeon://canary:{password}@host"),
+                format!("etcd://canary:{password}@host"),
+                format!("canary:{password}@host"),
+                format!("host:6379,password={password}"),
+            ] {
+                let output = format!("{:?}", StoreUrl::parse(&text));
+                assert!(!output.contains("canary"), "{text} gives {output}");
+            }
         }
+        let without_host = format!("{:?}", StoreUrl::parse("redis://user:canary"));
+        assert!(!without_host.contains("canary"), "{without_host}");
     }
 }

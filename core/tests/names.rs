@@ -232,7 +232,7 @@ fn confusing(number: usize) -> String {
         10 => format!("name:{base}"),
         11 => format!("name/{base}/"),
         12 => format!("name/{base}"),
-        13 => format!("leasehold:{{0}}:s:name {base}"),
+        13 => format!("leasehold{{0}}:s:name {base}"),
         14 => format!("{}{base}", "long ".repeat(200)),
         15 => format!("{base}{}", "long ".repeat(200)),
         16 => format!("name % {base}"),

@@ -9,7 +9,7 @@ use crate::call::Call;
 use crate::mailbox::Mailbox;
 use crate::plain::{AskedBack, Failure};
 
-/// One try to take a lock, and its tenure. Dropping it gives up either.
+/// One try to take a lock, and its tenure. Dropping it never releases a delivered lease.
 #[derive(uniffi::Object)]
 pub struct Attempt {
     attempt: Arc<Bridge>,
@@ -107,7 +107,7 @@ impl Attempt {
         self.held.get().and_then(Held::loss).map_or(Ok(()), |loss| Err(loss.into()))
     }
 
-    /// Changes the lease's length to `ttl` seconds and renews it now.
+    /// Renews the lease now for `ttl` seconds. Never shortens its deadline.
     pub fn extend(&self, ttl: f64) -> Option<Arc<Call>> {
         self.held.get().map(|held| Call::of(held.extend(ttl)))
     }

@@ -19,8 +19,6 @@ mod manager;
 mod observer;
 mod plain;
 
-use std::time::Duration;
-
 uniffi::setup_scaffolding!("leasehold_native");
 
 /// The library as this process has it. (uniffi's Kotlin for functions without an object can't be hidden.)
@@ -44,10 +42,5 @@ impl Process {
     /// Every reason for which a lease is lost.
     pub fn lost_reasons(&self) -> Vec<String> {
         leasehold_bridge::lost_reasons().into_iter().map(str::to_owned).collect()
-    }
-
-    /// Tells all holders of the process, gives their leases back and grants no more; waits at most `grace_ms`.
-    pub fn shutdown(&self, grace_ms: u32) -> bool {
-        leasehold_bridge::shutdown(Duration::from_millis(grace_ms.into()))
     }
 }

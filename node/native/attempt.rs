@@ -10,11 +10,11 @@ use napi::bindgen_prelude::BigInt;
 use napi_derive::napi;
 
 use crate::call::Call;
-use crate::holdings::Place;
+use crate::holdings::{self, Place};
 use crate::mailbox::{Letters, Mailbox, Word};
 use crate::plain::{AskedBack, Failure};
 
-/// One try to take a lock, and its tenure. Dropping it gives up either.
+/// One try to take a lock, and its tenure. Dropping it never releases a delivered lease.
 #[napi]
 pub struct Attempt {
     attempt: Arc<Bridge>,
@@ -159,7 +159,7 @@ impl Attempt {
         self.held().and_then(|held| held.check(min_remaining).err()).map(Failure::from)
     }
 
-    /// Changes the lease's length to `ttl` seconds and renews it now.
+    /// Renews the lease now for `ttl` seconds. Never shortens its deadline.
     #[napi]
     pub fn extend(&self, ttl: f64) -> Option<Call> {
         self.held().map(|held| Call::of(held.extend(ttl)))
@@ -282,9 +282,8 @@ impl Drop for Attempt {
             && let Some(held) = self.held()
             && held.any_held()
         {
-            let name = held.name();
-            self.attempt.cancel();
-            letters.forget(name);
+            holdings::keep_unreachable(&self.attempt);
+            letters.forget(held.name());
         }
     }
 }

@@ -1,14 +1,12 @@
-//! The end of the process: what is held or under way is given back, in bounded time for all threads together.
+//! Releases leases when the process exits.
 //!
-//! What the main thread has by the last listener of Node's "exit" event (src/exit.ts); the rest by the C library's hook,
-//! where all JavaScript is over, also that of workers: Node waits for them before, and they may be in the middle of
-//! something that it can't interrupt.
+//! Node's "exit" event is too early for that, because workers and the thread pool still run after it. The C
+//! library's exit hook runs after Node has stopped both.
 
 #![allow(unsafe_code, reason = "C functions, for which the standard library has no others")]
 
 use std::ffi::c_int;
 use std::sync::Once;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use napi::Env;
@@ -46,28 +44,17 @@ pub fn realm(env: Env) -> napi::Result<Unknown<'static>> {
     Ok(env.get_global()?.to_unknown())
 }
 
-/// Whether a store did not answer in time: nobody waits for it again.
-static SILENT: AtomicBool = AtomicBool::new(false);
-
-/// Gives back what is held or under way in this thread. Others may still work under their locks.
+/// Called on the "exit" event. If Node then hangs while it joins its thread pool, the leases expire.
 #[napi]
-pub fn give_back_here() {
-    // All were sent. Where the store does not answer one in time, the others wait in vain, too.
-    for release in holdings::give_back() {
-        match release.wait_for(GRACE) {
-            Some(Ok(release)) if release.state != "background" => {}
-            _ => return SILENT.store(true, Ordering::Relaxed),
-        }
-    }
+pub fn begin_exit() {
+    holdings::cancel_waiting();
+    leasehold_bridge::stop_renewing();
 }
 
 extern "C" fn hook() {
     // In a thread of its own: the thread-locals of this one, which waiting needs, are gone.
     #[allow(clippy::disallowed_methods, reason = "sys::thread can't be waited for")]
-    let thread = std::thread::Builder::new().spawn(|| {
-        let grace = if SILENT.load(Ordering::Relaxed) { Duration::ZERO } else { GRACE };
-        leasehold_bridge::shutdown(grace)
-    });
+    let thread = std::thread::Builder::new().spawn(|| leasehold_bridge::shutdown(GRACE));
     if let Ok(thread) = thread {
         let _ = thread.join();
     }

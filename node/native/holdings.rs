@@ -7,7 +7,7 @@
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
 
-use leasehold_bridge::{Attempt, EventLoop, OwnMap, Pending, Release};
+use leasehold_bridge::{Attempt, EventLoop, OwnMap};
 
 thread_local! {
     static HERE: RefCell<Holdings> = RefCell::default();
@@ -17,6 +17,8 @@ thread_local! {
 struct Holdings {
     next: u64,
     attempts: OwnMap<u64, Weak<Attempt>>,
+    /// Attempts whose leases were garbage-collected while they were held.
+    unreachable: Vec<Arc<Attempt>>,
 }
 
 /// A place among the holdings of the thread that made it; dropping it, there, gives it up.
@@ -39,14 +41,33 @@ impl Drop for Place {
     }
 }
 
-/// Cancels what waits and gives back what is held here: the releases, which go on by themselves.
-pub(crate) fn give_back() -> Vec<Pending<Release>> {
-    // What this starts is not for this thread to read: its loop has no turn any more.
+/// Remembers a lease that JavaScript can no longer release, so that the end of this thread does.
+pub(crate) fn keep_unreachable(attempt: &Arc<Attempt>) {
+    let _ = HERE.try_with(|here| {
+        let unreachable = &mut here.borrow_mut().unreachable;
+        if unreachable.len() == unreachable.capacity() {
+            unreachable.retain(|attempt| attempt.held().is_some_and(|held| held.any_held()));
+        }
+        unreachable.push(Arc::clone(attempt));
+    });
+}
+
+/// Cancels this thread's attempts that are still waiting.
+pub(crate) fn cancel_waiting() {
+    attempts().iter().filter(|attempt| attempt.outcome().is_none()).for_each(|it| it.cancel());
+}
+
+/// Cancels all of this thread's attempts, which releases their leases in the background.
+pub(crate) fn release_all() {
+    attempts().iter().for_each(|attempt| attempt.cancel());
+}
+
+/// Returns this thread's attempts. Only for a thread whose event loop has stopped.
+fn attempts() -> Vec<Arc<Attempt>> {
+    // The loop no longer reads responses.
     EventLoop::disown_thread();
-    let here = HERE.with_borrow_mut(std::mem::take);
-    let attempts: Vec<_> = here.attempts.into_values().filter_map(|one| one.upgrade()).collect();
-    let held = attempts.iter().filter_map(|attempt| attempt.held());
-    let releases = held.filter(|held| held.any_held()).map(|held| held.release()).collect();
-    attempts.iter().for_each(|attempt| attempt.cancel());
-    releases
+    HERE.with_borrow(|here| {
+        let reachable = here.attempts.values().filter_map(Weak::upgrade);
+        reachable.chain(here.unreachable.iter().cloned()).collect()
+    })
 }

@@ -81,7 +81,7 @@ impl Mailbox {
                 let _ = letters.here.set(here);
             }
         }
-        env.add_env_cleanup_hook((), |()| drop(holdings::give_back()))?;
+        env.add_env_cleanup_hook((), |()| holdings::release_all())?;
         exit::give_back_at_exit();
         Ok(Self(letters))
     }

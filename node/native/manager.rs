@@ -58,9 +58,10 @@ impl Manager {
 
     /// Ends a tenure from outside, where that is permitted; its fence, or 0 where there was none.
     #[napi]
-    pub fn evict(&self, name: String, fence: Option<f64>, why: String) -> Call {
+    pub fn evict(&self, name: String, fence: Option<f64>, why: String, foreign: bool) -> Call {
         // At most 2^53 - 1, as below: the TypeScript half has checked it.
-        Call::of(self.0.evict(name, fence.map(|fence| fence as u64), why))
+        let fence = fence.map(|fence| fence as u64);
+        Call::of(self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign }))
     }
 
     /// Asks for a lock back.

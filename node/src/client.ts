@@ -4,13 +4,13 @@ import { debuglog, inspect } from "node:util";
 
 import { ask } from "./asked.js";
 import { Barrier } from "./barrier.js";
-import { maybeSeconds, options, seconds, text, whole } from "./convert.js";
+import { flag, maybeSeconds, options, seconds, text, whole } from "./convert.js";
 import { Election } from "./election.js";
 import { fromFailure } from "./errors.js";
 import "./exit.js";
 import { type Body, Lock, RwLock, Semaphore, bodyOf, under } from "./kinds.js";
 import { Latch } from "./latch.js";
-import type { Lease } from "./lease.js";
+import { type Lease, tryResult } from "./lease.js";
 import { type BodyOfAll, type Leases, type Lockable, takeAll, tryEach } from "./multi.js";
 import { native } from "./native.js";
 import type { Client as NativeClient } from "./native.js";
@@ -20,6 +20,7 @@ import type {
   ClientOptions,
   Deadlocks,
   Duration,
+  EvictOptions,
   LockInfo,
   LockOptions,
   Returned,
@@ -29,7 +30,7 @@ import * as post from "./post.js";
 
 const PAGE = new Set(["after", "limit"]);
 const KEPT = new Set(["keep"]);
-const EVICTION = new Set(["fence", "why"]);
+const EVICTION = new Set(["fence", "why", "foreign"]);
 const OF_CLIENT = new Set(["deadlockDepth", "audit"]);
 
 const tell = debuglog("leasehold");
@@ -90,14 +91,17 @@ export class Client implements AsyncDisposable {
    *
    * Rejects with `LockTimeoutError` where the wait ran out, the reason of your `signal` where that was
    * aborted, `InvalidInputError` for a wrong name or option, and as the store fails; nothing is left
-   * behind then. A promise that is dropped (by `Promise.race`, say) still takes the lock, and its lease
-   * is given back when it is collected: pass a `signal` and abort it instead.
+   * behind then. A promise that is dropped (by `Promise.race`, say) still acquires the lock and
+   * holds it until the process ends: pass a `signal` and abort it instead.
    */
   acquire(name: string, options?: LockOptions): Promise<Lease> {
     return this.lock(name).acquire(options);
   }
 
-  /** Takes a lock if it is free; null where another holds it. */
+  /**
+   * Acquires a lock if it is free, and returns null if it is busy. Release the lease in `finally`.
+   * `await using` throws a `TypeError` for this result, because it would run its block for null too.
+   */
   tryAcquire(name: string, options?: TryOptions): Promise<Lease | null> {
     return this.lock(name).tryAcquire(options);
   }
@@ -129,8 +133,8 @@ export class Client implements AsyncDisposable {
   }
 
   /** Takes several locks if all of them are free; null where one is held by another. */
-  tryAcquireAll(locks: Iterable<Lockable>, options?: TryOptions): Promise<Leases | null> {
-    return takeAll(this.#native, locks, true, options);
+  async tryAcquireAll(locks: Iterable<Lockable>, options?: TryOptions): Promise<Leases | null> {
+    return tryResult(await takeAll(this.#native, locks, true, options));
   }
 
   /**
@@ -239,15 +243,13 @@ export class Client implements AsyncDisposable {
    * the first that was ended, or null where nobody held it so. A holder is told (`revoked`) at its next
    * renewal; until then only the fence keeps it from harm; `askBack` asks it first. `why` is for the audit.
    */
-  async evict(
-    name: string,
-    given: { readonly why: string; readonly fence?: number | undefined },
-  ): Promise<number | null> {
-    const { why, fence } = options(given, EVICTION);
+  async evict(name: string, given: EvictOptions): Promise<number | null> {
+    const { why, fence, foreign = false } = options(given, EVICTION);
     const call = this.#native.evict(
       text("the lock name", name),
       fence === undefined ? fence : whole("fence", fence, 0, Number.MAX_SAFE_INTEGER),
       text("why", why),
+      flag("foreign", foreign),
     );
     const ended = await post.finish(call, name);
     return ended === false ? null : ended;

@@ -4,7 +4,7 @@ import { inspect } from "node:util";
 
 import { bytes, maybeSeconds, options, signalOf, text, throwIfAborted } from "./convert.js";
 import { KNOWN, Lock, TRY_KNOWN, bodyOf, taken, under } from "./kinds.js";
-import { Lease } from "./lease.js";
+import { Lease, tryResult } from "./lease.js";
 import type { Attempt, Client, Observer as NativeObserver } from "./native.js";
 import {
   type LockOptions,
@@ -73,8 +73,8 @@ export class Election {
   }
 
   /** Takes the lead if nobody has it; null where another leads. */
-  tryCampaign(options?: TryCampaignOptions): Promise<Leadership | null> {
-    return this.#take(true, options);
+  async tryCampaign(options?: TryCampaignOptions): Promise<Leadership | null> {
+    return tryResult(await this.#take(true, options));
   }
 
   /**

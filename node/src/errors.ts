@@ -95,6 +95,11 @@ export class ForkedError extends LockLostError {
   override readonly code = "FORKED";
 }
 
+/** The store no longer has the state of a latch, barrier or election, so its outcome is unknown. */
+export class StateLostError extends LockError {
+  override readonly code = "STATE_LOST";
+}
+
 /** The client was shut down: make a new one. */
 export class ShutDownError extends LockError {
   override readonly code = "SHUT_DOWN";
@@ -118,6 +123,7 @@ export const BY_CODE: Readonly<Record<string, Kind>> = {
   LOCK_LOST: LockLostError,
   STORE_UNAVAILABLE: StoreUnavailableError,
   STORE_FAILED: StoreFailedError,
+  STATE_LOST: StateLostError,
   FORKED: ForkedError,
   SHUT_DOWN: ShutDownError,
   INTERNAL: InternalError,

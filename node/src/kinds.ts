@@ -17,7 +17,7 @@ import {
 } from "./convert.js";
 import { fromFailure, invalid, shown } from "./errors.js";
 import type { LockError } from "./errors.js";
-import { Lease } from "./lease.js";
+import { Lease, tryResult } from "./lease.js";
 import { State, Word } from "./native.js";
 import type { AdaptiveTtl, Asked, Attempt, Client, Source } from "./native.js";
 import type { LockOptions, ReleaseState, TryOptions } from "./plain.js";
@@ -66,8 +66,8 @@ export class Lock {
   }
 
   /** Takes it if that needs no wait; null otherwise. */
-  tryAcquire(options?: TryOptions): Promise<Lease | null> {
-    return this.#take(true, options);
+  async tryAcquire(options?: TryOptions): Promise<Lease | null> {
+    return tryResult(await this.#take(true, options));
   }
 
   /** Runs `body` under it and gives it back; see `client.withLock`. */

@@ -20,20 +20,14 @@ import * as post from "./post.js";
 
 const ONLY_SIGNAL = new Set(["signal"]);
 
-/** The lease of each signal, kept as long as the signal: it must not outlive its lease unnoticed. */
-const leases = new WeakMap<AbortSignal, Lease>();
-
 /** Those that a lease was taken together with, kept as long as it: they own what it holds. */
 const wholes = new WeakMap<Lease, Lease>();
 
 /**
- * Those with callbacks, until they are over: a program relies on their locks, though nothing else may refer to them,
- * not even a variable in scope that is not used any more.
+ * Leases with a signal or a callback, until they end. They must be able to report their loss even if only the
+ * code that waits for it refers to them.
  */
 const kept = new Set<Lease>();
-
-/** Forgets who listened for a lease that was not given back by itself: no news of it ever comes. */
-const unheard = new FinalizationRegistry<number>(post.forget);
 
 /**
  * One tenure of one lock, from `client.acquire()` or in the body of `client.withLock()`; of an election it
@@ -43,8 +37,8 @@ const unheard = new FinalizationRegistry<number>(post.forget);
  * once even after the whole process was paused. What is done under the lock should carry the `fence` to
  * where it takes effect.
  *
- * `await using lease = …` gives it back at the end of the block. A lease that is forgotten is given back
- * when it is collected, with a warning; not while it has a callback of `onLost` or `onAskedBack`.
+ * `await using lease = …` gives it back at the end of the block. Garbage collection never releases a
+ * lease: an unreachable one stays held and renewed, and a process warning is emitted.
  */
 export class Lease implements AsyncDisposable {
   /** The lock's name. */
@@ -113,16 +107,15 @@ export class Lease implements AsyncDisposable {
 
   /**
    * Aborted when the lease is lost, with the `LockLostError` as its reason; never, if it is released.
-   * It does not keep the process alive, and whoever keeps it keeps the lease.
+   * It does not keep the process alive.
    */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
-      leases.set(this.#controller.signal, this);
       if (!this.#over) {
         this.#listener = { lost: () => this.#lost() };
         this.#key = post.listen(this.#attempt, this.#listener);
-        unheard.register(this.#listener, this.#key);
+        kept.add(this);
       }
     }
     // The news may wait for a turn of the loop, this look need not.
@@ -144,7 +137,6 @@ export class Lease implements AsyncDisposable {
       queueMicrotask(tell);
     } else {
       signal.addEventListener("abort", tell, { once: true });
-      this.#keep();
     }
   }
 
@@ -169,7 +161,8 @@ export class Lease implements AsyncDisposable {
     }
     if (!this.#over) {
       (this.#ears ??= []).push(new Ear(this.#attempt, callback));
-      this.#keep();
+      // Reading the signal keeps the lease reachable until it ends.
+      void this.signal;
     }
   }
 
@@ -185,9 +178,11 @@ export class Lease implements AsyncDisposable {
   }
 
   /**
-   * Changes the lease's length to `ttl` and renews it now; also for a fixed term. Rejects with
-   * `LockLostError` where it is over, `InvalidInputError` for a ttl out of bounds, and as the store
-   * fails, in which case the lease keeps the time it had.
+   * Renews the lease now for `ttl`, and uses that ttl for later renewals. This also works for a non-renewing
+   * lease. It never shortens the current deadline.
+   *
+   * Rejects with `LockLostError` if the lease has ended, `InvalidInputError` for a ttl out of bounds, or a
+   * store error, in which case the lease keeps its deadline.
    */
   async extend(ttl: Duration): Promise<void> {
     await post.finish(this.#attempt.extend(seconds("ttl", ttl)), this.name);
@@ -261,13 +256,6 @@ export class Lease implements AsyncDisposable {
     return `<${this.constructor.name} of ${JSON.stringify(this.name)}, fence ${this.fence}, ${state}>`;
   }
 
-  /** Is kept until it is over; its signal brings the news of that. */
-  #keep(): void {
-    if (!this.signal.aborted && !this.#over) {
-      kept.add(this);
-    }
-  }
-
   #lost(): void {
     const controller = this.#controller;
     if (controller !== undefined && !controller.signal.aborted && !this.#over) {
@@ -296,4 +284,24 @@ export class Lease implements AsyncDisposable {
       }
     }
   }
+}
+
+/**
+ * Makes `await using` fail for the result of a call such as `tryAcquire`.
+ *
+ * `await using` accepts null, so it would run its block without the lock when the lock is busy. Failing when
+ * the lock is free exposes that mistake on the first run.
+ */
+export function tryResult<L extends AsyncDisposable>(lease: L | null): L | null {
+  if (lease === null) {
+    return null;
+  }
+  return Object.defineProperty(lease, Symbol.asyncDispose, {
+    get() {
+      throw new TypeError(
+        "`await using` on the result of a try call would run its block without the lock when the " +
+          "lock is busy: check the result for null, and call release() in `finally`",
+      );
+    },
+  });
 }

@@ -4,7 +4,7 @@ import { inspect } from "node:util";
 
 import { ask } from "./asked.js";
 import { clientOptions } from "./client.js";
-import { options, seconds, text, whole } from "./convert.js";
+import { flag, options, seconds, text, whole } from "./convert.js";
 import { type LockError, fromFailure, invalid, shown } from "./errors.js";
 import "./exit.js";
 import { Lock, RwLock, Semaphore } from "./kinds.js";
@@ -15,6 +15,7 @@ import type {
   AskBackOptions,
   ClientOptions,
   Duration,
+  EvictOptions,
   HolderInfo,
   LockInfo,
   Order,
@@ -23,7 +24,7 @@ import type {
 import * as post from "./post.js";
 
 const PAGE = new Set(["after", "limit"]);
-const EVICTION = new Set(["fence", "why"]);
+const EVICTION = new Set(["fence", "why", "foreign"]);
 const SPANS = new Set(["ttl", "wait", "max_hold"]);
 
 /** What is said of some locks. Durations are milliseconds or text such as `"30s"`; in TOML a number is seconds. */
@@ -200,15 +201,13 @@ export class Manager implements AsyncDisposable {
    * Ends the tenures of a lock from outside, as `client.evict` does. Rejects with `UnsupportedError` where the
    * configuration does not permit it (`permissions.evict`).
    */
-  async evict(
-    name: string,
-    given: { readonly why: string; readonly fence?: number | undefined },
-  ): Promise<number | null> {
-    const { why, fence } = options(given, EVICTION);
+  async evict(name: string, given: EvictOptions): Promise<number | null> {
+    const { why, fence, foreign = false } = options(given, EVICTION);
     const call = this.#native.evict(
       text("the lock name", name),
       fence === undefined ? fence : whole("fence", fence, 0, Number.MAX_SAFE_INTEGER),
       text("why", why),
+      flag("foreign", foreign),
     );
     const ended = await post.finish(call, name);
     return ended === false ? null : ended;

@@ -83,7 +83,7 @@ export class Leases implements AsyncDisposable, Iterable<Lease> {
     this.#all.check(minRemaining);
   }
 
-  /** Changes the length of each to `ttl` and renews it now, one after the other. */
+  /** Calls `extend` on each lease in turn. */
   async extend(ttl: Duration): Promise<void> {
     await this.#all.extend(ttl);
   }

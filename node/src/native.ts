@@ -198,7 +198,12 @@ export interface Manager {
     after: string | undefined,
     limit: number,
   ): Call<{ readonly store: string; readonly lock: Lock }[]>;
-  evict(name: string, fence: number | undefined, why: string): Call<number | false>;
+  evict(
+    name: string,
+    fence: number | undefined,
+    why: string,
+    foreign: boolean,
+  ): Call<number | false>;
   askBack(name: string, why: string, grace: number, fence: number | undefined): Call<Returned>;
   revoke(name: string, why: string, grace: number, fence: number | undefined): Call<Returned>;
   health(): Call<Health[]>;
@@ -220,7 +225,12 @@ export interface Client extends Source {
   ping(): Call<true>;
   inspect(name: string): Call<Lock>;
   list(prefix: string, after: string | undefined, limit: number): Call<Lock[]>;
-  evict(name: string, fence: number | undefined, why: string): Call<number | false>;
+  evict(
+    name: string,
+    fence: number | undefined,
+    why: string,
+    foreign: boolean,
+  ): Call<number | false>;
   askBack(name: string, why: string, grace: number, fence: number | undefined): Call<Returned>;
   shutdown(grace: number): Call<boolean>;
 }
@@ -282,7 +292,7 @@ interface Native {
   errorCodes(): string[];
   lostReasons(): LostReason[];
   realm(): typeof globalThis;
-  giveBackHere(): void;
+  beginExit(): void;
 }
 
 /** Where binaries lie, in the package and beside its sources. */

@@ -236,3 +236,16 @@ export interface LockOptions extends TryOptions {
 
 /** In what order those who wait for a lock get it. */
 export type Order = "fifo" | "throughput";
+
+/** The options of `evict`. */
+export interface EvictOptions {
+  /** The reason, for the audit log. */
+  readonly why: string;
+  /** Releases only the lease with this fencing token. Default: all holders. */
+  readonly fence?: number | undefined;
+  /**
+   * Also deletes a Redis key that leasehold did not write, such as another library's lock. Without it such a
+   * key is an `InvalidInputError`, because it may hold application data. Default false.
+   */
+  readonly foreign?: boolean | undefined;
+}

@@ -252,9 +252,12 @@ function arrived(numbers: number[]): void {
   }
 }
 
-/** Says that nobody gave a lease back, which has been done now. */
+/** Reports a lease that was garbage-collected while it was held. */
 function warn(lock: string): void {
-  process.emitWarning(`the lease of lock ${JSON.stringify(lock)} was never released`, {
+  const message =
+    `the lease of lock ${JSON.stringify(lock)} is unreachable but was never released; ` +
+    "the lock stays held until maxHold or the end of the process";
+  process.emitWarning(message, {
     type: "LeaseWarning",
     code: "LEASEHOLD_FORGOTTEN",
   });

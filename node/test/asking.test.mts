@@ -1,5 +1,5 @@
 /**
- * Asking for a lock back, and hearing that one is asked. Its rules are shown in core/tests/manager; here it is
+ * Asking for a lock back, and hearing that one is asked. Its rules are shown in core/tests/system/manager; here it is
  * what Node makes of them.
  */
 

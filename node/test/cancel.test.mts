@@ -11,7 +11,7 @@ import { describe, test } from "node:test";
 import { connect } from "leasehold";
 import type { Client, Lease } from "leasehold";
 
-import { STORES, block, collect, eventually, nothingLeft, queued, randomness } from "./help.mjs";
+import { STORES, block, nothingLeft, queued, randomness } from "./help.mjs";
 
 const TRIES = 1000;
 const ttl = "1h";
@@ -108,25 +108,6 @@ for (const store of STORES) {
       await nothingLeft(client, "a");
       assert.equal(came.granted + came.aborted, TRIES);
       console.log(`${store.name}: ${came.granted} granted, ${came.aborted} aborted`);
-    });
-
-    on("a promise that is dropped", async (client) => {
-      const dropped: string[] = [];
-      const warned = (warning: Error): void => void dropped.push(warning.message);
-      process.on("warning", warned);
-      for (let tries = 0; tries < TRIES; tries += 100) {
-        for (let one = 0; one < 50; one += 1) {
-          // Free ones, and some that wait for one another.
-          void client.acquire(`free ${tries + one}`, { ttl });
-          void client.acquire(`taken ${one % 10}`, { ttl });
-        }
-        await eventually(async () => {
-          collect();
-          return (await client.list()).length === 0;
-        }, "all given back");
-      }
-      process.off("warning", warned);
-      assert.ok(dropped.length > 0 && dropped.every((text) => text.includes("was never released")));
     });
 
     on("listeners don't pile up on a long-lived signal", async (client) => {

@@ -12,7 +12,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { connect } from "leasehold";
+import { LockTimeoutError, connect } from "leasehold";
 
 import { HERE, SHARED, folder, nothingLeft, run } from "./help.mjs";
 
@@ -84,6 +84,17 @@ const ENDS: readonly [string, string, number][] = [
      process.exit(all.length - 101);`,
     0,
   ],
+  [
+    "a lease that was garbage-collected",
+    `process.removeAllListeners("warning");
+     let warned = false;
+     process.on("warning", () => (warned = true));
+     await (async () => void (await client.acquire("a", { ttl })))();
+     (await import("node:v8")).setFlagsFromString("--expose-gc");
+     const gc = (await import("node:vm")).runInNewContext("gc");
+     while (!warned) await new Promise((resolve) => setTimeout(resolve, 1, gc()));`,
+    0,
+  ],
   ["nothing but the import", "", 0],
 ];
 
@@ -134,14 +145,14 @@ for (const store of SHARED) {
       }
     });
 
-    test("a thread pool that is busy for ever keeps no lock", async () => {
+    test("a lease expires if the exit hangs in the thread pool", async (context) => {
       const [url, pipe] = [store.url(), join(folder(), "pipe")];
       execFileSync("mkfifo", [pipe]);
       const program = `
         import { open } from "node:fs";
         open(process.argv[2], "r", () => {});
-        await client.acquire("a", { ttl });
-        console.log("held");
+        await client.acquire("a", { ttl: "2s" });
+        process.on("exit", () => console.log("exiting"));
         process.exit(3);
       `;
       const args = ["--input-type=module", "--eval", START + program, url, pipe];
@@ -149,8 +160,12 @@ for (const store of SHARED) {
         cwd: HERE,
         stdio: ["ignore", "pipe", "inherit"],
       });
+      context.after(() => child.kill("SIGKILL"));
       await once(child.stdout, "data");
-      await nothingLeft(connect(url), "a");
+      // The pending operation is work under the lock, so the lease expires instead of being released.
+      const client = connect(url);
+      await assert.rejects(client.acquire("a", { wait: 300 }), LockTimeoutError);
+      await nothingLeft(client, "a");
       assert.equal(child.exitCode, null);
       writeFileSync(pipe, "");
       assert.deepEqual(await once(child, "exit"), [3, null]);

@@ -182,11 +182,12 @@ for (const store of STORES) {
         assert.ok(await client.isLocked("a"));
       }
       assert.ok(!(await client.isLocked("a")));
-      {
-        await using none = await client.tryAcquire("a");
-        await using busy = await client.tryAcquire("a");
-        assert.ok(none !== null && busy === null);
-      }
+      const tried = await client.tryAcquire("a");
+      await assert.rejects(async () => {
+        // A busy lock gives null, with which the block would run.
+        await using _ = tried;
+      }, /without the lock/);
+      await tried?.release();
       const mine = new Error("mine");
       const masks = async (): Promise<void> => {
         await using lease = await client.acquire("a", { ttl: 100, renew: false });
@@ -325,19 +326,44 @@ for (const store of STORES) {
       assert.deepEqual(await client.list(), []);
     });
 
-    on("a forgotten lease is given back, with a warning", async (client) => {
-      const warned = new Promise<Error>((resolve) => process.once("warning", resolve));
-      const forget = async (): Promise<void> => {
-        assert.ok((await client.acquire("a", { ttl: "1h" })).isHeld);
+    on("an unreachable lease stays held, with one warning", async (client) => {
+      const warnings: Error[] = [];
+      const warned = (warning: Error): void => void warnings.push(warning);
+      process.on("warning", warned);
+      await (async (): Promise<void> => {
+        await client.acquire("lost-a", { ttl: "1s" });
+        await client.acquireAll(["lost-b", "lost-c"]);
+        await client.tryEach(["lost-d"]);
+      })();
+      const ours = (): Error[] => warnings.filter(({ message }) => message.includes('"lost-'));
+      await eventually(() => (collect(), ours().length >= 3), "the warnings");
+      // Longer than the store keeps a lease that is not renewed.
+      await assert.rejects(client.acquire("lost-a", { wait: "2s" }), LockTimeoutError);
+      assert.equal((await client.list("lost-")).length, 4);
+      process.off("warning", warned);
+      assert.deepEqual(
+        ours().map(({ name }) => name),
+        Array(3).fill("LeaseWarning"),
+      );
+    });
+
+    on("a body that only awaits its own signal keeps its lock", async (client) => {
+      const events: string[] = [];
+      const body = async ({ signal }: { signal: AbortSignal }): Promise<void> => {
+        events.push("entered");
+        await new Promise((resolve) => signal.addEventListener("abort", resolve));
+        events.push("aborted");
       };
-      await forget();
-      await eventually(async () => {
-        collect();
-        return !(await client.isLocked("a"));
-      }, "the lock given back");
-      const warning = await warned;
-      assert.equal(warning.name, "LeaseWarning");
-      assert.match(warning.message, /"a" was never released/);
+      client.withLock("a", body).catch(() => undefined);
+      client
+        .election("b")
+        .lead(body)
+        .catch(() => undefined);
+      await eventually(() => events.length === 2, "both bodies run");
+      await collected();
+      assert.equal((await client.list()).length, 2);
+      await client.shutdown();
+      await eventually(() => events.length === 4, "both bodies see the loss");
     });
 
     on("whoever keeps the signal keeps the lease", async (client) => {

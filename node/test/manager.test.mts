@@ -1,5 +1,5 @@
 /**
- * Locks by name from one configuration. Its rules are shown in core/tests/manager; here it is what Node makes
+ * Locks by name from one configuration. Its rules are shown in core/tests/system/manager; here it is what Node makes
  * of them.
  */
 

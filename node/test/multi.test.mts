@@ -1,4 +1,4 @@
-/** Locks that are taken together. The rules are shown in core/tests/multi.rs; here it is what JavaScript makes of them. */
+/** Locks that are taken together. The rules are shown in core/tests/api/multi.rs; here it is what JavaScript makes of them. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -81,16 +81,6 @@ for (const store of STORES) {
       assert.deepEqual(await held(client), ["b"]);
       assert.equal(await other.release(), "released");
       assert.deepEqual(await held(client), []);
-      await client.shutdown();
-    });
-
-    test("forgotten they are given back", async () => {
-      const client = connect(store.url());
-      await client.acquireAll(NAMES);
-      await eventually(async () => {
-        collect();
-        return (await held(client)).length === 0;
-      }, "given back");
       await client.shutdown();
     });
 

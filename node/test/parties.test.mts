@@ -1,5 +1,5 @@
 /**
- * Election, latch, barrier, and several locks each alone. The rules are shown in core/tests/parties and
+ * Election, latch, barrier, and several locks each alone. The rules are shown in core/tests/system/parties and
  * by the scenarios; here it is what JavaScript makes of them.
  */
 
@@ -16,7 +16,7 @@ import {
 } from "leasehold";
 import type { Client, Leader, Lease } from "leasehold";
 
-import { STORES, aborted, collect, eventually, nothingLeft, queued } from "./help.mjs";
+import { STORES, aborted, eventually, nothingLeft, queued } from "./help.mjs";
 
 const ttl = "1h";
 
@@ -217,25 +217,6 @@ for (const store of STORES) {
       assert.deepEqual(await client.tryEach([]), []);
       await free.value.release();
       await (c as Lease).release();
-    });
-
-    on("each alone, forgotten, is given back with a warning", async (client, other) => {
-      const warnings: string[] = [];
-      const warned = (warning: Error): void => void warnings.push(warning.message);
-      process.on("warning", warned);
-      const take = async (): Promise<void> => {
-        const [a] = await client.tryEach(["a", "b"], { ttl });
-        assert.ok(a?.status === "fulfilled");
-        await a.value?.release();
-      };
-      await take();
-      await eventually(async () => {
-        collect();
-        return (await other.list()).length === 0;
-      }, "given back");
-      await eventually(() => warnings.length > 0, "warned");
-      process.off("warning", warned);
-      assert.match(warnings.join(), /never released/);
     });
 
     on("deadlocks are counted", async (client) => {

@@ -25,7 +25,7 @@ const count = ({ details, skip }, bad) => {
   }
   failed += bad;
 };
-const stream = run({ files, concurrency: 1, timeout: 600_000 });
+const stream = run({ files, concurrency: 3, timeout: 600_000 });
 stream.on("test:pass", (data) => count(data, 0)).on("test:fail", (data) => count(data, 1));
 stream.compose(new spec()).pipe(process.stdout);
 stream.on("end", () => {

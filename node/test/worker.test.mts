@@ -193,7 +193,7 @@ for (const store of SHARED) {
 }
 
 for (const store of SHARED) {
-  test(`${store.name}: what a worker is in the middle of keeps its lock beyond process.exit`, async () => {
+  test(`${store.name}: process.exit releases no lock while a worker still runs`, async () => {
     const [url, pipe] = [store.url(), join(folder(), "pipe")];
     execFileSync("mkfifo", [pipe]);
     const worker = `${START}(async () => {
@@ -209,6 +209,7 @@ for (const store of SHARED) {
       globalThis.lease = await connect(url).acquire("main's", { ttl: "1h" });
       const options = { eval: true, execArgv: [], workerData: { url, pipe } };
       new Worker(${JSON.stringify(worker)}, options);
+      process.on("exit", () => console.log("exiting"));
       process.stdin.once("data", () => process.exit(5));
     `;
     const args = ["--input-type=module", "--eval", program, url, pipe];
@@ -219,10 +220,15 @@ for (const store of SHARED) {
     await once(child.stdout, "data");
     child.stdin.write("end");
     const client = connect(url);
-    await nothingLeft(client, "main's");
-    assert.ok(await client.isLocked("worker's"));
-    writeFileSync(pipe, "");
+    await once(child.stdout, "data");
+    try {
+      await assert.rejects(client.acquire("main's", { wait: 300 }), { code: "LOCK_TIMEOUT" });
+      assert.ok(await client.isLocked("worker's"));
+    } finally {
+      writeFileSync(pipe, "");
+    }
     assert.deepEqual(await once(child, "exit"), [5, null]);
+    await nothingLeft(client, "main's");
     await nothingLeft(client, "worker's");
   });
 }

@@ -2,7 +2,7 @@
 //! task is told is counted, so that a cancellation by somebody else is not mistaken for ours.
 //!
 //! The trap is a circle that Python's collector can't see, for a task refers to its locals, they to the
-//! lock, and that to its bodies: a task that is forgotten would hold its lock for ever. So from here
+//! lock, and that to its bodies: an abandoned task would never run its cleanup. So from here
 //! neither the task nor the mailbox is kept alive.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,7 +18,6 @@ use crate::task::Here;
 
 /// A body that runs, and what it runs under.
 pub(crate) struct Body {
-    /// `None` where the lock was another's.
     pub(crate) lease: Py<PyAny>,
     /// The same for who must not call Python code.
     pub(crate) held: Option<Py<Held>>,

@@ -22,13 +22,12 @@ pub(crate) struct Request(pub(crate) LockRequest);
 #[pymethods]
 impl Request {
     #[new]
-    #[pyo3(signature = (name, ttl, wait, try_only, renew, max_hold, owner, priority, note, shared = false, permits = None, order = None, deadlock_priority = None))]
+    #[pyo3(signature = (name, ttl, wait, renew, max_hold, owner, priority, note, shared = false, permits = None, order = None, deadlock_priority = None))]
     #[allow(clippy::too_many_arguments, reason = "one per option")]
     fn new(
         name: &Bound<'_, PyAny>,
         ttl: &Bound<'_, PyAny>,
         wait: Option<&Bound<'_, PyAny>>,
-        try_only: bool,
         renew: &Bound<'_, PyAny>,
         max_hold: Option<&Bound<'_, PyAny>>,
         owner: Option<&Bound<'_, PyAny>>,
@@ -45,7 +44,7 @@ impl Request {
             kind: kind(shared, permits.map(|(count, _)| count), capacity),
             ttl: convert::ttl(ttl)?,
             wait: wait.map(|value| seconds("wait", value)).transpose()?,
-            try_only,
+            try_only: false,
             fixed_term: !flag("renew", renew)?,
             max_hold: max_hold.map(|value| seconds("max_hold", value)).transpose()?,
             owner: owner.map(number).transpose()?,
@@ -56,6 +55,11 @@ impl Request {
             note: text("note", note)?,
             order: order.map(|value| text("order", value)).transpose()?,
         }))
+    }
+
+    /// Returns a copy that does not wait for a busy lock.
+    fn non_blocking(&self) -> Self {
+        Self(LockRequest { try_only: true, ..self.0.clone() })
     }
 }
 
@@ -185,8 +189,15 @@ impl Client {
     }
 
     /// Ends a tenure from outside, any or that with `fence`; its fence, or 0 where there was none.
-    fn evict(&self, py: Python<'_>, name: String, fence: Option<u64>, why: String) -> Call {
-        Call::of(py.detach(|| self.0.evict(name, fence, why)))
+    fn evict(
+        &self,
+        py: Python<'_>,
+        name: String,
+        fence: Option<u64>,
+        why: String,
+        foreign: bool,
+    ) -> Call {
+        Call::of(py.detach(|| self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign })))
     }
 
     /// Asks whoever holds a lock, or who holds it with `fence`, to give it back within `grace` seconds.

@@ -11,7 +11,7 @@ use crate::held::Held;
 use crate::scope::Scope;
 use crate::task::Here;
 
-/// Takes what `scope` describes, by its `_start`, and yields what its `_got` or `_missed` makes of that.
+/// Takes what `scope` describes, by its `_start`, and yields what its `_got` makes of that.
 pub(crate) struct Entering {
     scope: Py<Scope>,
     attempt: Option<Py<Attempt>>,
@@ -32,10 +32,11 @@ impl Entering {
             result = attempt.get().poll(py)?;
         }
         let result = result.into_pyobject(py)?;
-        let held = result.cast::<Held>().ok();
-        let taken = if held.is_some() { intern!(py, "_got") } else { intern!(py, "_missed") };
-        let lease = scope.call_method1(taken, (&result,))?.unbind();
-        scope.get().entered(py, Body::new(py, here, held, lease.clone_ref(py))?);
+        let Ok(held) = result.cast::<Held>() else {
+            return Err(PyErr::from_value(scope.call_method1("_error", (&result,))?));
+        };
+        let lease = scope.call_method1(intern!(py, "_got"), (held,))?.unbind();
+        scope.get().entered(py, Body::new(py, here, Some(held), lease.clone_ref(py))?);
         Ok(Step::Done(Some(lease)))
     }
 }

@@ -9,7 +9,7 @@ use crate::mailbox::Mailbox;
 use crate::plain::{Failure, Who, who};
 use crate::store::Store;
 
-/// A tenure. Dropping the last handle gives the lock back in the background.
+/// A lease. Dropping the last handle does not release it.
 #[pyclass(frozen, module = "leasehold._native")]
 pub(crate) struct Held(Bridge, Vec<(Outcome, Option<Bridge>)>, Store);
 
@@ -91,7 +91,7 @@ impl Held {
         self.0.check(min_remaining).err().map(Failure::from)
     }
 
-    /// Changes the lease's length to `ttl` seconds and renews it now.
+    /// Renews the lease now for `ttl` seconds. Never shortens its deadline.
     fn extend(&self, py: Python<'_>, ttl: f64) -> Call {
         Call::of(py.detach(|| self.0.extend(ttl)))
     }
@@ -109,6 +109,11 @@ impl Held {
     /// A sign of life: `max_hold` counts anew.
     fn touch(&self) {
         self.0.touch();
+    }
+
+    /// Leaves the lease to expire, instead of releasing it, when the process exits.
+    fn expire_at_exit(&self) {
+        self.0.expire_at_exit();
     }
 
     /// Has those who observe be told `value` from now on.

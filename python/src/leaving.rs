@@ -48,9 +48,6 @@ impl Leaving {
     fn start(&self, py: Python<'_>) -> PyResult<Option<(Py<Call>, bool)>> {
         let ours = self.body.is_over(py)?;
         let lease = self.body.lease.bind(py);
-        if lease.is_none() {
-            return Ok(None);
-        }
         if self.failed_of::<PyGeneratorExit>(py)? {
             // The coroutine is being closed: it may not await any more.
             let loss = ours.then(|| lease.call_method0(intern!(py, "_loss"))).transpose()?;

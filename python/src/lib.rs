@@ -13,6 +13,7 @@ mod client;
 mod convert;
 mod coroutine;
 mod entering;
+mod exit;
 mod guard;
 mod held;
 mod latch;
@@ -29,8 +30,6 @@ mod wait;
 /// The module `leasehold._native`.
 #[pyo3::pymodule]
 mod _native {
-    use std::time::Duration;
-
     use pyo3::prelude::*;
 
     #[pymodule_export]
@@ -72,9 +71,15 @@ mod _native {
         leasehold_bridge::lost_reasons()
     }
 
-    /// Tells all holders of the process and gives their leases back; waits at most `grace_ms`.
+    /// Releases the process's leases now. For a process that exits without finalizing Python.
     #[pyfunction]
-    fn release_all(py: Python<'_>, grace_ms: u64) -> bool {
-        py.detach(|| leasehold_bridge::release_all(Duration::from_millis(grace_ms)))
+    fn release_all(py: Python<'_>) {
+        py.detach(|| crate::exit::release_all());
+    }
+
+    #[pymodule_init]
+    fn init(_module: &Bound<'_, PyModule>) -> PyResult<()> {
+        crate::exit::register();
+        Ok(())
     }
 }

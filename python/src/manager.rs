@@ -73,8 +73,15 @@ impl Manager {
     }
 
     /// Ends a tenure from outside, where that is permitted; its fence, or 0 where there was none.
-    fn evict(&self, py: Python<'_>, name: String, fence: Option<u64>, why: String) -> Call {
-        Call::of(py.detach(|| self.0.evict(name, fence, why)))
+    fn evict(
+        &self,
+        py: Python<'_>,
+        name: String,
+        fence: Option<u64>,
+        why: String,
+        foreign: bool,
+    ) -> Call {
+        Call::of(py.detach(|| self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign })))
     }
 
     /// Asks for a lock back.

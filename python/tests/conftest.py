@@ -103,9 +103,9 @@ def database(request: pytest.FixtureRequest) -> Iterator[Database]:
     database.end()
 
 
-# The whole suite on Redis too takes minutes on a loaded machine: asked for with
-# LEASEHOLD_PYTHON_ON_REDIS=1. test_redis.py runs always.
-ON_REDIS = ["redis"] if os.environ.get("LEASEHOLD_PYTHON_ON_REDIS") else []
+#: Whether this is `make soak`, which repeats the whole suite on Redis. test_redis.py always runs.
+SOAK = bool(os.environ.get("LEASEHOLD_SOAK"))
+ON_REDIS = ["redis"] if SOAK else []
 
 
 @pytest.fixture(scope="session")

@@ -70,5 +70,5 @@ def test_what_is_wrong_is_said(client: leasehold.Client) -> None:
         with pytest.raises(TypeError):
             call("1")  # type: ignore[arg-type]
     with pytest.raises(TypeError):
-        reports.adapt(client.try_lock("a"))  # type: ignore[arg-type]
+        reports.adapt(client.rwlock("a"))  # type: ignore[arg-type]
     assert reports.choose().holds == 0

@@ -1,5 +1,4 @@
-"""Asking for a lock back, and hearing that one is asked. Its rules are shown in core/tests/manager;
-here it is what Python makes of them."""
+"""The Python API of release requests. The behaviour is tested in core/tests/system/manager."""
 
 from __future__ import annotations
 
@@ -149,14 +148,6 @@ def test_requests_are_heard_when_the_loop_is_closed(client: leasehold.Client) ->
         assert client.ask_back("a", why=why, grace=0.2).state is ReturnState.STILL_HELD
         assert told.get(timeout=PATIENCE) == why
     lease.release()
-
-
-def test_a_forgotten_lease_hears_nothing(client: leasehold.Client) -> None:
-    lease = client.lock("a").acquire()
-    lease.on_asked_back(lambda _: None)
-    with pytest.warns(ResourceWarning):
-        del lease
-    assert client.ask_back("a", why="now", grace=PATIENCE).state != ReturnState.STILL_HELD
 
 
 def test_between_processes(url: str) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import queue
+import weakref
 from pathlib import Path
 
 import leasehold
@@ -161,28 +162,24 @@ def test_what_a_forgotten_client_did_is_told() -> None:
 
 
 class Recorder:
-    """Has a client, a lease of it, and is told itself."""
+    """Owns a client whose audit callback is its own method."""
 
     def __init__(self) -> None:
         self.client = leasehold.connect("memory://recorder", audit=self.record)
         self.client.evict("none", why="to be told")
-        self.lease = self.client.lock("a", ttl=3600).acquire()
 
     def record(self, event: leasehold.AuditEvent) -> None: ...
 
 
-def test_who_is_told_may_be_forgotten() -> None:
-    """A lease that is kept by a function that is kept would be renewed for ever."""
-    client = leasehold.connect("memory://recorder")
-    Recorder()
+def test_an_audit_callback_does_not_keep_its_object_alive() -> None:
+    recorder = weakref.ref(Recorder())
 
-    def free() -> bool:
-        # Again, for at first it may be being told.
+    def is_collected() -> bool:
         collected()
-        return not client.is_locked("a")
+        return recorder() is None
 
-    with pytest.warns(ResourceWarning, match="never released"):
-        eventually(free, "the lock is free")
+    # Repeatedly, because the callback may be running at first.
+    eventually(is_collected, "it is collected")
 
 
 def test_a_forked_child_tells_its_own(tmp_path: Path) -> None:

@@ -13,11 +13,9 @@ from typing import Any
 import leasehold
 import pytest
 import uvloop
-from conftest import collected, eventually, nothing_left
+from conftest import eventually, nothing_left
 from leasehold.lock import Takeable
 from test_interrupt import KINDS
-
-pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning")
 
 Runner = Callable[[Coroutine[Any, Any, None]], None]
 
@@ -40,7 +38,12 @@ async def scoped(lock: Takeable[Any]) -> None:
 
 async def unscoped(lock: Takeable[Any]) -> None:
     lease = await lock.acquire_async()
-    await asyncio.sleep(0)
+    try:
+        await asyncio.sleep(0)
+    except BaseException:
+        # A coroutine that is being closed cannot await.
+        lease.release()
+        raise
     await lease.release_async()
 
 
@@ -60,7 +63,6 @@ def test_cancelled_after_n_turns_free(
             task.cancel()
             await asyncio.wait([task])
             del task
-            collected()
             nothing_left(client, "a")
 
     run(main())
@@ -136,7 +138,6 @@ def test_closed_at_every_await_free_and_contended(
     async def main() -> None:
         polls = 0
         while await drop_after(polls):
-            collected()
             nothing_left(client, "a")
             polls += 1
         assert polls > 1, "the body has an await of its own"

@@ -1,4 +1,4 @@
-"""Elections. Their rules are shown in core/tests/parties; here it is what Python makes of them."""
+"""The Python API of elections. The behaviour is tested in core/tests/system/parties."""
 
 from __future__ import annotations
 
@@ -30,8 +30,7 @@ def test_a_campaign_is_a_scope(client: leasehold.Client) -> None:
         assert (leader.who.note, leader.who.pid) == ("first", os.getpid())
         assert election.leader() == leader
         assert (lead.is_held(), lead.name, lead.lost_reason) == (True, "e", None)
-        with election.try_campaign() as none:
-            assert none is None
+        assert election.campaign().acquire(blocking=False) is None
         lead.proclaim(b"\xff")
         told = next(observer)
         assert told is not None

@@ -25,14 +25,6 @@ ENDS = [
     ("sys.exit in the body", "with lock: sys.exit(3)", 3),
     ("an entered scope", "lock.__enter__()", 0),
     (
-        "a daemon thread holds",
-        """
-    threading.Thread(target=lock.__enter__, daemon=True).start()
-    while not client.is_locked("a"): time.sleep(0.005)
-    """,
-        0,
-    ),
-    (
         "a daemon thread waits",
         """
     lease = lock.acquire()
@@ -117,6 +109,47 @@ def test_ends_soon_and_leaves_nothing(url: str, program: str, code: int) -> None
     nothing_left(client, "a")
     assert client.list() == []
     assert time.monotonic() - started < 60
+
+
+def test_a_lease_that_a_daemon_thread_holds_is_left_to_expire(url: str) -> None:
+    program = """
+    inside = threading.Event()
+    def work():
+        with lock:
+            inside.set()
+            time.sleep(3600)
+    threading.Thread(target=work, daemon=True).start()
+    inside.wait()
+    """
+    assert run(START + program, url) == (0, "", "")
+    assert leasehold.connect(url).is_locked("a")
+
+
+def test_exit_hooks_registered_before_the_import_still_have_their_locks(url: str) -> None:
+    """Such hooks run last. This one also joins a worker that keeps acquiring a lock."""
+    program = """
+        import atexit, sys, threading
+        stop, cycled = threading.Event(), threading.Event()
+        def hook():
+            for _ in range(2):
+                cycled.clear()
+                cycled.wait()
+            stop.set()
+            worker.join()
+            print(lease.is_held())
+        atexit.register(hook)
+        import leasehold
+        client = leasehold.connect(sys.argv[1])
+        lease = client.lock("a", ttl=3600).acquire()
+        def work():
+            while not stop.is_set():
+                with client.lock("b", ttl=3600):
+                    cycled.set()
+        worker = threading.Thread(target=work, daemon=True)
+        worker.start()
+    """
+    assert run(program, url) == (0, "True\n", "")
+    assert leasehold.connect(url).list() == []
 
 
 def test_an_uncaught_error_in_the_body(url: str) -> None:

@@ -87,7 +87,7 @@ def test_the_child_takes_its_own(url: str) -> None:
 
     def child():
         for mine in (client, leasehold.connect(url)):
-            assert mine.try_lock("a").acquire() is None
+            assert mine.lock("a").acquire(blocking=False) is None
             with mine.lock("b", wait=30) as own:
                 assert own.is_held()
         # And a child of the child.
@@ -180,7 +180,7 @@ def test_forked_in_a_running_loop(url: str) -> None:
             def child():
                 assert not lease.is_held()
                 async def own():
-                    assert await client.try_lock("a").acquire_async() is None
+                    assert await client.lock("a").acquire_async(blocking=False) is None
                     async with client.lock("b"):
                         await asyncio.sleep(0)
                 asyncio.run(own())

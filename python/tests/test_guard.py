@@ -1,5 +1,5 @@
 """Guards refuse what a holder writes after its time, on a real database and a real Redis. Their
-rules are shown in core/tests/guards.rs; here it is what Python makes of them."""
+rules are shown in core/tests/api/guards.rs; here it is what Python makes of them."""
 
 from __future__ import annotations
 

@@ -63,10 +63,10 @@ BAD_VALUES: list[tuple[str, Take, type[Exception], str]] = [
     ("name 64K", lambda c: c.lock("n" * 65536).acquire(), InvalidInput, "65536 bytes"),
     ("name 1025", lambda c: c.lock("é" * 512 + "x").acquire(), InvalidInput, "1025 bytes"),
     ("name surrogate", lambda c: c.lock("a\ud800b"), InvalidInput, r"'a\\ud800b'.*index 1"),
-    ("name low", lambda c: c.try_lock("\udfff"), InvalidInput, r"'\\udfff'"),
+    ("name low", lambda c: c.lock("\udfff"), InvalidInput, r"'\\udfff'"),
     ("name None", lambda c: c.lock(None), TypeError, "lock name is None"),  # type: ignore[arg-type]
     ("name bytes", lambda c: c.lock(b"a"), TypeError, "lock name is b'a'"),  # type: ignore[arg-type]
-    ("name int", lambda c: c.try_lock(3), TypeError, "lock name is 3"),  # type: ignore[arg-type]
+    ("name int", lambda c: c.lock(3), TypeError, "lock name is 3"),  # type: ignore[arg-type]
     ("inspect empty", lambda c: c.inspect(""), InvalidInput, "lock name is empty"),
     ("inspect surrogate", lambda c: c.is_locked("\udc80"), InvalidInput, "lone surrogate"),
     ("list after", lambda c: c.list(after="\udc80"), InvalidInput, "after"),
@@ -109,7 +109,7 @@ def test_odd_names_are_names(client: leasehold.Client, name: str) -> None:
         assert lease.name == name
         assert client.inspect(name).name == name
         assert [info.name for info in client.list(name)] == [name]
-        assert client.try_lock(name).acquire() is None
+        assert client.lock(name).acquire(blocking=False) is None
     assert client.list() == []
 
 

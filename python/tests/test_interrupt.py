@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dis
 import signal
 import sys
@@ -62,8 +63,7 @@ def test_it_ends_a_wait_at_once(url: str, wait: str) -> None:
 def test_it_leaves_nothing_between_grant_and_return(url: str) -> None:
     """Real signals at random moments of taking and giving back."""
     program = """
-        import random, signal, sys, warnings, leasehold
-        warnings.simplefilter("ignore", ResourceWarning)
+        import contextlib, random, signal, sys, leasehold
         client = leasehold.connect(sys.argv[1])
         lock = client.lock("a", ttl=600, wait=30)
         # One that falls on the first instruction of a finalizer: Python itself ignores it.
@@ -86,7 +86,8 @@ def test_it_leaves_nothing_between_grant_and_return(url: str) -> None:
                 print("go")
                 (scoped if number % 2 else unscoped)()
             except KeyboardInterrupt:
-                pass
+                with contextlib.suppress(RuntimeError):
+                    lock.release()
             swallowed.clear()
             # Far sooner than its ttl, or this raises.
             lock.acquire().release()
@@ -153,7 +154,13 @@ def scoped(lock: Takeable[Any], kept: list[Tenure]) -> None:
 
 
 def unscoped(lock: Takeable[Any], kept: list[Tenure]) -> None:
-    lock.acquire().release()
+    try:
+        lock.acquire().release()
+    except Interrupted:
+        # The lock object has the lease if the interrupt came after acquire() had returned.
+        with contextlib.suppress(RuntimeError):
+            lock.release()
+        raise
 
 
 KINDS: dict[str, Callable[[leasehold.Client], Takeable[Any]]] = {
@@ -166,7 +173,8 @@ KINDS: dict[str, Callable[[leasehold.Client], Takeable[Any]]] = {
 
 
 @pytest.mark.skipif(sys.gettrace() is not None, reason="needs the tracing for itself")
-@pytest.mark.filterwarnings("ignore::ResourceWarning")
+# An interrupt can drop the lease object just before the handler that releases it.
+@pytest.mark.filterwarnings("ignore:the lease of lock:RuntimeWarning")
 @pytest.mark.parametrize("take", [scoped, unscoped])
 @pytest.mark.parametrize("kind", KINDS)
 def test_at_every_instruction(

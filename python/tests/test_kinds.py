@@ -22,15 +22,14 @@ def test_readers_in_with(client: leasehold.Client) -> None:
     with prices.read() as one, prices.read() as other:
         assert one.epoch == other.epoch == one.fence
         assert (one.kind, other.kind) == (leasehold.Kind.SHARED, leasehold.Kind.SHARED)
-        with prices.try_write() as none:
-            assert none is None
-        with prices.try_read() as third:
-            assert third is not None
+        assert prices.write().acquire(blocking=False) is None
+        third = prices.read()
+        assert third.acquire(blocking=False)
+        third.release()
     with prices.write() as writer:
         assert (writer.kind, writer.epoch) == (leasehold.Kind.EXCLUSIVE, None)
         assert writer.fence > one.fence
-        with prices.try_read() as none:
-            assert none is None
+        assert prices.read().acquire(blocking=False) is None
     nothing_left(client, "prices")
     assert repr(prices) == "<RwLock 'prices'>"
 
@@ -127,9 +126,11 @@ def test_a_semaphore_is_entered_like_that_of_threading(client: leasehold.Client)
 def test_permits_by_weight(client: leasehold.Client) -> None:
     slots = client.semaphore("slots", 10)
     assert slots.capacity == 10
-    with slots.permits(7), slots.try_permits(4) as none, slots.try_permits(3) as three:
-        assert none is None
-        assert three is not None
+    with slots.permits(7):
+        assert slots.permits(4).acquire(blocking=False) is None
+        three = slots.permits(3)
+        assert three.acquire(blocking=False)
+        three.release()
     with client.semaphore("slots", 10).permits(10):
         pass
 
@@ -166,8 +167,7 @@ def test_an_owner_takes_its_lock_again(client: leasehold.Client) -> None:
         with lock as inner:
             assert inner.fence == outer.fence
         assert client.is_locked("a")
-        with client.try_lock("a") as none:
-            assert none is None
+        assert client.lock("a").acquire(blocking=False) is None
     nothing_left(client, "a")
 
 
@@ -237,8 +237,8 @@ def test_the_number_of_permits_is_changed(client: leasehold.Client) -> None:
     waiter.join(PATIENCE)
     assert waited[0].is_held()
     # Who says the former number means the present one; it is no longer the present one.
-    assert slots.try_permits().acquire() is None
-    assert client.semaphore("slots", 3).try_permits().acquire() is None
+    assert slots.permits(1).acquire(blocking=False) is None
+    assert client.semaphore("slots", 3).permits(1).acquire(blocking=False) is None
     with pytest.raises(leasehold.InvalidInput, match="3"):
         slots.resize(5)
     with pytest.raises(leasehold.InvalidInput, match="3"):

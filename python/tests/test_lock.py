@@ -8,6 +8,7 @@ import gc
 import pickle
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import leasehold
@@ -71,49 +72,52 @@ def test_released_inside_the_scope_is_no_loss(client: leasehold.Client) -> None:
     asyncio.run(main())
 
 
-def test_try_lock_is_none_where_another_holds(client: leasehold.Client) -> None:
-    with client.try_lock("a") as first:
-        assert first is not None
-        with client.try_lock("a") as second:
-            assert second is None
-        assert client.try_lock("a").acquire() is None
-        assert first.is_held()
+def test_a_non_blocking_acquire_returns_none_if_busy(client: leasehold.Client) -> None:
+    lock, other = client.lock("a"), client.lock("a")
+    assert isinstance(lock.acquire(blocking=False), Lease)
+    assert other.acquire(blocking=False) is None
+    with pytest.raises(RuntimeError, match="not acquired"):
+        other.release()
+    assert lock.release() is leasehold.Release.RELEASED
 
     async def main() -> None:
-        async with client.try_lock("a") as first:
-            assert first is not None
-            async with client.try_lock("a") as second:
-                assert second is None
-            assert await client.try_lock("a").acquire_async() is None
+        assert await lock.acquire_async(blocking=False)
+        assert await other.acquire_async(blocking=False) is None
+        assert await lock.release_async() is leasehold.Release.RELEASED
 
     asyncio.run(main())
-    assert client.inspect("a").waiting == 0
     assert not client.is_locked("a")
 
 
-def test_tasks_that_share_a_try_lock_leave_their_own(client: leasehold.Client) -> None:
-    async def main() -> None:
-        shared = client.try_lock("a")
-        first = await client.lock("a").acquire_async()
-        entered, leave = asyncio.Event(), asyncio.Event()
+def test_no_context_manager_can_run_its_body_without_the_lock() -> None:
+    """Only `try_each` remains, whose body exists to handle a result per lock."""
+    classes = [getattr(leasehold, name) for name in leasehold.__all__]
+    methods = {name for it in classes if isinstance(it, type) for name in vars(it)}
+    assert {name for name in methods if name.startswith("try_")} == {"try_each"}
 
-        async def without() -> None:
-            async with shared as lease:
-                assert lease is None
-                entered.set()
-                await leave.wait()
 
-        task = asyncio.create_task(without())
-        await entered.wait()
-        await first.release_async()
-        async with shared as lease:
-            assert lease is not None
-            leave.set()
-            await task
-            assert lease.is_held()
+def test_release_through_the_lock_takes_the_callers_own_lease(client: leasehold.Client) -> None:
+    lock = client.lock("a", ttl=3600)
+    lost = lock.acquire()
+    client.evict("a", why="a test")
+    with ThreadPoolExecutor(1) as pool:
+        successor = pool.submit(lock.acquire).result(60)
+        with pytest.raises(leasehold.LockLost):
+            lock.release()
+        assert (lost.is_held(), successor.is_held()) == (False, True)
+    # As with threading.Lock, another thread may release.
+    assert lock.release() is leasehold.Release.RELEASED
 
-    asyncio.run(main())
-    nothing_left(client, "a")
+
+def test_release_through_the_lock_masks_no_error(client: leasehold.Client) -> None:
+    lock = client.lock("a")
+    lock.acquire()
+    with pytest.raises(KeyError):
+        try:
+            client.evict("a", why="a test")
+            raise KeyError
+        finally:
+            lock.release()
 
 
 def test_wait_runs_out(client: leasehold.Client) -> None:
@@ -301,39 +305,45 @@ def test_with_on_a_running_loop_is_refused(client: leasehold.Client) -> None:
                 pass
         with pytest.raises(RuntimeError, match="acquire_async"):
             client.lock("a").acquire()
-        with pytest.raises(RuntimeError, match="`async with`"):
-            with client.try_lock("a"):
-                pass
 
     asyncio.run(main())
     assert not client.is_locked("a")
 
 
-def test_a_forgotten_lease_is_given_back_with_a_warning(client: leasehold.Client) -> None:
-    lease = client.lock("a").acquire()
-    with pytest.warns(ResourceWarning, match="'a' was never released"):
-        del lease
+UNREACHABLE: dict[str, Callable[[leasehold.Client], object]] = {
+    "lock": lambda client: client.lock("a", ttl=1).acquire(),
+    "multi": lambda client: client.lock_all([client.lock("a", ttl=1), "b"]).acquire(),
+    "each": lambda client: client.try_each([client.lock("a", ttl=1), "b"]).acquire(),
+    "leader": lambda client: client.election("a").campaign(ttl=1).acquire(),
+    "barrier": lambda client: client.barrier("a", 1, ttl=1).enter(),
+}
+
+
+@pytest.mark.parametrize("kind", UNREACHABLE)
+def test_an_unreachable_lease_stays_held_with_one_warning(kind: str) -> None:
+    client = leasehold.connect("memory://")
+    with pytest.warns(RuntimeWarning, match="never released") as warned:
+        UNREACHABLE[kind](client)
         collected()
-    nothing_left(client, "a")
+    assert len(warned) == 1
+    # Longer than the store keeps a lease that is not renewed.
+    waiter = client.semaphore("a", 1, wait=2) if kind == "barrier" else client.lock("a", wait=2)
+    with pytest.raises(LockTimeout):
+        waiter.acquire()
+    client.shutdown()
 
 
-def test_a_callback_does_not_keep_a_forgotten_lease(client: leasehold.Client) -> None:
-    """A callback that mentions its own lease must not keep it, or it is renewed for ever."""
-    lease = client.lock("a").acquire()
-
-    def callback(reason: LostReason, lease: Lease = lease) -> None:
-        print(lease.name, reason)
-
-    lease.on_lost(callback)
-    with pytest.warns(ResourceWarning):
-        del lease, callback
+def test_a_lock_keeps_the_lease_that_its_caller_discards(client: leasehold.Client) -> None:
+    lock = client.lock("a")
+    if lock.acquire(blocking=False):
         collected()
-    nothing_left(client, "a")
+        assert client.is_locked("a")
+        lock.release()
+    assert not client.is_locked("a")
 
 
 @pytest.mark.parametrize("copied", [copy.copy, copy.deepcopy, pickle.dumps])
 def test_a_lease_is_not_copied(client: leasehold.Client, copied: Callable[[Lease], object]) -> None:
-    """A copy that is forgotten would give the lock back."""
     with client.lock("a") as lease:
         with pytest.raises(TypeError, match="pass on the object itself"):
             copied(lease)

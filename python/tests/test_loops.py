@@ -373,16 +373,14 @@ def test_a_generator_that_another_task_closes_leaves_its_own_scope(
     """As the event loop does where somebody breaks out of it."""
 
     async def main() -> None:
-        other = await client.lock("a").acquire_async()
-        lock = client.try_lock("a")
+        lock = client.semaphore("a", 2)
 
         async def rows() -> Any:
             async with lock as lease:
                 yield lease
 
         first, second = rows(), rows()
-        assert await anext(first) is None
-        await other.release_async()
+        await anext(first)
         lease = await anext(second)
         await asyncio.create_task(first.aclose())
         assert lease.is_held()
@@ -396,11 +394,10 @@ def test_an_exit_stack_leaves_what_it_entered(client: leasehold.Client, run: Run
     """Also where the same lock object has a body around it, of the same task."""
 
     async def main() -> None:
-        lock = client.try_lock("a")
+        lock = client.semaphore("a", 2)
         async with lock as lease:
-            assert lease is not None
             async with AsyncExitStack() as stack:
-                assert await stack.enter_async_context(lock) is None
+                await stack.enter_async_context(lock)
             assert lease.is_held()
         nothing_left(client, "a")
 

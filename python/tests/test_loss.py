@@ -292,9 +292,9 @@ def test_a_loss_that_the_release_finds_is_told(client: leasehold.Client) -> None
         told.append(reason)
         done.set()
 
-    for _ in range(20):
+    for number in range(20):
         done.clear()
-        lease = client.lock("a", ttl=0.05, renew=False).acquire()
+        lease = client.lock(f"a{number}", ttl=0.05, renew=False).acquire()
         lease.on_lost(callback)
         # In one turn of the interpreter's lock, as after a pause: the news has to wait for it.
         while lease.is_held():

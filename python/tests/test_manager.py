@@ -1,5 +1,4 @@
-"""Locks by name from one configuration. Its rules are shown in core/tests/manager; here it is what
-Python makes of them."""
+"""The Python API of the manager. The behaviour is tested in core/tests/system/manager."""
 
 from __future__ import annotations
 
@@ -76,18 +75,18 @@ def test_the_configuration_says_what_a_name_is(manager: Manager, local: str) -> 
         # The configuration says that it does not wait, and this asks for as little as it says.
         with pytest.raises(leasehold.LockTimeout):
             manager.lock("report:1").acquire()
-        assert manager.try_lock("report:1").acquire() is None
+        assert manager.lock("report:1").acquire(blocking=False) is None
         # In the other store, by its plain name.
         held = leasehold.connect(local).inspect("report:1").holder
         assert held is not None
         assert (held.fence, held.who.note) == (lease.fence, "said here")
     with manager.rwlock("prices").read() as one, manager.rwlock("prices").read() as other:
         assert one.epoch == other.epoch
-        assert manager.rwlock("prices").try_write().acquire() is None
+        assert manager.rwlock("prices").write().acquire(blocking=False) is None
     slots = manager.semaphore("workers")
     assert slots.capacity == 3
     with slots, slots.permits(2):
-        assert slots.try_permits(1).acquire() is None
+        assert slots.permits(1).acquire(blocking=False) is None
         slots.resize(4)
         with slots:
             pass
@@ -231,7 +230,7 @@ def test_any_mapping_is_a_configuration() -> None:
 
 
 def test_a_name_has_one_kind(manager: Manager) -> None:
-    for describe in (manager.lock, manager.rwlock, manager.try_lock):
+    for describe in (manager.lock, manager.rwlock):
         with pytest.raises(leasehold.InvalidInput, match="semaphore"):
             describe("workers")
     with pytest.raises(leasehold.InvalidInput):

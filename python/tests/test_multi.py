@@ -1,6 +1,4 @@
-"""Locks that are taken together. The rules are shown in core/tests/multi.rs; here it is what Python
-makes of them.
-"""
+"""The Python API of multi-locks. The behaviour is tested in core/tests/api/multi.rs."""
 
 from __future__ import annotations
 
@@ -8,7 +6,6 @@ import asyncio
 import gc
 import queue
 import threading
-import weakref
 
 import leasehold
 import pytest
@@ -43,8 +40,7 @@ def test_all_are_held_in_with(client: leasehold.Client) -> None:
         leases.check(20)
         leases.extend(60)
         assert leases[3].remaining > 50
-        with client.try_lock_all(["x", "a"]) as none:
-            assert none is None
+        assert client.lock_all(["x", "a"]).acquire(blocking=False) is None
         assert held(client) == sorted(NAMES), "x was left alone"
         assert leases.lost_reason is None
     assert repr(leases) == "<Leases of 'd, b, a, c', released>"
@@ -63,8 +59,9 @@ def test_kinds_are_mixed(client: leasehold.Client) -> None:
     with client.lock_all(mixed, wait=5) as leases:
         assert [str(lease.kind) for lease in leases] == ["shared", "permits", "exclusive"]
         assert leases[2].remaining > 30
-        with client.try_lock_all([client.rwlock("prices").read()]) as reads:
-            assert reads is not None
+        reads = client.lock_all([client.rwlock("prices").read()])
+        assert reads.acquire(blocking=False)
+        reads.release()
 
 
 def test_one_of_them_is_given_back_alone(client: leasehold.Client) -> None:
@@ -85,24 +82,13 @@ def test_taken_apart_they_stay_held(client: leasehold.Client) -> None:
     other.release()
 
 
-def test_forgotten_they_are_given_back(client: leasehold.Client) -> None:
-    leases = client.lock_all(NAMES).acquire()
-    gone = weakref.ref(leases)
-    with pytest.warns(ResourceWarning, match="'d, b, a, c' was never released"):
-        del leases
-        gc.collect()
-    assert gone() is None
-    for name in NAMES:
-        nothing_left(client, name)
-
-
 def test_a_wait_for_all_ends(client: leasehold.Client) -> None:
     with client.lock("c"):
         with pytest.raises(leasehold.LockTimeout) as raised:
             client.lock_all(NAMES, wait=0.05).acquire()
         assert raised.value.name == "d, b, a, c"
         assert held(client) == ["c"]
-        assert client.try_lock_all(NAMES).acquire() is None
+        assert client.lock_all(NAMES).acquire(blocking=False) is None
 
 
 def test_a_waiting_thread_gets_all(client: leasehold.Client) -> None:
@@ -199,7 +185,7 @@ def test_async_with(client: leasehold.Client) -> None:
 
 def test_what_is_wrong_is_said(client: leasehold.Client) -> None:
     wrong: object
-    for wrong in ("abc", [7], [None], [client.try_lock("a")], [client.rwlock("a")]):
+    for wrong in ("abc", [7], [None], [client.rwlock("a")]):
         with pytest.raises(TypeError, match="lock"):
             client.lock_all(wrong)  # type: ignore[arg-type]
     other = leasehold.connect("memory://")
@@ -269,12 +255,3 @@ def test_each_with_asyncio(client: leasehold.Client) -> None:
 
     asyncio.run(work())
     nothing_left(client, "b")
-
-
-def test_each_that_is_forgotten_is_given_back(client: leasehold.Client) -> None:
-    each = client.try_each(NAMES).acquire()
-    with pytest.warns(ResourceWarning, match="never released"):
-        del each
-        gc.collect()
-    for name in NAMES:
-        nothing_left(client, name)

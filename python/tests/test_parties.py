@@ -1,5 +1,4 @@
-"""Latches and barriers. Their rules are shown in core/tests/parties; here it is what Python makes
-of them."""
+"""The Python API of latches and barriers. The behaviour is tested in core/tests/system/parties."""
 
 from __future__ import annotations
 

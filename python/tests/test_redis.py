@@ -397,3 +397,12 @@ def test_an_unreachable_server_is_named(redis: Redis) -> None:
         client.lock("a").acquire()
     assert "127.0.0.1" in str(caught.value)
     assert "c4n4ry" not in f"{caught.value} {caught.value!r} {client!r} {client.url}"
+
+
+def test_a_foreign_key_is_deleted_only_on_request(redis: Redis) -> None:
+    client = leasehold.connect(redis.direct)
+    redis.do("admin SET a data")
+    with pytest.raises(leasehold.InvalidInput, match="foreign"):
+        client.evict("a", why="stuck")
+    assert client.evict("a", why="stuck", foreign=True) == 0
+    assert not client.is_locked("a")

@@ -35,10 +35,10 @@ _T = TypeVar("_T")
 
 @pytest.fixture(scope="module")
 def played() -> Path:
-    """The file for what this run plays, from which the table in FEATURES.md is made."""
+    """The file for what this run plays, from which the table in FEATURES.md is made.
+    Several workers append to it, so make empties it beforehand."""
     file = TARGET / "scenarios" / "python.tsv"
     file.parent.mkdir(exist_ok=True)
-    file.write_text("")
     return file
 
 
@@ -94,24 +94,21 @@ class Runner:
         options |= {key: step[key] for key in OPTIONS if key in step}
         if "owner" in step:
             options["owner"] = leasehold.Owner(step["owner"])
-        client, name, tries = self.client(step), step.get("lock", ""), step["do"] == "try"
+        client, name = self.client(step), step.get("lock", "")
         if "value" in step:
-            election = client.election(name)
-            campaign = election.try_campaign if tries else election.campaign
-            return campaign(step["value"], **options)
+            return client.election(name).campaign(step["value"], **options)
         if "parties" in step:
             return client.barrier(name, step["parties"], **options)
         if "locks" in step:
             wait = options.pop("wait", None)
             locks = [client.lock(one, **options) for one in step["locks"]]
-            return client.try_lock_all(locks) if tries else client.lock_all(locks, wait=wait)
+            return client.lock_all(locks, wait=wait)
         if "permits" in step:
             slots = client.semaphore(name, step["capacity"], **options)
-            return (slots.try_permits if tries else slots.permits)(step["permits"])
+            return slots.permits(step["permits"])
         if "read" in step:
-            prices = client.rwlock(name, **options)
-            return prices.try_read() if tries else prices.read()
-        return client.try_lock(name, **options) if tries else client.lock(name, **options)
+            return client.rwlock(name, **options).read()
+        return client.lock(name, **options)
 
     def latch(self, step: Step) -> leasehold.Latch:
         return self.client(step).latch(step["lock"], step["latch"])
@@ -126,7 +123,7 @@ class Runner:
         if "latch" in step:
             return code(lambda: self.latch(step).wait(seconds(step, "wait")))
         try:
-            return self.took(step, self.lock(step).acquire())
+            return self.took(step, self.lock(step).acquire(step["do"] != "try"))
         except leasehold.LockError as error:
             return error.code
 

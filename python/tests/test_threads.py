@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import leasehold
 import pytest
-from conftest import collected, nothing_left, queued, run
+from conftest import nothing_left, queued, run
 
 
 def test_others_run_while_one_waits(client: leasehold.Client) -> None:
@@ -100,19 +100,6 @@ def test_the_thread_for_callbacks_is_asked_for_while_it_is_made() -> None:
     assert run(program) == (0, "", "")
 
 
-def test_a_thread_that_ends_with_a_held_lease(client: leasehold.Client) -> None:
-    def work() -> None:
-        lease = client.lock("a").acquire()
-        assert lease.is_held()
-
-    with pytest.warns(ResourceWarning, match="never released"):
-        thread = threading.Thread(target=work)
-        thread.start()
-        thread.join(60)
-        collected()
-    nothing_left(client, "a")
-
-
 def test_a_thread_that_dies_in_the_body(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -147,43 +134,40 @@ def test_a_daemon_thread_that_exits_by_itself(
     assert not client.is_locked("a")
 
 
-def dependency(job: leasehold.TryLock) -> Generator[leasehold.Lease | None, None, None]:
+def dependency(job: leasehold.Lock) -> Generator[leasehold.Lease, None, None]:
     """As web frameworks have them: begun and ended in any of their threads."""
     with job as lease:
         yield lease
 
 
 def test_a_generator_leaves_its_own_in_any_thread(client: leasehold.Client) -> None:
-    job = client.try_lock("job")
-    winner, loser = dependency(job), dependency(job)
+    job = client.semaphore("job", 2)
+    first, second = dependency(job), dependency(job)
     with ThreadPoolExecutor(1) as one, ThreadPoolExecutor(1) as other:
-        lease = one.submit(next, winner).result(60)
-        assert lease is not None
-        assert other.submit(next, loser).result(60) is None
-        one.submit(loser.close).result(60)
+        lease = one.submit(next, first).result(60)
+        other.submit(next, second).result(60)
+        one.submit(second.close).result(60)
         assert lease.is_held()
-        other.submit(winner.close).result(60)
+        other.submit(first.close).result(60)
     assert not client.is_locked("job")
 
 
 def test_the_first_generator_in_may_be_the_first_out(client: leasehold.Client) -> None:
-    job = client.try_lock("job")
-    winner, loser = dependency(job), dependency(job)
-    assert next(winner) is not None
-    assert next(loser) is None
-    winner.close()
-    assert not client.is_locked("job")
-    loser.close()
+    job = client.semaphore("job", 2)
+    first, second = dependency(job), dependency(job)
+    leases = next(first), next(second)
+    first.close()
+    assert [lease.is_held() for lease in leases] == [False, True]
+    second.close()
 
 
 def test_an_exit_stack_leaves_what_no_generator_will(client: leasehold.Client) -> None:
-    job = client.try_lock("job")
-    loser = dependency(job)
+    job = client.semaphore("job", 2)
+    generator = dependency(job)
     with ExitStack() as stack:
-        assert stack.enter_context(job) is not None
-        assert next(loser) is None
-    assert not client.is_locked("job")
-    loser.close()
+        leases = stack.enter_context(job), next(generator)
+    assert [lease.is_held() for lease in leases] == [False, True]
+    generator.close()
 
 
 def test_with_is_refused_in_a_loop_of_trio(

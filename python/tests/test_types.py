@@ -10,6 +10,7 @@ from pathlib import Path
 
 import leasehold
 import pytest
+from conftest import SOAK
 
 PYTHON = Path(__file__).parent.parent
 
@@ -54,7 +55,7 @@ assert "asyncio" not in sys.modules
     subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="asks the wheel of this build")
+@pytest.mark.skipif(not SOAK, reason="maturin builds everything again: left to `make soak`")
 def test_the_wheel_has_everything(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "maturin", "build", "--profile", "dev", "--out", str(tmp_path)],

@@ -16,9 +16,7 @@ def sync() -> None:
         assert_type(lease.lost_reason, leasehold.LostReason | None)
     # Neither kind of scope swallows an error: what follows is reachable.
     assert_type(client.lock("a").acquire(), leasehold.Lease)
-    assert_type(client.try_lock("a").acquire(), leasehold.Lease | None)
-    with client.try_lock("a") as perhaps:
-        assert_type(perhaps, leasehold.Lease | None)
+    assert_type(client.lock("a").acquire(blocking=False), leasehold.Lease | None)
     assert_type(client.lock("a").acquire().release(), leasehold.Release)
     assert_type(client.inspect("a").holder, leasehold.HolderInfo | None)
     assert_type(client.list("a"), list[leasehold.LockInfo])
@@ -29,8 +27,7 @@ def parties() -> None:
     with client.election("e").campaign("x") as lead:
         assert_type(lead, leasehold.Leadership)
         assert_type(lead.resign(), leasehold.Release)
-    with client.election("e").try_campaign() as perhaps:
-        assert_type(perhaps, leasehold.Leadership | None)
+    assert_type(client.election("e").campaign().acquire(False), leasehold.Leadership | None)
     for leader in client.election("e").observe():
         assert_type(leader, leasehold.Leader | None)
     with client.barrier("b", 2) as inside:
@@ -49,8 +46,7 @@ async def with_asyncio() -> None:
         assert_type(inside, leasehold.Inside)
     async with client.lock("a") as lease:
         assert_type(lease, leasehold.Lease)
-    async with client.try_lock("a") as perhaps:
-        assert_type(perhaps, leasehold.Lease | None)
+    assert_type(await client.lock("a").acquire_async(blocking=False), leasehold.Lease | None)
     assert_type(await client.lock("a").acquire_async(), leasehold.Lease)
     assert_type(await client.is_locked_async("a"), bool)
 

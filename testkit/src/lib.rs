@@ -3,35 +3,57 @@
 //! For tests of the library, of its bindings and of a store that someone else writes; never part of
 //! a product.
 
-pub mod beliefs;
-pub mod contract;
 mod face;
 mod folder;
-mod guarded;
-pub mod history;
-pub mod model;
 pub mod oracle;
-pub mod peer;
-mod process;
 mod program;
-mod property;
-pub mod proxy;
-mod random;
-pub mod server;
-pub mod sim;
-mod size;
-mod stepper;
-mod turn;
-mod world;
 
 pub use face::{Face, Runner};
 pub use folder::{folder, folder_in_memory};
-pub use guarded::Guarded;
-pub use process::Process;
 pub use program::program;
-pub use property::property;
-pub use random::SeededRandom;
-pub use size::size;
-pub use stepper::Stepper;
-pub use turn::{Turn, stop_between_steps, turn_is_free};
-pub use world::World;
+
+// The demo uses only the items above.
+#[cfg(feature = "full")]
+pub mod beliefs;
+#[cfg(feature = "full")]
+pub mod contract;
+#[cfg(feature = "full")]
+mod guarded;
+#[cfg(feature = "full")]
+pub mod history;
+#[cfg(feature = "full")]
+pub mod model;
+#[cfg(feature = "full")]
+pub mod peer;
+#[cfg(feature = "full")]
+mod process;
+#[cfg(feature = "full")]
+mod property;
+#[cfg(feature = "full")]
+pub mod proxy;
+#[cfg(feature = "full")]
+mod random;
+#[cfg(feature = "full")]
+pub mod server;
+#[cfg(feature = "full")]
+pub mod sim;
+#[cfg(feature = "full")]
+mod soak;
+#[cfg(feature = "full")]
+mod stepper;
+#[cfg(feature = "full")]
+mod turn;
+#[cfg(feature = "full")]
+mod world;
+
+#[cfg(feature = "full")]
+pub use {
+    guarded::Guarded,
+    process::Process,
+    property::property,
+    random::SeededRandom,
+    soak::{size, soak},
+    stepper::Stepper,
+    turn::{Turn, stop_between_steps, turn_is_free},
+    world::World,
+};

@@ -46,6 +46,10 @@ const CASES: [Case; 9] = [
 ];
 
 fn main() {
+    // These test other libraries, at pinned versions. core/tests/system/interop tests leasehold with them.
+    if !leasehold_testkit::soak() {
+        return;
+    }
     let mut trials = Vec::new();
     for library in ALL {
         for (case, applies, body) in CASES {

@@ -49,7 +49,7 @@ fn main() {
         }
     }
     for flavour in SqlFlavour::ALL {
-        // What a database keeps is shown in core/tests/guards_sql.
+        // What a database keeps is shown in core/tests/system/guards_sql.
         let name = format!("{}::ends_with_the_test", flavour.name());
         trials.push(Trial::ignorable_test(name, move || {
             OneServer::new(flavour).run(|_| ends_with_the_test(flavour))

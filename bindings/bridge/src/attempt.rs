@@ -56,7 +56,8 @@ impl Outcome {
     }
 }
 
-/// One try to take a lock. It owns what it obtains: dropping or cancelling it gives that back.
+/// One attempt to acquire a lock. Cancelling it releases what it acquired. Dropping it does so only if the
+/// lease was never delivered by [`held`](Self::held).
 pub struct Attempt {
     done: Pending<Outcome>,
     slot: Inherited<Arc<Slot>>,
@@ -72,6 +73,7 @@ struct Slot {
 #[derive(Default)]
 struct State {
     cancelled: bool,
+    delivered: bool,
     held: Option<Held>,
     each: Vec<Outcome>,
 }
@@ -237,26 +239,34 @@ impl Attempt {
             held.give_back();
         }
         self.slot.stop.flip();
-        self.done.hand_over();
+        // Dropping the work queues its removal from the store, which the client's next call waits for.
+        self.done.await_stop();
     }
 
-    /// The lease, once the outcome is `Held`.
+    /// Delivers the lease, once the outcome is `Held`. From then on it stays held until it is released
+    /// or lost, even if every handle is dropped.
     #[must_use]
     pub fn held(&self) -> Option<Held> {
-        if self.slot.forked() { None } else { self.slot.state().held.clone() }
+        if self.slot.forked() {
+            return None;
+        }
+        let mut state = self.slot.state();
+        let held = state.held.clone()?;
+        if !std::mem::replace(&mut state.delivered, true) {
+            held.outlive_handles();
+        }
+        Some(held)
     }
 
     /// Of several that were tried each alone what each came to, in the order in which they were asked
     /// for, with its lease; [`held`](Self::held) is all of those together. Empty before the outcome.
     #[must_use]
     pub fn each(&self) -> Vec<(Outcome, Option<Held>)> {
-        if self.slot.forked() {
+        let Some(held) = self.held() else { return Vec::new() };
+        let state = self.slot.state();
+        if state.each.is_empty() {
             return Vec::new();
         }
-        let state = self.slot.state();
-        let Some(held) = state.held.as_ref().filter(|_| !state.each.is_empty()) else {
-            return Vec::new();
-        };
         let mut leases = held.each().into_iter();
         let lease = |outcome: Outcome| match outcome {
             Outcome::Held { .. } => (outcome, leases.next()),
@@ -275,7 +285,7 @@ impl Attempt {
 
 impl Drop for Attempt {
     fn drop(&mut self) {
-        // A lease that the caller took lives on in its handle; one that nobody took is given back.
+        // An undelivered lease is released when the slot is dropped.
         if self.outcome().is_none() {
             self.cancel();
         }
@@ -300,7 +310,7 @@ impl Slot {
             Found::Each(held, each) => (held, each),
         };
         let fence = held.fence();
-        *state = State { cancelled: false, held: Some(held), each };
+        *state = State { held: Some(held), each, ..State::default() };
         Outcome::Held { fence }
     }
 }

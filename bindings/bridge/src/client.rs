@@ -192,10 +192,10 @@ impl Client {
     /// Ends the tenures of a lock from outside, or the one that has this fence; the fence of the first
     /// that was ended, none where nobody held it so.
     #[must_use]
-    pub fn evict(&self, name: String, fence: Option<u64>, why: String) -> Pending<Option<u64>> {
+    pub fn evict(&self, name: String, options: Evict) -> Pending<Option<u64>> {
         let client = self.0.clone();
         Pending::start(async move {
-            Ok(match client.evict(&name, &Evict { why, fence }).await? {
+            Ok(match client.evict(&name, &options).await? {
                 Evicted::Evicted { fence, .. } => Some(fence),
                 Evicted::NotHeld => None,
             })

@@ -33,7 +33,8 @@ impl From<leasehold::Release> for Release {
 }
 
 /// A tenure: of a lock, of the lead, of a place inside a barrier; or several that were taken together,
-/// as one. Dropping the last handle gives all of it back in the background.
+/// as one. Dropping a handle never releases a lock, because a garbage collector may drop it while the
+/// caller is still in its critical section.
 #[derive(Clone)]
 pub struct Held {
     tenure: Arc<Tenure>,
@@ -81,8 +82,7 @@ impl Held {
         Self { tenure: Arc::new(tenure), one: None, hold: None, ear: Ear::new() }
     }
 
-    /// A handle for each of the locks, in the order in which they were asked for. They stay together:
-    /// what nobody released is given back when the last handle of all of them is dropped.
+    /// A handle for each of the locks, in the order in which they were requested.
     #[must_use]
     pub fn each(&self) -> Vec<Self> {
         match self.of() {
@@ -103,6 +103,27 @@ impl Held {
             Tenure::Lead(lead) => Of::One(lead.lease()),
             Tenure::Inside(inside) => Of::One(inside.lease()),
         }
+    }
+
+    fn leases(&self) -> &[Lease] {
+        match self.of() {
+            Of::One(lease) => std::slice::from_ref(lease),
+            Of::All(leases) => leases,
+        }
+    }
+
+    /// Keeps the leases alive without any handle, until each is released or lost.
+    pub(crate) fn outlive_handles(&self) {
+        for lease in self.leases() {
+            // The core drops a loss listener when its lease ends, which breaks this cycle.
+            let owner = Arc::clone(&self.tenure);
+            lease.on_lost(move |_| drop(owner));
+        }
+    }
+
+    /// See [`Lease::expire_at_exit`].
+    pub fn expire_at_exit(&self) {
+        self.leases().iter().for_each(Lease::expire_at_exit);
     }
 
     pub(crate) fn ear(&self) -> &Ear {
@@ -224,7 +245,7 @@ impl Held {
         lost?.check(Duration::ZERO).err().map(ErrorInfo::from)
     }
 
-    /// Changes the lease's length and renews it now.
+    /// See [`Lease::extend`].
     #[must_use]
     pub fn extend(&self, ttl: f64) -> Pending<()> {
         let held = self.clone();

@@ -181,10 +181,10 @@ impl Manager {
     /// Ends the tenures of a lock from outside, or the one that has this fence, where the configuration
     /// permits it (`UNSUPPORTED` otherwise); the fence of the first that was ended.
     #[must_use]
-    pub fn evict(&self, name: String, fence: Option<u64>, why: String) -> Pending<Option<u64>> {
+    pub fn evict(&self, name: String, options: Evict) -> Pending<Option<u64>> {
         let manager = self.0.clone();
         Pending::start(async move {
-            Ok(match manager.evict(&name, &Evict { why, fence }).await? {
+            Ok(match manager.evict(&name, &options).await? {
                 Evicted::Evicted { fence, .. } => Some(fence),
                 Evicted::NotHeld => None,
             })

@@ -220,6 +220,21 @@ impl<T: Clone + Send + 'static> Pending<T> {
         self.hand_over();
     }
 
+    /// Returns once work that was told to stop has been dropped, or after a short timeout.
+    pub(crate) fn await_stop(&self) {
+        const TIMEOUT: Duration = Duration::from_millis(100);
+        let mut state = self.inner.state();
+        state.hand_over = true;
+        if let Some(work) = state.work.take() {
+            (state.asleep, state.woken) = (false, false);
+            drop(state);
+            return Inner::let_sleep(&self.inner, work);
+        }
+        state.listening += 1;
+        let waited = self.inner.bell.wait_timeout_while(state, TIMEOUT, |it| it.result.is_none());
+        waited.unwrap_or_else(PoisonError::into_inner).0.listening -= 1;
+    }
+
     /// Has our runtime go on with the work, where a thread doesn't.
     pub(crate) fn hand_over(&self) {
         if self.inner.forked() {

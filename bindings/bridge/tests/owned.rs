@@ -57,9 +57,8 @@ fn next(observer: &Observer) -> Option<Vec<u8>> {
 
 type Way = fn(&Client) -> Attempt;
 
-#[test]
-fn what_is_obtained_and_not_taken_is_given_back() {
-    let ways: [(&str, Way); 6] = [
+fn ways() -> [(&'static str, Way); 6] {
+    [
         ("a lock", |client| client.attempt(&request("a"))),
         ("a lock by its history", |client| {
             client.attempt_adaptive(&request("a"), &AdaptiveTtl::default())
@@ -68,8 +67,43 @@ fn what_is_obtained_and_not_taken_is_given_back() {
         ("each of several", |client| client.attempt_each(&[request("a"), request("b")])),
         ("the lead", |client| client.campaign(&request("a"), b"me".to_vec())),
         ("a place inside", |client| client.enter(&request("a"), 1)),
-    ];
-    for (what, way) in ways {
+    ]
+}
+
+/// A garbage collector drops handles while the caller may still be in its critical section.
+#[test]
+fn a_delivered_lease_outlives_its_handles() {
+    for (what, way) in ways() {
+        let client = client();
+        let attempt = way(&client);
+        obtained(&attempt);
+        drop(attempt.held().expect("a lease"));
+        drop(attempt);
+        // An inspection waits for the client's background releases of the lock.
+        assert!(
+            finish(&client.inspect("a".to_owned())).expect("a view").holder.is_some(),
+            "{what}"
+        );
+        assert!(finish(&client.shutdown(60.0)).expect("a response"));
+    }
+}
+
+#[test]
+fn a_cancelled_attempt_does_not_block_the_next_call() {
+    let client = client();
+    for round in 0..300 {
+        let holder = client.attempt(&LockRequest { try_only: true, ..request("a") });
+        obtained(&holder);
+        let waiter = client.attempt(&request("a"));
+        assert_eq!(waiter.outcome(), None, "round {round}");
+        waiter.cancel();
+        finish(&holder.held().expect("a lease").release()).expect("released");
+    }
+}
+
+#[test]
+fn what_is_obtained_and_not_taken_is_given_back() {
+    for (what, way) in ways() {
         println!("{what}");
         // A name that was an election's is not free for a barrier at once.
         let client = client();
@@ -283,7 +317,7 @@ fn nothing_is_done_that_a_full_trail_does_not_take() {
         ..ClientRequest::default()
     });
     let client = client.expect("a client");
-    let evict = || client.evict("a".to_owned(), None, "a test".to_owned());
+    let evict = || client.evict("a".to_owned(), leasehold_bridge::Evict::because("a test"));
     let waiting = trail.arrived();
     waiting.unless_done(|_| ());
     // Each tells twice.

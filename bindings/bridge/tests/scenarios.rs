@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_bridge::{
-    Attempt, Client, ClientRequest, ErrorInfo, Held, Latch, LeaderInfo, LockInfo, LockRequest,
-    Observer, Outcome, Pending, Returned, kind,
+    Attempt, Client, ClientRequest, ErrorInfo, Evict, Held, Latch, LeaderInfo, LockInfo,
+    LockRequest, Observer, Outcome, Pending, Returned, kind,
 };
 use leasehold_testkit::proxy::{Fault, Proxy};
 use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
@@ -119,7 +119,10 @@ fn main() -> ExitCode {
         }
     }
     assert!(trials.len() >= 3 * 40, "only {} scenarios", trials.len());
-    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+    let mut arguments = Arguments::from_args();
+    // Scenarios mostly wait.
+    arguments.test_threads.get_or_insert(6);
+    libtest_mimic::run(&arguments, trials).exit_code()
 }
 
 /// The file for what this run plays, from which the table in FEATURES.md is made (scripts/scenarios).
@@ -225,7 +228,8 @@ impl Runner {
             }
             "evict" => {
                 let fence = (!step.who.is_empty()).then(|| self.lease(step).fence());
-                let ended = self.clients[1].evict(step.lock.clone(), fence, "a test".into());
+                let options = Evict { fence, ..Evict::because("a test") };
+                let ended = self.clients[1].evict(step.lock.clone(), options);
                 return finish(&ended).expect("an answer").is_some().into();
             }
             "resize" => {

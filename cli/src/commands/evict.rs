@@ -22,6 +22,9 @@ pub(crate) struct EvictArgs {
     /// Ends only what has this fence, as `show` says it: nobody else's tenure by mistake
     #[arg(long, value_name = "FENCE")]
     fence: Option<u64>,
+    /// Also deletes a Redis key that leasehold did not write, such as another library's lock
+    #[arg(long)]
+    foreign: bool,
     /// Why, for --audit and -v
     #[arg(long, value_name = "TEXT", value_parser = cli::text())]
     why: String,
@@ -32,7 +35,7 @@ pub(crate) struct EvictArgs {
 
 pub(crate) fn execute(args: EvictArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::audited(store, args.audit)?;
-    let why = Evict { why: args.why, fence: args.fence };
+    let why = Evict { why: args.why, fence: args.fence, foreign: args.foreign };
     match leasehold::block_on(client.evict(&args.name, &why))? {
         Evicted::Evicted { fence, profile } => {
             let line = print::line(&format!("ended fence {fence} of {}", table::who(&profile)));

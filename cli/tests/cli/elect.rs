@@ -23,7 +23,7 @@ fn seen(observer: &mut Running) -> Value {
 }
 
 fn evict(place: &Place) {
-    let why = Evict { why: "a test".to_owned(), fence: None };
+    let why = Evict::because("a test");
     leasehold::block_on(place.client().evict("x", &why)).unwrap();
 }
 
@@ -105,7 +105,7 @@ fn who_stands_by_outlasts_a_store_that_is_silent() {
             return;
         }
     };
-    until("campaigning again");
+    until("heartbeat failed");
     blocks.execute_batch("ROLLBACK").unwrap();
     first.say("");
     until("leads");
@@ -169,9 +169,10 @@ fn an_observer_that_nobody_reads_ends() {
     let mut pipeline = Running::start(command);
     assert_eq!(pipeline.line(), r#"{"name":"x","leader":null}"#);
     // `head` is gone after that line, and the observer sees so when it has another.
-    assert_eq!(elect(&place, &[], "true").finish().code(), Some(0));
-    assert_eq!(elect(&place, &[], "true").finish().code(), Some(0));
+    let mut leader = elect(&place, &[], WAITS);
     assert_eq!(pipeline.line(), "over");
+    leader.say("");
+    assert_eq!(leader.finish().code(), Some(0));
 }
 
 /// As a container's first process it would hear of none that has no handler.

@@ -24,7 +24,7 @@ fn wrong_store_urls() {
         ("", "URL"),
         ("redsi://host", "redsi"),
         ("redis:///0", "no host"),
-        ("redis://:hunter2canary@/0", "redis://***@/0"),
+        ("redis://:hunter2canary@/0", "redis://***"),
         ("redis://:hunter2canary@host/x", "database"),
         ("foo://user:hunter2canary@host/x?password=hunter2canary", "foo"),
         ("sqlite://host/path", "host"),
@@ -35,7 +35,7 @@ fn wrong_store_urls() {
         ("sqlite:///a?mode=hunter2canary", "parameters"),
         ("memory://", "memory://"),
         ("memory://shared", "memory://shared"),
-        ("\u{1b}[2J://x", "\\u{1b}"),
+        ("\u{1b}[2J://x", "is not a store URL"),
     ] {
         for command in [&["ls"][..], &["show", "x"], &["run", "x", "--", "echo", "ran"]] {
             let (name, rest) = command.split_first().unwrap();

@@ -138,7 +138,7 @@ fn a_tenure_ended_from_outside_ends_the_program() {
     let place = Place::new();
     let mut running = place.under("x", &["--ttl", "3s"], "echo ready; read x; read x");
     assert_eq!(running.line(), "ready");
-    let why = Evict { why: "a test".to_owned(), fence: None };
+    let why = Evict::because("a test");
     leasehold::block_on(place.client().evict("x", &why)).unwrap();
     assert_eq!(running.line(), "", "its stdin is open: it ends by being killed");
     let ended = running.finish();
@@ -152,7 +152,7 @@ fn a_program_that_ended_without_the_lock_is_no_success() {
     let place = Place::new();
     let mut running = place.under("x", &[], "echo ready; read x");
     assert_eq!(running.line(), "ready");
-    let why = Evict { why: "a test".to_owned(), fence: None };
+    let why = Evict::because("a test");
     leasehold::block_on(place.client().evict("x", &why)).unwrap();
     running.say("");
     let ended = running.finish();

@@ -121,7 +121,7 @@ impl Client {
     /// [`Unsupported`](crate::ErrorKind::Unsupported) for a store without cells; as the store fails
     /// for longer than 15 s, and as the client's [`AuditSink`](crate::AuditSink) does.
     pub async fn ask_back(&self, name: &str, ask: &AskBack) -> Result<Returned> {
-        let name = Name::new(name)?;
+        let name = Name::from_caller(name)?;
         ask.check()?;
         let matter =
             Matter { action: AuditAction::AskBack, name: &name, fence: ask.fence, why: &ask.why };
@@ -409,5 +409,5 @@ fn asked_in(cell: &Name, found: Option<&Cell>) -> Result<Vec<Asked>> {
 fn cell_of(name: &Name, fence: u64) -> Result<Name> {
     let digest = Sha1::digest(name.as_str());
     let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-    Name::new(format!("leasehold:{WORD}:{fence}:{digest}"))
+    Name::new(format!("{}{WORD}:{fence}:{digest}", Name::RESERVED_PREFIX))
 }

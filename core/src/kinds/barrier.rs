@@ -18,7 +18,7 @@ use crate::options::Patience;
 use crate::runtime::within;
 use crate::store::SHOWN;
 use crate::sys::BootTime;
-use crate::wait::{Failing, Next, Shelf};
+use crate::wait::{Next, Shelf};
 use crate::{Client, Error, ErrorKind, Lease, LockOptions, Name, Release, Result};
 
 pub(super) const WORD: &str = "barrier";
@@ -51,19 +51,29 @@ pub struct Inside {
     lease: Lease,
     shelf: Shelf,
     /// The round that was full; none while it enters.
-    round: Option<u64>,
+    round: Option<RoundId>,
     left: AtomicBool,
+    /// Whether all members are known to have left.
+    completed: AtomicBool,
 }
 
 /// What is in the cell: a round that gathers, or is full.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Round {
-    /// The number of the member that began it, which no other round has.
-    round: u64,
+    id: RoundId,
     parties: u32,
     full: bool,
     /// Who came and has not left, dead or alive.
     members: Vec<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct RoundId {
+    /// The `number` of the round that created the record. Later rounds inherit it, so it changes
+    /// only if the record expired or was lost.
+    epoch: u64,
+    /// The permit number of the member that began the round, which no other round has.
+    number: u64,
 }
 
 /// Who lives of a round.
@@ -108,7 +118,7 @@ impl Barrier {
     /// for a wrong name or option, no parties or more than [`MOST`](Self::MOST), another number of
     /// parties than the others', and a name that another kind uses; [`Unsupported`](ErrorKind::Unsupported)
     /// for a store without permits or cells; [`Lost`](ErrorKind::Lost) where the lease ended meanwhile;
-    /// as the store fails.
+    /// [`StateLost`](ErrorKind::StateLost) if the store lost the barrier's state; or any store error.
     pub async fn enter(&self, limit: Option<Duration>) -> Result<Inside> {
         let name = self.name.clone().map_err(Error::invalid)?;
         let (parties, most) = (self.parties, Self::MOST);
@@ -126,7 +136,9 @@ impl Barrier {
         let wait = limit.map_or(Patience::Forever, left);
         let permit = Semaphore::new(self.client.lock(name.as_str()), parties).permits(1);
         let lease = permit.options(LockOptions { wait, ..self.options.clone() }).acquire().await?;
-        let mut inside = Inside { lease, shelf, round: None, left: AtomicBool::new(false) };
+        record::keep_alive(&lease, |cell| Ok(cell.map(|cell| cell.value.clone())));
+        let (left, completed) = (AtomicBool::new(false), AtomicBool::new(false));
+        let mut inside = Inside { lease, shelf, round: None, left, completed };
         // The end of its client, or the process's, loses it: the others must not wait for its permit's end.
         let (shelf, me) = (inside.shelf.clone(), inside.lease.fence());
         inside.lease.on_lost({
@@ -165,7 +177,8 @@ impl Inside {
     ///
     /// # Errors
     /// [`Timeout`](ErrorKind::Timeout) where the others are still in, [`Lost`](ErrorKind::Lost) where
-    /// the lease ended before, so that the others went on without this member; as the store fails.
+    /// the lease ended before, so that the others went on without this member;
+    /// [`StateLost`](ErrorKind::StateLost) if the barrier's state is gone; or any store error.
     pub async fn leave(&self, limit: Option<Duration>) -> Result<()> {
         let sys = &self.shelf.runtime.sys;
         let until = until(sys, limit)?;
@@ -173,24 +186,39 @@ impl Inside {
         if let Release::Lost(reason) = self.go_out(until.max(sys.now() + PATIENCE)).await {
             return Err(Error::lost(name, reason));
         }
-        let shelf = self.shelf.until(until);
+        if !self.completed.load(Ordering::Acquire) {
+            self.await_others(until).await?;
+            self.completed.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Waits until every member of this round has left or lost its permit.
+    async fn await_others(&self, until: BootTime) -> Result<()> {
+        let (shelf, name) = (self.shelf.until(until), self.lease.name());
         loop {
             let cell = shelf.get(name).await?;
-            let Some((round, _)) = record::read::<Round>(WORD, name, cell.as_ref())? else {
-                return Ok(());
-            };
-            if Some(round.round) != self.round {
+            let round = record::read::<Round>(WORD, name, cell.as_ref())?.map(|(round, _)| round);
+            let round = round
+                .filter(|round| self.round.is_some_and(|own| own.epoch == round.id.epoch))
+                .ok_or_else(|| record::vanished(WORD, name))?;
+            // A new round begins only after all members of the previous one are gone.
+            if Some(round.id) != self.round || round.members.is_empty() {
                 return Ok(());
             }
             let living = living(&shelf, name, &round).await?;
-            if living.members.is_empty() {
-                return Ok(());
-            }
             let version = cell.map_or(0, |cell| cell.version);
+            if living.members.is_empty() {
+                // The permits would also be missing if the store lost its data after the first read.
+                if shelf.get(name).await?.is_some_and(|cell| cell.version == version) {
+                    return Ok(());
+                }
+                continue;
+            }
             shelf.changed(name, version, until.min(living.look_at)).await?;
-            if sys.now() >= until {
-                let what = format!("others did not leave barrier {name} within the wait");
-                return Err(Error::new(ErrorKind::Timeout, what));
+            if shelf.runtime.sys.now() >= until {
+                let message = format!("timed out waiting for all parties to leave barrier {name}");
+                return Err(shelf.wait_expired(name, message));
             }
         }
     }
@@ -216,7 +244,7 @@ impl Inside {
     }
 
     /// Waits until a round with this member is full; its number.
-    async fn come(&self, parties: u32, until: BootTime) -> Result<u64> {
+    async fn come(&self, parties: u32, until: BootTime) -> Result<RoundId> {
         let (sys, name, me) = (&self.shelf.runtime.sys, self.lease.name(), self.lease.fence());
         let error = match self.gather(&self.shelf.until(until), parties, until).await {
             Err(error) if error.kind() == ErrorKind::Timeout => error,
@@ -236,18 +264,22 @@ impl Inside {
         go_in_background(self.shelf.clone(), name, self.lease.fence(), true);
     }
 
-    async fn gather(&self, shelf: &Shelf, parties: u32, until: BootTime) -> Result<u64> {
+    async fn gather(&self, shelf: &Shelf, parties: u32, until: BootTime) -> Result<RoundId> {
         let (sys, name, me) = (&shelf.runtime.sys, self.lease.name(), self.lease.fence());
-        let mut failing = Failing::default();
+        let (mut retry, mut joined_epoch) = (shelf.retry(), None);
         loop {
             // The cell first: who is in it was granted before, and is seen in the view if it lives.
             let cell = shelf.get(name).await?;
             let found = record::read::<Round>(WORD, name, cell.as_ref())?.map(|(round, _)| round);
-            if let Some(round) = &found
-                && round.full
-                && round.members.contains(&me)
-            {
-                return Ok(round.round);
+            let epoch = found.as_ref().map(|round| round.id.epoch);
+            if joined_epoch.is_some() && epoch != joined_epoch {
+                return Err(record::vanished(WORD, name));
+            }
+            if let Some(round) = found.as_ref().filter(|round| round.members.contains(&me)) {
+                if round.full {
+                    return Ok(round.id);
+                }
+                joined_epoch = epoch;
             }
             let living = match &found {
                 Some(round) => living(shelf, name, round).await?,
@@ -265,7 +297,7 @@ impl Inside {
                     "barrier {name} is for {theirs} parties and was asked for with {parties}"
                 )));
             }
-            let version = cell.map_or(0, |cell| cell.version);
+            let version = cell.as_ref().map_or(0, |cell| cell.version);
             let mut look_at = until;
             let next = match &found {
                 Some(round) if round.full && !living.members.is_empty() => {
@@ -283,18 +315,22 @@ impl Inside {
                     let full = members.len() == parties as usize;
                     Round { full, members, ..round.clone() }
                 }
-                _ => Round { round: me, parties, full: parties == 1, members: vec![me] },
+                _ => {
+                    let id = RoundId { epoch: epoch.unwrap_or(me), number: me };
+                    Round { id, parties, full: parties == 1, members: vec![me] }
+                }
             };
             if found.as_ref() != Some(&next) {
                 let value = record::write(WORD, &next, b"")?;
-                shelf.try_set(&mut failing, name, version, &value).await?;
+                let ttl = record::ttl(self.lease.held().ttl(), cell.as_ref());
+                shelf.try_set(&mut retry, name, version, &value, ttl).await?;
                 // Whether it was written or not: what there is now shows it.
                 continue;
             }
             shelf.changed(name, version, look_at).await?;
             if sys.now() >= until {
-                let what = format!("barrier {name} was not full within the wait");
-                return Err(Error::new(ErrorKind::Timeout, what));
+                let message = format!("timed out waiting for all parties to enter barrier {name}");
+                return Err(shelf.wait_expired(name, message));
             }
         }
     }
@@ -328,7 +364,7 @@ async fn living(shelf: &Shelf, name: &Name, round: &Round) -> Result<Living> {
 /// release.
 fn go_in_background(shelf: Shelf, name: Name, me: u64, awaited: bool) {
     let sys = shelf.runtime.sys.clone();
-    let under_way = awaited.then(|| shelf.runtime.reaper.wait_for_mine());
+    let under_way = awaited.then(|| shelf.runtime.reaper.wait_for_mine(shelf.store()));
     sys.spawn(Box::pin(async move {
         if let Err(error) = go(&shelf, &name, me).await {
             see_it_go(&name, &error);
@@ -347,8 +383,8 @@ async fn go(shelf: &Shelf, name: &Name, me: u64) -> Result<()> {
 }
 
 /// Takes member `me` out of the round; unless `also_full` only where that isn't full, whose number it answers
-/// else. The last one takes the round with it.
-async fn take_out(shelf: &Shelf, name: &Name, me: u64, also_full: bool) -> Result<Option<u64>> {
+/// else. The empty round stays until it expires, as proof that all members left.
+async fn take_out(shelf: &Shelf, name: &Name, me: u64, also_full: bool) -> Result<Option<RoundId>> {
     shelf
         .update(name, |cell| {
             let Some((mut round, _)) = record::read::<Round>(WORD, name, cell)? else {
@@ -358,10 +394,10 @@ async fn take_out(shelf: &Shelf, name: &Name, me: u64, also_full: bool) -> Resul
                 return Ok(Next::Done(None));
             };
             if round.full && !also_full {
-                return Ok(Next::Done(Some(round.round)));
+                return Ok(Next::Done(Some(round.id)));
             }
             round.members.remove(place);
-            let keep = round.members.is_empty().then_some(Duration::ZERO);
+            let keep = Some(record::ttl(Duration::ZERO, cell));
             Ok(Next::Write(record::write(WORD, &round, b"")?, keep, None))
         })
         .await
@@ -371,7 +407,7 @@ impl fmt::Debug for Inside {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Inside")
             .field("lease", &self.lease)
-            .field("round", &self.round)
+            .field("round", &self.round.map(|id| id.number))
             .finish_non_exhaustive()
     }
 }

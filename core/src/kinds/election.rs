@@ -5,7 +5,7 @@
 //! lock's holder, so a value that comes late, from a leader that is none any more, is shown to nobody.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -21,8 +21,6 @@ use crate::{
 };
 
 pub(super) const WORD: &str = "election";
-/// How long it is remembered that a leader resigned: longer than a request can be on its way.
-const RESIGNED: Duration = Duration::from_secs(60);
 /// How long a resignation waits until it is told to those who observe.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -61,6 +59,8 @@ pub struct Campaign {
 pub struct Leadership {
     lease: Lease,
     shelf: Shelf,
+    /// The record that was last written, from which a lost one is restored.
+    proclaimed: Arc<Mutex<Vec<u8>>>,
 }
 
 /// Who leads.
@@ -84,6 +84,8 @@ pub struct Observer {
     shown: Option<Option<Leader>>,
     /// The cell that was looked at last, and until when what was seen then is to be believed.
     seen: Option<(u64, BootTime)>,
+    /// The earliest time at which the shown leader's record can expire.
+    record_expiry: BootTime,
 }
 
 /// What is in the cell, before the value.
@@ -121,7 +123,8 @@ impl Election {
     #[must_use]
     pub fn observe(&self) -> Observer {
         let (client, name) = (self.client.clone(), self.name.clone());
-        Observer { client, name, newest: 0, shown: None, seen: None }
+        let record_expiry = BootTime::default();
+        Observer { client, name, newest: 0, shown: None, seen: None, record_expiry }
     }
 }
 
@@ -193,13 +196,7 @@ impl Campaign {
         // Another kind's name is to be refused before the wait.
         let sys = &shelf.runtime.sys;
         let until = self.lock.waits_until(sys);
-        let cell = match shelf.until(until).get(&name).await {
-            // Who doesn't wait has no wait that could run out.
-            Err(error) if at_once && error.kind() == ErrorKind::Timeout => {
-                return Err(Error::new(ErrorKind::StoreUnavailable, error.message()));
-            }
-            cell => cell?,
-        };
+        let cell = shelf.until(until).get(&name).await?;
         record::read::<Led>(WORD, &name, cell.as_ref())?;
         let lease = if at_once {
             match self.lock.try_acquire().await? {
@@ -214,8 +211,10 @@ impl Campaign {
         lease.on_lost(move |reason| {
             drop(say_it_is_over(told, name, fence, reason == LostReason::Shutdown));
         });
-        let leadership = Leadership { lease, shelf };
-        leadership.proclaim(self.value).await?;
+        let leadership = Leadership { lease, shelf, proclaimed: Arc::default() };
+        let first_write = leadership.shelf.until(until);
+        leadership.write(&first_write, &self.value).await?;
+        leadership.keep_record_alive();
         Ok(Some(leadership))
     }
 }
@@ -253,10 +252,29 @@ impl Leadership {
     /// more than 60 KiB, and as the store fails; it leads on then, and which of its values is told is
     /// not known.
     pub async fn proclaim(&self, value: impl Into<Vec<u8>>) -> Result<()> {
-        let (name, fence, value) = (self.lease.name(), self.lease.fence(), value.into());
-        check(name, &value)?;
+        self.write(&self.shelf, &value.into()).await
+    }
+
+    fn keep_record_alive(&self) {
+        let (name, fence) = (self.lease.name().clone(), self.lease.fence());
+        let proclaimed = Arc::clone(&self.proclaimed);
+        record::keep_alive(&self.lease, move |cell| {
+            Ok(match record::read::<Led>(WORD, &name, cell)? {
+                None => Some(proclaimed.lock().unwrap_or_else(PoisonError::into_inner).clone()),
+                Some((led, _)) if led.fence == fence && !led.over => {
+                    cell.map(|it| it.value.clone())
+                }
+                Some(_) => None,
+            })
+        });
+    }
+
+    async fn write(&self, shelf: &Shelf, value: &[u8]) -> Result<()> {
+        let (name, fence) = (self.lease.name(), self.lease.fence());
+        check(name, value)?;
         self.lease.check(Duration::ZERO)?;
-        let said = self.shelf.update(name, |found| {
+        let encoded = record::write(WORD, &Led { fence, over: false }, value)?;
+        let said = shelf.update(name, |found| {
             match record::read::<Led>(WORD, name, found)? {
                 Some((led, _)) if led.fence > fence || (led.fence == fence && led.over) => {
                     Err(Error::lost(name, LostReason::Superseded))
@@ -264,8 +282,8 @@ impl Leadership {
                 // Perhaps our own write, whose answer was lost.
                 Some((led, old)) if led.fence == fence && old == value => Ok(Next::Done(())),
                 _ => {
-                    let led = Led { fence, over: false };
-                    Ok(Next::Write(record::write(WORD, &led, &value)?, None, ()))
+                    let ttl = record::ttl(self.lease.held().ttl(), found);
+                    Ok(Next::Write(encoded.clone(), Some(ttl), ()))
                 }
             }
         });
@@ -275,7 +293,11 @@ impl Leadership {
                 self.lease.gone().await;
                 Err(error)
             }
-            Ok(done) => done,
+            Ok(Err(error)) => Err(error),
+            Ok(Ok(())) => {
+                *self.proclaimed.lock().unwrap_or_else(PoisonError::into_inner) = encoded;
+                Ok(())
+            }
             Err(reason) => Err(Error::lost(name, reason)),
         }
     }
@@ -312,7 +334,7 @@ impl Drop for Leadership {
 fn say_it_is_over(shelf: Shelf, name: Name, fence: u64, awaited: bool) -> oneshot::Receiver<()> {
     let (done, told) = oneshot::channel();
     let sys = shelf.runtime.sys.clone();
-    let under_way = awaited.then(|| shelf.runtime.reaper.wait_for_mine());
+    let under_way = awaited.then(|| shelf.runtime.reaper.wait_for_mine(shelf.store()));
     sys.spawn(Box::pin(async move {
         tell_the_end(&shelf, &name, fence).await;
         let _ = done.send(());
@@ -327,7 +349,8 @@ async fn tell_the_end(shelf: &Shelf, name: &Name, fence: u64) {
     let told = shelf.update(name, |found| match record::read::<Led>(WORD, name, found)? {
         Some((led, _)) if led.fence == fence && !led.over => {
             let led = Led { fence, over: true };
-            Ok(Next::Write(record::write(WORD, &led, b"")?, Some(RESIGNED), ()))
+            let ttl = record::ttl(Duration::ZERO, found);
+            Ok(Next::Write(record::write(WORD, &led, b"")?, Some(ttl), ()))
         }
         _ => Ok(Next::Done(())),
     });
@@ -347,8 +370,10 @@ impl Observer {
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) for a name that is none or another kind's,
-    /// [`Unsupported`](ErrorKind::Unsupported) for a store without cells, and as the store fails for
-    /// longer than 15 s; it may be called again then.
+    /// [`Unsupported`](ErrorKind::Unsupported) for a store without cells;
+    /// [`StateLost`](ErrorKind::StateLost) if the store lost the current leader's lock and value, so
+    /// that the leader may still be acting; [`StoreUnavailable`](ErrorKind::StoreUnavailable) after
+    /// an outage of 15 s. The observer can be used again after either of the last two.
     pub async fn next(&mut self) -> Result<Option<Leader>> {
         let name = self.name.clone().map_err(Error::invalid)?;
         let shelf = self.client.shelf()?;
@@ -366,6 +391,7 @@ impl Observer {
 
     async fn look(&mut self, shelf: &Shelf, name: &Name) -> Result<Option<Leader>> {
         // The cell first: a holder that is seen later may be newer than it, and is then not shown.
+        let read_at = shelf.runtime.sys.now();
         let cell = shelf.get(name).await?;
         let led = record::read::<Led>(WORD, name, cell.as_ref())?;
         let sent = shelf.runtime.sys.now();
@@ -377,7 +403,20 @@ impl Observer {
             // Just after its end, not at it; never sooner than the request took.
             shelf.runtime.sys.now().max(sent) + holder.stored + Duration::from_millis(1)
         });
-        self.seen = Some((cell.map_or(0, |cell| cell.version), until));
+        self.seen = Some((cell.as_ref().map_or(0, |cell| cell.version), until));
+        let expiry = cell.and_then(|cell| cell.left).map(|left| read_at + left);
+        let expected_until = std::mem::replace(&mut self.record_expiry, expiry.unwrap_or_default());
+        if let (None, Some(Some(leader))) = (&led, &self.shown) {
+            if holder.as_ref().is_some_and(|holder| holder.fence == leader.fence) {
+                // The lock decides who leads, and the leader restores its record.
+                self.record_expiry = expected_until;
+                return Ok(Some(leader.clone()));
+            }
+            if sent < expected_until {
+                (self.shown, self.seen) = (None, None);
+                return Err(record::vanished(WORD, name));
+            }
+        }
         Ok(match (led, holder) {
             (Some((Led { fence, over: false }, value)), Some(holder))
                 if fence == holder.fence && fence == self.newest =>

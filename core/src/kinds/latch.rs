@@ -16,8 +16,9 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use super::{record, until};
 use crate::options::MAX_WAIT;
 use crate::store::Cell;
+use crate::sys::BootTime;
 use crate::sys::fork::PerProcess;
-use crate::wait::{Next, SILENCE, Shelf};
+use crate::wait::{MAX_OUTAGE, Next, Shelf};
 use crate::{Client, Error, ErrorKind, Name, Result};
 
 pub(super) const WORD: &str = "latch";
@@ -25,13 +26,6 @@ pub(super) const WORD: &str = "latch";
 const KEEP: Duration = Duration::from_secs(3600);
 /// The least: a call whose answer was lost looks again for 20 s, and must not find a new latch.
 const LEAST_KEEP: Duration = Duration::from_secs(60);
-
-/// Looks at a latch are so far apart at most, as far as its waiter knows: longer than the store may be silent, and the
-/// last answer that was waited for then.
-const SLICE: Duration = Duration::from_secs(25);
-/// One that is gone sooner after it was seen can't have opened, for then it would be kept: the store lost it, and it
-/// begins anew.
-const GONE: Duration = Duration::from_secs(55);
 
 /// A latch: waited for until so many have counted down. It opens once and stays open; some time
 /// later its name is free for a new one.
@@ -59,6 +53,15 @@ pub struct Latch {
 struct Member {
     id: String,
     calls: Mutex<Calls>,
+    seen: Mutex<Option<Seen>>,
+}
+
+/// The latest record that a [`Latch`] has seen.
+#[derive(Clone, Copy)]
+struct Seen {
+    id: u64,
+    open: bool,
+    at: BootTime,
 }
 
 /// One goes after the other: of two at once the later would hide the earlier.
@@ -70,6 +73,36 @@ struct Calls {
 }
 
 impl Member {
+    /// Returns the record that this member last saw, if that latch had not opened yet.
+    fn seen_closed(&self) -> Option<Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner).filter(|seen| !seen.open)
+    }
+
+    /// Records what a read returned, and fails if the closed latch that was `expected` is gone.
+    ///
+    /// A missing record proves nothing: the latch may have opened and expired, or the store may have
+    /// lost it. After the error, later calls treat the name as a new latch.
+    fn observe(
+        &self,
+        name: &Name,
+        expected: &mut Option<Seen>,
+        found: Option<&Counted>,
+        now: BootTime,
+    ) -> Result<()> {
+        let found = found.map(|it| Seen { id: it.id, open: it.left == 0, at: now });
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        // Concurrent calls can complete out of order, and a latch never closes again.
+        if !seen.zip(found).is_some_and(|(seen, found)| seen.id == found.id && seen.open) {
+            *seen = found;
+        }
+        match std::mem::replace(expected, found) {
+            Some(before) if found.is_none_or(|found| found.id != before.id) => {
+                Err(record::vanished(WORD, name))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The next call's number, the end of the one before it, and what is to be told or dropped at its own end.
     fn next_call(&self) -> (u64, Option<oneshot::Receiver<String>>, oneshot::Sender<String>) {
         let (end, over) = oneshot::channel();
@@ -85,6 +118,8 @@ impl Member {
 /// What is in the cell.
 #[derive(Serialize, Deserialize)]
 struct Counted {
+    /// Distinguishes this latch from earlier and later ones with the same name.
+    id: u64,
     count: u64,
     left: u64,
     /// The last call of each member that counted; of an open latch nobody's.
@@ -113,8 +148,9 @@ impl Latch {
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) for zero, a wrong name or option, a latch that has
     /// another count, a name that another kind uses, and where more than some 2,000 of these objects
-    /// have counted; [`Unsupported`](ErrorKind::Unsupported) for a store without cells; as the store
-    /// fails for longer than 15 s.
+    /// have counted; [`Unsupported`](ErrorKind::Unsupported) for a store without cells;
+    /// [`StateLost`](ErrorKind::StateLost) if the latch that this object saw is gone and was not seen
+    /// to open; [`StoreUnavailable`](ErrorKind::StoreUnavailable) after an outage of 15 s.
     pub async fn count_down(&self, count: u64) -> Result<u64> {
         let (name, shelf) = self.open()?;
         if count == 0 {
@@ -132,10 +168,10 @@ impl Latch {
             };
             let left = match failed {
                 // Each of a long queue would take as long again.
-                Some(why) if sys.now().since(begun) >= SILENCE => {
+                Some(why) if sys.now().since(begun) >= MAX_OUTAGE => {
                     Err(Error::new(ErrorKind::StoreUnavailable, why))
                 }
-                _ => latch.count_one(&member.id, call, count).await,
+                _ => latch.count_one(&member, call, count).await,
             };
             if let Err(error) = &left
                 && error.kind() == ErrorKind::StoreUnavailable
@@ -149,38 +185,36 @@ impl Latch {
         left.await.map_err(ended)?
     }
 
-    async fn count_one(&self, member: &str, call: u64, count: u64) -> Result<u64> {
+    async fn count_one(&self, member: &Member, call: u64, count: u64) -> Result<u64> {
         let (name, shelf) = self.open()?;
-        let (sys, mut seen) = (&shelf.runtime.sys, None);
-        shelf
-            .update(&name, |cell| {
-                let found = self.read(&name, cell)?;
-                if found.is_none() && seen.is_some_and(|at| sys.now().since(at) >= GONE) {
-                    // It has opened and vanished meanwhile.
-                    return Ok(Next::Done(0));
-                }
-                seen = found.is_some().then(|| sys.now());
-                let mut now = found.unwrap_or_else(|| self.fresh());
-                let counted = now.calls.get(member).is_some_and(|last| *last >= call);
-                if counted || now.left == 0 {
-                    return Ok(Next::Done(now.left));
-                }
-                now.left = now.left.saturating_sub(count);
-                let left = now.left;
-                if left == 0 {
-                    now.calls.clear();
-                    return Ok(Next::Write(record::write(WORD, &now, b"")?, Some(self.keep), left));
-                }
-                now.calls.insert(member.to_owned(), call);
-                let value = record::write(WORD, &now, b"")?;
-                if value.len() > Cell::MAX_VALUE {
-                    let many = now.calls.len();
-                    let what = format!("latch {name} can't tell the calls of {many} members apart");
-                    return Err(Error::invalid(what));
-                }
-                Ok(Next::Write(value, None, left))
-            })
-            .await
+        let sys = &shelf.runtime.sys;
+        // After the retention the name may be in use for a new latch, which this call counts down.
+        let mut expected = member.seen_closed().filter(|seen| sys.now().since(seen.at) < self.keep);
+        let update = shelf.update(&name, |cell| {
+            let found = self.read(&name, cell)?;
+            member.observe(&name, &mut expected, found.as_ref(), sys.now())?;
+            let mut latch = found.unwrap_or_else(|| self.fresh(&shelf));
+            let counted = latch.calls.get(&member.id).is_some_and(|last| *last >= call);
+            if counted || latch.left == 0 {
+                return Ok(Next::Done(latch));
+            }
+            latch.left = latch.left.saturating_sub(count);
+            if latch.left == 0 {
+                latch.calls.clear();
+                return Ok(Next::Write(record::write(WORD, &latch, b"")?, Some(self.keep), latch));
+            }
+            latch.calls.insert(member.id.clone(), call);
+            let value = record::write(WORD, &latch, b"")?;
+            if value.len() > Cell::MAX_VALUE {
+                let many = latch.calls.len();
+                let what = format!("latch {name} can't tell the calls of {many} members apart");
+                return Err(Error::invalid(what));
+            }
+            Ok(Next::Write(value, None, latch))
+        });
+        let latch = update.await?;
+        member.observe(&name, &mut expected, Some(&latch), sys.now())?;
+        Ok(latch.left)
     }
 
     /// What is left: zero once it is open.
@@ -189,41 +223,38 @@ impl Latch {
     /// As [`count_down`](Self::count_down).
     pub async fn count(&self) -> Result<u64> {
         let (name, shelf) = self.open()?;
-        let cell = shelf.get(&name).await?;
-        Ok(self.read(&name, cell.as_ref())?.map_or(self.count, |found| found.left))
+        let member = self.member(&shelf)?;
+        let mut expected = member.seen_closed();
+        let found = self.read(&name, shelf.get(&name).await?.as_ref())?;
+        member.observe(&name, &mut expected, found.as_ref(), shelf.runtime.sys.now())?;
+        Ok(found.map_or(self.count, |found| found.left))
     }
 
     /// Waits until it is open, at most `limit`; none: for ever.
     ///
     /// # Errors
-    /// [`Timeout`](ErrorKind::Timeout) where the wait ran out, else as
-    /// [`count_down`](Self::count_down).
+    /// [`Timeout`](ErrorKind::Timeout) if the wait expires, and the errors of
+    /// [`count_down`](Self::count_down). An outage is retried until the wait expires.
     pub async fn wait(&self, limit: Option<Duration>) -> Result<()> {
         let (name, shelf) = self.open()?;
         let until = until(&shelf.runtime.sys, limit)?;
         let shelf = shelf.until(until);
-        let (sys, mut seen) = (&shelf.runtime.sys, None);
-        let mut asked = sys.now();
+        let member = self.member(&shelf)?;
+        let mut expected = member.seen_closed();
         let mut cell = shelf.get(&name).await?;
         loop {
-            match self.read(&name, cell.as_ref())? {
-                Some(found) if found.left == 0 => return Ok(()),
-                // It has opened and vanished meanwhile.
-                None if seen.is_some_and(|at| sys.now().since(at) >= GONE) => return Ok(()),
-                found => seen = found.is_some().then_some(asked),
+            let found = self.read(&name, cell.as_ref())?;
+            member.observe(&name, &mut expected, found.as_ref(), shelf.runtime.sys.now())?;
+            if found.is_some_and(|found| found.left == 0) {
+                return Ok(());
             }
             let version = cell.as_ref().map_or(0, |cell| cell.version);
-            cell = loop {
-                asked = sys.now();
-                if let Some(cell) = shelf.changed(&name, version, until.min(asked + SLICE)).await? {
-                    break cell;
-                }
-                if sys.now() >= until {
-                    let what = format!("latch {name} did not open within the wait");
-                    return Err(Error::new(ErrorKind::Timeout, what));
-                }
-                seen = seen.and(Some(asked));
+            let Some(changed) = shelf.changed(&name, version, until).await? else {
+                return Err(
+                    shelf.wait_expired(&name, format!("timed out waiting for latch {name}"))
+                );
             };
+            cell = changed;
         }
     }
 
@@ -246,12 +277,13 @@ impl Latch {
             // Eight bytes: a stranger's is hit by none of millions.
             let token = shelf.runtime.sys.token();
             let id = token.as_bytes()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-            Ok(Member { id, calls: Mutex::default() })
+            Ok(Member { id, calls: Mutex::default(), seen: Mutex::default() })
         })
     }
 
-    fn fresh(&self) -> Counted {
-        Counted { count: self.count, left: self.count, calls: BTreeMap::new() }
+    fn fresh(&self, shelf: &Shelf) -> Counted {
+        let id = u128::from_be_bytes(*shelf.runtime.sys.token().as_bytes()) as u64;
+        Counted { id, count: self.count, left: self.count, calls: BTreeMap::new() }
     }
 
     fn read(&self, name: &Name, cell: Option<&Cell>) -> Result<Option<Counted>> {

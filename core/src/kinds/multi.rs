@@ -208,7 +208,7 @@ impl Leases {
         }
     }
 
-    /// Changes the length of each to `ttl` and renews it now, one after the other.
+    /// Calls [`Lease::extend`] on each lease in turn.
     ///
     /// # Errors
     /// As [`Lease::extend`], of the first that can't be; those before it are extended.

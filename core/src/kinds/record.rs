@@ -3,11 +3,23 @@
 //! The word is there for two programs that use one name for different kinds: the second must be told,
 //! and not take the first one's state for damage, or worse, write over it.
 
+use std::time::Duration;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::lease::Ear;
+use crate::runtime::unless;
 use crate::store::Cell;
-use crate::{Error, ErrorKind, Name, Result};
+use crate::sys::{MaybeSend, MaybeSync};
+use crate::wait::Next;
+use crate::{Error, ErrorKind, Lease, Name, Result};
+
+/// How long a participant's record outlives its lease, at least. This is longer than a request can
+/// be delayed.
+const MIN_RETENTION: Duration = Duration::from_secs(60);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What `state` and `value` look like in a cell.
 pub(super) fn write(kind: &str, state: &impl Serialize, value: &[u8]) -> Result<Vec<u8>> {
@@ -45,4 +57,53 @@ pub(super) fn read<T: DeserializeOwned>(
     }
     let state = serde_json::from_str(state).map_err(|cause| broken().caused_by(cause))?;
     Ok(Some((state, value.get(end + 1..).unwrap_or_default().to_vec())))
+}
+
+/// Returns the error for a record that the caller had seen and that the store no longer has.
+pub(super) fn vanished(kind: &str, name: &Name) -> Error {
+    let message = format!(
+        "the outcome of {kind} {name} is unknown: its state expired, or the store lost its data"
+    );
+    Error::new(ErrorKind::StateLost, message)
+}
+
+/// Returns the ttl with which a participant whose lease has `lease_ttl` replaces `current`.
+///
+/// A write never shortens a record's ttl, so a record that disappears early was lost by the store.
+pub(super) fn ttl(lease_ttl: Duration, current: Option<&Cell>) -> Duration {
+    let remaining = current.and_then(|cell| cell.left).unwrap_or_default();
+    remaining.max(3 * lease_ttl + MIN_RETENTION)
+}
+
+/// Refreshes the record of `lease`'s name for as long as the lease is held. The records of crashed
+/// participants therefore expire.
+///
+/// `value` returns what to write in place of the current record, or `None` to leave it alone.
+pub(super) fn keep_alive(
+    lease: &Lease,
+    value: impl Fn(Option<&Cell>) -> Result<Option<Vec<u8>>> + MaybeSend + MaybeSync + 'static,
+) {
+    let Some(Ear { held, shelf, released, .. }) = lease.ear() else { return };
+    lease.runtime().sys.spawn(Box::pin(async move {
+        let (sys, name) = (&shelf.runtime.sys, &held.hold().name);
+        let refresh = |current: Option<&Cell>| {
+            // Every write wakes the record's watchers, so write only when a third has elapsed.
+            let threshold = ttl(held.ttl(), None) * 2 / 3;
+            if current.is_some_and(|cell| cell.left.is_some_and(|left| left > threshold)) {
+                return Ok(Next::Done(()));
+            }
+            let keep = Some(ttl(held.ttl(), current));
+            Ok(value(current)?.map_or(Next::Done(()), |value| Next::Write(value, keep, ())))
+        };
+        let refresh_forever = async {
+            loop {
+                let interval = (held.ttl() / 3).clamp(MIN_REFRESH_INTERVAL, MAX_REFRESH_INTERVAL);
+                sys.sleep_until(sys.now() + sys.jitter(interval)).await;
+                if let Err(error) = shelf.update(name, &refresh).await {
+                    tracing::debug!(%name, %error, "could not refresh the record; retrying");
+                }
+            }
+        };
+        let _: std::result::Result<(), ()> = unless(held.over(&released), refresh_forever).await;
+    }));
 }

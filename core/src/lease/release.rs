@@ -104,7 +104,7 @@ impl Lease {
             return Err(Release::Released);
         }
         // Before it leaves the watchdog's care: an exit gives back what is there, and waits for the rest.
-        let under_way = runtime.reaper.wait_for_mine();
+        let under_way = runtime.reaper.wait_for_mine(held.store());
         if !held.end() {
             let found = held.lost_reason().map_or(Release::Repeated, Release::Lost);
             self.learn(found);

@@ -16,5 +16,5 @@ pub use batch::{Book, acquire_many, release_many, renew_many};
 pub use capacity::{Capacity, FOLLOWED, resize};
 pub use fence::{MAX_BEHIND, MAX_FENCE, MAX_FENCES, last_of_next, next_fence};
 pub use rows::{Event, HandOff, Head, Rows, Sum, Tenure, Tomb, Waiter};
-pub(crate) use steps::{ENDED_FOR, reader_among};
+pub(crate) use steps::{ENDED_FOR, next_look, reader_among};
 pub use steps::{acquire, available, change, evict, release, renew};

@@ -328,16 +328,17 @@ fn taken<R: Rows>(
     };
     rows.set_waiter(&waiter)?;
     let first = first_live(rows, at.now)?.is_some_and(|head| head.waiter.token == ask.token);
-    Ok(Answer::Queued { first, look_again_in: next_look(first, &holder, &wait) })
+    Ok(Answer::Queued { first, look_again_in: next_look(first, holder.expires_in, &wait) })
 }
 
-/// The first in line looks again when the tenure ends, the others at their heartbeat: only one
-/// timer per lock watches the holder, however many wait.
-fn next_look(first: bool, holder: &Holding, wait: &Wait) -> Duration {
-    match holder.expires_in {
-        Some(left) if first => wait.heartbeat.min(left),
-        _ => wait.heartbeat,
-    }
+/// Returns when a waiter should repeat its request: at its heartbeat, or earlier if a lease expires.
+///
+/// Waiters behind the head also check, because they are not notified when they become the head.
+/// Their checks are spaced out, so that a stream of expiring permits cannot cause a busy loop.
+pub(crate) fn next_look(first: bool, expires_in: Option<Duration>, wait: &Wait) -> Duration {
+    const MIN_FOLLOWER_DELAY: Duration = Duration::from_millis(100);
+    let floor = if first { Duration::ZERO } else { MIN_FOLLOWER_DELAY };
+    expires_in.map_or(wait.heartbeat, |left| left.max(floor).min(wait.heartbeat))
 }
 
 /// One of the live tenures, and how that was held which was found to have run out. What ran out is

@@ -305,6 +305,8 @@ fn at(place: &str, error: &Error) -> Error {
 
 impl fmt::Debug for StoreConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StoreConfig").field("url", &redacted(&self.url)).finish()
+        let parsed = crate::StoreUrl::parse(&self.url);
+        let url = parsed.map_or_else(|_| redacted(&self.url), |url| url.to_string());
+        f.debug_struct("StoreConfig").field("url", &url).finish()
     }
 }

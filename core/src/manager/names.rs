@@ -257,11 +257,11 @@ impl Manager {
     /// # Errors
     /// As [`ask_back`](Self::ask_back) and [`evict`](Self::evict);
     /// [`Unsupported`](ErrorKind::Unsupported) for a tenure of another library, which has no fence: only
-    /// [`evict`](Self::evict) without one ends it.
+    /// [`evict`](Self::evict) with `foreign` ends it.
     pub async fn revoke(&self, name: &str, ask: &AskBack) -> Result<Revoked> {
         let name = Name::new(name)?;
         let client = self.client_of(&name)?;
-        let why = Evict { why: ask.why.clone(), fence: ask.fence };
+        let why = Evict { fence: ask.fence, ..Evict::because(&ask.why) };
         self.may_evict(client, &name, &why)?;
         let (fence, profile, others) = match client.ask_back(name.as_str(), ask).await? {
             Returned::NotHeld => return Ok(Revoked::NotHeld),
@@ -292,7 +292,7 @@ impl Manager {
         if self.shared.config.permissions.evict {
             return Ok(());
         }
-        let Evict { why, fence } = why;
+        let Evict { why, fence, .. } = why;
         let action = AuditAction::Evict;
         let audit = client.audit(Matter { action, name, fence: *fence, why })?;
         Err(audit.refuse(Error::new(

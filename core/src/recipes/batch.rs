@@ -18,7 +18,7 @@ use crate::options::{Order, Patience};
 use crate::runtime::within;
 use crate::sys::BootTime;
 use crate::sys::fork::PerProcess;
-use crate::wait::{Attempt, Request, waited_out};
+use crate::wait::{Attempt, Request};
 use crate::{Client, Error, ErrorKind, Lease, Lock, LockAll, Result};
 
 /// Collects the requests of concurrent callers: as many as its size, or those of its flush interval,
@@ -108,12 +108,22 @@ impl Batcher {
             Patience::AtMost(span) => began + self.inner.flush + span,
             Patience::None | Patience::Forever => BootTime::NEVER,
         };
+        let attempt = self.inner.client.attempt()?;
+        let may_retry = || {
+            let wait_left = match patience {
+                Patience::AtMost(span) => sys.now() < began + span,
+                other => other == Patience::Forever,
+            };
+            wait_left && attempt.desk.availability.was_reached()
+        };
         let tried = within(&sys, until, self.try_acquire(lock.clone())).await;
         match tried {
             Some(Ok(Some(lease))) => return Ok(lease),
+            // The single acquire below retries for as long as the caller waits.
+            Some(Err(error)) if error.kind() == ErrorKind::StoreUnavailable && may_retry() => {}
             Some(Err(error)) => return Err(error),
             Some(Ok(None)) => {}
-            None => return Err(waited_out(&request.name)),
+            None => return Err(attempt.desk.wait_expired(&request.name)),
         }
         match patience {
             Patience::Forever => lock.acquire().await,

@@ -32,12 +32,12 @@ pub(crate) use nap::Nap;
 pub(crate) use parked::{Came, Mode, Parked, Source, mode, offer, readable};
 #[cfg(feature = "native")]
 pub use parked::{block_on, block_on_for, glance, poll_undecided};
-pub(crate) use reaper::{Burial, Reaper, UnderWay};
+pub(crate) use reaper::{Burial, MAX_FLUSH_WAIT, Reaper, UnderWay};
 #[cfg(feature = "native")]
 #[cfg(feature = "sqlite")]
 pub(crate) use shared::io;
 #[cfg(feature = "native")]
-pub use shared::{release_all, shared, shutdown, spawn};
+pub use shared::{release_all, shared, shutdown, spawn, stop_renewing};
 pub use state::Runtime;
 #[cfg(feature = "native")]
 pub use threads::native_sys;

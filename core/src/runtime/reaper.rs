@@ -3,23 +3,30 @@
 //! A destructor may not block, await or need a runtime, so it only sends here. What could not be
 //! given back by its deadline is left to expire in the store, with one line in the log.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc};
 
 use super::within;
-use crate::ErrorKind;
 use crate::options::REQUEST_TIMEOUT;
 use crate::store::{Cancel, Hold, Store};
 use crate::sys::{BootTime, Sys};
 use crate::wait::Desk;
+use crate::{ErrorKind, Name};
 
 const FIRST_RETRY: Duration = Duration::from_millis(50);
 const LAST_RETRY: Duration = Duration::from_secs(2);
 /// Holds released by one request.
 const BATCH: usize = 1000;
+/// The longest that a call is delayed by earlier background releases of the same lock.
+pub(crate) const MAX_FLUSH_WAIT: Duration = Duration::from_millis(500);
+
+/// Identifies a queued release: the store's address, the lock's name and a sequence number.
+type JobKey = (usize, Name, u64);
+type Job = (JobKey, Burial);
 
 /// One thing to give back.
 pub(crate) struct Burial {
@@ -40,10 +47,15 @@ pub(crate) struct Reaper {
 
 struct Shared {
     sys: Sys,
-    send: mpsc::UnboundedSender<Burial>,
-    receive: Mutex<Option<mpsc::UnboundedReceiver<Burial>>>,
-    under_way: AtomicUsize,
+    send: mpsc::UnboundedSender<Job>,
+    receive: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
+    /// The number of releases in flight, by the address of their store.
+    under_way: Mutex<BTreeMap<usize, usize>>,
     idle: Notify,
+    next_job: AtomicU64,
+    /// Releases whose first request has not completed yet.
+    untried: Mutex<BTreeSet<JobKey>>,
+    tried: Notify,
 }
 
 impl Reaper {
@@ -54,8 +66,11 @@ impl Reaper {
             sys,
             send,
             receive: Mutex::new(Some(receive)),
-            under_way: AtomicUsize::new(0),
+            under_way: Mutex::default(),
             idle: Notify::new(),
+            next_job: AtomicU64::new(0),
+            untried: Mutex::default(),
+            tried: Notify::new(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -70,24 +85,50 @@ impl Reaper {
 
     /// Sends `burial` to be done.
     pub(crate) fn bury(&self, burial: Burial) {
-        self.shared.under_way.fetch_add(1, Ordering::AcqRel);
-        if self.shared.send.send(burial).is_err() {
-            self.shared.done(1);
+        self.shared.begin(address(&burial.store));
+        let sequence = self.shared.next_job.fetch_add(1, Ordering::AcqRel);
+        let key = (address(&burial.store), burial.hold.name.clone(), sequence);
+        self.shared.untried().insert(key.clone());
+        if let Err(mpsc::error::SendError((key, _))) = self.shared.send.send((key, burial)) {
+            self.shared.done(key.0, 1);
+            self.shared.mark_tried([key]);
         }
     }
 
-    /// Has [`Self::idle`] wait for something that another gives back, until it is dropped.
-    pub(crate) fn wait_for_mine(&self) -> UnderWay {
-        self.shared.under_way.fetch_add(1, Ordering::AcqRel);
-        UnderWay(Arc::clone(&self.shared))
+    /// Waits until each release of lock `name` that is queued now has been tried once. Gives up at
+    /// `until`, or after [`MAX_FLUSH_WAIT`].
+    pub(crate) async fn flush(&self, store: &Arc<dyn Store>, name: &Name, until: BootTime) {
+        let Shared { sys, next_job, tried, .. } = &*self.shared;
+        let key = |sequence| (address(store), name.clone(), sequence);
+        let queued = key(0)..key(next_job.load(Ordering::Acquire));
+        let flushed = async {
+            loop {
+                let notified = tried.notified();
+                if self.shared.untried().range(queued.clone()).next().is_none() {
+                    return;
+                }
+                notified.await;
+            }
+        };
+        within(sys, until.min(sys.now() + MAX_FLUSH_WAIT), flushed).await;
     }
 
-    /// Completes when nothing is under way, or at `until`; whether the former.
-    pub(crate) async fn idle(&self, until: BootTime) -> bool {
+    /// Has [`Self::idle`] wait for something that another gives back, until it is dropped.
+    pub(crate) fn wait_for_mine(&self, store: &Arc<dyn Store>) -> UnderWay {
+        self.shared.begin(address(store));
+        UnderWay(Arc::clone(&self.shared), address(store))
+    }
+
+    /// Waits until no release is in flight for `store`, or for any store. Returns false at `until`.
+    pub(crate) async fn idle(&self, store: Option<&Arc<dyn Store>>, until: BootTime) -> bool {
+        let is_idle = || match store {
+            Some(store) => !self.shared.under_way().contains_key(&address(store)),
+            None => self.shared.under_way().is_empty(),
+        };
         within(&self.shared.sys, until, async {
             loop {
                 let idle = self.shared.idle.notified();
-                if self.shared.under_way.load(Ordering::Acquire) == 0 {
+                if is_idle() {
                     return;
                 }
                 idle.await;
@@ -100,23 +141,51 @@ impl Reaper {
 
 /// A release that its caller waits for. The process must not end between the belief's end and the
 /// store's answer.
-pub(crate) struct UnderWay(Arc<Shared>);
+pub(crate) struct UnderWay(Arc<Shared>, usize);
 
 impl Drop for UnderWay {
     fn drop(&mut self) {
-        self.0.done(1);
+        self.0.done(self.1, 1);
     }
 }
 
+fn address(store: &Arc<dyn Store>) -> usize {
+    Arc::as_ptr(store).addr()
+}
+
 impl Shared {
-    fn done(&self, count: usize) {
-        if self.under_way.fetch_sub(count, Ordering::AcqRel) == count {
+    fn untried(&self) -> MutexGuard<'_, BTreeSet<JobKey>> {
+        self.untried.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn mark_tried(&self, keys: impl IntoIterator<Item = JobKey>) {
+        for key in keys {
+            self.untried().remove(&key);
+        }
+        self.tried.notify_waiters();
+    }
+
+    fn under_way(&self) -> MutexGuard<'_, BTreeMap<usize, usize>> {
+        self.under_way.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn begin(&self, store: usize) {
+        *self.under_way().entry(store).or_default() += 1;
+    }
+
+    fn done(&self, store: usize, count: usize) {
+        let mut under_way = self.under_way();
+        let remaining = under_way.entry(store).or_default();
+        *remaining -= count;
+        if *remaining == 0 {
+            under_way.remove(&store);
+            drop(under_way);
             self.idle.notify_waiters();
         }
     }
 }
 
-async fn run(shared: Arc<Shared>, mut receive: mpsc::UnboundedReceiver<Burial>) {
+async fn run(shared: Arc<Shared>, mut receive: mpsc::UnboundedReceiver<Job>) {
     let mut batch = Vec::new();
     loop {
         let count = receive.recv_many(&mut batch, BATCH).await;
@@ -124,52 +193,59 @@ async fn run(shared: Arc<Shared>, mut receive: mpsc::UnboundedReceiver<Burial>) 
             return;
         }
         // In the order in which they came: the simulator's runs are to be the same each time.
-        let mut groups: Vec<((usize, u128, bool), Vec<Burial>)> = Vec::new();
-        for burial in batch.drain(..) {
+        let mut groups: Vec<((usize, u128, bool), Vec<Job>)> = Vec::new();
+        for (key, burial) in batch.drain(..) {
             let attempt = burial.desk.as_ref();
             if let Some(desk) = attempt {
                 desk.remove(&burial.hold.token);
             }
-            let store = Arc::as_ptr(&burial.store).cast::<()>() as usize;
             let tomb = match burial.cancel {
                 Cancel::No => 0,
                 Cancel::Tombstone(span) => span.as_nanos().max(1),
             };
-            let alike = (store, tomb, attempt.is_some());
+            let alike = (key.0, tomb, attempt.is_some());
             match groups.iter_mut().find(|(of, _)| *of == alike) {
-                Some((_, group)) => group.push(burial),
-                None => groups.push((alike, vec![burial])),
+                Some((_, group)) => group.push((key, burial)),
+                None => groups.push((alike, vec![(key, burial)])),
             }
         }
-        for (_, group) in groups {
+        for ((store, ..), group) in groups {
             let shared = Arc::clone(&shared);
             let sys = shared.sys.clone();
             sys.spawn(Box::pin(async move {
                 let count = group.len();
-                give_back(&shared.sys, group).await;
-                shared.done(count);
+                give_back(&shared, group).await;
+                shared.done(store, count);
             }));
         }
     }
 }
 
 /// Releases `group`, all leases or all attempts of one store, with one tombstone; again until the last deadline.
-async fn give_back(sys: &Sys, group: Vec<Burial>) {
+async fn give_back(shared: &Shared, jobs: Vec<Job>) {
+    let sys = &shared.sys;
+    let (mut keys, group): (Vec<JobKey>, Vec<Burial>) = jobs.into_iter().unzip();
     let Some(first) = group.first() else { return };
     let (store, cancel) = (Arc::clone(&first.store), first.cancel);
-    let attempts = first.desk.is_some();
+    let desk = first.desk.clone();
     let last = group.iter().map(|burial| burial.until).max().unwrap_or_default();
     let holds: Vec<Hold> = group.into_iter().map(|burial| burial.hold).collect();
     let mut pause = FIRST_RETRY;
     loop {
         let limit = sys.now() + REQUEST_TIMEOUT;
-        match within(sys, limit, store.release(&holds, cancel)).await {
+        let response = within(sys, limit, store.release(&holds, cancel)).await;
+        if let (Some(desk), Some(Ok(_))) = (&desk, &response) {
+            // The cancelled attempt may have left its request unanswered, which looks like an outage.
+            desk.availability.record_response(true);
+        }
+        shared.mark_tried(keys.drain(..));
+        match response {
             Some(Ok(_)) => return,
             // What was held nobody else gives back, and what the server refuses now, as to a user whose rights are
             // being changed, it may grant later. An attempt that was refused most likely left nothing there.
             Some(Err(error))
                 if !error.kind().retryable()
-                    && (error.kind() != ErrorKind::StoreFailed || attempts) =>
+                    && (error.kind() != ErrorKind::StoreFailed || desk.is_some()) =>
             {
                 let leases = holds.len();
                 sys.log(move || tracing::warn!(%error, leases, "release failed; they will expire"));

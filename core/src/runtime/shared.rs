@@ -60,6 +60,16 @@ pub fn shutdown(grace: Duration) -> bool {
     }
 }
 
+/// Stops renewing the leases that this process holds now, without releasing them.
+///
+/// For a process that has begun to exit while work may still run under its locks. If the exit then
+/// hangs, the leases expire instead of being held forever.
+pub fn stop_renewing() {
+    if let Some(process) = PROCESS.get() {
+        process.runtime.watchdog.held(|_| true).iter().for_each(|held| held.stop_renewing());
+    }
+}
+
 /// The I/O pool's context, for a store that opens sockets.
 #[cfg(feature = "sqlite")]
 pub(crate) fn io() -> Result<tokio::runtime::Handle> {

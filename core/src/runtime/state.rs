@@ -10,7 +10,7 @@ use crate::LostReason;
 use crate::store::Store;
 use crate::sys::Sys;
 use crate::wait::{Desk, burial};
-use crate::watchdog::Watchdog;
+use crate::watchdog::{Held, Watchdog};
 
 /// A watchdog and a reaper over one system's time and executor.
 pub struct Runtime {
@@ -64,7 +64,7 @@ impl Runtime {
     }
 
     /// Tells the holders of `store` (none: of every store), gives their leases back, refuses those
-    /// who ask or wait, and waits for that and for all releases under way, at most `grace`. Answers
+    /// who ask or wait, and waits for that and for their releases in flight, at most `grace`. Answers
     /// whether all was done in time. For `good` later ones are refused, too.
     pub(crate) async fn end(
         &self,
@@ -79,14 +79,16 @@ impl Runtime {
                 self.reaper.bury(burial(&self.sys, desk, hold));
             }
         }
-        for held in self.watchdog.held(|held| meant(held.store())) {
+        let at_exit = store.is_none();
+        let ends = |held: &Held| meant(held.store()) && !(at_exit && held.expires_at_exit());
+        for held in self.watchdog.held(ends) {
             // First the belief, then the lock: the other order would let two believe. Also one that was seen to be
             // over and that the watchdog has not come to. Where the store is away it is tried again after `grace`,
             // too: the process may live on.
             self.watchdog.lose(&held, LostReason::Shutdown);
             self.watchdog.give_back(&held);
         }
-        self.reaper.idle(until).await
+        self.reaper.idle(store, until).await
     }
 
     fn desks(&self) -> Vec<Arc<Desk>> {

@@ -84,6 +84,9 @@ pub trait Store: MaybeSend + MaybeSync {
     /// answer may come all the same, over a slow network.
     fn renewal_is_late(&self) {}
 
+    /// Called when the client has shut down. A store with files must not touch them afterwards.
+    fn close(&self) {}
+
     /// Proves that the store answers.
     fn ping(&self) -> BoxFuture<'_, Result<()>>;
 }

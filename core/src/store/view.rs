@@ -75,7 +75,7 @@ pub struct WaiterView {
 }
 
 /// Why a tenure is ended from outside. Logged with the eviction.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Evict {
     /// The reason.
     pub why: String,
@@ -83,6 +83,17 @@ pub struct Evict {
     /// by mistake. Those of one client who hold it in turn have one fence there, not each its own, and readers that
     /// of the writer before them. Without it all holders go.
     pub fence: Option<u64>,
+    /// Also deletes a Redis key that leasehold did not write. Such a key may be another library's lock, or
+    /// application data with the same name, and leasehold cannot distinguish the two. Default false.
+    pub foreign: bool,
+}
+
+impl Evict {
+    /// A force release of all of leasehold's holders, for `reason`.
+    #[must_use]
+    pub fn because(reason: impl Into<String>) -> Self {
+        Self { why: reason.into(), ..Self::default() }
+    }
 }
 
 /// What an eviction did.

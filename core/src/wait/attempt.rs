@@ -10,9 +10,9 @@ use super::cohort;
 use super::cycle;
 use super::desk::{Behind, Desk, Outcome, settle, shut_down};
 use super::live::Live;
+use super::outage::{Retry, response_timeout};
 use super::reentry::Entered;
 use super::run::Run;
-use super::silence::SILENCE;
 use crate::options::{
     CLAIM, LockOptions, MAX_QUEUE, Order, Patience, REQUEST_TIMEOUT, TOMBSTONE, grace,
 };
@@ -25,10 +25,8 @@ use crate::{Error, ErrorKind, Lease, LostReason, Name, Profile, Result};
 
 /// A hand-off is given to the user at once only with this much belief left.
 const ENOUGH: Duration = Duration::from_millis(500);
-/// Before an ask whose connection was lost is repeated. Much shorter than a claim.
-const AGAIN: Duration = Duration::from_millis(50);
-/// An ask that failed later than this met more than a connection that an idle hour had ended.
-pub(super) const AT_ONCE: Duration = Duration::from_secs(1);
+/// How long a timed-out call waits for its queue entry to be removed before it reports the timeout.
+const DEQUEUE_TIMEOUT: Duration = Duration::from_millis(50);
 /// For so long a server may stand still.
 const STOPPED: Duration = Duration::from_secs(30);
 
@@ -93,11 +91,22 @@ impl Attempt {
         Self { live, since }
     }
 
-    /// Takes the lock. None where it is taken and the request doesn't wait.
+    /// Acquires the lock. Returns `None` if it is busy and the request does not wait.
     pub(crate) async fn acquire(&self, request: &Request) -> Result<Option<Lease>> {
+        let sys = &self.runtime.sys;
+        let give_up = request.options.wait.until(sys);
+        self.desk.await_cleanup(&request.name, give_up).await;
+        let result = self.acquire_until(request, give_up).await;
+        if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Timeout) {
+            // Other clients should not see the waiter either, once its caller has seen the timeout.
+            self.desk.await_cleanup(&request.name, sys.now() + DEQUEUE_TIMEOUT).await;
+        }
+        result
+    }
+
+    async fn acquire_until(&self, request: &Request, give_up: BootTime) -> Result<Option<Lease>> {
         let Request { name, kind, options, .. } = request;
         let sys = &self.runtime.sys;
-        let give_up = options.wait.until(sys);
         if options.order == Order::Throughput {
             return cohort::acquire(self, request, give_up).await;
         }
@@ -111,9 +120,7 @@ impl Attempt {
                     }
                     Entered::First(turn) => Some(turn),
                     Entered::TimedOut if options.wait == Patience::None => return Ok(None),
-                    Entered::TimedOut => {
-                        return Err(waited_out(name));
-                    }
+                    Entered::TimedOut => return Err(self.desk.wait_expired(name)),
                 }
             }
             _ => None,
@@ -167,11 +174,10 @@ impl Attempt {
         }
         let mut unsure = Unsure::new(self, &ask)?;
         let mut strays = false;
-        // When a grant came that needs to be confirmed.
-        let mut handed_at: Option<BootTime> = None;
-        let mut first = true;
+        // Whether a grant came that needs to be confirmed.
+        let mut handed = false;
+        let mut retry = Retry::new(sys, ask.wait.map(|_| give_up));
         let (fence, deadline, claimed, behind) = loop {
-            let asked_at = sys.now();
             // One whose ask may still be on its way must leave a tombstone, which a neighbour's end does not.
             match self.ask(&ask, joins && !strays, give_up).await {
                 Ok(Some(Outcome::Granted { fence, deadline, claimed, stray, behind })) => {
@@ -194,11 +200,11 @@ impl Attempt {
                             return Err(too_late(&ask.name));
                         }
                         if give_up <= sys.now() {
-                            return Err(waited_out(&ask.name));
+                            return Err(self.desk.wait_expired(&ask.name));
                         }
                         unsure = self.start_over(&mut ask)?;
                     }
-                    handed_at = Some(sys.now());
+                    handed = true;
                 }
                 Ok(Some(Outcome::Passed(lease))) => {
                     // Where it was lost on the way, the place in the queue is still the same.
@@ -207,21 +213,10 @@ impl Attempt {
                         return Ok(Some(Taken::Passed(lease)));
                     }
                 }
-                // The ask is idempotent. As with a heartbeat, a waiter that was handed the lock
-                // outlives the loss of a connection; the first ask may find one that died of idleness.
-                Err(error)
-                    if error.kind() == ErrorKind::StoreUnavailable
-                        && sys.now() < give_up
-                        && match handed_at {
-                            Some(at) => sys.now().since(at) < SILENCE,
-                            None => {
-                                std::mem::take(&mut first) && sys.now().since(asked_at) < AT_ONCE
-                            }
-                        } =>
-                {
-                    tracing::debug!(name = %ask.name, %error, "asking again");
+                // Requests are idempotent, so the retry keeps the attempt id.
+                Err(error) if error.kind() == ErrorKind::StoreUnavailable => {
                     strays = true;
-                    sys.sleep_until((sys.now() + sys.jitter(AGAIN)).min(give_up)).await;
+                    retry.backoff(&self.desk, &ask.name, error).await?;
                 }
                 // Its tenure ended before the attempt knew of it: a slept-through claim.
                 Ok(Some(Outcome::Refused(error))) if error.kind() == ErrorKind::Cancelled => {
@@ -230,7 +225,7 @@ impl Attempt {
                 Ok(Some(Outcome::Failed(error))) => return Err(error),
                 Ok(Some(Outcome::Refused(error))) | Err(error) => {
                     // The store may have given the lock to one that was told so.
-                    if !strays && handed_at.is_none() && nothing_done(error.kind()) {
+                    if !strays && !handed && nothing_done(error.kind()) {
                         unsure.disarm();
                     }
                     return Err(error);
@@ -287,7 +282,8 @@ impl Attempt {
         let request = self.desk.store().acquire(asks, How::EachAlone);
         // An answer that takes longer leaves too little of the lease; after its end it is of no use at all.
         let limit = give_up.min(sent + REQUEST_TIMEOUT.max(ask.ttl / 2));
-        let answers = self.desk.patiently(sent, limit, request).await;
+        let timeout = response_timeout(&self.desk, ask.wait.map(|_| give_up));
+        let answers = self.desk.patiently(sent, limit, timeout, request).await;
         let answer = match answers {
             Some(Ok(answers)) => answers.into_iter().next(),
             Some(Err(error)) => {
@@ -296,9 +292,8 @@ impl Attempt {
             }
             None => {
                 self.desk.remove(&ask.token);
-                // The caller's own limit is a timeout, whatever kept the store.
                 if ask.wait.is_some() && sys.now() >= give_up {
-                    return Err(waited_out(&ask.name));
+                    return Err(self.desk.wait_expired(&ask.name));
                 }
                 return Err(unanswered(&ask.name));
             }
@@ -325,7 +320,7 @@ impl Attempt {
                         Err(Error::new(ErrorKind::ShutDown, "the client was shut down"))
                     }
                     Some(Ok(cycle)) => Err(Error::deadlock(&ask.name, cycle)),
-                    None => Err(waited_out(&ask.name)),
+                    None => Err(self.desk.wait_expired(&ask.name)),
                 }
             }
             (Some(answer), _) => {
@@ -357,10 +352,6 @@ pub(super) fn ask_with(token: Token, request: &Request, profile: Arc<Profile>) -
         owner: options.owner,
         profile,
     }
-}
-
-pub(crate) fn waited_out(name: &Name) -> Error {
-    Error::new(ErrorKind::Timeout, format!("lock {name} was not granted within the wait"))
 }
 
 pub(super) fn unanswered(name: &Name) -> Error {
@@ -446,7 +437,7 @@ impl<H: AsRef<[Hold]>> Drop for Armed<H> {
     fn drop(&mut self) {
         // An exit that comes between the two must wait.
         let Live { runtime, desk, .. } = &*self.live;
-        let _under_way = runtime.reaper.wait_for_mine();
+        let _under_way = runtime.reaper.wait_for_mine(desk.store());
         for hold in self.holds.as_ref() {
             if desk.settled([&hold.token]) {
                 runtime.reaper.bury(burial(&runtime.sys, desk, hold.clone()));

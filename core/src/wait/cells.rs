@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::live::Live;
-use super::silence::Failing;
+use super::outage::{OutageTimer, Retry};
 use crate::options::{ALIVE_FOR, HEARTBEAT, REQUEST_TIMEOUT};
 use crate::runtime::within;
 use crate::store::{Cell, Cells, Kind, LockView, Query, Resize, Resized, Watched};
@@ -23,8 +23,6 @@ use crate::{Error, ErrorKind, Name, Result};
 
 /// The least time that the store has to answer: who doesn't wait at all has to ask, too.
 const LEAST: Duration = Duration::from_secs(2);
-/// After a request that failed and may be tried again.
-const AGAIN: Duration = Duration::from_millis(100);
 /// So often others may be first before a writer lets some time pass.
 const IN_A_ROW: u32 = 4;
 /// The most that it lets pass.
@@ -34,8 +32,14 @@ const STEP_BACK: Duration = Duration::from_millis(20);
 #[derive(Clone)]
 pub(crate) struct Shelf {
     live: Arc<Live>,
-    /// Until when a store that fails is asked again.
-    until: BootTime,
+    /// When the caller's wait expires, if it has one.
+    until: Option<BootTime>,
+}
+
+/// Retry state of one key-value operation.
+pub(crate) struct KvRetry {
+    backoff: Retry,
+    outage: OutageTimer,
 }
 
 /// What is to become of a cell.
@@ -80,21 +84,36 @@ impl Deref for Shelf {
 
 impl Shelf {
     pub(crate) fn new(live: Arc<Live>) -> Self {
-        Self { live, until: BootTime::NEVER }
+        Self { live, until: None }
     }
 
-    /// The same for one that waits until then: a store that fails for as long is a
-    /// [`Timeout`](ErrorKind::Timeout).
+    /// Returns a copy that retries during an outage until `until`, instead of for 15 s.
     pub(crate) fn until(&self, until: BootTime) -> Self {
-        Self { until: until.max(self.runtime.sys.now() + LEAST), ..self.clone() }
+        Self { until: Some(until.max(self.runtime.sys.now() + LEAST)), ..self.clone() }
+    }
+
+    /// Returns fresh retry state for one operation.
+    pub(crate) fn retry(&self) -> KvRetry {
+        let backoff = Retry::new(&self.runtime.sys, Some(self.deadline()));
+        KvRetry { backoff, outage: OutageTimer::default() }
+    }
+
+    /// Returns the error for an expired wait: a timeout with `message`, unless the store is
+    /// unavailable.
+    pub(crate) fn wait_expired(&self, name: &Name, message: String) -> Error {
+        self.desk.availability.wait_expired(name, message)
+    }
+
+    fn deadline(&self) -> BootTime {
+        self.until.unwrap_or(BootTime::NEVER)
     }
 
     /// The cell, if there is one.
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<Cell>> {
-        let mut failing = Failing::default();
+        let mut retry = self.retry();
         loop {
-            match self.answer(self.until, self.cells()?.get(name)).await {
-                Err(error) => self.may_go_on(name, &mut failing, error).await?,
+            match self.answer(self.deadline(), self.cells()?.get(name)).await {
+                Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(found) => return Ok(found),
             }
         }
@@ -102,11 +121,11 @@ impl Shelf {
 
     /// The lock of the same name, as people see it.
     pub(crate) async fn view(&self, name: &Name) -> Result<LockView> {
-        let (mut failing, what) = (Failing::default(), Query::Name(name.clone()));
+        let (mut retry, what) = (self.retry(), Query::Name(name.clone()));
         loop {
             let look = self.desk.store().inspect(&what);
-            match self.answer(self.until, look).await.map(|views| views.into_iter().next()) {
-                Err(error) => self.may_go_on(name, &mut failing, error).await?,
+            match self.answer(self.deadline(), look).await.map(|views| views.into_iter().next()) {
+                Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(Some(view)) => return Ok(view),
                 Ok(None) => {
                     let what = format!("the store has no view of lock {name}");
@@ -119,12 +138,12 @@ impl Shelf {
     /// Changes the permits of the semaphore `name`; the number of the change. Asked once more for each
     /// change that it did not know of, and where an answer was lost.
     pub(crate) async fn resize(&self, name: &Name, from: u32, to: u32) -> Result<u64> {
-        let (mut failing, mut version) = (Failing::default(), 0);
+        let (mut retry, mut version) = (self.retry(), 0);
         loop {
             let change = Resize { from, to, version };
             let asked = self.desk.store().resize(name, &change);
-            match self.answer(self.until, asked).await {
-                Err(error) => self.may_go_on(name, &mut failing, error).await?,
+            match self.answer(self.deadline(), asked).await {
+                Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(Resized::Changed { version }) => return Ok(version),
                 Ok(Resized::Unchanged { used, version: last }) => {
                     let of = |permits| Kind::Permits { count: 0, capacity: permits };
@@ -137,7 +156,7 @@ impl Shelf {
                             "lock {name} is in use as {used}, and was to be changed from {from}"
                         )));
                     }
-                    (failing, version) = (Failing::default(), last);
+                    (retry, version) = (self.retry(), last);
                 }
             }
         }
@@ -150,7 +169,7 @@ impl Shelf {
         name: &Name,
         mut next: impl FnMut(Option<&Cell>) -> Result<Next<T>>,
     ) -> Result<T> {
-        let (mut found, mut failing, mut late) = (self.get(name).await?, Failing::default(), 0);
+        let (mut found, mut retry, mut late) = (self.get(name).await?, self.retry(), 0);
         loop {
             let (value, keep, then) = match next(found.as_ref())? {
                 Next::Done(value) => return Ok(value),
@@ -158,10 +177,10 @@ impl Shelf {
             };
             let version = found.as_ref().map_or(0, |cell| cell.version);
             let write = self.cells()?.compare_and_set(name, version, &value, keep);
-            match self.answer(self.until, write).await {
+            match self.answer(self.deadline(), write).await {
                 Ok((true, _)) => return Ok(then),
                 Ok((false, now)) => {
-                    failing = Failing::default();
+                    retry = self.retry();
                     found = now;
                     late += 1;
                     if late > IN_A_ROW {
@@ -171,7 +190,7 @@ impl Shelf {
                     }
                 }
                 Err(error) => {
-                    self.may_go_on(name, &mut failing, error).await?;
+                    self.backoff(name, &mut retry, error).await?;
                     found = self.get(name).await?;
                 }
             }
@@ -179,21 +198,22 @@ impl Shelf {
     }
 
     /// Writes `value` if the cell is still at `version`, once. False where another was first, and where
-    /// the answer was lost: whoever asks looks again then. `failing` is since when that is so.
+    /// the answer was lost: whoever asks looks again then. `retry` spans the caller's loop.
     pub(crate) async fn try_set(
         &self,
-        failing: &mut Failing,
+        retry: &mut KvRetry,
         name: &Name,
         version: u64,
         value: &[u8],
+        ttl: Duration,
     ) -> Result<bool> {
-        let write = self.cells()?.compare_and_set(name, version, value, None);
-        match self.answer(self.until, write).await {
+        let write = self.cells()?.compare_and_set(name, version, value, Some(ttl));
+        match self.answer(self.deadline(), write).await {
             Ok((written, _)) => {
-                *failing = Failing::default();
+                *retry = self.retry();
                 Ok(written)
             }
-            Err(error) => self.may_go_on(name, failing, error).await.map(|()| false),
+            Err(error) => self.backoff(name, retry, error).await.map(|()| false),
         }
     }
 
@@ -218,7 +238,7 @@ impl Shelf {
         let sys = &self.runtime.sys;
         let alive_for = ALIVE_FOR.max(pace * 5 / 4);
         let watching = self.desk.watchers.enter(name)?;
-        let mut failing = Failing::default();
+        let mut retry = self.retry();
         loop {
             // Before the look: a change after it must not be missed.
             let mut told = pin!(watching.bell.notified());
@@ -228,7 +248,7 @@ impl Shelf {
             match self.answer(until, look).await {
                 Ok(Watched::Changed(cell)) => return Ok(Some(cell)),
                 Ok(Watched::Same { left }) => {
-                    failing = Failing::default();
+                    retry = self.retry();
                     let mut again = sys.now() + sys.jitter(pace);
                     if let Some(left) = left {
                         // Just after its end, not at it.
@@ -237,7 +257,9 @@ impl Shelf {
                     within(sys, again.min(until), told).await;
                 }
                 Err(_) if sys.now() >= until => {}
-                Err(error) => self.may_go_on(name, &mut failing, error).await?,
+                Err(error) => {
+                    within(sys, until, self.backoff(name, &mut retry, error)).await.transpose()?;
+                }
             }
             if sys.now() >= until {
                 watching.goes_on()?;
@@ -257,29 +279,17 @@ impl Shelf {
     async fn answer<T>(&self, until: BootTime, request: BoxFuture<'_, Result<T>>) -> Result<T> {
         let sys = &self.runtime.sys;
         let limit = until.min(sys.now() + REQUEST_TIMEOUT);
-        within(sys, limit, request).await.unwrap_or_else(|| {
-            Err(Error::new(
-                ErrorKind::StoreUnavailable,
-                format!("the store did not answer within {REQUEST_TIMEOUT:?}"),
-            ))
+        within(sys, limit, self.desk.availability.observe(request)).await.unwrap_or_else(|| {
+            Err(Error::new(ErrorKind::StoreUnavailable, "the store did not respond in time"))
         })
     }
 
-    /// After a failure: lets some time pass, unless trying again can't help or the store has failed
-    /// for too long.
-    async fn may_go_on(&self, name: &Name, failing: &mut Failing, error: Error) -> Result<()> {
-        let sys = &self.runtime.sys;
-        let now = sys.now();
-        if failing.too_long(now, now) || !error.kind().retryable() {
+    /// Sleeps until the request may be repeated, or returns the error that ends the operation.
+    async fn backoff(&self, name: &Name, retry: &mut KvRetry, error: Error) -> Result<()> {
+        if self.until.is_none() && retry.outage.exceeded(self.runtime.sys.now()) {
             return Err(error);
         }
-        if sys.now() >= self.until {
-            let what = format!("the wait for {name} ran out while the store failed");
-            return Err(Error::new(ErrorKind::Timeout, what).caused_by(error));
-        }
-        tracing::debug!(%error, "a cell is asked for again");
-        sys.sleep_until(self.until.min(sys.now() + sys.jitter(AGAIN))).await;
-        Ok(())
+        retry.backoff.backoff(&self.desk, name, error).await
     }
 }
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::after::After;
-use super::attempt::{Attempt, Request, Taken, waited_out};
+use super::attempt::{Attempt, Request, Taken};
 use super::desk::shut_down;
 use super::live::Live;
 use crate::lock::MAX_FENCES;
@@ -140,7 +140,7 @@ pub(super) async fn acquire(
             Joined::Busy => return Ok(None),
             Joined::Lead(leading) => leading,
             Joined::Wait(mut seat) => match within(sys, give_up, seat.told()).await {
-                None => return Err(waited_out(&request.name)),
+                None => return Err(attempt.desk.wait_expired(&request.name)),
                 Some(Ok(Turn::Lead(leading))) => leading,
                 Some(Ok(Turn::Passed(lease))) if lease.taken(request.options.max_hold) => {
                     return Ok(Some(lease));

@@ -18,8 +18,8 @@ use super::cells::Watchers;
 use super::cohort::Cohorts;
 use super::cycle::{Deadlocks, Searches};
 use super::line::{Lines, Place};
+use super::outage::{Availability, MAX_OUTAGE};
 use super::reentry::Reentry;
-use super::silence::{Failing, SILENCE};
 use crate::options::{HEARTBEAT, REQUEST_TIMEOUT};
 use crate::runtime::{Nap, Reaper, Runtime, within};
 use crate::store::{Answer, Ask, Company, Grant, Hold, Pushed, Store};
@@ -62,6 +62,7 @@ pub(crate) struct Desk {
     /// What the tokens of this client begin with.
     mark: [u8; 4],
     store: Arc<dyn Store>,
+    pub(crate) availability: Availability,
     pub(crate) reentry: Reentry,
     pub(super) cohorts: Arc<Cohorts>,
     pub(super) searches: Searches,
@@ -93,8 +94,6 @@ struct Entry {
     /// When the last ask was sent that found this waiter in the queue: a later grant can't be
     /// older than that.
     queued_at: BootTime,
-    /// Since when the store has not answered. Not since it last did: the machine may have slept meanwhile.
-    failing: Failing,
     /// Whether a heartbeat has not been answered yet. There is one at a time, and until its answer the entry is
     /// taken off the desk by nothing but the end of its attempt.
     under_way: bool,
@@ -113,6 +112,7 @@ impl Desk {
         let (watchers, cohorts) = (Watchers::default(), Arc::<Cohorts>::default());
         let [a, b, c, d, ..] = *sys.token().as_bytes();
         Self {
+            availability: Availability::new(sys.clone()),
             sys,
             reaper,
             mark: [a, b, c, d],
@@ -144,6 +144,19 @@ impl Desk {
 
     pub(crate) fn store(&self) -> &Arc<dyn Store> {
         &self.store
+    }
+
+    /// Returns the error for an expired wait for lock `name`.
+    pub(crate) fn wait_expired(&self, name: &Name) -> Error {
+        self.availability.wait_expired(name, format!("timed out waiting for lock {name}"))
+    }
+
+    /// Waits, at most until `until`, for this client's background releases of lock `name`.
+    ///
+    /// A cancelled attempt is removed from the store in the background. Until then it can be
+    /// granted the lock, and a later call would find the lock busy because of it.
+    pub(crate) async fn await_cleanup(&self, name: &Name, until: BootTime) {
+        self.reaper.flush(&self.store, name, until).await;
     }
 
     /// How many attempts ask or wait.
@@ -200,8 +213,7 @@ impl Desk {
         let (token, ask) = (ask.token, ask.clone());
         let (under_way, stray, pushed) = (false, false, false);
         let place = None;
-        let (queued_at, failing) = (sent, Failing::default());
-        let entry = Entry { ask, joins, place, queued_at, failing, under_way, stray, pushed, to };
+        let entry = Entry { ask, joins, place, queued_at: sent, under_way, stray, pushed, to };
         let (id, _) = state.schedule.add(|_| entry);
         state.ids.insert(token, id);
         Ok(outcome)
@@ -281,18 +293,19 @@ impl Desk {
     }
 
     /// What a `request` gives that was `sent`. None at `give_up`, or where the store has answered nothing for
-    /// [`REQUEST_TIMEOUT`]: it comes to each request of a client in turn, and thousands that are made at once may
+    /// `timeout`: it comes to each request of a client in turn, and thousands that are made at once may
     /// take it longer than that.
     pub(super) async fn patiently<T>(
         &self,
         sent: BootTime,
         give_up: BootTime,
-        request: impl Future<Output = T>,
-    ) -> Option<T> {
-        let mut request = pin!(request);
+        timeout: Duration,
+        request: impl Future<Output = Result<T>>,
+    ) -> Option<Result<T>> {
+        let mut request = pin!(self.availability.observe(request));
         let mut since = sent;
         loop {
-            let limit = give_up.min(since + REQUEST_TIMEOUT);
+            let limit = give_up.min(since + timeout);
             let answer = within(&self.sys, limit, request.as_mut()).await;
             if answer.is_some() || limit == give_up {
                 return answer;
@@ -353,7 +366,6 @@ impl Desk {
             Answer::Queued { first, look_again_in, .. } => {
                 let waits = self.state().entry(&ask.token).map(|entry| {
                     entry.queued_at = sent;
-                    entry.failing = Failing::default();
                     entry.under_way = false;
                 });
                 match waits {
@@ -384,17 +396,15 @@ impl Desk {
         self.reaper.bury(burial(&self.sys, self, Hold::of(ask)));
     }
 
-    /// A heartbeat was not answered. Waiting goes on unless trying again can't help, or the store
-    /// has been silent for too long.
-    fn failed(self: &Arc<Self>, ask: &Ask, sent: BootTime, error: &Error) {
-        let silent = {
+    /// Handles a failed heartbeat. The waiter keeps waiting unless the error is permanent.
+    fn failed(self: &Arc<Self>, ask: &Ask, error: &Error) {
+        {
             let mut state = self.state();
             let Some(entry) = state.entry(&ask.token) else { return };
             entry.under_way = false;
             entry.stray = true;
-            entry.failing.too_long(sent, self.sys.now())
-        };
-        if (error.kind().retryable() || error.may_pass()) && !silent {
+        }
+        if error.kind().retryable() || error.may_pass() {
             self.queued(&ask.token, self.sys.jitter(HEARTBEAT / 2), false);
         } else if let Some(entry) = self.take(&ask.token) {
             let copy =
@@ -531,7 +541,8 @@ async fn run(desk: Arc<Desk>) {
 
 async fn heartbeat(desk: &Arc<Desk>, asks: &[Ask]) {
     let sent = desk.sys.now();
-    let answers = desk.patiently(sent, sent + SILENCE, apart::acquire(&desk.store, asks));
+    let request = apart::acquire(&desk.store, asks);
+    let answers = desk.patiently(sent, sent + MAX_OUTAGE, REQUEST_TIMEOUT, request);
     let answers = answers.await.unwrap_or_else(|| {
         Err(Error::new(ErrorKind::StoreUnavailable, "the store did not answer a heartbeat"))
     });
@@ -540,13 +551,13 @@ async fn heartbeat(desk: &Arc<Desk>, asks: &[Ask]) {
             for (ask, answer) in asks.iter().zip(answers) {
                 match answer {
                     Ok(answer) => desk.answered(ask, sent, answer),
-                    Err(error) => desk.failed(ask, sent, &error),
+                    Err(error) => desk.failed(ask, &error),
                 }
             }
         }
         Err(error) => {
             for ask in asks {
-                desk.failed(ask, sent, &error);
+                desk.failed(ask, &error);
             }
             let waiters = asks.len();
             desk.sys.log(move || tracing::warn!(%error, waiters, "heartbeat failed"));

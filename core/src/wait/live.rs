@@ -36,6 +36,7 @@ impl Live {
         request: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let sys = &self.runtime.sys;
+        let request = self.desk.availability.observe(request);
         let answer = within(sys, sys.now() + REQUEST_TIMEOUT, request).await;
         answer.unwrap_or_else(|| Err(silent(what)))
     }
@@ -47,7 +48,7 @@ impl Live {
         request: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let sent = self.runtime.sys.now();
-        let answer = self.desk.patiently(sent, BootTime::NEVER, request).await;
+        let answer = self.desk.patiently(sent, BootTime::NEVER, REQUEST_TIMEOUT, request).await;
         answer.unwrap_or_else(|| Err(silent(what)))
     }
 }

@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::apart;
-use super::attempt::{
-    AT_ONCE, Attempt, Request, Unsure, ask_with, nothing_done, too_late, unanswered, waited_out,
-};
+use super::attempt::{Attempt, Request, Unsure, ask_with, nothing_done, too_late, unanswered};
 use super::cohort::unsupported;
 use super::desk::{Outcome, settle, shut_down};
+use super::outage::{Retry, response_timeout};
 use crate::lease::release_together;
 use crate::options::{Order, Patience, REQUEST_TIMEOUT, TOMBSTONE};
-use crate::runtime::{all, within};
+use crate::runtime::{MAX_FLUSH_WAIT, all, within};
 use crate::store::{Answer, Ask, Cancel, Hold, How};
 use crate::sys::BootTime;
 use crate::watchdog::Terms;
@@ -59,7 +58,9 @@ impl Attempt {
                 // Its term ran out, or the store was out of reach, while another was waited for. All of
                 // them anew: it comes before those that are had, and must not be waited for after them.
                 (true, Some(name)) if wait == Patience::None => return Err(too_late(&name)),
-                (true, Some(name)) if sys.now() >= give_up => return Err(waited_out(&name)),
+                (true, Some(name)) if sys.now() >= give_up => {
+                    return Err(self.desk.wait_expired(&name));
+                }
                 (true, _) => {}
                 (false, _) => return Ok(None),
             }
@@ -126,7 +127,7 @@ impl Attempt {
         give_up: BootTime,
     ) -> Result<Vec<Result<Option<Lease>>>> {
         let Asked { asks, mut guard, answers, sent, strays } =
-            self.ask_many(requests, How::EachAlone, give_up).await?;
+            self.ask_many(requests, How::EachAlone, false, give_up).await?;
         let now = self.runtime.sys.now();
         let each = asks.iter().zip(answers).zip(requests);
         let each: Vec<Result<Option<Lease>>> = each
@@ -195,7 +196,9 @@ impl Attempt {
                     Tried::Taken(_) if wait == Patience::None => return Ok(false),
                     // What is before it may have been taken meanwhile, by one that has not all.
                     Tried::Taken(first) => free = first,
-                    Tried::Ended if sys.now() >= give_up => return Err(waited_out(&rest[0].name)),
+                    Tried::Ended if sys.now() >= give_up => {
+                        return Err(self.desk.wait_expired(&rest[0].name));
+                    }
                     // With new tokens, as an attempt for one that slept through its claim.
                     Tried::Ended => {}
                 }
@@ -212,7 +215,7 @@ impl Attempt {
             };
             Arc::make_mut(&mut next.options).wait = rest;
             if rest == Patience::AtMost(Duration::ZERO) {
-                return Err(waited_out(&next.name));
+                return Err(self.desk.wait_expired(&next.name));
             }
             match self.acquire(&next).await? {
                 Some(lease) => held.push(lease),
@@ -291,16 +294,8 @@ impl Attempt {
         give_up: BootTime,
     ) -> Result<Tried> {
         let waits = wait != Patience::None;
-        let asked = self.ask_many(requests, How::AllOrNothing, give_up).await;
-        let Asked { asks, mut guard, answers, sent, strays } = match asked {
-            // The caller's own limit is a timeout, whatever kept the store.
-            Err(error)
-                if waits && error.kind().retryable() && self.runtime.sys.now() >= give_up =>
-            {
-                return Err(waited_out(&requests[0].name).caused_by(error));
-            }
-            asked => asked?,
-        };
+        let Asked { asks, mut guard, answers, sent, strays } =
+            self.ask_many(requests, How::AllOrNothing, waits, give_up).await?;
         let answers = answers.into_iter().collect::<Result<Vec<Answer>>>()?;
         if answers.iter().all(|answer| matches!(answer, Answer::Granted { .. })) {
             let now = self.runtime.sys.now();
@@ -334,9 +329,19 @@ impl Attempt {
         Ok(Tried::Taken(first.unwrap_or(0)))
     }
 
-    /// Asks for all of `requests` at once.
-    async fn ask_many(&self, requests: &[Request], how: How, give_up: BootTime) -> Result<Asked> {
+    /// Sends `requests` as one batch. If the call `waits`, an outage is retried until `give_up`.
+    async fn ask_many(
+        &self,
+        requests: &[Request],
+        how: How,
+        waits: bool,
+        give_up: BootTime,
+    ) -> Result<Asked> {
         let sys = &self.runtime.sys;
+        let cleanup_deadline = give_up.min(sys.now() + MAX_FLUSH_WAIT);
+        for request in requests {
+            self.desk.await_cleanup(&request.name, cleanup_deadline).await;
+        }
         let mut asks = Vec::with_capacity(requests.len());
         let mut before: Option<(&Request, Arc<Profile>)> = None;
         for (request, token) in requests.iter().zip(sys.tokens(requests.len())) {
@@ -350,38 +355,31 @@ impl Attempt {
             asks.push(ask);
         }
         let mut guard = Unsure::of(self, asks.iter().map(Hold::of).collect::<Vec<_>>())?;
-        let mut sent = sys.now();
-        let limit = give_up.min(sent + REQUEST_TIMEOUT);
         let store = self.desk.store();
         let ask = async || match how {
             How::EachAlone => apart::acquire(store, &asks).await,
             how => Ok(store.acquire(&asks, how).await?.into_iter().map(Ok).collect()),
         };
-        let mut answers = within(sys, limit, ask()).await;
-        // As with a single ask: a connection may have died of idleness, which is found out at once.
-        let lost = |error: &Error| error.kind() == ErrorKind::StoreUnavailable;
-        let strays = matches!(&answers, Some(Err(error)) if lost(error));
-        if strays && sys.now().since(sent) < AT_ONCE {
-            sent = sys.now();
-            answers = within(sys, limit, ask()).await;
-        }
-        match answers {
-            Some(Ok(answers)) if answers.len() == asks.len() => {
-                Ok(Asked { asks, guard, answers, sent, strays })
-            }
-            Some(Ok(_)) => Err(Error::new(ErrorKind::Internal, "the store left answers out")),
-            Some(Err(error)) => {
-                // A failure may have come when some were granted already, and Redis undoes nothing.
-                let undone = nothing_done(error.kind()) && error.kind() != ErrorKind::StoreFailed;
-                if !strays && undone {
-                    guard.disarm();
+        let (name, deadline) = (&requests[0].name, waits.then_some(give_up));
+        let (mut retry, mut strays) = (Retry::new(sys, deadline), false);
+        loop {
+            let sent = sys.now();
+            let limit = give_up.min(sent + response_timeout(&self.desk, deadline));
+            let error = match within(sys, limit, self.desk.availability.observe(ask())).await {
+                Some(Ok(answers)) if answers.len() == asks.len() => {
+                    return Ok(Asked { asks, guard, answers, sent, strays });
                 }
-                Err(error)
+                Some(Ok(_)) => Error::new(ErrorKind::Internal, "the store left answers out"),
+                Some(Err(error)) => error,
+                None if waits && sys.now() >= give_up => return Err(self.desk.wait_expired(name)),
+                None => unanswered(name),
+            };
+            // A failure may have come when some were granted already, and Redis undoes nothing.
+            if !strays && nothing_done(error.kind()) && error.kind() != ErrorKind::StoreFailed {
+                guard.disarm();
             }
-            None => Err(Error::new(
-                ErrorKind::StoreUnavailable,
-                format!("the store did not answer the request for {} locks in time", asks.len()),
-            )),
+            strays = true;
+            retry.backoff(&self.desk, name, error).await?;
         }
     }
 

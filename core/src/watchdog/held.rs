@@ -66,7 +66,9 @@ pub(crate) struct Held {
     ttl: AtomicU64,
     state: AtomicU8,
     unreachable: AtomicBool,
-    renew: bool,
+    renew: AtomicBool,
+    /// Whether the exit hook must leave this lease to expire instead of releasing it.
+    expires_at_exit: AtomicBool,
     /// Whether a lock that one or many may hold is held alone.
     alone: AtomicBool,
     /// Leases of this tenure: more than one by re-entry.
@@ -115,7 +117,8 @@ impl Held {
             hold,
             owner: terms.owner,
             fence: AtomicU64::new(terms.fence),
-            renew: terms.renew,
+            renew: AtomicBool::new(terms.renew),
+            expires_at_exit: AtomicBool::new(false),
             max_hold,
             strays: AtomicBool::new(terms.strays),
             may_write: AtomicBool::new(false),
@@ -238,7 +241,19 @@ impl Held {
     }
 
     pub(crate) fn renews(&self) -> bool {
-        self.renew
+        self.renew.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn stop_renewing(&self) {
+        self.renew.store(false, Ordering::Release);
+    }
+
+    pub(crate) fn expires_at_exit(&self) -> bool {
+        self.expires_at_exit.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_expires_at_exit(&self) {
+        self.expires_at_exit.store(true, Ordering::Release);
     }
 
     pub(crate) fn ttl(&self) -> Duration {

@@ -183,7 +183,7 @@ impl Watchdog {
                 continue;
             }
             if watched.renew_at <= now {
-                renew.push(Arc::clone(&watched.held));
+                renew.extend(watched.held.renews().then(|| Arc::clone(&watched.held)));
                 watched.renew_at = BootTime::NEVER;
             }
             let due = watched.due();
@@ -293,7 +293,7 @@ async fn run(watchdog: Arc<Watchdog>) {
                 continue;
             }
             // Whoever is told may end the process: not before the lock is on its way back.
-            let _under_way = watchdog.reaper.wait_for_mine();
+            let _under_way = watchdog.reaper.wait_for_mine(held.store());
             let reason = held.overdue();
             watchdog.lose(&held, reason);
             // What ends before its time in the store, as a longest tenure, ends there too: the next holder need

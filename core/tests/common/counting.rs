@@ -66,9 +66,12 @@ impl Counting {
     fn heard<'a, T: Send + 'a>(
         &'a self,
         span: Duration,
-        answer: BoxFuture<'a, T>,
-    ) -> BoxFuture<'a, T> {
+        answer: BoxFuture<'a, Result<T>>,
+    ) -> BoxFuture<'a, Result<T>> {
         Box::pin(async move {
+            if self.away.load(Ordering::Relaxed) {
+                return Err(Error::new(ErrorKind::StoreUnavailable, "the network is down"));
+            }
             if self.silent.load(Ordering::Relaxed) {
                 std::future::pending::<()>().await;
             }
@@ -132,10 +135,6 @@ impl Store for Counting {
     }
     fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
         self.requests.lock().expect("never poisoned").push(asks.len());
-        if self.away.load(Ordering::Relaxed) {
-            let error = Error::new(ErrorKind::StoreUnavailable, "the network is down");
-            return Box::pin(std::future::ready(Err(error)));
-        }
         let late = std::mem::take(&mut *self.late.lock().expect("never poisoned"));
         self.heard(late, self.store.acquire(asks, how))
     }

@@ -1,7 +1,9 @@
 //! What several test files share: a client in virtual time, and questions about a lock.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part")]
 
+pub mod chains;
 pub mod counting;
+pub mod ring;
 
 use std::pin::Pin;
 use std::sync::Arc;

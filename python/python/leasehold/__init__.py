@@ -16,7 +16,7 @@ from leasehold.asked import Requests
 from leasehold.audit import AuditSink
 from leasehold.barrier import Barrier, Inside
 from leasehold.client import Client, connect
-from leasehold.election import Campaign, Election, Leadership, Observer, TryCampaign
+from leasehold.election import Campaign, Election, Leadership, Observer
 from leasehold.errors import (
     Cancelled,
     Deadlock,
@@ -28,6 +28,7 @@ from leasehold.errors import (
     LockTimeout,
     QueueFull,
     ShutDown,
+    StateLost,
     StoreFailed,
     StoreUnavailable,
     Unsupported,
@@ -35,9 +36,9 @@ from leasehold.errors import (
 from leasehold.kinds import RwLock, Semaphore
 from leasehold.latch import Latch
 from leasehold.lease import Lease, Loss
-from leasehold.lock import Lock, TryLock
+from leasehold.lock import Lock
 from leasehold.manager import Manager
-from leasehold.multi import Each, Leases, LockAll, TryEach, TryLockAll
+from leasehold.multi import Each, Leases, LockAll, TryEach
 from leasehold.plain import (
     AskedBack,
     AuditEvent,
@@ -102,12 +103,10 @@ __all__ = [
     "RwLock",
     "Semaphore",
     "ShutDown",
+    "StateLost",
     "StoreFailed",
     "StoreUnavailable",
-    "TryCampaign",
     "TryEach",
-    "TryLock",
-    "TryLockAll",
     "Unsupported",
     "Usage",
     "WaiterInfo",

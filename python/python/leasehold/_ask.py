@@ -22,17 +22,15 @@ def asking(
     note: str,
     deadlock_priority: int | None = None,
 ) -> Asking:
-    def ask(try_only: bool, shared: bool, permits: tuple[int, int] | None) -> Request:
-        limit, place = (None, 0) if try_only else (wait, priority)
+    def ask(shared: bool, permits: tuple[int, int] | None) -> Request:
         return Request(
             name,
             ttl,
-            limit,
-            try_only,
+            wait,
             renew,
             max_hold,
             owner,
-            place,
+            priority,
             note,
             shared,
             permits,
@@ -41,5 +39,5 @@ def asking(
         )
 
     # What is wrong with the options is said where they stand.
-    ask(False, False, None)
+    ask(False, None)
     return ask

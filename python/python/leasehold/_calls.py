@@ -65,9 +65,6 @@ def obtain(attempt: Attempt, name: str) -> Held | None:
     """What ``attempt`` came to, waited for in this thread. None where the lock is another's."""
     if attempt.poll() is None:
         _block(attempt)
-    if _process.ends_this_thread():
-        attempt.cancel()
-        _process.end_this_thread()
     return held(attempt, name)
 
 
@@ -89,9 +86,7 @@ def value(call: Call[_T], name: str | None) -> _T:
     """The result of ``call``, which is done."""
     result = call.poll()
     if isinstance(result, Failure):
-        if _process.ends_this_thread():
-            _process.end_this_thread()
-        raise from_failure(result, name)
+        raise error(result, name)
     assert result is not None, "a call that is done has a result"
     return result
 
@@ -102,5 +97,13 @@ def held(attempt: Attempt, name: str) -> Held | None:
     if isinstance(result, Held):
         return result
     if isinstance(result, Failure):
-        raise from_failure(result, name)
+        raise error(result, name)
     return None
+
+
+def error(failure: Failure, name: str | None) -> BaseException:
+    """Returns the exception to raise for ``failure``."""
+    if _process.child_is_exiting and _process.in_daemon_thread():
+        # The exit hook interrupted this call. End the thread without a traceback.
+        return SystemExit()
+    return from_failure(failure, name)

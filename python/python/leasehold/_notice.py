@@ -5,7 +5,7 @@ was registered, or else in a daemon thread of ours: it may do what it likes with
 anybody's lease, also wait for what another callback does.
 
 Callbacks are held by their lease and only watched from here: a registry that held them would hold
-the lease that such a callback mentions, and a forgotten lease would be renewed for ever.
+the lease that such a callback mentions, and an unreachable lease would never be reported.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ class Bellringer(Postbox):
             with self._turn:
                 self._next.pop()
                 notice = self._listen()
-            if not self._next and len(self._threads) < _MOST and not _process.ends_this_thread():
+            if not self._next and len(self._threads) < _MOST and not _process.child_is_exiting:
                 with contextlib.suppress(RuntimeError):
                     # The system has no more threads: the next news waits for this callback.
                     self._start()

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from leasehold import _native
 from leasehold._convert import seconds
-from leasehold.errors import from_failure
+from leasehold.errors import InvalidInput, from_failure
 from leasehold.lease import Lease
 from leasehold.lock import Lock, Takeable
 from leasehold.plain import Duration
@@ -86,9 +86,10 @@ class AdaptedLock(Takeable[Lease]):
         self._request = lock._request
         self._adaptive = adaptive
 
-    def _begin(self) -> _native.Attempt:
+    def _begin(self, blocking: bool) -> _native.Attempt:
+        if not blocking:
+            raise InvalidInput(f"adaptive lock {self._name!r} chooses its wait: use blocking=True")
         return self._client.attempt_adaptive(self._request, self._adaptive)
 
-    def _got(self, held: _native.Held | None) -> Lease:
-        assert held is not None, "an attempt that waits has a lease or an error"
+    def _got(self, held: _native.Held) -> Lease:
         return Lease(held)

@@ -8,6 +8,7 @@ from typing import Any
 from leasehold import _calls
 from leasehold._convert import maybe_seconds, refuse_on_loop, whole
 from leasehold._native import Attempt, Call, Client, Held, Request
+from leasehold.errors import InvalidInput
 from leasehold.lease import Single, Tenure
 from leasehold.lock import Takeable
 from leasehold.plain import Duration
@@ -87,16 +88,17 @@ class Barrier(Takeable[Inside]):
         """``enter`` without blocking the event loop. Cancelled, it goes away again."""
         return await self.acquire_async()
 
-    def _begin(self) -> Attempt:
+    def _begin(self, blocking: bool) -> Attempt:
+        if not blocking:
+            raise InvalidInput(f"barrier {self._name!r} needs blocking=True; limit it with `wait`")
         return self._client.enter(self._request, self._parties)
 
-    def _got(self, held: Held | None) -> Inside:
-        assert held is not None, "who waits is in or has an error"
+    def _got(self, held: Held) -> Inside:
         return Inside(held, self._wait)
 
     def _leave(
         self,
-        lease: Tenure | None,
+        lease: Tenure,
         kind: type[BaseException] | None,
         error: BaseException | None,
         trace: TracebackType | None,

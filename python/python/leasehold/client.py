@@ -10,6 +10,7 @@ from typing import Any, Literal, ParamSpec, TypeAlias, TypeVar
 from leasehold import _calls, _decorator, _native
 from leasehold._ask import DEFAULT_TTL, asking
 from leasehold._convert import (
+    flag,
     maybe_seconds,
     refuse_on_loop,
     seconds,
@@ -23,8 +24,8 @@ from leasehold.election import Election
 from leasehold.errors import InvalidInput, from_failure
 from leasehold.kinds import RwLock, Semaphore
 from leasehold.latch import Latch
-from leasehold.lock import Lock, TryLock
-from leasehold.multi import LockAll, TryEach, TryLockAll
+from leasehold.lock import Lock
+from leasehold.multi import LockAll, TryEach
 from leasehold.plain import (
     Deadlocks,
     Duration,
@@ -153,7 +154,6 @@ class Client:
             name,
             ttl,
             wait,
-            False,
             renew,
             max_hold,
             owner,
@@ -165,21 +165,6 @@ class Client:
             deadlock_priority,
         )
         return Lock(self._native, asked, name)
-
-    def try_lock(
-        self,
-        name: str,
-        *,
-        ttl: Duration = DEFAULT_TTL,
-        renew: bool = True,
-        max_hold: Duration | None = None,
-        owner: Owner | None = None,
-        note: str = "",
-    ) -> TryLock:
-        """Describes a lock that is taken only if it is free: taking it yields ``None`` otherwise.
-        The options are those of ``lock``."""
-        asked = _native.Request(name, ttl, None, True, renew, max_hold, owner, 0, note)
-        return TryLock(self._native, asked, name)
 
     def rwlock(
         self,
@@ -226,10 +211,6 @@ class Client:
         all of them, and what they say of it does not count. At most 1,000, each name once."""
         return LockAll(self._native, self._checked(locks), maybe_seconds("wait", wait))
 
-    def try_lock_all(self, locks: Iterable[str | Lock]) -> TryLockAll:
-        """``lock_all``, taken only if all are free: taking them yields ``None`` otherwise."""
-        return TryLockAll(self._native, self._checked(locks))
-
     def try_each(self, locks: Iterable[str | Lock]) -> TryEach:
         """Describes several locks of this client to be tried each alone, in one request:
         ``with client.try_each(["a", "b"]) as each`` takes those that are free, waits for none, and
@@ -261,7 +242,7 @@ class Client:
         there without a sign of life, ``wait`` how long to wait for the others, on the way in and
         once more on the way out; ``note`` is for people who look at it."""
         wait_s = maybe_seconds("wait", wait)
-        asked = _native.Request(name, ttl, wait_s, False, True, None, None, 0, note)
+        asked = _native.Request(name, ttl, wait_s, True, None, None, 0, note)
         return Barrier(self._native, asked, name, parties, wait_s)
 
     def locked(
@@ -338,16 +319,23 @@ class Client:
         """``is_locked`` without blocking the event loop."""
         return (await self.inspect_async(name)).holder is not None
 
-    def evict(self, name: str, *, why: str, fence: int | None = None) -> int | None:
+    def evict(
+        self, name: str, *, why: str, fence: int | None = None, foreign: bool = False
+    ) -> int | None:
         """Ends the tenures of a lock from outside, or only that which has this ``fence``. Yields
         the fence of the first that was ended, or ``None`` where nobody held it so. A holder is told
         (``revoked``) at its next renewal; until then only the fence keeps it from harm;
-        ``ask_back`` asks it first. ``why`` is for the audit."""
-        return ended(_calls.finish(self._evict(name, why, fence), name))
+        ``ask_back`` asks it first. ``why`` is for the audit.
 
-    async def evict_async(self, name: str, *, why: str, fence: int | None = None) -> int | None:
+        On Redis, a key that leasehold did not write raises ``InvalidInput``, because it may hold
+        application data. If it is another library's lock, pass ``foreign=True`` to delete it."""
+        return ended(_calls.finish(self._evict(name, why, fence, foreign), name))
+
+    async def evict_async(
+        self, name: str, *, why: str, fence: int | None = None, foreign: bool = False
+    ) -> int | None:
         """``evict`` without blocking the event loop."""
-        return ended(await _calls.finish_async(self._evict(name, why, fence), name))
+        return ended(await _calls.finish_async(self._evict(name, why, fence, foreign), name))
 
     def ask_back(
         self, name: str, *, why: str, grace: Duration, fence: int | None = None
@@ -412,10 +400,12 @@ class Client:
                 raise InvalidInput(f"lock {item.name!r} is of another client, or a manager's")
         return asked
 
-    def _evict(self, name: str, why: str, fence: int | None) -> _native.Call[int]:
+    def _evict(self, name: str, why: str, fence: int | None, foreign: bool) -> _native.Call[int]:
         self._audited()
         asked = text("the lock name", name)
-        return self._native.evict(asked, fence_or_none(fence), text("why", why))
+        return self._native.evict(
+            asked, fence_or_none(fence), text("why", why), flag("foreign", foreign)
+        )
 
     def _ask_back(
         self, name: str, why: str, grace: Duration, fence: int | None

@@ -51,21 +51,8 @@ class Election:
         """Describes a candidacy; taking it waits until nobody else leads. ``value`` is what all are
         told while this candidate leads: at most 60 KiB, a ``str`` as UTF-8. The options are those
         of ``client.lock``."""
-        asked = Request(self._name, ttl, wait, False, renew, max_hold, None, priority, note)
+        asked = Request(self._name, ttl, wait, renew, max_hold, None, priority, note)
         return Campaign(self._client, asked, self._name, _value(value))
-
-    def try_campaign(
-        self,
-        value: str | bytes = b"",
-        *,
-        ttl: Duration = DEFAULT_TTL,
-        renew: bool = True,
-        max_hold: Duration | None = None,
-        note: str = "",
-    ) -> TryCampaign:
-        """``campaign``, won only if nobody leads now: taking it yields ``None`` otherwise."""
-        asked = Request(self._name, ttl, None, True, renew, max_hold, None, 0, note)
-        return TryCampaign(self._client, asked, self._name, _value(value))
 
     def leader(self) -> Leader | None:
         """Who leads now, if anyone does."""
@@ -124,30 +111,12 @@ class Campaign(Takeable[Leadership]):
         self._request = request
         self._value = value
 
-    def _begin(self) -> Attempt:
-        return self._client.campaign(self._request, self._value)
+    def _begin(self, blocking: bool) -> Attempt:
+        request = self._request if blocking else self._request.non_blocking()
+        return self._client.campaign(request, self._value)
 
-    def _got(self, held: Held | None) -> Leadership:
-        assert held is not None, "a candidate that waits leads or has an error"
+    def _got(self, held: Held) -> Leadership:
         return Leadership(held)
-
-
-class TryCampaign(Takeable[Leadership | None]):
-    """A candidacy that waits for nobody, from ``election.try_campaign(…)``. Taking it yields a
-    ``Leadership``, or ``None`` where another leads; the body of a ``with`` runs either way."""
-
-    __slots__ = ("_request", "_value")
-
-    def __init__(self, client: Client, request: Request, name: str, value: bytes) -> None:
-        super().__init__(client, name)
-        self._request = request
-        self._value = value
-
-    def _begin(self) -> Attempt:
-        return self._client.campaign(self._request, self._value)
-
-    def _got(self, held: Held | None) -> Leadership | None:
-        return None if held is None else Leadership(held)
 
 
 class Observer(Iterator[Leader | None], AsyncIterator[Leader | None]):
@@ -156,9 +125,9 @@ class Observer(Iterator[Leader | None], AsyncIterator[Leader | None]):
     It never ends by itself.
 
     A leader that resigned or was followed by another is told of at once; one that died or was
-    evicted, when its lease was to end. Raises as the store fails for longer than 15 s, and may be
-    gone on with then. What is told while nobody waits is not lost: the next step yields it, also
-    after one that was interrupted or cancelled.
+    evicted, when its lease was to end. Raises ``StoreUnavailable`` after an outage of 15 s, and
+    ``StateLost`` if the store lost the current leader; iteration can continue after either.
+    Changes between two iterations are not lost, even if an iteration was interrupted or cancelled.
     """
 
     __slots__ = ("_name", "_native")

@@ -94,6 +94,13 @@ class StoreFailed(LockError, OSError):
     code = "STORE_FAILED"
 
 
+class StateLost(LockError):
+    """The store no longer has the state of a latch, barrier or election, so its outcome is
+    unknown."""
+
+    code = "STATE_LOST"
+
+
 class ShutDown(LockError, RuntimeError):
     """The client was shut down: make a new one."""
 
@@ -122,6 +129,7 @@ BY_CODE: dict[str, type[LockError]] = {
         LockLost,
         StoreUnavailable,
         StoreFailed,
+        StateLost,
         Forked,
         ShutDown,
         InternalError,

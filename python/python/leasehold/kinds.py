@@ -10,10 +10,10 @@ from typing import TypeAlias
 from leasehold import _calls
 from leasehold._convert import whole
 from leasehold._native import Call, Client, Request
-from leasehold.lock import Lock, TryLock
+from leasehold.lock import Lock
 
-#: A request with the options of the kind: whether it only tries, whether it shares, the permits.
-Asking: TypeAlias = Callable[[bool, bool, "tuple[int, int] | None"], Request]
+#: A request with the options of the kind: whether it shares, the permits.
+Asking: TypeAlias = Callable[[bool, "tuple[int, int] | None"], Request]
 
 _MOST = (1 << 32) - 1
 
@@ -39,19 +39,11 @@ class RwLock:
 
     def read(self) -> Lock:
         """To be held together with other readers."""
-        return Lock(self._client, self._ask(False, True, None), self._name)
+        return Lock(self._client, self._ask(True, None), self._name)
 
     def write(self) -> Lock:
         """To be held alone; the same as ``client.lock`` of the name."""
-        return Lock(self._client, self._ask(False, False, None), self._name)
-
-    def try_read(self) -> TryLock:
-        """``read``, taken only if that needs no wait: taking it yields ``None`` otherwise."""
-        return TryLock(self._client, self._ask(True, True, None), self._name)
-
-    def try_write(self) -> TryLock:
-        """``write``, taken only if that needs no wait."""
-        return TryLock(self._client, self._ask(True, False, None), self._name)
+        return Lock(self._client, self._ask(False, None), self._name)
 
     def __repr__(self) -> str:
         return f"<RwLock {self._name!r}>"
@@ -71,7 +63,7 @@ class Semaphore(Lock):
     def __init__(self, client: Client, ask: Asking, name: str, capacity: int) -> None:
         self._ask = ask
         self._capacity = whole("capacity", capacity, 0, _MOST)
-        super().__init__(client, ask(False, False, (1, self._capacity)), name)
+        super().__init__(client, ask(False, (1, self._capacity)), name)
 
     @property
     def capacity(self) -> int:
@@ -82,11 +74,7 @@ class Semaphore(Lock):
         """``count`` permits, granted and given back together. Granted by arrival: while a request
         does not fit, none behind it is granted. Taking none, or more than there are, raises
         ``InvalidInput``."""
-        return Lock(self._client, self._ask(False, False, self._of(count)), self._name)
-
-    def try_permits(self, count: int = 1) -> TryLock:
-        """``permits``, taken only if they are free: taking it yields ``None`` otherwise."""
-        return TryLock(self._client, self._ask(True, False, self._of(count)), self._name)
+        return Lock(self._client, self._ask(False, self._of(count)), self._name)
 
     def resize(self, permits: int) -> int:
         """Changes how many permits there are, from ``capacity`` to ``permits``, also while some are

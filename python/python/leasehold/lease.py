@@ -9,7 +9,7 @@ import warnings
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from leasehold import _calls, _notice
+from leasehold import _calls, _notice, _process
 from leasehold._convert import maybe_seconds, refuse_in_task, seconds
 from leasehold._native import Held
 from leasehold.asked import Listener, Requests
@@ -39,6 +39,9 @@ class Tenure:
         # One of several is made anew whenever it is looked at: those keep what it is to tell.
         self._notices: list[_notice.Ringing] = [] if together is None else together._notices
         self._losses: dict[str, Loss] = {}
+        if together is None and _process.in_daemon_thread():
+            # The thread may be in the middle of a blocking call when the process exits.
+            held.expire_at_exit()
 
     @property
     def remaining(self) -> float:
@@ -70,9 +73,11 @@ class Tenure:
             raise from_failure(failure, self._held.name)
 
     def extend(self, ttl: Duration) -> None:
-        """Changes the lease's length to ``ttl`` and renews it now; also for a fixed term. Raises
-        ``LockLost`` where it is over, ``InvalidInput`` for a ttl out of bounds, and as the store
-        fails, in which case the lease keeps the time it had."""
+        """Renews the lease now for ``ttl``, and uses that ttl for later renewals. This also works
+        for a non-renewing lease. It never shortens the current deadline.
+
+        Raises ``LockLost`` if the lease has ended, ``InvalidInput`` for a ttl out of bounds, or a
+        store error, in which case the lease keeps its deadline."""
         _calls.finish(self._held.extend(seconds("ttl", ttl)), self._held.name)
 
     async def extend_async(self, ttl: Duration) -> None:
@@ -162,7 +167,6 @@ class Tenure:
         self._start_release()
 
     def __reduce__(self) -> NoReturn:
-        # A copy that is forgotten would give the lock back, and the original would not know.
         raise TypeError(
             f"{self!r} can't be copied or pickled: pass on the object itself, or, to another "
             "process, the fence"
@@ -173,13 +177,12 @@ class Tenure:
             return
         held = self._held
         if not sys.is_finalizing() and held.any_held():
-            # Not left to the handle's own end: a record of the warning keeps the lease alive.
-            self._abandon()
+            # Not a ResourceWarning, which Python hides by default.
             warnings.warn(
-                f"the lease of lock {held.name!r} was never released",
-                ResourceWarning,
+                f"the lease of lock {held.name!r} is unreachable but was never released; the lock "
+                "stays held until max_hold or the end of the process",
+                RuntimeWarning,
                 stacklevel=1,
-                source=self,
             )
 
 
@@ -230,7 +233,8 @@ class Lease(Single):
     right at once even after the whole process was paused. What is done under the lock should carry
     the ``fence`` to where it takes effect.
 
-    A lease that is forgotten is given back when it is collected, with a ``ResourceWarning``.
+    Garbage collection never releases a lease. If one becomes unreachable, it stays held and
+    renewed, and a ``RuntimeWarning`` is issued.
     """
 
     __slots__ = ()

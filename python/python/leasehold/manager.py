@@ -13,6 +13,7 @@ from leasehold._ask import asking
 from leasehold._convert import (
     CONFIGURED,
     Configured,
+    flag,
     refuse_on_loop,
     seconds,
     secret_text,
@@ -23,7 +24,7 @@ from leasehold.audit import AuditSink, sink
 from leasehold.client import depth, ended, fence_or_none, lock_info, returned
 from leasehold.errors import LockError, from_failure
 from leasehold.kinds import RwLock, Semaphore
-from leasehold.lock import Lock, TryLock
+from leasehold.lock import Lock
 from leasehold.plain import Duration, HolderInfo, LockInfo, Owner, Returned, WaiterInfo
 from leasehold.state import Health, Placed, Usage
 
@@ -112,17 +113,8 @@ class Manager:
         Raises ``InvalidInput`` for a name that the configuration sends nowhere or says to be of
         another kind."""
         client = _client(self._describe(name, "exclusive"))
-        asked = _native.Request(name, _ttl(ttl), wait, False, True, None, owner, priority, note)
+        asked = _native.Request(name, _ttl(ttl), wait, True, None, owner, priority, note)
         return Lock(client, asked, name)
-
-    def try_lock(
-        self, name: str, *, ttl: Duration | None = None, owner: Owner | None = None, note: str = ""
-    ) -> TryLock:
-        """``lock``, taken only if it is free: taking it yields ``None`` otherwise."""
-        client = _client(self._describe(name, "exclusive"))
-        return TryLock(
-            client, _native.Request(name, _ttl(ttl), None, True, True, None, owner, 0, note), name
-        )
 
     def rwlock(
         self,
@@ -209,14 +201,18 @@ class Manager:
         """``ask_back`` without blocking the event loop."""
         return returned(await _calls.wait_async(self._ask_back(name, why, grace, fence), name))
 
-    def evict(self, name: str, *, why: str, fence: int | None = None) -> int | None:
+    def evict(
+        self, name: str, *, why: str, fence: int | None = None, foreign: bool = False
+    ) -> int | None:
         """Ends the tenures of a lock from outside, as ``client.evict`` does. Raises ``Unsupported``
         where the configuration does not permit it (``permissions.evict``)."""
-        return ended(_calls.finish(self._evict(name, why, fence), name))
+        return ended(_calls.finish(self._evict(name, why, fence, foreign), name))
 
-    async def evict_async(self, name: str, *, why: str, fence: int | None = None) -> int | None:
+    async def evict_async(
+        self, name: str, *, why: str, fence: int | None = None, foreign: bool = False
+    ) -> int | None:
         """``evict`` without blocking the event loop."""
-        return ended(await _calls.finish_async(self._evict(name, why, fence), name))
+        return ended(await _calls.finish_async(self._evict(name, why, fence, foreign), name))
 
     def revoke(self, name: str, *, why: str, grace: Duration, fence: int | None = None) -> Returned:
         """Takes a lock away: asks for it back first, and ends those tenures that are not given back
@@ -269,9 +265,11 @@ class Manager:
             text("after", after)
         return self._native.list(prefix, after, whole("limit", limit, 0, (1 << 32) - 1))
 
-    def _evict(self, name: str, why: str, fence: int | None) -> _native.Call[int]:
+    def _evict(self, name: str, why: str, fence: int | None, foreign: bool) -> _native.Call[int]:
         self._audited()
-        return self._native.evict(_name(name), fence_or_none(fence), text("why", why))
+        return self._native.evict(
+            _name(name), fence_or_none(fence), text("why", why), flag("foreign", foreign)
+        )
 
     def _ask_back(
         self, name: str, why: str, grace: Duration, fence: int | None

@@ -10,15 +10,14 @@ from leasehold.errors import LockError, from_failure
 from leasehold.lease import Lease, Tenure
 from leasehold.lock import Lock, Takeable
 
-_Got = TypeVar("_Got")
+_Got = TypeVar("_Got", bound=Tenure)
 
 
 class Leases(Tenure, Sequence[Lease]):
     """The leases of locks that were taken together, in the order of their list. ``is_held()`` is
     whether all are held, and ``lost`` and ``on_lost`` tell of the first that is lost.
 
-    Each of them is a ``Lease`` with a fence of its own. They stay together: what was not released
-    is given back once none of them is referred to any more.
+    Each of them is a ``Lease`` with a fence of its own.
     """
 
     __slots__ = ()
@@ -115,25 +114,11 @@ class LockAll(_Several[Leases]):
         super().__init__(client, locks)
         self._wait = wait
 
-    def _begin(self) -> Attempt:
-        return self._client.attempt_all(self._requests, self._wait, False)
+    def _begin(self, blocking: bool) -> Attempt:
+        return self._client.attempt_all(self._requests, self._wait, not blocking)
 
-    def _got(self, held: Held | None) -> Leases:
-        assert held is not None, "an attempt that waits has leases or an error"
+    def _got(self, held: Held) -> Leases:
         return Leases(held)
-
-
-class TryLockAll(_Several[Leases | None]):
-    """Locks to be taken if all of them are free, from ``client.try_lock_all([…])``. Taking them
-    yields ``Leases``, or ``None`` where one is held by another."""
-
-    __slots__ = ()
-
-    def _begin(self) -> Attempt:
-        return self._client.attempt_all(self._requests, None, True)
-
-    def _got(self, held: Held | None) -> Leases | None:
-        return None if held is None else Leases(held)
 
 
 class TryEach(_Several[Each]):
@@ -143,9 +128,8 @@ class TryEach(_Several[Each]):
 
     __slots__ = ()
 
-    def _begin(self) -> Attempt:
+    def _begin(self, blocking: bool) -> Attempt:
         return self._client.attempt_each(self._requests)
 
-    def _got(self, held: Held | None) -> Each:
-        assert held is not None, "an attempt at each has an outcome of each or an error"
+    def _got(self, held: Held) -> Each:
         return Each(held, self._names)

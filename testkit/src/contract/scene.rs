@@ -214,7 +214,10 @@ impl<'r> Scene<'r> {
 
     /// Ends the tenure of `name` from outside.
     pub fn evict(&self, name: &str, fence: Option<u64>) -> Evicted {
-        let why = Evict { why: "the contract suite".to_owned(), fence };
+        // A store without fencing tokens cannot distinguish its own locks from foreign keys.
+        let foreign =
+            self.store(Seat::First).capabilities().fence == leasehold::store::FenceSource::None;
+        let why = Evict { fence, foreign, ..Evict::because("the contract suite") };
         done(self.drive(self.store(Seat::First).evict(&named(name), &why)))
     }
 

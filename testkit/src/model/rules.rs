@@ -55,7 +55,7 @@ impl Subject for Rules {
                 }
             }
             Op::Evict { name, .. } => {
-                let why = Evict { why: "history".to_owned(), fence };
+                let why = Evict { fence, ..Evict::because("history") };
                 match lock::evict(&mut locks.rows(&name_of(*name)), &why, at, &mut told) {
                     Ok(evicted) => Outcome::Evicted(evicted),
                     Err(error) => refused(&error),

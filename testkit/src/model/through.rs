@@ -63,7 +63,7 @@ impl Subject for Through<'_> {
                 }
             }
             Op::Evict { name, .. } => {
-                let why = Evict { why: "history".to_owned(), fence };
+                let why = Evict { fence, ..Evict::because("history") };
                 match self.drive(store.evict(&name_of(*name), &why)) {
                     Ok(evicted) => Outcome::Evicted(evicted),
                     Err(error) => refused(&error),

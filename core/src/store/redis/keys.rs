@@ -8,12 +8,26 @@
 
 use std::sync::OnceLock;
 
-use crate::{Name, Owner};
+use crate::{Error, Name, Owner, Result};
 
 use super::dialect::{Dialect, Layout};
 use super::resp;
 
 const SLOTS: usize = 16_384;
+/// Every internal key starts with this, whatever the client's prefix is.
+const INTERNAL_PREFIX: &[u8] = b"leasehold:{";
+
+/// Rejects a lock whose key, `prefix` followed by `name`, could be an internal key of another lock.
+pub(super) fn check_not_internal(prefix: &[u8], name: &Name) -> Result<()> {
+    let key = prefix.iter().chain(name.as_str().as_bytes());
+    if key.take(INTERNAL_PREFIX.len()).eq(INTERNAL_PREFIX) {
+        return Err(Error::invalid(format!(
+            "the Redis key of lock {name} would start with \"leasehold:{{\", which is reserved for \
+             internal keys; choose another name or prefix"
+        )));
+    }
+    Ok(())
+}
 
 /// The names of one lock's keys.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,6 +103,12 @@ impl Places {
         Self { prefix, beside, cell, more }
     }
 
+    /// Rejects a name for which any of the lock's own keys could be an internal key.
+    pub(super) fn check(&self, name: &Name) -> Result<()> {
+        let mut prefixes = std::iter::once(&self.prefix).chain(&self.more);
+        prefixes.try_for_each(|prefix| check_not_internal(prefix, name))
+    }
+
     /// Keys for each lock: those of [`Keys`], its bell, its second lock and that one's bell.
     pub(super) fn each(&self) -> usize {
         4 + self.more.len()
@@ -125,7 +145,7 @@ impl Places {
         let owner = format!("{:032x}", owner.number());
         // As the queues, so that an owner's waits in other layouts are not among them.
         let letter = &self.beside[2][1..];
-        [b"leasehold:o", letter, owner.as_bytes(), b":", &self.prefix].concat()
+        [INTERNAL_PREFIX, owner.as_bytes(), b"}:o", letter, &self.prefix].concat()
     }
 
     /// Appends the two keys of the cell `name` to a request.

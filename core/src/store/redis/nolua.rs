@@ -14,11 +14,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use super::keys::check_not_internal;
 use super::link::{Dial, Purpose};
 use super::resp::{self, Value};
 use super::session::{Listener, Session, refused};
 use super::store::Settings;
-use super::words::{hex_bytes, is_demoted, millis, not_renewed, odd, span};
+use super::words::{foreign_key, hex_bytes, is_demoted, millis, not_renewed, odd, span};
 use crate::store::{
     Answer, Ask, Cancel, Capabilities, Evict, Evicted, FenceSource, Hold, HolderView, Holding, How,
     Kind, Kinds, LockView, Pushed, Query, Released, Renewal, Store, Survives, TtlScope,
@@ -426,6 +427,8 @@ impl Store for NoLuaStore {
     fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
         Box::pin(async move {
             self.capabilities.check(asks)?;
+            asks.iter()
+                .try_for_each(|ask| check_not_internal(self.prefix.as_bytes(), &ask.name))?;
             if how == How::AllOrNothing {
                 if let Some(ask) = asks.iter().find(|ask| ask.wait.is_some()) {
                     return Err(crate::lock::all_or_nothing_waits(&ask.name));
@@ -464,6 +467,13 @@ impl Store for NoLuaStore {
         Box::pin(async move {
             if why.fence.is_some() {
                 return Err(self.cannot("has no fences to evict by"));
+            }
+            check_not_internal(self.prefix.as_bytes(), name)?;
+            if !why.foreign {
+                return match self.view(name).await?.holder {
+                    Some(_) => Err(foreign_key(name, "cannot be identified with lua=no")),
+                    None => Ok(Evicted::NotHeld),
+                };
             }
             // Not DEL: what is no string is no lock of ours, but may be somebody's data.
             let command = resp::command(&[b"GETDEL", &self.key(name)]);

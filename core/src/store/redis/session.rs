@@ -387,6 +387,11 @@ impl Inner {
                 let text = format!("{} is a Sentinel, which has no locks", settings.shown);
                 return Err(Error::new(ErrorKind::Unsupported, text));
             }
+            if says(&reply, b"role", b"replica") {
+                // Reads would succeed here, and the client would then wait for writes forever.
+                let text = format!("{} is a replica: connect to the primary", settings.shown);
+                return Err(Error::new(ErrorKind::StoreUnavailable, text));
+            }
             if let Value::Error(text) = reply {
                 let text = match &settings.password {
                     Some(password) if !password.is_empty() => text.replace(&**password, "***"),

@@ -13,9 +13,9 @@ use super::returns::Returns;
 use super::script::{ASKS, Call, Once, Script, Scripts, waiters_of_both};
 use super::session::{Session, refused};
 use super::words::{
-    answer, broken, each, each_apart, forbids_a_key, hex, hex_bytes, is_demoted, millis,
-    not_renewed, odd, read, released, renewal, resized, same_terms, view, write_ask, write_own,
-    write_terms,
+    answer, broken, each, each_apart, forbids_a_key, foreign_key, hex, hex_bytes, is_demoted,
+    millis, not_renewed, odd, read, released, renewal, resized, same_terms, view, write_ask,
+    write_own, write_terms,
 };
 use crate::runtime::all;
 use crate::store::{
@@ -394,6 +394,7 @@ impl Store for RedisStore {
     fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
         Box::pin(async move {
             self.capabilities.check(asks)?;
+            asks.iter().try_for_each(|ask| self.places.check(&ask.name))?;
             if how == How::AllOrNothing {
                 if let Some(ask) = asks.iter().find(|ask| ask.wait.is_some()) {
                     return Err(crate::lock::all_or_nothing_waits(&ask.name));
@@ -454,14 +455,17 @@ impl Store for RedisStore {
 
     fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
         Box::pin(async move {
+            self.places.check(name)?;
             let mut call = self.about(std::iter::once(name), 1);
             match why.fence {
                 Some(fence) => call.number(fence),
                 None => call.text(b""),
             };
+            call.number(u64::from(why.foreign));
             let value = self.call(&self.requests, &self.scripts.evict, &call, &mut false).await?;
             match value.list() {
                 Some([Value::Int(0)]) => Ok(Evicted::NotHeld),
+                Some([Value::Int(2)]) => Err(foreign_key(name, "was not written by leasehold")),
                 Some([Value::Int(1), fence, profile]) => Ok(Evicted::Evicted {
                     fence: fence.int().and_then(|it| u64::try_from(it).ok()).unwrap_or_default(),
                     profile: read(profile),

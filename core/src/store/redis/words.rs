@@ -31,6 +31,10 @@ pub(super) fn answer(ask: &Ask, value: &Value, glance: impl Fn() -> Duration) ->
     Some(match (code.int()?, rest) {
         (1, [fence]) => Answer::Granted { fence: u64::try_from(fence.int()?).ok()?, stored_for },
         (2, []) => behind()?,
+        (2, [Value::Int(0), left]) => {
+            let look_again_in = crate::lock::next_look(false, span(left.int()?), &ask.wait?);
+            Answer::Queued { first: false, look_again_in }
+        }
         (2, [code, left]) => {
             let heartbeat = ask.wait.as_ref()?.heartbeat;
             let look = if code.int()? == 2 { glance().min(heartbeat) } else { heartbeat };
@@ -311,6 +315,14 @@ const READERS: u8 = b'A' - b'0';
 pub(super) fn odd(what: &str, value: &Value) -> Error {
     let shown: String = format!("{value:?}").chars().take(200).collect();
     Error::new(ErrorKind::StoreFailed, format!("the answer to {what} is not understood: {shown}"))
+}
+
+/// The error for a force release of a key that is not known to be a lock.
+pub(super) fn foreign_key(name: &Name, problem: &str) -> Error {
+    Error::invalid(format!(
+        "cannot force-release lock {name}: its key {problem} and may hold application data; if it is \
+         a lock, repeat the call with the `foreign` option"
+    ))
 }
 
 /// What a script failed with.

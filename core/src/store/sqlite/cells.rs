@@ -14,6 +14,8 @@ use crate::store::{Cell, Cells, Watched};
 use crate::sys::{BootTime, BoxFuture};
 use crate::{Name, Result};
 
+const MISSING_FILE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 type Sql<T> = std::result::Result<T, SqlError>;
 
 /// The cells within one transaction.
@@ -131,6 +133,9 @@ impl Inner {
 
 impl Cells for SqliteStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<Cell>>> {
+        if self.inner.db.is_missing() {
+            return Box::pin(std::future::ready(Ok(None)));
+        }
         let name = name.clone();
         Box::pin(self.request(move |inner: &Arc<Inner>, wait| {
             inner.cells_step(wait, |book, at| book.get(&name, at.now))
@@ -161,6 +166,11 @@ impl Cells for SqliteStore {
         alive_for: Duration,
     ) -> BoxFuture<'a, Result<Watched>> {
         Box::pin(async move {
+            if self.inner.db.is_missing() {
+                // There is nowhere to register the watch yet, so the caller polls.
+                let unchanged = Watched::Same { left: Some(MISSING_FILE_POLL_INTERVAL) };
+                return Ok(if version == 0 { unchanged } else { Watched::Changed(None) });
+            }
             // Nobody to tell: it only looks.
             let channel = match self.inner.listener.get() {
                 Some(listener) => Some(self.inner.ear(listener)?),

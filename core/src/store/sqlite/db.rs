@@ -18,7 +18,7 @@ use super::boot::Boot;
 use super::file::{Identity, Turnstile, beside, identity, identity_at, prepare, real, unusable};
 use super::index::Index;
 use super::rows::{SqlBook, SqlError};
-use super::schema::{LEFT, configure, explain, is_full, ready, sweep};
+use super::schema::{LEFT, check_application, configure, explain, is_full, ready, sweep};
 use crate::lock::Event;
 use crate::options::REQUEST_TIMEOUT;
 use crate::sys::{BootTime, Clock, boot_id, fork};
@@ -37,6 +37,8 @@ pub(super) struct Db {
     boot: Mutex<Option<Boot>>,
     /// Whether the file was ever opened.
     was_open: AtomicBool,
+    /// Set while `open` is locked.
+    closed: AtomicBool,
 }
 
 /// Shared with what closes all before a fork: a database that is being dropped must be found, too.
@@ -94,6 +96,7 @@ impl Db {
             open: Slot::default(),
             boot: Mutex::default(),
             was_open: AtomicBool::new(false),
+            closed: AtomicBool::new(false),
         });
         let _pass = fork::pass();
         let mut all = lock(&ALL);
@@ -112,9 +115,32 @@ impl Db {
     /// thing that it is to hold.
     pub(super) fn is_gone(&self) -> bool {
         // Not by the connection: two who look at the same time, or one beside a step, must both see it.
-        self.was_open.load(Ordering::Acquire)
-            && fs::metadata(&self.path)
-                .is_err_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)
+        self.was_open.load(Ordering::Acquire) && self.is_missing()
+    }
+
+    /// Whether the file does not exist. A read must not create it, because the reader may be another
+    /// user, such as root, whose files would lock the real users out.
+    pub(super) fn is_missing(&self) -> bool {
+        fs::metadata(&self.path).is_err_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)
+    }
+
+    /// Waits for the current transaction and closes the connection. Later requests fail.
+    pub(super) fn close(&self) {
+        // A fork in the middle of SQLite's close would leave the child with its file locks.
+        let _pass = fork::pass();
+        let mut slot = lock(&self.open);
+        self.closed.store(true, Ordering::Release);
+        *slot = None;
+        *lock(&self.boot) = None;
+    }
+
+    /// Locks the connection, which keeps [`close`](Self::close) from returning meanwhile.
+    fn lock_unless_closed(&self) -> Result<MutexGuard<'_, Option<Open>>> {
+        let slot = lock(&self.open);
+        if self.closed.load(Ordering::Acquire) {
+            return Err(Error::new(crate::ErrorKind::ShutDown, "the client was shut down"));
+        }
+        Ok(slot)
     }
 
     /// Runs `rules` in one transaction at one moment. None where others are at it and `wait` is
@@ -154,6 +180,8 @@ impl Db {
             let gate = match &mut *turn {
                 Some(gate) => gate,
                 none => {
+                    let _pass = fork::pass();
+                    let _open = self.lock_unless_closed()?;
                     prepare(&self.path)?;
                     none.insert(Turnstile::open(&self.path)?)
                 }
@@ -175,7 +203,7 @@ impl Db {
         rules: impl Fn(&mut SqlBook<'_>, Event) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         let _pass = fork::pass();
-        let mut slot = lock(&self.open);
+        let mut slot = self.lock_unless_closed()?;
         // Only a program that ignores the turnstile can be in the way here.
         let patience = if wait.is_allowed() { REQUEST_TIMEOUT } else { Duration::ZERO };
         let open = self.opened(&mut slot, patience)?;
@@ -261,6 +289,8 @@ impl Db {
         let connection = Connection::open_with_flags(&self.path, flags)?;
         connection.busy_timeout(patience)?;
         configure(&connection)?;
+        // Before the journal mode is changed, which is stored in the file.
+        check_application(&connection, &self.path)?;
         log_ahead(&connection, &self.path)?;
         // In a transaction there is an index; nothing may be written before it was looked at.
         let index = in_transaction(&connection, |_| Ok(Index::of(&self.path, identity)))?;
@@ -292,11 +322,8 @@ fn made(path: &Path) -> std::io::Result<fs::Metadata> {
 }
 
 impl Drop for Db {
-    /// A fork in the middle of SQLite's closing would leave the child its locks, which nobody gives back.
     fn drop(&mut self) {
-        let _pass = fork::pass();
-        *lock(&self.open) = None;
-        *lock(&self.boot) = None;
+        self.close();
     }
 }
 

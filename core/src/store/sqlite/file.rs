@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FileType, FlockOperation, OFlags, Stat, flock, fstat};
 use rustix::io::Errno;
 
-use crate::sys::fork::{NotInherited, pass};
+use crate::sys::fork::NotInherited;
 use crate::{Error, ErrorKind, Result};
 
 /// File systems without the locks and shared memory that SQLite's log needs, by the magic number
@@ -201,9 +201,8 @@ pub(super) fn give_to_owner(path: &Path, ours: impl AsFd) {
 pub(super) struct Turnstile(NotInherited);
 
 impl Turnstile {
-    /// Opens, and makes if need be, the side file of the database at `path`.
+    /// Opens, and makes if need be, the side file of the database at `path`. The caller must block forks.
     pub(super) fn open(path: &Path) -> Result<Self> {
-        let _pass = pass();
         side_file(path, "-flock").map(Self)
     }
 

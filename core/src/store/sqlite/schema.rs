@@ -130,6 +130,19 @@ pub(super) fn configure(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update(None, "wal_autocheckpoint", 8000)
 }
 
+/// Rejects a database that belongs to another program, and returns whether this one is initialised.
+pub(super) fn check_application(connection: &Connection, path: &Path) -> Result<bool, SqlError> {
+    let (application, tables): (i32, i64) = connection.query_row(
+        "SELECT application_id, (SELECT count(*) FROM sqlite_schema) FROM pragma_application_id",
+        [],
+        |row| Ok((row.get(0)?, row.get(1)?)),
+    )?;
+    if application != APPLICATION && (tables > 0 || application != 0) {
+        return Err(unusable(path, "belongs to another program").into());
+    }
+    Ok(application == APPLICATION)
+}
+
 /// Makes or checks the tables, and empties them after a reboot. Runs inside a transaction. The boot that the
 /// database counts in is `boot`, or that of others who use it now.
 pub(super) fn ready(
@@ -138,14 +151,8 @@ pub(super) fn ready(
     boot: &str,
     now: BootTime,
 ) -> Result<String, SqlError> {
-    let pragma = |name: &str| connection.pragma_query_value(None, name, |row| row.get::<_, i32>(0));
-    let (application, format) = (pragma("application_id")?, pragma("user_version")?);
-    if application != APPLICATION {
-        let tables: i64 =
-            connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
-        if tables > 0 || application != 0 {
-            return Err(unusable(path, "belongs to another program").into());
-        }
+    let format: i32 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
+    if !check_application(connection, path)? {
         connection.execute_batch(LASTING)?;
         connection.execute_batch(TABLES)?;
         connection.pragma_update(None, "application_id", APPLICATION)?;

@@ -17,7 +17,7 @@ use crate::store::{
     Kinds, LockView, Pushed, Query, Released, Renewal, Resize, Resized, SHOWN, Store, Survives,
     TtlScope, WaitsFor, Wanting,
 };
-use crate::sys::{BoxFuture, Sys};
+use crate::sys::{BootTime, BoxFuture, Sys};
 use crate::{Error, ErrorKind, LostReason, Name, Owner, Result};
 
 /// One client's access to the locks of one database file. Nothing is opened before the first
@@ -243,6 +243,11 @@ impl Store for SqliteStore {
     }
 
     fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+        if self.inner.db.is_missing() {
+            let free = |name| LockView::of(name, BootTime::default(), ([], 0), ([], 0));
+            let views = if let Query::Name(name) = what { vec![free(name)] } else { Vec::new() };
+            return Box::pin(std::future::ready(Ok(views)));
+        }
         let what = what.clone();
         Box::pin(self.step(move |book, at, _| match &what {
             Query::Name(name) => Ok(vec![view(book, name, at)?]),
@@ -254,6 +259,9 @@ impl Store for SqliteStore {
     }
 
     fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
+        if self.inner.db.is_missing() {
+            return Box::pin(std::future::ready(Ok(Evicted::NotHeld)));
+        }
         let (name, why) = (name.clone(), why.clone());
         Box::pin(self.step(move |book, at, hand_offs| {
             lock::evict(&mut book.rows(&name), &why, at, hand_offs)
@@ -282,6 +290,11 @@ impl Store for SqliteStore {
     fn subscribe(&self, to: Weak<dyn Pushed>) {
         // Once per store, by the contract.
         let _ = self.inner.listener.set(to);
+    }
+
+    fn close(&self) {
+        self.inner.db.close();
+        self.inner.wake.close();
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {

@@ -95,6 +95,14 @@ impl Wake {
         Self { database: database.to_owned(), sys, state: Mutex::default() }
     }
 
+    /// Stops listening and removes this client's socket.
+    pub(super) fn close(&self) {
+        if let Some(own) = self.state().own.take() {
+            own.task.abort();
+            let _ = fs::remove_file(own.path);
+        }
+    }
+
     fn folder(&self) -> PathBuf {
         beside(&real(&self.database), "-wake")
     }
@@ -215,11 +223,7 @@ impl Wake {
 
 impl Drop for Wake {
     fn drop(&mut self) {
-        let state = self.state.get_mut().unwrap_or_else(PoisonError::into_inner);
-        if let Some(own) = state.own.take() {
-            own.task.abort();
-            let _ = fs::remove_file(own.path);
-        }
+        self.close();
     }
 }
 

@@ -344,7 +344,7 @@ fn who_was_handed_the_lock_while_its_heartbeat_failed_asks_again_at_once() {
     scene.give_back();
     let (desk, last) = (&scene.desk, scene.last());
     let ask = desk.state().schedule.get_mut(last).expect("it waits for the answer").ask.clone();
-    desk.failed(&ask, desk.sys.now(), &Error::new(ErrorKind::StoreUnavailable, "a test"));
+    desk.failed(&ask, &Error::new(ErrorKind::StoreUnavailable, "a test"));
     // None where it has gone out already.
     let due = desk.state().schedule.next();
     assert!(due.is_none_or(|due| due <= desk.sys.now() + Duration::from_millis(1)), "{due:?}");

@@ -72,7 +72,7 @@ class BlockingPartiesTest {
             assertEquals(List.of("one", "Java's"), List.of(leader.getText(), leader.getWho().getNote()));
             leadership.proclaim(new byte[] {0, -1});
             assertArrayEquals(new byte[] {0, -1}, observer.next().getValue());
-            assertNull(other.election("e").tryCampaign());
+            assertTrue(other.election("e").tryCampaign().isEmpty());
             assertThrows(
                     LockTimeoutException.class,
                     () -> other.election("e", new LockOptions().wait(SHORT)).campaign());

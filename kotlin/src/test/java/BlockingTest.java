@@ -86,11 +86,10 @@ class BlockingTest {
             assertEquals(Kind.EXCLUSIVE, lease.getKind());
             assertTrue(other.isLocked("a"));
             assertEquals("Java's", other.inspect("a").getHolder().getWho().getNote());
-            assertNull(other.tryAcquire("a"));
+            assertTrue(other.tryAcquire("a").isEmpty());
         }
         assertFalse(other.isLocked("a"));
-        try (BlockingLease lease = other.tryAcquire("a")) {
-            assertNotNull(lease);
+        try (BlockingLease lease = other.tryAcquire("a").orElseThrow()) {
             assertTrue(lease.getFence() > fence);
         }
     }
@@ -348,11 +347,11 @@ class BlockingTest {
         var shared = new LockOptions().shared();
         try (BlockingLease one = client.acquire("rw", shared); BlockingLease two = other.acquire("rw", shared)) {
             assertEquals(List.of(Kind.SHARED, Kind.SHARED), List.of(one.getKind(), two.getKind()));
-            assertNull(client.tryAcquire("rw"));
+            assertTrue(client.tryAcquire("rw").isEmpty());
         }
         try (BlockingLease some = client.acquire("s", new LockOptions().permits(2, 3))) {
             assertEquals(Kind.PERMITS, some.getKind());
-            assertNull(other.tryAcquire("s", new LockOptions().permits(2, 3)));
+            assertTrue(other.tryAcquire("s", new LockOptions().permits(2, 3)).isEmpty());
             other.acquire("s", new LockOptions().permits(1, 3)).close();
         }
         Owner owner = client.owner();
@@ -373,7 +372,7 @@ class BlockingTest {
             leases.extend(LONG);
             leases.check(LONG.dividedBy(2));
             assertEquals("both", other.inspect("b").getHolder().getWho().getNote());
-            assertNull(other.tryAcquireAll(List.of(other.lock("c"), other.lock("a"))));
+            assertTrue(other.tryAcquireAll(List.of(other.lock("c"), other.lock("a"))).isEmpty());
             assertThrows(LockTimeoutException.class, () -> other.acquireAll(List.of(other.lock("a")), SHORT));
             assertRefused("another client", () -> other.acquireAll(both));
             var next = other.acquireAllAsync(List.of(other.lock("a"), other.lock("c")));

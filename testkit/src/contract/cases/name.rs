@@ -136,6 +136,7 @@ fn names_that_look_alike_never_alias(scene: &mut Scene<'_>) {
 }
 
 fn many_names_never_alias(scene: &mut Scene<'_>) {
-    let names: Vec<String> = (0..2000).map(|index| format!("name-{index}")).collect();
+    let names: Vec<String> =
+        (0..crate::size(200, 2000)).map(|index| format!("name-{index}")).collect();
     apart(scene, &names);
 }

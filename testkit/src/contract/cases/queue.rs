@@ -196,7 +196,8 @@ fn the_first_is_told_to_look_at_the_expiry(scene: &mut Scene<'_>) {
     scene.pass(HEARTBEAT);
     let nearer = look(scene.acquire(&first));
     scene.assert_about(nearer, Duration::from_millis(200), "the expiry is nearer");
-    assert_eq!(look(scene.acquire(&second)), HEARTBEAT, "one timer watches the holder");
+    let behind = look(scene.acquire(&second));
+    scene.assert_about(behind, Duration::from_millis(200), "it may be the head by then");
     scene.pass(Duration::from_millis(200));
     scene.grant(&first);
 }

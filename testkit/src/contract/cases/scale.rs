@@ -8,18 +8,19 @@ use crate::contract::case::cases;
 use crate::contract::{Case, Scene};
 
 pub(super) const CASES: &[Case] = cases![
-    now: a_thousand_waiters_are_served_in_order, a_long_queue_costs_a_request_no_more;
+    now: many_waiters_are_served_in_order, a_long_queue_costs_a_request_no_more;
     later:
 ];
 
-fn a_thousand_waiters_are_served_in_order(scene: &mut Scene<'_>) {
+fn many_waiters_are_served_in_order(scene: &mut Scene<'_>) {
     let holder = scene.ask("thousand");
     let mut last_fence = scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..1000).map(|_| scene.patient("thousand")).collect();
+    let waiters: Vec<Ask> =
+        (0..crate::size(150, 1000)).map(|_| scene.patient("thousand")).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }
-    assert_eq!(scene.view("thousand").waiting, 1000);
+    assert_eq!(scene.view("thousand").waiting, waiters.len() as u64);
     let mut last = holder;
     for waiter in waiters {
         scene.release(&last);

@@ -80,6 +80,8 @@ impl Time {
 fn open(path: &Path, time: &Time) -> Result<[Client; 2], String> {
     let client = || {
         let store = SqliteStore::open(path, &time.sys()).map_err(|error| format!("{error:?}"))?;
+        // Creates the file. Without one the store polls instead of notifying.
+        leasehold::block_on(store.ping()).map_err(|error| format!("{error:?}"))?;
         let inbox = Arc::<Inbox>::default();
         let pushed: Arc<dyn Pushed> = Arc::clone(&inbox) as _;
         store.subscribe(Arc::downgrade(&pushed));

@@ -156,7 +156,7 @@ impl Session {
         let judge = &self.stage.judge;
         judge.struck(Fault::Evict, judge.at(self.life.machine));
         judge.note(|| format!("m{} evicts {name}", self.life.machine));
-        let why = Evict { why: "for a test".to_owned(), fence: None };
+        let why = Evict::because("for a test");
         let _ = self.client.evict(name, &why).await;
     }
 }

@@ -129,7 +129,7 @@ pub(crate) fn meaning(args: &[Vec<u8>], purpose: Purpose) -> Meant {
         _ if is_release && buried.is_empty() => Step::Release,
         _ if is_release => Step::Bury,
         _ if !tokens.is_empty() => Step::Acquire,
-        [only] if only.is_empty() || only.len() > 6 => Step::Evict,
+        [fence, _] if fence.is_empty() || fence.len() > 6 => Step::Evict,
         _ => Step::Inspect,
     };
     let of_each = if lean { LEAN } else { KEYS };

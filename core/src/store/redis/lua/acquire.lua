@@ -8,7 +8,7 @@
 -- Answers a fence, which all have; "queued", where all are and none is first, for a list costs the server as much as a
 -- command; or for each ask a fence or:
 -- {1, fence} granted, {2} queued, {2, 1, left} for the first in line behind a holder of ours, {2, 2, left} behind
--- another library's; {3, left, holder} busy, {4, limit} the queue is full,
+-- another library's, {2, 0, left} for the waiters behind the first; {3, left, holder} busy, {4, limit} the queue is full,
 -- {5} cancelled, an error.
 --
 -- What is asked for most comes first, for the functions below cost more than all of this: a lock that
@@ -178,9 +178,8 @@ if #ARGV[1] ~= 32 then
         if new > 0 then put('s', format('%' .. whole, seq)) end
         if (known[2] or 0) - due > 0 then put('z', till) end
         left = left - #line
-        -- Who stands behind others has no use for it.
-        local rest = first and call('PTTL', L)
-        if first and rest >= 0 then rest = rest + 1 end
+        local rest = call('PTTL', L)
+        if rest >= 0 then rest = rest + 1 end
         local keep = lives + 3600000
         -- A tombstone may want Q for longer, and H and S last as long.
         if none and tombs then keep = math.max(keep, call('PTTL', Q)) end
@@ -192,8 +191,8 @@ if #ARGV[1] ~= 32 then
           call('PEXPIRE', Q, keep)
           call('SET', S, '1' .. sub(s, 2), 'PX', math.max(keep, math.max(rest, sub(s, 2, 14) - now) + 3600000))
         end
-        if #line == asks and not first then return 'queued' end
-        for index = 1, #line do done[line[index]] = { 2 } end
+        if #line == asks and not first and rest > lives + 0 then return 'queued' end
+        for index = 1, #line do done[line[index]] = { 2, 0, rest } end
         if first then done[first] = { 2, 1, rest } end
       end
     end

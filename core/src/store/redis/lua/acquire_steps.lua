@@ -54,7 +54,8 @@ local function taken(s, token, m, wait, span, who)
     call('HSET', s.H, token, sub(known[1], 1, 26) .. rest)
   end
   keep(s, lives, not s.fresh and known[2])
-  return head(s, token) == token and { 2, s.t and 1 or 2, span } or { 2 }
+  if head(s, token) == token then return { 2, s.t and 1 or 2, span } end
+  return s.t and { 2, 0, span } or { 2 }
 end
 
 -- "all", "held" or nil: each for itself.

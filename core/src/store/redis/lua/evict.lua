@@ -1,12 +1,16 @@
--- ARGV: the fence that the tenure must have, or "".
--- Answers {1, fence, profile} of the tenure that was ended, or {0}.
-local s = load(1)
+-- ARGV: the fencing token that the lease must have, or ""; "1" if a foreign key may be deleted.
+-- Returns {1, fence, profile} for the released lease, {0} if there is none, or {2} for a foreign key.
+local s, foreign = load(1), ARGV[2] == '1'
 -- An eviction deletes the key: somebody's data may lie there.
 if s.odd == 'alien' or dual and s.two.odd == 'alien' then
   return redis.error_reply('WRONGTYPE no lock of this layout lies at the key: delete it yourself')
 end
+local ours = s.t and s.v == s.t
+if ARGV[1] == '' and not foreign and not ours and (s.v or s.odd or dual and dual.held(s)) then
+  return { 2 }
+end
 if s.kinds then
-  local answer = kinds().evict(s, ARGV[1])
+  local answer = kinds().evict(s, ARGV[1], foreign)
   save(s)
   return answer
 end
@@ -23,7 +27,7 @@ local fence = next_fence(s)
 if held == 1 then bury(s, s.t, REVOKED, now + math.max(left(s), ENDED)) end
 number(s, fence)
 -- Whoever has the second lock, it is a part of this one.
-if dual then s.two.along = dual.held(s) end
+if dual and foreign then s.two.along = dual.held(s) end
 let_go(s)
 save(s)
 return { 1, ended, profile }

@@ -490,7 +490,7 @@ local function make()
     return 4
   end
 
-  local function evict(s, wanted)
+  local function evict(s, wanted, foreign)
     local holder = live(s)
     local fence, profile, ended = holder == 'f' and 0 or s.f, '', nil
     if holder == 'x' or holder == 'f' then
@@ -514,7 +514,7 @@ local function make()
     number(s, next_fence(s))
     if ended == 'x' then
       -- Whoever has the second lock, it is a part of this one.
-      if dual then s.two.along = dual.held(s) end
+      if dual and foreign then s.two.along = dual.held(s) end
       let(s)
       holder = nil
     else

@@ -5,6 +5,7 @@
 package leasehold
 
 import java.time.Duration
+import java.util.Optional
 import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
 import kotlin.time.toJavaDuration
@@ -79,11 +80,15 @@ public class BlockingClient internal constructor(
     public fun acquire(name: String, options: LockOptions = LockOptions()): BlockingLease =
         BlockingLease(checkNotNull(lock(name, options).takeBlocking(tryOnly = false)))
 
-    /** Takes a lock if it is free; null where another holds it. */
+    /**
+     * Acquires a lock if it is free, and returns an empty result if it is busy.
+     *
+     * The result is never null, because try-with-resources accepts null and would run its body without the lock.
+     */
     @JvmOverloads
     @Throws(InterruptedException::class)
-    public fun tryAcquire(name: String, options: LockOptions = LockOptions()): BlockingLease? =
-        lock(name, options).takeBlocking(tryOnly = true)?.let(::BlockingLease)
+    public fun tryAcquire(name: String, options: LockOptions = LockOptions()): Optional<BlockingLease> =
+        Optional.ofNullable(lock(name, options).takeBlocking(tryOnly = true)?.let(::BlockingLease))
 
     /** Takes a lock without blocking. Cancelling the future gives up the attempt, and so does its `orTimeout`. */
     @JvmOverloads
@@ -124,10 +129,10 @@ public class BlockingClient internal constructor(
     public fun acquireAll(locks: Iterable<Lock>): BlockingLeases =
         acquireAll(Several(client.native, locks))
 
-    /** Takes several locks if all of them are free; null where one is held by another. */
+    /** Acquires several locks if all are free, and returns an empty result otherwise. */
     @Throws(InterruptedException::class)
-    public fun tryAcquireAll(locks: Iterable<Lock>): BlockingLeases? =
-        Several(client.native, locks).takeBlocking(tryOnly = true)?.let(::BlockingLeases)
+    public fun tryAcquireAll(locks: Iterable<Lock>): Optional<BlockingLeases> =
+        Optional.ofNullable(Several(client.native, locks).takeBlocking(tryOnly = true)?.let(::BlockingLeases))
 
     /** Takes each of several locks that is free now, in one request; see [Client.tryEach]. */
     @Throws(InterruptedException::class)
@@ -193,8 +198,8 @@ public class BlockingClient internal constructor(
     /** Ends tenures from outside; see [Client.evict]. */
     @JvmOverloads
     @Throws(InterruptedException::class)
-    public fun evict(name: String, why: String, fence: Long? = null): Long? =
-        client.ended(finishBlocking(client.evicting(name, why, fence), name))
+    public fun evict(name: String, why: String, fence: Long? = null, foreign: Boolean = false): Long? =
+        client.ended(finishBlocking(client.evicting(name, why, fence, foreign), name))
 
     /** Asks whoever holds a lock to give it back; see [Client.askBack]. */
     @JvmOverloads
@@ -317,7 +322,7 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
         lease.check(minRemaining.toKotlinDuration())
     }
 
-    /** Changes the lease's length and renews it now; see [Lease.extend]. */
+    /** Renews the lease now with a new ttl; see [Lease.extend]. */
     @Throws(InterruptedException::class)
     public fun extend(ttl: Duration) {
         finishBlocking(lease.extending(ttl.toKotlinDuration()), name)

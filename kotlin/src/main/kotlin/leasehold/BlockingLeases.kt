@@ -47,7 +47,7 @@ public class BlockingLeases internal constructor(internal val leases: Leases) :
         leases.check(minRemaining.toKotlinDuration())
     }
 
-    /** Changes the length of each and renews it now; see [Lease.extend]. */
+    /** Renews each lease now with a new ttl; see [Lease.extend]. */
     @Throws(InterruptedException::class)
     public fun extend(ttl: Duration) {
         finishBlocking(leases.all.extending(ttl.toKotlinDuration()), leases.all.name)

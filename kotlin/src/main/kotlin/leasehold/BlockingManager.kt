@@ -1,6 +1,7 @@
 package leasehold
 
 import java.time.Duration
+import java.util.Optional
 import kotlin.time.toKotlinDuration
 
 /** Locks by name, by calls that block; from [Manager.blocking]. */
@@ -25,9 +26,10 @@ public class BlockingManager internal constructor(
     @Throws(InterruptedException::class)
     public fun acquire(lock: Lock): BlockingLease = BlockingLease(checkNotNull(lock.takeBlocking(tryOnly = false)))
 
-    /** Takes [lock] if it is free; null where another holds it. */
+    /** Acquires [lock] if it is free, and returns an empty result if it is busy. */
     @Throws(InterruptedException::class)
-    public fun tryAcquire(lock: Lock): BlockingLease? = lock.takeBlocking(tryOnly = true)?.let(::BlockingLease)
+    public fun tryAcquire(lock: Lock): Optional<BlockingLease> =
+        Optional.ofNullable(lock.takeBlocking(tryOnly = true)?.let(::BlockingLease))
 
     /** Runs [body] under [lock] and gives it back; see [BlockingClient.withLock]. */
     @Throws(Exception::class)
@@ -68,8 +70,8 @@ public class BlockingManager internal constructor(
     /** Ends tenures from outside, where that is permitted; see [Manager.evict]. */
     @JvmOverloads
     @Throws(InterruptedException::class)
-    public fun evict(name: String, why: String, fence: Long? = null): Long? =
-        manager.ended(finishBlocking(manager.evicting(name, why, fence), name))
+    public fun evict(name: String, why: String, fence: Long? = null, foreign: Boolean = false): Long? =
+        manager.ended(finishBlocking(manager.evicting(name, why, fence, foreign), name))
 
     /** Takes a lock away; see [Manager.revoke]. */
     @JvmOverloads

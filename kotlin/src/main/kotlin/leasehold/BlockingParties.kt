@@ -2,6 +2,7 @@
 package leasehold
 
 import java.time.Duration
+import java.util.Optional
 import kotlin.time.toKotlinDuration
 
 private val FOR_EVER = kotlin.time.Duration.INFINITE
@@ -21,15 +22,15 @@ public class BlockingElection internal constructor(private val election: Electio
     @Throws(InterruptedException::class)
     public fun campaign(value: String = ""): BlockingLeadership = campaign(bytes(value))
 
-    /** Takes the lead if nobody has it; null where another leads. */
+    /** Becomes the leader if there is none, and returns an empty result otherwise. */
     @Throws(InterruptedException::class)
-    public fun tryCampaign(value: ByteArray): BlockingLeadership? =
-        election.takeBlocking(value, tryOnly = true)?.let(::BlockingLeadership)
+    public fun tryCampaign(value: ByteArray): Optional<BlockingLeadership> =
+        Optional.ofNullable(election.takeBlocking(value, tryOnly = true)?.let(::BlockingLeadership))
 
     /** The same with text as the value. */
     @JvmOverloads
     @Throws(InterruptedException::class)
-    public fun tryCampaign(value: String = ""): BlockingLeadership? = tryCampaign(bytes(value))
+    public fun tryCampaign(value: String = ""): Optional<BlockingLeadership> = tryCampaign(bytes(value))
 
     /** Runs [body] while it leads, and resigns; as [BlockingClient.withLock]. */
     @Throws(Exception::class)

@@ -194,9 +194,12 @@ public class Client internal constructor(internal val native: NativeClient) {
      * Ends the tenures of a lock from outside, or only that which has this [fence]. Returns the fence of the
      * first that was ended, or null where nobody held it so. A holder is told ([LostReason.REVOKED]) at its
      * next renewal; until then only the fence keeps it from harm; [askBack] asks it first. [why] is for the audit.
+     *
+     * On Redis, a key that leasehold did not write throws [InvalidInputException], because it may hold application
+     * data. If it is another library's lock, set [foreign] to delete it.
      */
-    public suspend fun evict(name: String, why: String, fence: Long? = null): Long? =
-        ended(finish(evicting(name, why, fence), name))
+    public suspend fun evict(name: String, why: String, fence: Long? = null, foreign: Boolean = false): Long? =
+        ended(finish(evicting(name, why, fence, foreign), name))
 
     /**
      * Asks whoever holds a lock, or only who holds it with this [fence], to give it back, and waits at most
@@ -227,10 +230,11 @@ public class Client internal constructor(internal val native: NativeClient) {
 
     internal fun inspecting(name: String) = native.inspect(text("the lock name", name))
 
-    internal fun evicting(name: String, why: String, fence: Long?) = native.evict(
+    internal fun evicting(name: String, why: String, fence: Long?, foreign: Boolean) = native.evict(
         text("the lock name", name),
         fence(fence),
         text("why", why),
+        foreign,
     )
 
     internal fun asking(name: String, why: String, grace: Duration, fence: Long?) =

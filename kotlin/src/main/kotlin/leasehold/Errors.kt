@@ -79,6 +79,10 @@ public class StoreFailedException internal constructor(message: String, details:
 public class ForkedException internal constructor(message: String, details: Details) :
     LockLostException(message, details, "FORKED")
 
+/** The store no longer has the state of a latch, barrier or election, so its outcome is unknown. */
+public class StateLostException internal constructor(message: String, details: Details) :
+    LockException(message, "STATE_LOST", false, details)
+
 /** The client was shut down: make a new one. */
 public class ShutDownException internal constructor(message: String, details: Details) :
     LockException(message, "SHUT_DOWN", false, details)
@@ -98,6 +102,7 @@ internal val BY_CODE: Map<String, (String, Details) -> LockException> = mapOf(
     "LOCK_LOST" to { message, details -> LockLostException(message, details) },
     "STORE_UNAVAILABLE" to ::StoreUnavailableException,
     "STORE_FAILED" to ::StoreFailedException,
+    "STATE_LOST" to ::StateLostException,
     "FORKED" to ::ForkedException,
     "SHUT_DOWN" to ::ShutDownException,
     "INTERNAL" to ::InternalException,

@@ -35,8 +35,7 @@ private val AWAITED: MutableSet<Pair<Any, Lease>> = ConcurrentHashMap.newKeySet(
  * once even after the whole process was paused. What is done under the lock should carry the [fence] to
  * where it takes effect.
  *
- * A lease that is forgotten is given back when it is collected, with a warning; not while it has a callback of
- * [onLost] or [onAskedBack].
+ * Garbage collection never releases a lease: an unreachable one stays held and renewed, and a warning is logged.
  */
 public open class Lease internal constructor(
     /** The lock's name. */
@@ -167,7 +166,8 @@ public open class Lease internal constructor(
     }
 
     /**
-     * Changes the lease's length to [ttl] and renews it now; also for a fixed term.
+     * Renews the lease now for [ttl], and uses that ttl for later renewals. This also works for a non-renewing
+     * lease. It never shortens the current deadline.
      *
      * @throws LockLostException where it is over.
      * @throws InvalidInputException for a ttl out of bounds.
@@ -301,7 +301,7 @@ public open class Lease internal constructor(
         lostReason?.let { end.complete(LeaseEvent.Lost(it)) }
     }
 
-    /** Ends the listening, and gives back what nobody can release any more, if this [owns] it. */
+    /** Stops listening for the loss, and warns if this [owns] a lease that can no longer be released. */
     private class Forgotten(
         private val name: String,
         private val attempt: Attempt,
@@ -318,8 +318,11 @@ public open class Lease internal constructor(
             listener?.let { Post.forget(it) }
             // Of several also those that are left, where some were given back alone.
             if (owns && !over && attempt.each().any { it.isHeld() }) {
-                attempt.cancel()
-                LOG.log(System.Logger.Level.WARNING, "the lease of lock ${shown(name)} was never released")
+                LOG.log(
+                    System.Logger.Level.WARNING,
+                    "the lease of lock ${shown(name)} is unreachable but was never released; " +
+                        "the lock stays held until maxHold or the end of the process",
+                )
             }
         }
     }

@@ -54,7 +54,7 @@ public class Leases internal constructor(names: List<String>, attempt: Attempt) 
         all.check(minRemaining)
     }
 
-    /** Changes the length of each to [ttl] and renews it now, one after the other; see [Lease.extend]. */
+    /** Calls [Lease.extend] on each lease in turn. */
     public suspend fun extend(ttl: Duration) {
         all.extend(ttl)
     }

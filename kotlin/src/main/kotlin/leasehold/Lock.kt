@@ -85,9 +85,8 @@ public class Lock internal constructor(
      * Takes the lock; release the lease yourself, in `finally`, or use [withLock].
      *
      * If the caller is cancelled meanwhile, nothing is left behind: neither a place in the queue nor a
-     * lock that was granted too late to be told. A lease that this returned and that the caller then
-     * drops (`withTimeout { acquire() }` may, at the last moment; use `wait` instead) is given back
-     * when it is collected.
+     * lock that was granted too late to be told. Limit the wait with `wait`, not with
+     * `withTimeout { acquire() }`: that can discard a lease that was already returned, which then stays held.
      *
      * @throws LockTimeoutException where the wait ran out.
      * @throws InvalidInputException for a wrong name or option.

@@ -122,8 +122,8 @@ public class Manager private constructor(private val native: NativeManager) {
      *
      * @throws UnsupportedException where the configuration does not permit it.
      */
-    public suspend fun evict(name: String, why: String, fence: Long? = null): Long? =
-        ended(finish(evicting(name, why, fence), name))
+    public suspend fun evict(name: String, why: String, fence: Long? = null, foreign: Boolean = false): Long? =
+        ended(finish(evicting(name, why, fence, foreign), name))
 
     /**
      * Takes a lock away: asks for it back first, and ends those tenures that are not given back within [grace],
@@ -180,8 +180,8 @@ public class Manager private constructor(private val native: NativeManager) {
     internal fun asking(name: String, why: String, grace: Duration, fence: Long?) =
         native.askBack(text("the lock name", name), text("why", why), seconds("grace", grace), fence(fence))
 
-    internal fun evicting(name: String, why: String, fence: Long?) =
-        native.evict(text("the lock name", name), fence(fence), text("why", why))
+    internal fun evicting(name: String, why: String, fence: Long?, foreign: Boolean) =
+        native.evict(text("the lock name", name), fence(fence), text("why", why), foreign)
 
     internal fun ended(value: Value): Long? = (value as Value.Ended).fence?.toLong()
 

@@ -130,7 +130,6 @@ private fun open(file: String = System.getProperty(OVERRIDE)) {
     try {
         // Of another version that a class loader before this one loaded, no function may be called.
         uniffiEnsureInitialized()
-        installExit(leasehold.internal.Process())
     } catch (error: LinkageError) {
         throw unloadable(file, error)
     }

@@ -27,7 +27,7 @@ import org.junit.jupiter.params.provider.EnumSource
 
 /**
  * Asking for a lock back, and hearing that one is asked; permits that change. The rules are shown in
- * core/tests/manager; here it is what Kotlin makes of them.
+ * core/tests/system/manager; here it is what Kotlin makes of them.
  */
 internal class AskBackTest {
     @ParameterizedTest
@@ -125,8 +125,8 @@ internal class AskBackTest {
         val slots = LockOptions().permits(2, 2)
         blocking.acquire("s", slots).use {
             assertTrue(blocking.resize("s", 2, 3) > 0)
-            assertNotNull(blocking.tryAcquire("s", LockOptions().permits(1, 3))).use {
-                assertNull(blocking.tryAcquire("s", slots))
+            blocking.tryAcquire("s", LockOptions().permits(1, 3)).orElseThrow().use {
+                assertEquals(false, blocking.tryAcquire("s", slots).isPresent)
             }
         }
     }

@@ -4,43 +4,22 @@ import kotlin.test.assertEquals
 import kotlin.test.assertTrue
 import kotlinx.coroutines.runBlocking
 import org.junit.jupiter.api.Test
-import org.junit.jupiter.params.ParameterizedTest
-import org.junit.jupiter.params.provider.EnumSource
 
-/**
- * The end of a JVM: whatever is held or under way, it ends soon, quietly, and leaves nothing locked.
- *
- * The ttls are an hour: what is free afterwards was given back.
- */
+/** The JVM runs its shutdown hooks while other threads still work, so leasehold has none. */
 internal class ExitTest {
-    @ParameterizedTest
-    @EnumSource(names = ["SQLITE", "REDIS"])
-    fun `nothing stays locked`(store: Store) {
-        for ((way, code) in listOf("kept" to 0, "exit" to 3, "waiter" to 4, "retried" to 7, "thrown" to 1)) {
-            val url = store.url()
-            val end = run("leasehold.TestExitKt", url, way)
-            assertEquals(code, end.code, "$way: $end")
-            assertEquals(way == "thrown", "mine" in end.err, end.err)
-            runBlocking {
-                val client = Leasehold.connect(url)
-                nothingLeft(client, "a")
-                assertEquals(emptyList(), client.list())
-                client.shutdown()
-            }
-        }
+    @Test
+    fun `a request that is drained at exit keeps its lock`() {
+        val url = Store.SQLITE.url()
+        assertEquals(End(3, "held: true\n", ""), run("leasehold.TestExitKt", url, "draining"))
+        assertTrue(locked(url), "the lease is left to expire")
     }
 
     @Test
-    fun `a program may end its clients itself`() {
+    fun `an application's own hook can close the client`() {
         val url = Store.SQLITE.url()
-        val classPath = System.getProperty("java.class.path")
-        val child = java(classPath, "leasehold.TestExitKt", url, "exit", options = listOf("-Dleasehold.exit=false"))
-        val end = ended(child, "exit")
-        assertEquals(3, end.code, "$end")
-        runBlocking {
-            val client = Leasehold.connect(url)
-            assertTrue(client.isLocked("a"), "it was given back all the same")
-            client.shutdown()
-        }
+        assertEquals(End(4, "", ""), run("leasehold.TestExitKt", url, "closing"))
+        assertEquals(false, locked(url))
     }
+
+    private fun locked(url: String) = Leasehold.connect(url).run { runBlocking { isLocked("a").also { shutdown() } } }
 }

@@ -3,6 +3,8 @@ package leasehold
 import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.Executors
 import java.util.concurrent.atomic.AtomicReference
+import java.util.logging.Filter
+import java.util.logging.Logger
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
 import kotlin.test.assertIs
@@ -274,6 +276,28 @@ internal class LossTest {
         eventually("a lease that is forgotten listens no more") {
             System.gc()
             Post.listening <= before
+        }
+    }
+
+    @Test
+    fun `an unreachable lease stays held, with one warning`() = on { client, other ->
+        val warnings = ConcurrentLinkedQueue<String>()
+        val logger = Logger.getLogger("leasehold")
+        logger.filter = Filter { record -> "unreachable-" !in record.message || !warnings.add(record.message) }
+        try {
+            client.lock("unreachable-a", ttl = 1.seconds).acquire()
+            client.acquireAll(listOf("unreachable-b", "unreachable-c").map { client.lock(it) })
+            client.tryEach(listOf(client.lock("unreachable-d")))
+            eventually("the warnings") {
+                System.gc()
+                warnings.size >= 3
+            }
+            // Longer than the store keeps a lease that is not renewed.
+            assertFailsWith<LockTimeoutException> { other.lock("unreachable-a", wait = 2.seconds).acquire() }
+            assertEquals(4, other.list("unreachable-").size)
+            assertEquals(3, warnings.size)
+        } finally {
+            logger.filter = null
         }
     }
 

@@ -23,7 +23,7 @@ import kotlinx.coroutines.runBlocking
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.io.TempDir
 
-/** Locks by name from one configuration. The rules are shown in core/tests/manager. */
+/** Locks by name from one configuration. The rules are shown in core/tests/system/manager. */
 internal class ManagerTest {
     @TempDir
     lateinit var folder: Path
@@ -169,18 +169,18 @@ internal class ManagerTest {
             manager.withLock(lock) { lease ->
                 assertTrue(lease.remaining <= JavaDuration.ofSeconds(20))
                 assertEquals("said here", manager.holder("a")?.who?.note)
-                assertNull(manager.tryAcquire(manager.lock("a")))
+                assertTrue(manager.tryAcquire(manager.lock("a")).isEmpty)
                 assertEquals(ReturnState.STILL_HELD, manager.askBack("a", "now", JavaDuration.ofMillis(20)).state)
                 assertEquals(listOf("a"), manager.list().map { it.lock.name })
             }
             val slots = manager.semaphore("workers")
             manager.acquire(slots.permits(3)).use {
                 assertTrue(manager.resize(slots, 4) > 0)
-                assertNotNull(manager.tryAcquire(slots.permits())).close()
+                manager.tryAcquire(slots.permits()).orElseThrow().close()
             }
             // The options may be those that readers are asked for with.
             val prices = manager.rwlock("prices", LockOptions().shared())
-            manager.acquire(prices.write()).use { assertNull(manager.tryAcquire(prices.read())) }
+            manager.acquire(prices.write()).use { assertTrue(manager.tryAcquire(prices.read()).isEmpty) }
             assertTrue(!manager.isLocked("a"))
             assertNull(manager.evict("a", "none"))
             assertEquals(ReturnState.NOT_HELD, manager.revoke("a", "none", JavaDuration.ofMillis(20)).state)

@@ -31,7 +31,7 @@ import kotlinx.coroutines.yield
 import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
-/** Locks that are taken together. The rules are shown in core/tests/multi.rs; here it is what Kotlin makes of them. */
+/** Locks that are taken together. The rules are shown in core/tests/api/multi.rs; here it is what Kotlin makes of them. */
 internal class MultiTest {
     private val names = listOf("d", "b", "a", "c")
 
@@ -107,16 +107,6 @@ internal class MultiTest {
         assertEquals(listOf("b"), client.held())
         assertEquals(ReleaseState.RELEASED, other.release())
         assertEquals(emptyList(), client.held())
-    }
-
-    @ParameterizedTest
-    @EnumSource
-    fun `forgotten they are given back`(store: Store) = store.test { client ->
-        assertTrue(client.acquireAll(client.locks()).isHeld)
-        eventually("given back") {
-            System.gc()
-            client.list().isEmpty()
-        }
     }
 
     @ParameterizedTest

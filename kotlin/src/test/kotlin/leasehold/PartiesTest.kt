@@ -26,7 +26,7 @@ import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
 /**
- * Election, latch, barrier, and several locks each alone. The rules are shown in core/tests/parties and by the
+ * Election, latch, barrier, and several locks each alone. The rules are shown in core/tests/system/parties and by the
  * scenarios; here it is what Kotlin makes of them.
  */
 internal class PartiesTest {
@@ -193,16 +193,6 @@ internal class PartiesTest {
         assertEquals(emptyList(), client.tryEach(emptyList()))
         listOf(other, reader, c.getOrThrow()).forEach { it?.release() }
         assertEquals(emptyList(), client.list())
-    }
-
-    @ParameterizedTest
-    @EnumSource
-    fun `each alone, forgotten, is given back`(store: Store) = store.test { client ->
-        assertEquals(ReleaseState.RELEASED, client.tryEach(listOf(client.lock("a"), client.lock("b"))).first().getOrThrow()?.release())
-        eventually("given back") {
-            System.gc()
-            client.list().isEmpty()
-        }
     }
 
     @ParameterizedTest

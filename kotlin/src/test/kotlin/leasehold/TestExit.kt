@@ -9,31 +9,21 @@ import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 
 /** A program that holds locks and ends: `URL WAY`. */
-internal fun main(arguments: Array<String>) = runBlocking(Dispatchers.Default) {
+internal fun main(arguments: Array<String>): Unit = runBlocking(Dispatchers.Default) {
     val (url, way) = arguments
     val client = Leasehold.connect(url)
     when (way) {
-        "kept" -> kept += client.lock("a", ttl = 1.hours).acquire()
-        "exit" -> client.withLock("a", ttl = 1.hours) { exitProcess(3) }
-        "waiter" -> {
-            kept += client.lock("a", ttl = 1.hours).acquire()
-            launch { client.lock("a", ttl = 1.hours).acquire() }
-            queued(client, "a")
-            exitProcess(4)
-        }
-        "retried" -> {
-            kept += client.lock("a", ttl = 1.hours).acquire()
-            launch {
-                while (true) {
-                    try {
-                        kept += client.lock("a", ttl = 1.hours).acquire()
-                    } catch (_: ShutDownException) {
-                        // As a job that is begun anew.
-                    }
-                }
+        "draining" -> client.withLock("a", ttl = 1.hours) { lease ->
+            // As Spring's hook does, this one waits for a request that is still running.
+            onExit {
+                Thread.sleep(500)
+                println("held: ${lease.isHeld}")
             }
-            queued(client, "a")
-            exitProcess(7)
+            exitProcess(3)
+        }
+        "closing" -> client.withLock("a", ttl = 1.hours) {
+            onExit { client.blocking().close() }
+            exitProcess(4)
         }
         "asked" -> {
             val lease = client.lock("a", ttl = 1.hours).acquire()
@@ -49,10 +39,8 @@ internal fun main(arguments: Array<String>) = runBlocking(Dispatchers.Default) {
             // Not a coroutine's wait: it must end also where leasehold stands still.
             exitProcess(if (done.await(10, TimeUnit.SECONDS)) 5 else 6)
         }
-        "thrown" -> client.withLock("a", ttl = 1.hours) { error("mine") }
         else -> error("$way is unknown")
     }
 }
 
-/** What is never released, and never collected. */
-private val kept = mutableListOf<Lease>()
+private fun onExit(hook: () -> Unit) = Runtime.getRuntime().addShutdownHook(Thread(hook))

@@ -1,0 +1,28 @@
+//! Tests of the public API that need no server. Most of them run in virtual time.
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod adaptive;
+mod batch;
+mod cancellation;
+mod cohort;
+mod cycles;
+mod drops;
+mod endings;
+mod guards;
+mod inputs;
+mod kinds;
+mod lease;
+mod line;
+mod many;
+mod missing_state;
+mod multi;
+mod outages;
+mod parties_virtual;
+mod processes;
+mod rules;
+mod run;
+mod schedule;
+mod stalled;
+mod waiting;

@@ -1,0 +1,58 @@
+//! Tests with real servers, processes and files, in real time.
+//!
+//! They spend most of their time waiting for deadlines, so they share one binary and run
+//! concurrently. A test that needs a server that this machine lacks is reported as ignored.
+#![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
+
+#[path = "../common/mod.rs"]
+mod common;
+
+mod clock;
+mod cohort_real;
+mod disk;
+mod faces;
+mod faults;
+mod guards_sql;
+mod interop;
+mod kinds_real;
+mod manager;
+mod parties;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use leasehold_testkit::server::{OneServer, SqlFlavour};
+use libtest_mimic::Arguments;
+
+const THREADS: usize = 8;
+
+fn main() -> ExitCode {
+    if clock::run_as_child() {
+        return ExitCode::SUCCESS;
+    }
+    // Dropped when `main` returns, which stops the servers and deletes their directories.
+    let databases = SqlFlavour::ALL.map(|flavour| Arc::new(OneServer::new(flavour)));
+    let interop_table = Box::leak(Box::default());
+    let suites = [
+        ("faults", faults::trials()),
+        ("interop", interop::trials(interop_table)),
+        ("manager", manager::trials()),
+        ("parties", parties::trials()),
+        ("guards_sql", guards_sql::trials(&databases)),
+        ("disk", disk::trials()),
+        ("clock", clock::trials()),
+        ("faces", faces::trials()),
+        ("kinds_real", kinds_real::trials()),
+        ("cohort_real", cohort_real::trials()),
+    ];
+    let trials = suites
+        .into_iter()
+        .flat_map(|(suite, trials)| trials.into_iter().map(move |trial| trial.with_kind(suite)));
+    let mut arguments = Arguments::from_args();
+    arguments.test_threads.get_or_insert(THREADS);
+    let conclusion = libtest_mimic::run(&arguments, trials.collect());
+    if conclusion.num_filtered_out == 0 && conclusion.num_passed > 0 {
+        interop_table.write();
+    }
+    conclusion.exit_code()
+}
