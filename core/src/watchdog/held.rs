@@ -244,6 +244,7 @@ impl Held {
         self.renew.load(Ordering::Acquire)
     }
 
+    #[cfg(feature = "native")]
     pub(crate) fn stop_renewing(&self) {
         self.renew.store(false, Ordering::Release);
     }
