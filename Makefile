@@ -367,7 +367,6 @@ check-node: preflight-check build-node
 
 .PHONY: check-scripts
 check-scripts:
-	@scripts/mutants --check
 	@$(SUITE) run shellcheck --absent 2 -- bash -c 'found=$$(command -v shellcheck) || \
 	  { scripts/servers $(LEASEHOLD_SERVERS) shellcheck && found=$(LEASEHOLD_SERVERS)/shellcheck/bin/shellcheck; } && \
 	  { "$$found" --severity=warning $(SCRIPTS) || exit 1; }'

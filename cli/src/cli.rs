@@ -104,5 +104,5 @@ pub(crate) fn permits() -> impl TypedValueParser<Value = (u32, u32)> {
 
 /// An argument that must be a duration.
 pub(crate) fn duration() -> impl TypedValueParser<Value = std::time::Duration> {
-    text().try_map(|value| leasehold::options::duration("the duration", &value))
+    text().try_map(|value| leasehold::options::parse_duration("the duration", &value))
 }

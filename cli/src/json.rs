@@ -5,8 +5,8 @@
 
 use std::io::{self, Write};
 
-use leasehold::Profile;
-use leasehold::store::{HolderView, LockView, WaiterView};
+use leasehold::ClientInfo;
+use leasehold::store::{HolderInfo, LockInfo, WaiterInfo};
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter, Serializer};
 
@@ -75,21 +75,21 @@ struct Who<'a> {
 }
 
 impl<'a> Locks<'a> {
-    pub(crate) fn of(views: &'a [LockView]) -> Self {
+    pub(crate) fn of(views: &'a [LockInfo]) -> Self {
         Self { locks: views.iter().map(Lock::of).collect() }
     }
 }
 
 impl<'a> Lock<'a> {
-    pub(crate) fn of(view: &'a LockView) -> Self {
+    pub(crate) fn of(view: &'a LockInfo) -> Self {
         Self {
             name: view.name.as_str(),
             held: view.holder.is_some(),
             holder: view.holder.as_ref().map(Holder::of),
-            holding: view.holding,
+            holding: view.holder_count,
             others: view.others.iter().map(Holder::of).collect(),
-            waiting: view.waiting,
-            queue: view.queue.iter().map(Waiter::of).collect(),
+            waiting: view.waiter_count,
+            queue: view.waiters.iter().map(Waiter::of).collect(),
         }
     }
 }
@@ -100,8 +100,8 @@ impl<'a> Led<'a> {
             let value = std::str::from_utf8(&leader.value).ok();
             let hex = || leader.value.iter().map(|byte| format!("{byte:02x}")).collect();
             Leader {
-                fence: leader.fence,
-                who: Who::of(&leader.profile),
+                fence: leader.fencing_token,
+                who: Who::of(&leader.client_info),
                 value,
                 value_hex: if value.is_none() { Some(hex()) } else { None },
             }
@@ -111,26 +111,26 @@ impl<'a> Led<'a> {
 }
 
 impl<'a> Holder<'a> {
-    fn of(view: &'a HolderView) -> Self {
+    fn of(view: &'a HolderInfo) -> Self {
         Self {
-            fence: view.fence,
-            who: Who::of(&view.profile),
-            confirmed: !view.claimed,
-            told_ms: millis(view.told),
-            stored_ms: millis(view.stored),
+            fence: view.fencing_token,
+            who: Who::of(&view.client_info),
+            confirmed: !view.provisional,
+            told_ms: millis(view.remaining_ttl),
+            stored_ms: millis(view.store_ttl),
         }
     }
 }
 
 impl<'a> Waiter<'a> {
-    fn of(view: &'a WaiterView) -> Self {
-        Self { who: Who::of(&view.profile), alive_ms: millis(view.alive_for) }
+    fn of(view: &'a WaiterInfo) -> Self {
+        Self { who: Who::of(&view.client_info), alive_ms: millis(view.waiter_ttl) }
     }
 }
 
 impl<'a> Who<'a> {
-    fn of(profile: &'a Profile) -> Self {
-        let Profile { host, pid, language, note, .. } = profile;
+    fn of(profile: &'a ClientInfo) -> Self {
+        let ClientInfo { host, pid, language, note, .. } = profile;
         let since = crate::table::is_known(profile).then(|| crate::table::wall(profile.since_us));
         Self { host, pid: *pid, language, since, note }
     }

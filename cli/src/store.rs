@@ -46,7 +46,7 @@ fn opened(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failure
     };
     let audit = audit.map(AuditFile::open).transpose()?.map(|file| Arc::new(file) as _);
     let options = ClientOptions { language: Some("cli"), audit, ..ClientOptions::default() };
-    let client = Client::with(&url, options)?;
+    let client = Client::with_options(&url, options)?;
     if let Some(memory @ StoreUrl::Memory { .. }) = client.url() {
         return Err(Failure::new(
             code::USAGE,

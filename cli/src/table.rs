@@ -3,15 +3,15 @@
 use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
 
-use leasehold::Profile;
-use leasehold::store::LockView;
+use leasehold::ClientInfo;
+use leasehold::store::LockInfo;
 use unicode_width::UnicodeWidthStr;
 
 use crate::duration::short;
 use crate::print::word;
 
 /// One row per lock. `now_us` is the wall-clock time in microseconds since 1970.
-pub(crate) fn locks(views: &[LockView], now_us: u64) -> String {
+pub(crate) fn locks(views: &[LockInfo], now_us: u64) -> String {
     let head = ["NAME", "HOLDER", "FENCE", "HELD FOR", "LEFT", "WAITING", "NOTE"];
     let mut rows = vec![head.map(str::to_owned)];
     rows.extend(views.iter().map(|view| row(view, now_us)));
@@ -30,29 +30,29 @@ pub(crate) fn locks(views: &[LockView], now_us: u64) -> String {
     out
 }
 
-fn row(view: &LockView, now_us: u64) -> [String; 7] {
+fn row(view: &LockInfo, now_us: u64) -> [String; 7] {
     let none = || "-".to_owned();
-    let waiting = view.waiting.to_string();
+    let waiting = view.waiter_count.to_string();
     let Some(holder) = &view.holder else {
         return [word(view.name.as_str()), none(), none(), none(), none(), waiting, none()];
     };
-    let profile = &holder.profile;
+    let profile = &holder.client_info;
     [
         word(view.name.as_str()),
-        match view.holding {
+        match view.holder_count {
             0 | 1 => who(profile),
             many => format!("{} and {} more", who(profile), many - 1),
         },
-        holder.fence.to_string(),
+        holder.fencing_token.to_string(),
         if is_known(profile) { short(age(profile, now_us)) } else { none() },
-        short(holder.told),
+        short(holder.remaining_ttl),
         waiting,
         if profile.note.is_empty() { none() } else { word(&profile.note) },
     ]
 }
 
 /// One lock of `store`, in full: that it is free may be because that is the wrong one.
-pub(crate) fn lock(view: &LockView, store: &str, now_us: u64) -> String {
+pub(crate) fn lock(view: &LockInfo, store: &str, now_us: u64) -> String {
     let mut out = String::new();
     let mut say = |label: &str, value: &str| {
         // Writing to a string can't fail.
@@ -63,15 +63,15 @@ pub(crate) fn lock(view: &LockView, store: &str, now_us: u64) -> String {
     match &view.holder {
         None => say("held", "no"),
         Some(holder) => {
-            let profile = &holder.profile;
+            let profile = &holder.client_info;
             say("held by", &who(profile));
             if is_known(profile) {
                 let age = short(age(profile, now_us));
                 say("since", &format!("{} ({age} ago)", wall(profile.since_us)));
             }
-            say("fence", &holder.fence.to_string());
-            let state = if holder.claimed { ", not yet confirmed by the holder" } else { "" };
-            let (told, stored) = (short(holder.told), short(holder.stored));
+            say("fence", &holder.fencing_token.to_string());
+            let state = if holder.provisional { ", not yet confirmed by the holder" } else { "" };
+            let (told, stored) = (short(holder.remaining_ttl), short(holder.store_ttl));
             say("lease", &format!("the holder was told {told}, the store keeps {stored}{state}"));
             if !profile.note.is_empty() {
                 say("note", &word(&profile.note));
@@ -79,17 +79,17 @@ pub(crate) fn lock(view: &LockView, store: &str, now_us: u64) -> String {
         }
     }
     for other in &view.others {
-        let profile = &other.profile;
+        let profile = &other.client_info;
         let age = short(age(profile, now_us));
-        say("and by", &format!("{}, for {age}, fence {}", who(profile), other.fence));
+        say("and by", &format!("{}, for {age}, fence {}", who(profile), other.fencing_token));
     }
-    let hidden = view.holding.saturating_sub(view.others.len() as u64 + 1);
+    let hidden = view.holder_count.saturating_sub(view.others.len() as u64 + 1);
     if hidden > 0 {
         say("", &format!("and {hidden} more"));
     }
-    say("waiting", &view.waiting.to_string());
-    for (index, waiter) in view.queue.iter().enumerate() {
-        let profile = &waiter.profile;
+    say("waiting", &view.waiter_count.to_string());
+    for (index, waiter) in view.waiters.iter().enumerate() {
+        let profile = &waiter.client_info;
         let note = if profile.note.is_empty() {
             String::new()
         } else {
@@ -98,7 +98,7 @@ pub(crate) fn lock(view: &LockView, store: &str, now_us: u64) -> String {
         let age = short(age(profile, now_us));
         say("", &format!("{}. {}, for {age}{note}", index + 1, who(profile)));
     }
-    let hidden = view.waiting.saturating_sub(view.queue.len() as u64);
+    let hidden = view.waiter_count.saturating_sub(view.waiters.len() as u64);
     if hidden > 0 {
         say("", &format!("and {hidden} more"));
     }
@@ -106,19 +106,19 @@ pub(crate) fn lock(view: &LockView, store: &str, now_us: u64) -> String {
 }
 
 /// Of another library's holder nothing is written down.
-pub(crate) fn is_known(profile: &Profile) -> bool {
+pub(crate) fn is_known(profile: &ClientInfo) -> bool {
     profile.since_us > 0
 }
 
 /// Whose it is: "unknown" where another library's.
-pub(crate) fn who(profile: &Profile) -> String {
+pub(crate) fn who(profile: &ClientInfo) -> String {
     if !is_known(profile) {
         return "unknown".to_owned();
     }
     format!("{}@{}:{}", word(&profile.language), word(&profile.host), profile.pid)
 }
 
-fn age(profile: &Profile, now_us: u64) -> Duration {
+fn age(profile: &ClientInfo, now_us: u64) -> Duration {
     Duration::from_micros(now_us.saturating_sub(profile.since_us))
 }
 
@@ -133,29 +133,30 @@ pub(crate) fn wall(since_us: u64) -> String {
 #[cfg(test)]
 mod tests {
     use leasehold::Name;
-    use leasehold::store::{HolderView, Kind};
+    use leasehold::store::{HolderInfo, LockMode};
 
     use super::*;
 
     #[test]
     fn of_a_holder_that_nothing_is_known_of_nothing_is_made_up() {
-        let profile = Profile { note: "held by another library".to_owned(), ..Profile::default() };
-        let holder = HolderView {
-            kind: Kind::Exclusive,
-            fence: 0,
-            told: Duration::MAX,
-            stored: Duration::MAX,
-            claimed: false,
+        let profile =
+            ClientInfo { note: "held by another library".to_owned(), ..ClientInfo::default() };
+        let holder = HolderInfo {
+            mode: LockMode::Exclusive,
+            fencing_token: 0,
+            remaining_ttl: Duration::MAX,
+            store_ttl: Duration::MAX,
+            provisional: false,
             owner: None,
-            profile: profile.into(),
+            client_info: profile.into(),
         };
-        let view = LockView {
+        let view = LockInfo {
             name: Name::new("x").unwrap(),
             holder: Some(holder),
             others: Vec::new(),
-            holding: 1,
-            queue: Vec::new(),
-            waiting: 0,
+            holder_count: 1,
+            waiters: Vec::new(),
+            waiter_count: 0,
         };
         let row =
             "x     unknown  0      -         for ever  0        \"held by another library\"\n";

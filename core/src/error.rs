@@ -88,7 +88,7 @@ impl ErrorKind {
 
     /// Whether the same call may succeed later with nothing changed.
     #[must_use]
-    pub const fn retryable(self) -> bool {
+    pub const fn is_retryable(self) -> bool {
         matches!(self, Self::Timeout | Self::QueueFull | Self::Cancelled | Self::StoreUnavailable)
     }
 }
@@ -115,7 +115,7 @@ impl Error {
 
     /// A wrong input.
     #[must_use]
-    pub fn invalid(message: impl Into<String>) -> Self {
+    pub fn invalid_input(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::InvalidInput, message)
     }
 
@@ -149,18 +149,18 @@ impl Error {
 
     /// The same error, of a store that did nothing and may do it in a moment, though it should be mended: its memory
     /// is full. No wait ends for that.
-    pub(crate) fn that_may_pass(mut self) -> Self {
+    pub(crate) fn transient(mut self) -> Self {
         self.0.passes = true;
         self
     }
 
-    pub(crate) fn may_pass(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         self.0.passes
     }
 
     /// The same error, with what caused it.
     #[must_use]
-    pub fn caused_by(mut self, cause: impl Into<Cause>) -> Self {
+    pub fn with_source(mut self, cause: impl Into<Cause>) -> Self {
         self.0.cause = Some(cause.into());
         self
     }

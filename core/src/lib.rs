@@ -6,7 +6,7 @@
 //! ```
 //! # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
 //! let client = leasehold::Client::connect("memory://")?;
-//! let total = client.lock("invoice:42").run(async |lease| {
+//! let total = client.lock("invoice:42").with_lock(async |lease| {
 //!     assert!(lease.is_held());
 //!     41 + 1
 //! }).await?;
@@ -14,17 +14,17 @@
 //! # Ok(()) }) }
 //! ```
 
+mod acquire;
 mod client;
 mod error;
-pub mod guard;
-mod kinds;
+pub mod fencing;
 mod lease;
-pub mod lock;
+mod locks;
 mod lost_reason;
 #[cfg(feature = "manager")]
 pub mod manager;
 mod name;
-mod observe;
+mod observability;
 pub mod options;
 mod owner;
 mod recipes;
@@ -32,27 +32,27 @@ pub mod runtime;
 pub mod store;
 pub mod sys;
 mod url;
-mod wait;
 pub mod watchdog;
 
+pub use acquire::DeadlockStats;
 pub use client::{Client, ClientOptions};
 #[cfg(feature = "sqlite")]
-pub use client::{default_url, local_url};
+pub use client::{default_sqlite_url, default_url};
 pub use error::{Error, ErrorKind, Result};
-pub use kinds::{
-    AskBack, AskedBack, Barrier, Campaign, Election, Inside, Latch, Leader, Leadership, Leases,
-    Lock, LockAll, Observer, Returned, RwLock, Semaphore,
-};
-pub use lease::{Lease, Release};
+pub use lease::{Lease, ReleaseStatus};
+pub use locks::{Lock, MultiLease, MultiLock, RwLock, Semaphore};
 pub use lost_reason::LostReason;
 pub use name::Name;
 #[cfg(feature = "native")]
-pub use observe::AuditFile;
-pub use observe::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
-pub use options::{LockOptions, Order, Patience};
-pub use owner::{Owner, Profile};
-pub use recipes::{AdaptiveTtl, Batcher, Choice};
+pub use observability::AuditFile;
+pub use observability::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
+pub use options::{LockOptions, Order, WaitTimeout};
+pub use owner::{ClientInfo, Owner};
+pub use recipes::{
+    AdaptiveTtl, BarrierGuard, Batcher, Campaign, CountDownLatch, DoubleBarrier, Election, Leader,
+    LeaderObserver, Leadership, ReleaseRequest, RequestReleaseOptions, RequestReleaseResult,
+    TtlEstimate,
+};
 #[cfg(feature = "native")]
 pub use runtime::block_on;
 pub use url::StoreUrl;
-pub use wait::Deadlocks;

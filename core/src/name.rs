@@ -29,13 +29,13 @@ impl Name {
     pub fn new(name: impl AsRef<str>) -> Result<Self> {
         let name = name.as_ref();
         match name.len() {
-            0 => {
-                Err(Error::invalid("the lock name is empty: 1 to 1,024 bytes of UTF-8 are needed"))
-            }
+            0 => Err(Error::invalid_input(
+                "the lock name is empty: 1 to 1,024 bytes of UTF-8 are needed",
+            )),
             1..=Self::MAX_BYTES => Ok(Self(name.into())),
-            long => Err(Error::invalid(format!(
+            long => Err(Error::invalid_input(format!(
                 "the lock name {} has {long} bytes: 1 to 1,024 bytes of UTF-8 are allowed",
-                shown(name)
+                quote_truncated(name)
             ))),
         }
     }
@@ -44,7 +44,7 @@ impl Name {
     pub(crate) fn from_caller(name: impl AsRef<str>) -> Result<Self> {
         let name = Self::new(name)?;
         if name.0.starts_with(Self::RESERVED_PREFIX) {
-            return Err(Error::invalid(format!(
+            return Err(Error::invalid_input(format!(
                 "the name {name} starts with {:?}, which is reserved for internal records; choose \
                  another name",
                 Self::RESERVED_PREFIX
@@ -63,7 +63,7 @@ impl Name {
 /// `text` in quotes, with control characters escaped (a terminal must not obey a lock's name) and
 /// the middle of a long one left out.
 #[must_use]
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn quote_truncated(text: &str) -> String {
     const KEEP: usize = 60;
     let mut chars = text.chars();
     let start: String = chars.by_ref().take(KEEP).collect();
@@ -73,7 +73,7 @@ pub(crate) fn shown(text: &str) -> String {
 
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&shown(&self.0))
+        f.write_str(&quote_truncated(&self.0))
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::store::{Company, Wait};
-use crate::sys::{BootTime, Sys};
-use crate::{Error, Owner, Profile, Result};
+use crate::store::{Company, QueueOptions};
+use crate::sys::{BootTime, Env};
+use crate::{ClientInfo, Error, Owner, Result};
 
 /// The shortest lease: below it the clock margins eat the lease.
 pub const MIN_TTL: Duration = Duration::from_millis(10);
@@ -15,40 +15,40 @@ pub const MAX_WAIT: Duration = Duration::from_secs(365 * 24 * 3600);
 /// The ttl of a lock that names none.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(30);
 /// How often a waiter repeats its ask.
-pub const HEARTBEAT: Duration = Duration::from_secs(1);
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// A waiter that has not repeated its ask for this long is dead.
-pub const ALIVE_FOR: Duration = Duration::from_millis(2500);
+pub const WAITER_TTL: Duration = Duration::from_millis(2500);
 /// How long a waiter has to confirm a hand-off.
-pub const CLAIM: Duration = Duration::from_millis(1500);
+pub const HANDOFF_TTL: Duration = Duration::from_millis(1500);
 /// The longest queue that is joined, unless the options name another number.
-pub const MAX_QUEUE: u32 = 10_000;
+pub const DEFAULT_MAX_WAITERS: u32 = 10_000;
 /// How many owners the search for deadlocks follows, unless a client names another number.
-pub const MAX_DEPTH: u32 = 64;
+pub const DEFAULT_DEADLOCK_SEARCH_DEPTH: u32 = 64;
 /// How long one request may stay unanswered. One that waits for a lock: how long the store may answer none of its
 /// client's.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an ended attempt refuses a request of its own that is still on its way.
-pub const TOMBSTONE: Duration = Duration::from_secs(10);
+pub const TOMBSTONE_TTL: Duration = Duration::from_secs(10);
 
 /// How long to wait for a lock that another holds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Patience {
+pub enum WaitTimeout {
     /// Until it is granted.
     #[default]
-    Forever,
+    Unbounded,
     /// At most this long.
-    AtMost(Duration),
+    After(Duration),
     /// Not at all: no place in the queue is taken.
-    None,
+    NoWait,
 }
 
-impl Patience {
+impl WaitTimeout {
     /// When a wait that begins now is over. Who doesn't wait has to ask, too.
-    pub(crate) fn until(self, sys: &Sys) -> BootTime {
+    pub(crate) fn until(self, env: &Env) -> BootTime {
         match self {
-            Self::Forever => BootTime::NEVER,
-            Self::AtMost(span) => sys.now() + span,
-            Self::None => sys.now() + REQUEST_TIMEOUT,
+            Self::Unbounded => BootTime::NEVER,
+            Self::After(span) => env.now() + span,
+            Self::NoWait => env.now() + REQUEST_TIMEOUT,
         }
     }
 }
@@ -79,7 +79,9 @@ impl Order {
         match word {
             "fifo" => Ok(Self::Fifo),
             "throughput" => Ok(Self::Throughput),
-            _ => Err(Error::invalid(format!("order is {word:?}: fifo or throughput is needed"))),
+            _ => Err(Error::invalid_input(format!(
+                "order is {word:?}: fifo or throughput is needed"
+            ))),
         }
     }
 }
@@ -90,7 +92,7 @@ pub struct LockOptions {
     /// How long the lease lasts without a renewal. Default 30 s; 10 ms to 365 days.
     pub ttl: Duration,
     /// How long to wait. Default: for ever.
-    pub wait: Patience,
+    pub wait: WaitTimeout,
     /// Whether the watchdog renews the lease at a third of its ttl. Default true; false gives a
     /// fixed term.
     pub renew: bool,
@@ -115,14 +117,14 @@ impl Default for LockOptions {
     fn default() -> Self {
         Self {
             ttl: DEFAULT_TTL,
-            wait: Patience::Forever,
+            wait: WaitTimeout::Unbounded,
             renew: true,
             max_hold: None,
             owner: None,
             note: String::new(),
             priority: 0,
             deadlock_priority: None,
-            max_queue: MAX_QUEUE,
+            max_queue: DEFAULT_MAX_WAITERS,
             order: Order::Fifo,
         }
     }
@@ -133,25 +135,27 @@ impl LockOptions {
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the option and its value.
-    pub fn check(&self) -> Result<()> {
-        check_ttl(self.ttl)?;
-        if let Patience::AtMost(wait) = self.wait
+    pub fn validate(&self) -> Result<()> {
+        validate_ttl(self.ttl)?;
+        if let WaitTimeout::After(wait) = self.wait
             && wait > MAX_WAIT
         {
-            return Err(Error::invalid(format!("wait is {wait:?}: at most 365 days are allowed")));
+            return Err(Error::invalid_input(format!(
+                "wait is {wait:?}: at most 365 days are allowed"
+            )));
         }
         if let Some(limit) = self.max_hold
             && !(MIN_TTL..=MAX_TTL).contains(&limit)
         {
-            return Err(Error::invalid(format!(
+            return Err(Error::invalid_input(format!(
                 "max_hold is {limit:?}: 10 ms to 365 days are allowed"
             )));
         }
-        if self.note.len() > Profile::MAX_NOTE {
-            return Err(Error::invalid(format!(
+        if self.note.len() > ClientInfo::MAX_NOTE {
+            return Err(Error::invalid_input(format!(
                 "the note has {} bytes: at most {} are allowed",
                 self.note.len(),
-                Profile::MAX_NOTE
+                ClientInfo::MAX_NOTE
             )));
         }
         Ok(())
@@ -159,14 +163,14 @@ impl LockOptions {
 
     /// How the store's queue is joined.
     #[must_use]
-    pub(crate) fn queueing(&self) -> Option<Wait> {
-        (self.wait != Patience::None).then_some(Wait {
-            alive_for: ALIVE_FOR,
-            claim: CLAIM,
-            heartbeat: HEARTBEAT,
+    pub(crate) fn queueing(&self) -> Option<QueueOptions> {
+        (self.wait != WaitTimeout::NoWait).then_some(QueueOptions {
+            waiter_ttl: WAITER_TTL,
+            handoff_ttl: HANDOFF_TTL,
+            heartbeat_interval: HEARTBEAT_INTERVAL,
             max_queue: self.max_queue,
             priority: self.priority,
-            fences: 1,
+            token_count: 1,
             company: Company::None,
         })
     }
@@ -176,25 +180,25 @@ impl LockOptions {
 ///
 /// # Errors
 /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the value.
-pub fn check_ttl(ttl: Duration) -> Result<()> {
+pub fn validate_ttl(ttl: Duration) -> Result<()> {
     if (MIN_TTL..=MAX_TTL).contains(&ttl) {
         return Ok(());
     }
-    Err(Error::invalid(format!("ttl is {ttl:?}: 10 ms to 365 days are allowed")))
+    Err(Error::invalid_input(format!("ttl is {ttl:?}: 10 ms to 365 days are allowed")))
 }
 
 /// Checks how deep a client searches for deadlocks.
-pub(crate) fn check_depth(depth: u32) -> Result<u32> {
+pub(crate) fn validate_depth(depth: u32) -> Result<u32> {
     if (1..=10_000).contains(&depth) {
         return Ok(depth);
     }
-    Err(Error::invalid(format!("deadlock_depth is {depth}: 1 to 10,000 are allowed")))
+    Err(Error::invalid_input(format!("deadlock_depth is {depth}: 1 to 10,000 are allowed")))
 }
 
 /// What a store keeps beyond the ttl that the holder is told: 10 % of it, at least 500 ms. It is
 /// the lock-delay of Chubby (Burrows, OSDI 2006) without help from the server.
 #[must_use]
-pub fn grace(ttl: Duration) -> Duration {
+pub fn lock_delay(ttl: Duration) -> Duration {
     (ttl / 10).max(Duration::from_millis(500))
 }
 
@@ -203,14 +207,15 @@ pub fn grace(ttl: Duration) -> Duration {
 /// # Errors
 /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for NaN, infinite, negative and too large,
 /// naming `what` and the value.
-pub fn seconds(what: &str, value: f64) -> Result<Duration> {
+pub fn duration_from_secs(what: &str, value: f64) -> Result<Duration> {
     if !value.is_finite() || value < 0.0 {
-        return Err(Error::invalid(format!(
+        return Err(Error::invalid_input(format!(
             "{what} is {value}: a number of seconds, zero or more, is needed"
         )));
     }
-    Duration::try_from_secs_f64(value)
-        .map_err(|cause| Error::invalid(format!("{what} is {value} seconds")).caused_by(cause))
+    Duration::try_from_secs_f64(value).map_err(|cause| {
+        Error::invalid_input(format!("{what} is {value} seconds")).with_source(cause)
+    })
 }
 
 /// A duration as people write it: `30s`, `500ms`, `1h 5m`; a bare number means seconds.
@@ -218,14 +223,17 @@ pub fn seconds(what: &str, value: f64) -> Result<Duration> {
 /// # Errors
 /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for what is none, naming `what` and the text.
 #[cfg(feature = "manager")]
-pub fn duration(what: &str, text: &str) -> Result<Duration> {
+pub fn parse_duration(what: &str, text: &str) -> Result<Duration> {
     let trimmed = text.trim();
     if let Ok(number) = trimmed.parse::<f64>() {
-        return seconds(what, number);
+        return duration_from_secs(what, number);
     }
     humantime::parse_duration(trimmed).map_err(|cause| {
         let how = "write 30s, 500ms, 1h 5m, or a number of seconds";
-        Error::invalid(format!("{what} is {}: {cause} ({how})", crate::name::shown(text)))
+        Error::invalid_input(format!(
+            "{what} is {}: {cause} ({how})",
+            crate::name::quote_truncated(text)
+        ))
     })
 }
 
@@ -235,18 +243,18 @@ mod tests {
 
     #[test]
     fn a_number_that_is_no_duration_is_named() {
-        for (value, shown) in [
+        for (value, quote_truncated) in [
             (-1.0, "-1"),
             (f64::NAN, "NaN"),
             (f64::INFINITY, "inf"),
             (f64::NEG_INFINITY, "-inf"),
             (1e300, "1000"),
         ] {
-            let error = seconds("ttl", value).unwrap_err();
+            let error = duration_from_secs("ttl", value).unwrap_err();
             assert_eq!(error.kind(), crate::ErrorKind::InvalidInput);
-            assert!(error.message().starts_with(&format!("ttl is {shown}")), "{error}");
+            assert!(error.message().starts_with(&format!("ttl is {quote_truncated}")), "{error}");
         }
-        assert_eq!(seconds("ttl", 1.5).unwrap(), Duration::from_millis(1500));
+        assert_eq!(duration_from_secs("ttl", 1.5).unwrap(), Duration::from_millis(1500));
     }
 
     #[test]
@@ -271,10 +279,14 @@ mod tests {
             ("1h 5m", 3_900_000),
             ("1e3", 1_000_000),
         ] {
-            assert_eq!(duration("wait", text).unwrap(), Duration::from_millis(millis), "{text}");
+            assert_eq!(
+                parse_duration("wait", text).unwrap(),
+                Duration::from_millis(millis),
+                "{text}"
+            );
         }
         for text in ["", "-5", "-5s", "nan", "inf", "1e400", "ten", "5 parsecs", "1e20", "5s5"] {
-            let error = duration("wait", text).unwrap_err();
+            let error = parse_duration("wait", text).unwrap_err();
             assert!(error.message().starts_with("wait is "), "{text}: {error}");
         }
     }
@@ -283,12 +295,14 @@ mod tests {
     #[test]
     fn a_ttl_is_in_bounds_or_refused() {
         for ttl in [Duration::ZERO, Duration::from_millis(9), MAX_TTL * 2, Duration::MAX] {
-            let error = check_ttl(ttl).unwrap_err();
+            let error = validate_ttl(ttl).unwrap_err();
             assert!(error.message().contains(&format!("{ttl:?}")), "{error}");
         }
         for ttl in [MIN_TTL, Duration::from_millis(999), MAX_TTL] {
-            check_ttl(ttl).unwrap();
+            validate_ttl(ttl).unwrap();
         }
-        assert!(seconds("ttl", 9_223_372_036_854_775_808.0).and_then(check_ttl).is_err());
+        assert!(
+            duration_from_secs("ttl", 9_223_372_036_854_775_808.0).and_then(validate_ttl).is_err()
+        );
     }
 }

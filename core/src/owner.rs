@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::LockOptions;
-use crate::sys::Moment;
+use crate::sys::Timestamp;
 
 /// An explicit identity, shared by all locks of one unit of work. Re-entry and deadlock detection
 /// go by it, never by thread, task or inherited context.
@@ -35,7 +35,7 @@ impl fmt::Debug for Owner {
 /// What a person sees of a holder or waiter. Plain data kept in the store beside the tenure.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Profile {
+pub struct ClientInfo {
     /// The host's name.
     pub host: String,
     /// The process id.
@@ -54,16 +54,16 @@ pub struct Profile {
 
 /// What is the same in all profiles of one client.
 #[derive(Default)]
-pub(crate) struct Who {
+pub(crate) struct ProcessInfo {
     pub(crate) host: String,
     pub(crate) pid: u32,
     pub(crate) language: &'static str,
 }
 
-impl Who {
+impl ProcessInfo {
     /// What people see of an attempt that begins at `now`.
-    pub(crate) fn profile(&self, now: Moment, options: &LockOptions) -> Profile {
-        Profile {
+    pub(crate) fn client_info(&self, now: Timestamp, options: &LockOptions) -> ClientInfo {
+        ClientInfo {
             host: self.host.clone(),
             pid: self.pid,
             language: self.language.to_owned(),
@@ -74,7 +74,7 @@ impl Who {
     }
 }
 
-impl Profile {
+impl ClientInfo {
     /// The longest note, in bytes.
     pub const MAX_NOTE: usize = 256;
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-use crate::name::shown;
+use crate::name::quote_truncated;
 use crate::store::redis::RedisUrl;
 use crate::{Error, ErrorKind, Result};
 
@@ -46,15 +46,15 @@ impl StoreUrl {
             Some((scheme, _)) if PLANNED.contains(&scheme) => Err(planned(text, scheme)),
             // Without the slashes, the text before the colon may be a user name.
             Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
-                Err(Error::invalid(format!(
+                Err(Error::invalid_input(format!(
                     "unknown scheme {} in the store URL {}: this version has memory, sqlite and redis",
-                    shown(scheme),
-                    shown(&redacted(text))
+                    quote_truncated(scheme),
+                    quote_truncated(&redacted(text))
                 )))
             }
-            _ => Err(Error::invalid(format!(
+            _ => Err(Error::invalid_input(format!(
                 "{} is not a store URL: it has no scheme, as in redis://host or sqlite:///path",
-                shown(&redacted(text))
+                quote_truncated(&redacted(text))
             ))),
         }
     }
@@ -62,16 +62,16 @@ impl StoreUrl {
 
 fn memory(text: &str, rest: &str) -> Result<StoreUrl> {
     let Some(name) = rest.strip_prefix("//") else {
-        return Err(Error::invalid(format!(
+        return Err(Error::invalid_input(format!(
             "{}: write memory:// or memory://name",
-            shown(&redacted(text))
+            quote_truncated(&redacted(text))
         )));
     };
     let odd = |c: char| !(c.is_ascii_alphanumeric() || "-_.".contains(c));
     if name.contains(odd) {
-        return Err(Error::invalid(format!(
+        return Err(Error::invalid_input(format!(
             "the memory store's name in {} may have letters, digits, '-', '_' and '.' only",
-            shown(&redacted(text))
+            quote_truncated(&redacted(text))
         )));
     }
     Ok(StoreUrl::Memory { name: (!name.is_empty()).then(|| name.to_owned()) })
@@ -79,7 +79,8 @@ fn memory(text: &str, rest: &str) -> Result<StoreUrl> {
 
 /// The path is taken after percent-decoding, so that any file name can be written.
 fn sqlite(text: &str, rest: &str) -> Result<StoreUrl> {
-    let wrong = |what: &str| Error::invalid(format!("{}: {what}", shown(&redacted(text))));
+    let wrong =
+        |what: &str| Error::invalid_input(format!("{}: {what}", quote_truncated(&redacted(text))));
     let path = match rest.strip_prefix("//") {
         Some(absolute) if absolute.starts_with('/') => absolute,
         Some("") => return Err(wrong("the database path is missing")),
@@ -126,16 +127,17 @@ fn authority(text: &str) -> Result<url::Url> {
         } else {
             ""
         };
-        Error::invalid(format!("{} {problem}{hint}", shown(&redacted(text))))
+        Error::invalid_input(format!("{} {problem}{hint}", quote_truncated(&redacted(text))))
     };
     match url::Url::parse(text) {
-        Err(cause) => Err(invalid("is not a URL").caused_by(cause)),
+        Err(cause) => Err(invalid("is not a URL").with_source(cause)),
         // An unescaped delimiter ends the authority early. Parts of the password would then be taken
         // for the host, path or query, and be shown in later messages.
         Ok(url) if url[url::Position::BeforePath..].contains('@') => Err(invalid("is ambiguous")),
-        Ok(url) if url.host_str().is_none_or(str::is_empty) => {
-            Err(Error::invalid(format!("the store URL {} has no host", shown(&redacted(text)))))
-        }
+        Ok(url) if url.host_str().is_none_or(str::is_empty) => Err(Error::invalid_input(format!(
+            "the store URL {} has no host",
+            quote_truncated(&redacted(text))
+        ))),
         Ok(url) => Ok(url),
     }
 }
@@ -180,9 +182,9 @@ impl StoreUrl {
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) for a path that is not UTF-8.
-    pub fn of_path(path: &std::path::Path) -> Result<Self> {
+    pub fn from_path(path: &std::path::Path) -> Result<Self> {
         let text = path.to_str().ok_or_else(|| {
-            Error::invalid(format!("the database path {} is not UTF-8", path.display()))
+            Error::invalid_input(format!("the database path {} is not UTF-8", path.display()))
         })?;
         Ok(Self::Sqlite { path: text.to_owned() })
     }
@@ -193,9 +195,10 @@ impl StoreUrl {
         match self {
             Self::Sqlite { path } => {
                 let absolute = std::path::absolute(&path).map_err(|cause| {
-                    Error::invalid(format!("the database path {}", shown(&path))).caused_by(cause)
+                    Error::invalid_input(format!("the database path {}", quote_truncated(&path)))
+                        .with_source(cause)
                 })?;
-                Self::of_path(&absolute)
+                Self::from_path(&absolute)
             }
             other => Ok(other),
         }

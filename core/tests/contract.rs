@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use leasehold::store::redis::Dialect;
-use leasehold::store::{Capabilities, FenceSource, Kinds, Survives, TtlScope};
+use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource, TtlScope};
 use leasehold_testkit::contract::{
     Make, MemoryRig, RedisRig, Rig, Seat, SimRedisRig, SqliteRig, Way, all, of_a_bare_lock, passed,
     trials,
@@ -72,25 +72,30 @@ fn main() {
 fn declared() -> Result<(), Failed> {
     let memory = Capabilities {
         store: "memory",
-        kinds: Kinds { exclusive: true, shared: true, permits: true },
+        modes: SupportedModes { exclusive: true, shared: true, permits: true },
         ttl: TtlScope::Lock,
-        fence: FenceSource::Clock,
+        token_source: TokenSource::Clock,
         push: true,
         queue: true,
         tombstones: true,
         atomic_multi: true,
         local_clock: true,
-        survives: Survives { holder_crash: true, store_restart: false, clock_step: true },
+        fault_tolerance: FaultTolerance {
+            holder_crash: true,
+            store_restart: false,
+            clock_step: true,
+        },
     };
-    let survives = Survives { store_restart: true, ..memory.survives };
-    let sqlite = Capabilities { store: "sqlite", survives, ..memory };
-    let survives = Survives { clock_step: false, ..memory.survives };
-    let redis = Capabilities { store: "redis", local_clock: false, survives, ..memory };
-    let kinds = Kinds { exclusive: true, shared: false, permits: false };
-    let dual = Capabilities { kinds, ..redis };
+    let survives = FaultTolerance { store_restart: true, ..memory.fault_tolerance };
+    let sqlite = Capabilities { store: "sqlite", fault_tolerance: survives, ..memory };
+    let survives = FaultTolerance { clock_step: false, ..memory.fault_tolerance };
+    let redis =
+        Capabilities { store: "redis", local_clock: false, fault_tolerance: survives, ..memory };
+    let kinds = SupportedModes { exclusive: true, shared: false, permits: false };
+    let dual = Capabilities { modes: kinds, ..redis };
     let bare = Capabilities {
         store: "redis-without-lua",
-        fence: FenceSource::None,
+        token_source: TokenSource::None,
         push: false,
         queue: false,
         tombstones: false,

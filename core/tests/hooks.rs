@@ -28,7 +28,7 @@ fn client() -> Client {
 /// A lease that is lost in a moment.
 fn short(client: &Client, millis: u64) -> Lease {
     let lock = client.lock(format!("short-{millis}")).ttl(Duration::from_millis(millis));
-    lock.fixed_term().acquire_blocking().expect("free")
+    lock.non_renewing().acquire_blocking().expect("free")
 }
 
 /// As one that writes to a full disk, and says so to a stream that nobody reads any more.
@@ -129,7 +129,7 @@ fn what_runs_under_a_lock_may_borrow_and_be_sent() {
     let _alone = alone();
     let (client, texts) = (client(), vec!["a".to_owned()]);
     let lock = client.lock("sent");
-    let run = sent(lock.run(async |lease| {
+    let run = sent(lock.with_lock(async |lease| {
         std::future::ready(()).await;
         (lease.is_held(), texts.len())
     }));

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use common::{eventually, seconds, seed};
 use leasehold::store::redis::Keys;
-use leasehold::{Client, Lease, Name, Release, Result, block_on};
+use leasehold::{Client, Lease, Name, ReleaseStatus, Result, block_on};
 use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup, Reply, on_redis};
 use leasehold_testkit::{SeededRandom, folder, size};
 use libtest_mimic::{Arguments, Completion, Trial};
@@ -183,29 +183,30 @@ fn ahead_of_the_clock(server: &RedisServer) {
     let [client, other] = [0; 2].map(|_| Client::connect(&server.url()).expect("a client"));
     block_on(async {
         let take = async |name: &str| client.lock(name).await.expect("granted");
-        let give_back = async |lease: Lease| assert_eq!(lease.release().await, Release::Released);
+        let give_back =
+            async |lease: Lease| assert_eq!(lease.release().await, ReleaseStatus::Released);
         for name in ["alone", "handed on", "one", "two"] {
             give_back(take(name).await).await;
         }
         let last = set_ahead("alone");
         let lease = take("alone").await;
-        assert!(lease.fence() > last);
+        assert!(lease.fencing_token() > last);
         give_back(lease).await;
 
         let lease = take("handed on").await;
         let last = set_ahead("handed on");
         let (next, ()) = tokio::join!(other.lock("handed on").acquire(), async {
-            while client.inspect("handed on").await.expect("a view").queue.is_empty() {}
+            while client.inspect("handed on").await.expect("a view").waiters.is_empty() {}
             give_back(lease).await;
         });
         let next = next.expect("handed over");
-        assert!(next.fence() > last);
+        assert!(next.fencing_token() > last);
         give_back(next).await;
 
         let last = set_ahead("two");
-        let both = client.lock_all([client.lock("one"), client.lock("two")]);
+        let both = client.multi_lock([client.lock("one"), client.lock("two")]);
         let leases = both.acquire().await.expect("both");
-        assert!(leases[1].fence() > last);
+        assert!(leases[1].fencing_token() > last);
         leases.release().await;
     });
     for name in ["alone", "handed on", "two"] {
@@ -258,7 +259,7 @@ fn held_at_once(url: &str) {
     let [client, other] = [0; 2].map(|_| Client::connect(url).expect("a client"));
     let names: Vec<String> = (0..NAMES).map(confusing).collect();
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), NAMES);
-    let (owner, random) = (client.owner().expect("an owner"), SeededRandom::new(seed()));
+    let (owner, random) = (client.new_owner().expect("an owner"), SeededRandom::new(seed()));
     let begun = Instant::now();
     let leases: Vec<Lease> = block_on(async {
         let mut leases = Vec::new();
@@ -275,7 +276,7 @@ fn held_at_once(url: &str) {
     block_on(async {
         let free: Vec<bool> = (0..NAMES).map(|_| random.below(2) == 0).collect();
         for (lease, _) in leases.iter().zip(&free).filter(|(_, free)| **free) {
-            assert_eq!(lease.release().await, Release::Released);
+            assert_eq!(lease.release().await, ReleaseStatus::Released);
         }
         for ((name, lease), free) in names.iter().zip(&leases).zip(free) {
             let theirs = other.lock(name).ttl(seconds(300)).try_acquire().await.expect("an answer");
@@ -306,7 +307,7 @@ fn waited_for(server: &RedisServer) {
         });
         let waits: Vec<_> = waits.collect();
         for (name, wait) in names.iter().zip(&waits) {
-            while other.inspect(name).await.expect("a view").waiting == 0 {
+            while other.inspect(name).await.expect("a view").waiter_count == 0 {
                 assert!(!wait.is_finished(), "nobody waits for {name} any more");
                 tokio::task::yield_now().await;
             }
@@ -319,7 +320,7 @@ fn waited_for(server: &RedisServer) {
             lease.release().await;
         }
         for wait in waits {
-            assert_eq!(wait.await.expect("no panic"), Release::Released);
+            assert_eq!(wait.await.expect("no panic"), ReleaseStatus::Released);
         }
     });
 }

@@ -25,8 +25,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     while orders.next().transpose()?.as_deref() == Some("take") {
         say("waits")?;
         let lease = client.lock(lock).ttl(TTL).acquire_blocking()?;
-        let section = log.enter(lease.fence())?;
-        say(&format!("held {}", lease.fence()))?;
+        let section = log.enter(lease.fencing_token())?;
+        say(&format!("held {}", lease.fencing_token()))?;
 
         if orders.next().transpose()?.as_deref() != Some("write") {
             break;
@@ -34,10 +34,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         // However long the order took, or this whole process was stopped: ask the lease first.
         if lease.is_held() {
             section.leave()?;
-            say(&format!("wrote {}", lease.fence()))?;
+            say(&format!("wrote {}", lease.fencing_token()))?;
         } else {
             let reason = lease.lost_reason().map_or("unknown", |reason| reason.code());
-            say(&format!("refused {} {reason}", lease.fence()))?;
+            say(&format!("refused {} {reason}", lease.fencing_token()))?;
         }
         leasehold::block_on(lease.release());
     }

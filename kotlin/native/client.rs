@@ -165,7 +165,10 @@ impl Client {
 
     /// Ends a tenure from outside, any or that with `fence`.
     pub fn evict(&self, name: String, fence: Option<u64>, why: String, foreign: bool) -> Arc<Call> {
-        Call::of(self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign }))
+        Call::of(self.0.evict(
+            name,
+            leasehold_bridge::ForceReleaseOptions { reason: why, fencing_token: fence, foreign },
+        ))
     }
 
     /// Asks whoever holds a lock, or who holds it with `fence`, to give it back within `grace` seconds.

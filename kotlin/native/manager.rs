@@ -49,7 +49,10 @@ impl Manager {
 
     /// Ends a tenure from outside, where that is permitted.
     pub fn evict(&self, name: String, fence: Option<u64>, why: String, foreign: bool) -> Arc<Call> {
-        Call::of(self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign }))
+        Call::of(self.0.evict(
+            name,
+            leasehold_bridge::ForceReleaseOptions { reason: why, fencing_token: fence, foreign },
+        ))
     }
 
     /// Asks for a lock back.

@@ -176,9 +176,16 @@ pub struct Deadlocks {
     pub cut: u64,
 }
 
-impl From<leasehold_bridge::Deadlocks> for Deadlocks {
-    fn from(found: leasehold_bridge::Deadlocks) -> Self {
-        let leasehold_bridge::Deadlocks { looks, found, victims, longest, cut, .. } = found;
+impl From<leasehold_bridge::DeadlockStats> for Deadlocks {
+    fn from(found: leasehold_bridge::DeadlockStats) -> Self {
+        let leasehold_bridge::DeadlockStats {
+            checks: looks,
+            cycles_found: found,
+            victims,
+            max_cycle_len: longest,
+            truncated_checks: cut,
+            ..
+        } = found;
         Self { looks, found, victims, longest, cut }
     }
 }

@@ -61,7 +61,10 @@ impl Manager {
     pub fn evict(&self, name: String, fence: Option<f64>, why: String, foreign: bool) -> Call {
         // At most 2^53 - 1, as below: the TypeScript half has checked it.
         let fence = fence.map(|fence| fence as u64);
-        Call::of(self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign }))
+        Call::of(self.0.evict(
+            name,
+            leasehold_bridge::ForceReleaseOptions { reason: why, fencing_token: fence, foreign },
+        ))
     }
 
     /// Asks for a lock back.

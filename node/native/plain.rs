@@ -271,9 +271,16 @@ impl From<LeaderInfo> for Leader {
     }
 }
 
-impl From<leasehold_bridge::Deadlocks> for Deadlocks {
-    fn from(found: leasehold_bridge::Deadlocks) -> Self {
-        let leasehold_bridge::Deadlocks { looks, found, victims, longest, cut, .. } = found;
+impl From<leasehold_bridge::DeadlockStats> for Deadlocks {
+    fn from(found: leasehold_bridge::DeadlockStats) -> Self {
+        let leasehold_bridge::DeadlockStats {
+            checks: looks,
+            cycles_found: found,
+            victims,
+            max_cycle_len: longest,
+            truncated_checks: cut,
+            ..
+        } = found;
         let [looks, found, victims, longest, cut] =
             [looks, found, victims, longest, cut].map(|count| count as f64);
         Self { looks, found, victims, longest, cut }

@@ -58,7 +58,7 @@ export interface Config {
   /** Settings of all names that begin so; the longest counts. */
   readonly prefix?: Readonly<Record<string, Settings>>;
   /** What this program may do to the tenures of others. */
-  readonly permissions?: { readonly evict?: boolean };
+  readonly permissions?: { readonly force_release?: boolean };
 }
 
 /** A lock in one of the manager's stores. */
@@ -107,7 +107,7 @@ export interface Usage {
  *       defaults: { store: "main", ttl: "30s" },
  *       prefix: { "report:": { store: "local", wait: "5s" } },
  *       name: { workers: { kind: "semaphore", capacity: 10 } },
- *       permissions: { evict: true },
+ *       permissions: { force_release: true },
  *     });
  *     await manager.lock("report:2031").withLock(async (lease) => {});
  *
@@ -199,7 +199,7 @@ export class Manager implements AsyncDisposable {
 
   /**
    * Ends the tenures of a lock from outside, as `client.evict` does. Rejects with `UnsupportedError` where the
-   * configuration does not permit it (`permissions.evict`).
+   * configuration does not permit it (`permissions.force_release`).
    */
   async evict(name: string, given: EvictOptions): Promise<number | null> {
     const { why, fence, foreign = false } = options(given, EVICTION);

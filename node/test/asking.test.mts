@@ -230,7 +230,7 @@ test("what is done to whom is in a file", async () => {
   assert.deepEqual(
     events.map(({ outcome, lock }) => [outcome, lock]),
     [
-      ["begun", "a"],
+      ["started", "a"],
       ["still_held", "a"],
     ],
   );

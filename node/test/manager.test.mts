@@ -44,7 +44,7 @@ const toml = (local: string): string => `
   kind = "rwlock"
 
   [permissions]
-  evict = true
+  force_release = true
 `;
 
 function managed(context: TestContext): [manager: Manager, local: string] {

@@ -1,6 +1,6 @@
 //! The client: every call starts work and returns at once.
 
-use leasehold_bridge::{Audit, Client as Bridge, ClientRequest, Deadlocks, LockRequest, kind};
+use leasehold_bridge::{Audit, Client as Bridge, ClientRequest, DeadlockStats, LockRequest, kind};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
@@ -158,9 +158,16 @@ impl Client {
     /// What the searches for deadlocks came to, in the order of the core's `Deadlocks`.
     fn deadlocks(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         match py.detach(|| self.0.deadlocks()) {
-            Ok(Deadlocks { looks, found, victims, longest, severest, deepest, cut, .. }) => {
-                (looks, found, victims, longest, severest, deepest, cut).into_py_any(py)
-            }
+            Ok(DeadlockStats {
+                checks: looks,
+                cycles_found: found,
+                victims,
+                max_cycle_len: longest,
+                max_blocked_waiters: severest,
+                max_chain_len: deepest,
+                truncated_checks: cut,
+                ..
+            }) => (looks, found, victims, longest, severest, deepest, cut).into_py_any(py),
             Err(error) => Ok(Py::new(py, Failure::from(error))?.into_any()),
         }
     }
@@ -197,7 +204,16 @@ impl Client {
         why: String,
         foreign: bool,
     ) -> Call {
-        Call::of(py.detach(|| self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign })))
+        Call::of(py.detach(|| {
+            self.0.evict(
+                name,
+                leasehold_bridge::ForceReleaseOptions {
+                    reason: why,
+                    fencing_token: fence,
+                    foreign,
+                },
+            )
+        }))
     }
 
     /// Asks whoever holds a lock, or who holds it with `fence`, to give it back within `grace` seconds.

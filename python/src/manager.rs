@@ -81,7 +81,16 @@ impl Manager {
         why: String,
         foreign: bool,
     ) -> Call {
-        Call::of(py.detach(|| self.0.evict(name, leasehold_bridge::Evict { why, fence, foreign })))
+        Call::of(py.detach(|| {
+            self.0.evict(
+                name,
+                leasehold_bridge::ForceReleaseOptions {
+                    reason: why,
+                    fencing_token: fence,
+                    foreign,
+                },
+            )
+        }))
     }
 
     /// Asks for a lock back.

@@ -75,8 +75,8 @@ def test_a_file_gets_a_line_each(tmp_path: Path) -> None:
     with client.lock("a") as lease:
         assert client.ask_back("a", why="now", grace=0.05).state == "still_held"
     lines = [json.loads(line) for line in path.read_text().splitlines()]
-    assert [line["outcome"] for line in lines] == ["begun", "still_held"]
-    assert lines[1]["fence"] == lease.fence
+    assert [line["outcome"] for line in lines] == ["started", "still_held"]
+    assert lines[1]["fencing_token"] == lease.fence
     with pytest.raises(leasehold.StoreFailed):
         leasehold.connect("memory://", audit=tmp_path / "none" / "audit.jsonl")
     with pytest.raises(TypeError):

@@ -41,7 +41,7 @@ TOML = """
     kind = "rwlock"
 
     [permissions]
-    evict = true
+    force_release = true
 """
 
 

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use leasehold::sys::Randomness;
+use leasehold::sys::Rng;
 
 /// A generator with a seed. Each call draws on: two tokens of one generator never agree.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl SeededRandom {
     }
 }
 
-impl Randomness for SeededRandom {
+impl Rng for SeededRandom {
     fn fill(&self, bytes: &mut [u8]) {
         for chunk in bytes.chunks_mut(8) {
             let bits = self.next().to_le_bytes();

@@ -14,7 +14,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use leasehold::sys::{BootTime, BoxFuture, Clock, Executor, Moment, Sys};
+use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Timestamp};
 
 use crate::SeededRandom;
 
@@ -73,10 +73,10 @@ impl World {
 
     /// Its time, randomness and executor, as the library takes them.
     #[must_use]
-    pub fn sys(&self) -> Sys {
+    pub fn sys(&self) -> Env {
         let inner = Arc::clone(&self.inner);
         let executor: Arc<dyn Executor> = Arc::new(Spawner(Arc::clone(&inner)));
-        Sys::new(Arc::new(Hands(inner)), Arc::clone(&self.random) as _, executor)
+        Env::new(Arc::new(Hands(inner)), Arc::clone(&self.random) as _, executor)
     }
 
     /// Its randomness, for the test's own choices.
@@ -93,7 +93,7 @@ impl World {
 
     /// Boot time and wall time.
     #[must_use]
-    pub fn moment(&self) -> Moment {
+    pub fn moment(&self) -> Timestamp {
         self.inner.state().moment()
     }
 
@@ -270,8 +270,8 @@ impl Inner {
 }
 
 impl State {
-    fn moment(&self) -> Moment {
-        Moment { now: self.now, wall_us: u64::try_from(self.wall_us).unwrap_or_default() }
+    fn moment(&self) -> Timestamp {
+        Timestamp { now: self.now, wall_us: u64::try_from(self.wall_us).unwrap_or_default() }
     }
 
     fn pass(&mut self, to: BootTime) {
@@ -295,7 +295,7 @@ impl State {
 struct Hands(Arc<Inner>);
 
 impl Clock for Hands {
-    fn moment(&self) -> Moment {
+    fn timestamp(&self) -> Timestamp {
         self.0.state().moment()
     }
 }
@@ -313,7 +313,7 @@ impl Executor for Spawner {
         self.0.bell.notify_all();
     }
 
-    fn spawn_lease(&self, task: BoxFuture<'static, ()>) {
+    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
         // One thread runs all: in virtual time nothing can be starved.
         self.spawn(task);
     }
@@ -425,7 +425,7 @@ mod tests {
 
     #[test]
     fn a_seed_repeats_itself() {
-        let tokens = |seed| [0; 3].map(|_: u8| World::new(seed).sys().token());
+        let tokens = |seed| [0; 3].map(|_: u8| World::new(seed).sys().attempt_id());
         assert_eq!(tokens(7), tokens(7));
         assert_ne!(tokens(7), tokens(8));
     }

@@ -96,9 +96,9 @@ async fn pipelined(connection: &mut MultiplexedConnection, hash: &str) -> Result
 }
 
 async fn together(client: &Client, locks: impl Iterator<Item = Lock>) -> Result<()> {
-    let leases = client.lock_all(locks).acquire().await?;
+    let leases = client.multi_lock(locks).acquire().await?;
     let released = leases.release().await;
-    if released.iter().all(|it| *it == leasehold::Release::Released) {
+    if released.iter().all(|it| *it == leasehold::ReleaseStatus::Released) {
         return Ok(());
     }
     Err("a lock was not given back".into())

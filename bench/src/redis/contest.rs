@@ -60,7 +60,7 @@ impl Contest<'_> {
         if self.asks_once {
             clock::pause(self.run_up.saturating_sub(LOOK));
             let asked = match &watch {
-                Some(client) => 1 + block_on(client.inspect(LOCK))?.waiting,
+                Some(client) => 1 + block_on(client.inspect(LOCK))?.waiter_count,
                 None => server.stats()?.since(&before).calls_of("evalsha"),
             };
             if asked < u64::from(each) {

@@ -23,7 +23,7 @@ pub(crate) fn hot(plan: &Plan, lab: &Lab) -> Result<Section> {
             // As a program with a runtime of its own would: an answer then costs no thread hop.
             let io = tokio::runtime::Handle::try_current().ok();
             let options = ClientOptions { io, ..ClientOptions::default() };
-            Ok(Ordered::new(&Client::with(&url, options)?, order))
+            Ok(Ordered::new(&Client::with_options(&url, options)?, order))
         }
     };
     let section = Section::measure(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::{Client, ClientOptions, Lease, Order, Release};
+use leasehold::{Client, ClientOptions, Lease, Order, ReleaseStatus};
 use tokio::task::JoinSet;
 
 use super::rival::{Contender, Holder, Rival, TTL_MS, held_name};
@@ -24,7 +24,7 @@ impl Ours {
         // As a program with a runtime of its own would: an answer then costs no thread hop.
         let io = tokio::runtime::Handle::try_current().ok();
         let options = ClientOptions { io, ..ClientOptions::default() };
-        Ok(Self { client: Client::with(url, options)?, order: Order::Fifo })
+        Ok(Self { client: Client::with_options(url, options)?, order: Order::Fifo })
     }
 
     /// The same client, its locks in the order `throughput`.
@@ -57,7 +57,7 @@ impl Contender for User {
 
     async fn give(&mut self) -> Result<()> {
         match self.held.take().ok_or("not held")?.release().await {
-            Release::Released => Ok(()),
+            ReleaseStatus::Released => Ok(()),
             other => Err(format!("a release came to {other:?}").into()),
         }
     }

@@ -5,17 +5,17 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use leasehold::options::seconds;
-use leasehold::sys::fork::PerProcess;
-use leasehold::sys::{BootTime, Sys};
-use leasehold::{Choice as Chosen, ErrorKind, Lease, Lock, Result};
+use leasehold::options::duration_from_secs;
+use leasehold::sys::fork::ForkSafeOnce;
+use leasehold::sys::{BootTime, Env};
+use leasehold::{ErrorKind, Lease, Lock, Result, TtlEstimate as Chosen};
 
 use crate::ErrorInfo;
 
 /// Follows how long a lock was held and waited for; shared by all who take it in this process. A forked child begins
 /// anew.
 #[derive(Clone, Default)]
-pub struct AdaptiveTtl(Arc<PerProcess<leasehold::AdaptiveTtl>>);
+pub struct AdaptiveTtl(Arc<ForkSafeOnce<leasehold::AdaptiveTtl>>);
 
 /// What was chosen, and from what.
 #[derive(Clone, PartialEq, Debug)]
@@ -48,7 +48,7 @@ impl AdaptiveTtl {
     /// # Errors
     /// `INVALID_INPUT` for what is no span.
     pub fn held(&self, span: f64) -> Result<(), ErrorInfo> {
-        self.here().held(seconds("the hold", span)?);
+        self.here().held(duration_from_secs("the hold", span)?);
         Ok(())
     }
 
@@ -57,24 +57,25 @@ impl AdaptiveTtl {
     /// # Errors
     /// `INVALID_INPUT` for what is no span.
     pub fn waited(&self, span: f64) -> Result<(), ErrorInfo> {
-        self.here().waited(seconds("the wait", span)?);
+        self.here().waited(duration_from_secs("the wait", span)?);
         Ok(())
     }
 
     /// What to ask for now.
     #[must_use]
     pub fn choose(&self) -> Choice {
-        let choice = self.here().choose();
+        let choice = self.here().estimate();
         let words = choice.to_string();
-        let Chosen { ttl, wait, holds, hold, waited, load, .. } = choice;
+        let Chosen { ttl, wait, samples: holds, hold_p95: hold, waited, contention: load, .. } =
+            choice;
         let [ttl, wait, hold, waited] = [ttl, wait, hold, waited].map(|it| it.as_secs_f64());
         Choice { ttl, wait, holds: holds as u64, hold, waited, load, words }
     }
 
     /// Takes `lock` with what is chosen now, and notes how long that took.
     pub(crate) async fn take(&self, lock: Lock) -> Result<(Lease, Hold)> {
-        let sys = leasehold::runtime::native_sys()?;
-        let (choice, begun) = (self.here().choose(), sys.now());
+        let sys = leasehold::runtime::native_env()?;
+        let (choice, begun) = (self.here().estimate(), sys.now());
         let taken = lock.ttl(choice.ttl).wait(choice.wait).acquire().await;
         let at = sys.now();
         match &taken {
@@ -90,7 +91,7 @@ impl AdaptiveTtl {
 /// A hold that is noted when it is over.
 pub(crate) struct Hold {
     of: AdaptiveTtl,
-    sys: Sys,
+    sys: Env,
     since: BootTime,
     over: AtomicBool,
 }

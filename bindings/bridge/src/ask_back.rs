@@ -8,8 +8,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use leasehold::options::seconds;
-use leasehold::sys::fork::Inherited;
+use leasehold::options::duration_from_secs;
+use leasehold::sys::fork::ForkLocal;
 
 use crate::request::WaiterInfo;
 use crate::{Client, ErrorInfo, Held, Pending};
@@ -40,7 +40,7 @@ pub struct Returned {
 
 /// What a lease was asked and nobody has taken yet. Its clones are of one lease.
 #[derive(Clone)]
-pub(crate) struct Ear(Arc<Inherited<Heard>>);
+pub(crate) struct Ear(Arc<ForkLocal<Heard>>);
 
 #[derive(Default)]
 struct Heard {
@@ -65,7 +65,7 @@ impl Client {
         let client = self.core().clone();
         Pending::wait(async move {
             let ask = ask(why, grace, fence)?;
-            Ok(client.ask_back(&name, &ask).await?.into())
+            Ok(client.request_release(&name, &ask).await?.into())
         })
     }
 }
@@ -84,7 +84,9 @@ impl Held {
             if heard.asked().is_some() {
                 return Ok(true);
             }
-            let Some(leasehold::AskedBack { by, why, grace }) = lease.asked_back().await? else {
+            let Some(leasehold::ReleaseRequest { requester: by, reason: why, grace_period: grace }) =
+                lease.release_requests().await?
+            else {
                 return Ok(false);
             };
             let (by, grace) = (WaiterInfo::of(&by), grace.as_secs_f64());
@@ -102,7 +104,7 @@ impl Held {
 
 impl Ear {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Inherited::new(Heard::default())))
+        Self(Arc::new(ForkLocal::new(Heard::default())))
     }
 
     /// None in a forked child.
@@ -121,26 +123,33 @@ pub(crate) fn ask(
     why: String,
     grace: f64,
     fence: Option<u64>,
-) -> Result<leasehold::AskBack, ErrorInfo> {
-    Ok(leasehold::AskBack { why, grace: seconds("grace", grace)?, fence })
+) -> Result<leasehold::RequestReleaseOptions, ErrorInfo> {
+    Ok(leasehold::RequestReleaseOptions {
+        reason: why,
+        grace_period: duration_from_secs("grace", grace)?,
+        fencing_token: fence,
+    })
 }
 
-impl From<leasehold::Returned> for Returned {
-    fn from(returned: leasehold::Returned) -> Self {
+impl From<leasehold::RequestReleaseResult> for Returned {
+    fn from(returned: leasehold::RequestReleaseResult) -> Self {
         match returned {
-            leasehold::Returned::NotHeld => Self::of("not_held", None),
-            leasehold::Returned::GivenBack { fence, profile } => {
-                Self::of("given_back", Some((fence, &profile)))
-            }
-            leasehold::Returned::StillHeld { fence, profile, others } => {
-                Self { others, ..Self::of("still_held", Some((fence, &profile))) }
-            }
+            leasehold::RequestReleaseResult::NotHeld => Self::of("not_held", None),
+            leasehold::RequestReleaseResult::Released {
+                fencing_token: fence,
+                client_info: profile,
+            } => Self::of("given_back", Some((fence, &profile))),
+            leasehold::RequestReleaseResult::StillHeld {
+                fencing_token: fence,
+                client_info: profile,
+                others,
+            } => Self { others, ..Self::of("still_held", Some((fence, &profile))) },
         }
     }
 }
 
 impl Returned {
-    pub(crate) fn of(state: &'static str, held: Option<(u64, &leasehold::Profile)>) -> Self {
+    pub(crate) fn of(state: &'static str, held: Option<(u64, &leasehold::ClientInfo)>) -> Self {
         let (fence, holder) = held.map(|(fence, by)| (fence, WaiterInfo::of(by))).unzip();
         Self { state, fence, holder, others: Vec::new() }
     }

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use leasehold::sys::fork::Inherited;
-use leasehold::{Barrier, Campaign, Error, ErrorKind, Lock, LockAll, Result};
+use leasehold::sys::fork::ForkLocal;
+use leasehold::{Campaign, DoubleBarrier, Error, ErrorKind, Lock, MultiLock, Result};
 use pin_project_lite::pin_project;
 
 use crate::stop::{Before, Stop};
@@ -60,7 +60,7 @@ impl Outcome {
 /// lease was never delivered by [`held`](Self::held).
 pub struct Attempt {
     done: Pending<Outcome>,
-    slot: Inherited<Arc<Slot>>,
+    slot: ForkLocal<Arc<Slot>>,
 }
 
 /// Where the lease lands, and whether it is still wanted.
@@ -127,7 +127,7 @@ impl Attempt {
     }
 
     /// A try at several, all or none.
-    pub(crate) fn start_all(locks: Result<LockAll>, try_only: bool) -> Self {
+    pub(crate) fn start_all(locks: Result<MultiLock>, try_only: bool) -> Self {
         Self::of(async move {
             let locks = locks?;
             let leases =
@@ -137,13 +137,13 @@ impl Attempt {
     }
 
     /// A try at several, each alone, that waits for none.
-    pub(crate) fn start_each(locks: Result<LockAll>) -> Self {
+    pub(crate) fn start_each(locks: Result<MultiLock>) -> Self {
         Self::of(async move {
             let (mut leases, mut each) = (Vec::new(), Vec::new());
-            for found in locks?.try_each().await? {
+            for found in locks?.try_acquire_each().await? {
                 each.push(match found {
                     Ok(Some(lease)) => {
-                        let fence = lease.fence();
+                        let fence = lease.fencing_token();
                         leases.push(lease);
                         Outcome::Held { fence }
                     }
@@ -169,7 +169,7 @@ impl Attempt {
     }
 
     /// A try to be in with all others.
-    pub(crate) fn start_enter(barrier: Result<(Barrier, Option<Duration>)>) -> Self {
+    pub(crate) fn start_enter(barrier: Result<(DoubleBarrier, Option<Duration>)>) -> Self {
         Self::of(async move {
             let (barrier, limit) = barrier?;
             Ok(Found::Held(Held::inside(barrier.enter(limit).await?)))
@@ -180,7 +180,7 @@ impl Attempt {
         let slot = Arc::new(Slot::default());
         let work = slot.stop.clone().before(work);
         let done = Pending::start(Landing { work, slot: Arc::clone(&slot) });
-        Self { done, slot: Inherited::new(slot) }
+        Self { done, slot: ForkLocal::new(slot) }
     }
 
     /// The outcome, if there is one yet.

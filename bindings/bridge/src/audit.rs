@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
-use leasehold::sys::fork::PerProcess;
+use leasehold::sys::fork::ForkSafeOnce;
 use leasehold::{
     AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink, Error, ErrorKind, Result,
 };
@@ -59,7 +59,7 @@ pub struct AuditEntry {
 /// The events of a client that its language has not taken yet. Its clones are one; a forked child's is
 /// empty at first.
 #[derive(Clone, Default)]
-pub struct Trail(Arc<PerProcess<Mutex<State>>>);
+pub struct Trail(Arc<ForkSafeOnce<Mutex<State>>>);
 
 #[derive(Default)]
 struct State {
@@ -131,28 +131,28 @@ impl fmt::Debug for Trail {
 impl From<&AuditEvent> for AuditEntry {
     fn from(event: &AuditEvent) -> Self {
         let action = match event.action {
-            AuditAction::Evict => "evict",
-            AuditAction::AskBack => "ask_back",
+            AuditAction::ForceRelease => "evict",
+            AuditAction::RequestRelease => "ask_back",
             _ => "other",
         };
         let outcome = match event.outcome {
-            AuditOutcome::Begun => "begun",
-            AuditOutcome::Refused => "refused",
+            AuditOutcome::Started => "begun",
+            AuditOutcome::Denied => "refused",
             AuditOutcome::NotHeld => "not_held",
-            AuditOutcome::Evicted => "evicted",
-            AuditOutcome::GivenBack => "given_back",
+            AuditOutcome::ForceReleased => "evicted",
+            AuditOutcome::Released => "given_back",
             AuditOutcome::StillHeld => "still_held",
             AuditOutcome::Failed => "failed",
             _ => "other",
         };
         Self {
             at: event.at_us as f64 / 1e6,
-            by: WaiterInfo::of(&event.by),
+            by: WaiterInfo::of(&event.actor),
             action,
             store: event.store.clone(),
             lock: event.lock.clone(),
-            fence: event.fence,
-            why: event.why.clone(),
+            fence: event.fencing_token,
+            why: event.reason.clone(),
             holder: event.holder.as_ref().map(WaiterInfo::of),
             outcome,
             error: event.error.clone(),

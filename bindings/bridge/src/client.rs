@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::options::seconds;
-use leasehold::store::{Evict, Evicted, Kind};
-use leasehold::{Deadlocks, Lock, LockAll, Name, StoreUrl};
+use leasehold::options::duration_from_secs;
+use leasehold::store::{ForceReleaseOptions, ForceReleaseResult, LockMode};
+use leasehold::{DeadlockStats, Lock, MultiLock, Name, StoreUrl};
 
 use crate::{
     AdaptiveTtl, Attempt, ClientRequest, ErrorInfo, Latch, LeaderInfo, LockInfo, LockRequest,
@@ -25,7 +25,7 @@ impl Client {
             Some(url) => url.clone(),
             None => leasehold::default_url()?,
         };
-        Ok(Self(leasehold::Client::with(&url, request.options()?)?))
+        Ok(Self(leasehold::Client::with_options(&url, request.options()?)?))
     }
 
     /// The store's URL, without secrets.
@@ -65,7 +65,7 @@ impl Client {
     ) -> Attempt {
         let locks = self.locks(requests).and_then(|all| {
             Ok(match wait {
-                Some(wait) => all.wait(seconds("wait", wait)?),
+                Some(wait) => all.wait(duration_from_secs("wait", wait)?),
                 None => all,
             })
         });
@@ -112,10 +112,10 @@ impl Client {
     /// without it for an hour.
     #[must_use]
     pub fn latch(&self, name: &str, count: u64, keep: Option<f64>) -> Latch {
-        let latch = self.0.latch(name, count);
-        Latch::of(match keep.map(|keep| seconds("keep", keep)).transpose() {
+        let latch = self.0.count_down_latch(name, count);
+        Latch::of(match keep.map(|keep| duration_from_secs("keep", keep)).transpose() {
             Ok(None) => Ok(latch),
-            Ok(Some(keep)) => Ok(latch.keep(keep)),
+            Ok(Some(keep)) => Ok(latch.retention(keep)),
             Err(error) => Err(error),
         })
     }
@@ -126,8 +126,8 @@ impl Client {
     pub fn enter(&self, request: &LockRequest, parties: u32) -> Attempt {
         let options = request.options(self.0.defaults());
         Attempt::start_enter(options.and_then(|options| {
-            let barrier = self.0.barrier(&request.name, parties);
-            let wait = request.wait.map(|wait| seconds("wait", wait)).transpose()?;
+            let barrier = self.0.double_barrier(&request.name, parties);
+            let wait = request.wait.map(|wait| duration_from_secs("wait", wait)).transpose()?;
             Ok((barrier.ttl(options.ttl).note(options.note), wait))
         }))
     }
@@ -136,17 +136,19 @@ impl Client {
         &self.0
     }
 
-    fn locks(&self, requests: &[LockRequest]) -> leasehold::Result<LockAll> {
+    fn locks(&self, requests: &[LockRequest]) -> leasehold::Result<MultiLock> {
         let locks = requests.iter().map(|request| self.lock(request));
-        Ok(self.0.lock_all(locks.collect::<leasehold::Result<Vec<_>>>()?))
+        Ok(self.0.multi_lock(locks.collect::<leasehold::Result<Vec<_>>>()?))
     }
 
     fn lock(&self, request: &LockRequest) -> leasehold::Result<Lock> {
         let (client, name) = (&self.0, &request.name);
         let lock = match request.kind {
-            Kind::Exclusive => client.lock(name),
-            Kind::Shared => client.rwlock(name).read(),
-            Kind::Permits { count, capacity } => client.semaphore(name, capacity).permits(count),
+            LockMode::Exclusive => client.lock(name),
+            LockMode::Shared => client.rwlock(name).read(),
+            LockMode::Permits { count, capacity } => {
+                client.semaphore(name, capacity).permits(count)
+            }
         };
         Ok(lock.options(request.options(client.defaults())?))
     }
@@ -156,7 +158,7 @@ impl Client {
     /// # Errors
     /// As the store can't be opened.
     pub fn owner(&self) -> Result<u128, ErrorInfo> {
-        Ok(self.0.owner()?.number())
+        Ok(self.0.new_owner()?.number())
     }
 
     /// Proves that the store answers.
@@ -192,12 +194,12 @@ impl Client {
     /// Ends the tenures of a lock from outside, or the one that has this fence; the fence of the first
     /// that was ended, none where nobody held it so.
     #[must_use]
-    pub fn evict(&self, name: String, options: Evict) -> Pending<Option<u64>> {
+    pub fn evict(&self, name: String, options: ForceReleaseOptions) -> Pending<Option<u64>> {
         let client = self.0.clone();
         Pending::start(async move {
-            Ok(match client.evict(&name, &options).await? {
-                Evicted::Evicted { fence, .. } => Some(fence),
-                Evicted::NotHeld => None,
+            Ok(match client.force_release(&name, &options).await? {
+                ForceReleaseResult::Released { fencing_token: fence, .. } => Some(fence),
+                ForceReleaseResult::NotHeld => None,
             })
         })
     }
@@ -206,8 +208,8 @@ impl Client {
     ///
     /// # Errors
     /// As the store can't be opened.
-    pub fn deadlocks(&self) -> Result<Deadlocks, ErrorInfo> {
-        Ok(self.0.deadlocks()?)
+    pub fn deadlocks(&self) -> Result<DeadlockStats, ErrorInfo> {
+        Ok(self.0.deadlock_stats()?)
     }
 
     /// Ends the client: holders are told, waiters refused, leases given back within `grace`
@@ -216,7 +218,7 @@ impl Client {
     pub fn shutdown(&self, grace: f64) -> Pending<bool> {
         let client = self.0.clone();
         Pending::start(async move {
-            let grace = seconds("grace", grace)?;
+            let grace = duration_from_secs("grace", grace)?;
             Ok(client.shutdown(grace).await)
         })
     }
@@ -227,7 +229,7 @@ impl Client {
 /// # Errors
 /// `STORE_FAILED` where the user has no home folder.
 pub fn local_url() -> Result<String, ErrorInfo> {
-    Ok(leasehold::local_url()?)
+    Ok(leasehold::default_sqlite_url()?)
 }
 
 /// For a language's exit hook: tells all holders of the process, gives all leases back, and waits

@@ -24,7 +24,7 @@ impl From<&Error> for ErrorInfo {
         Self {
             code: error.kind().code(),
             message: error.message().to_owned(),
-            retryable: error.kind().retryable(),
+            retryable: error.kind().is_retryable(),
             reason: error.lost_reason().map(LostReason::code),
             cycle: error.cycle().to_vec(),
             causes: error.causes(),

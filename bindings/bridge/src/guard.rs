@@ -1,9 +1,9 @@
 //! Fences enforced where a write takes effect, as text and plain calls for any language's drivers.
 
 use leasehold::Name;
-pub use leasehold::guard::http::{HEADER, STALE_STATUS};
-pub use leasehold::guard::redis::{SCRIPT, STALE};
-use leasehold::guard::{checked, http, sql};
+pub use leasehold::fencing::http::{HEADER, STALE_STATUS};
+pub use leasehold::fencing::redis::{SCRIPT, STALE};
+use leasehold::fencing::{http, sql, validate_token};
 
 use crate::ErrorInfo;
 
@@ -26,8 +26,8 @@ pub struct Fences {
 /// # Errors
 /// `INVALID_INPUT` for what is no name of a table, another dialect or another style.
 pub fn fences(dialect: &str, name: &str, style: &str) -> Result<Fences, ErrorInfo> {
-    let table = sql::Table::new(dialect.parse()?, name)?.style(style.parse()?);
-    Ok(Fences { create: table.create(), admit: table.admit(), forget: table.forget() })
+    let table = sql::FencingTable::new(dialect.parse()?, name)?.style(style.parse()?);
+    Ok(Fences { create: table.create(), admit: table.validate(), forget: table.remove() })
 }
 
 /// The parts of the statements of a row that has a column of its own for the fence: its definition, and
@@ -36,8 +36,8 @@ pub fn fences(dialect: &str, name: &str, style: &str) -> Result<Fences, ErrorInf
 /// # Errors
 /// `INVALID_INPUT` for what is no name of a column, and another dialect.
 pub fn column(dialect: &str, name: &str, marker: &str) -> Result<[String; 3], ErrorInfo> {
-    let column = sql::Column::new(dialect.parse()?, name, marker)?;
-    Ok([column.define, column.set, column.and_where])
+    let column = sql::FencingColumn::new(dialect.parse()?, name, marker)?;
+    Ok([column.definition_sql, column.set_sql, column.where_sql])
 }
 
 /// The value of the header for what is done under the lock `name` with this fence.
@@ -45,7 +45,7 @@ pub fn column(dialect: &str, name: &str, marker: &str) -> Result<[String; 3], Er
 /// # Errors
 /// `INVALID_INPUT` for what is no name, and for a fence that no lock has.
 pub fn header(name: &str, fence: u64) -> Result<String, ErrorInfo> {
-    Ok(http::write(&Name::new(name)?, checked(fence)?))
+    Ok(http::format_header(&Name::new(name)?, validate_token(fence)?))
 }
 
 /// The lock and the fence of the header's value.
@@ -53,13 +53,13 @@ pub fn header(name: &str, fence: u64) -> Result<String, ErrorInfo> {
 /// # Errors
 /// `INVALID_INPUT` for what is no such value.
 pub fn read_header(value: &str) -> Result<(String, u64), ErrorInfo> {
-    let (name, fence) = http::read(value)?;
+    let (name, fence) = http::parse_header(value)?;
     Ok((name.as_str().to_owned(), fence))
 }
 
 /// The largest fence seen of each of many resources, in this process.
 #[derive(Debug, Default)]
-pub struct Gate(leasehold::guard::Gate);
+pub struct Gate(leasehold::fencing::FencingValidator);
 
 impl Gate {
     /// Succeeds unless a larger fence of `resource` was admitted before.
@@ -67,12 +67,12 @@ impl Gate {
     /// # Errors
     /// `LOCK_LOST`, superseded; `INVALID_INPUT` for a fence that no lock has.
     pub fn admit(&self, resource: &str, fence: u64) -> Result<(), ErrorInfo> {
-        Ok(self.0.admit(resource, fence)?)
+        Ok(self.0.validate(resource, fence)?)
     }
 
     /// Forgets `resource`, which is gone.
     pub fn forget(&self, resource: &str) {
-        self.0.forget(resource);
+        self.0.remove(resource);
     }
 }
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::options::seconds;
-use leasehold::store::Kind;
-use leasehold::{Inside, Leadership, Lease, Leases, LostReason};
+use leasehold::options::duration_from_secs;
+use leasehold::store::LockMode;
+use leasehold::{BarrierGuard, Leadership, Lease, LostReason, MultiLease};
 
 use crate::adaptive::Hold;
 use crate::ask_back::Ear;
@@ -20,13 +20,13 @@ pub struct Release {
     pub reason: Option<&'static str>,
 }
 
-impl From<leasehold::Release> for Release {
-    fn from(release: leasehold::Release) -> Self {
+impl From<leasehold::ReleaseStatus> for Release {
+    fn from(release: leasehold::ReleaseStatus) -> Self {
         let (state, reason) = match release {
-            leasehold::Release::Released => ("released", None),
-            leasehold::Release::Background => ("background", None),
-            leasehold::Release::Lost(reason) => ("lost", Some(reason.code())),
-            leasehold::Release::Repeated => ("repeated", None),
+            leasehold::ReleaseStatus::Released => ("released", None),
+            leasehold::ReleaseStatus::Pending => ("background", None),
+            leasehold::ReleaseStatus::Lost(reason) => ("lost", Some(reason.code())),
+            leasehold::ReleaseStatus::AlreadyReleased => ("repeated", None),
         };
         Self { state, reason }
     }
@@ -46,15 +46,15 @@ pub struct Held {
 }
 
 enum Tenure {
-    Locks(Leases),
+    Locks(MultiLease),
     Lead(Leadership),
-    Inside(Inside),
+    Inside(BarrierGuard),
 }
 
 /// What a handle is of.
 enum Of<'a> {
     One(&'a Lease),
-    All(&'a Leases),
+    All(&'a MultiLease),
 }
 
 impl Held {
@@ -66,7 +66,7 @@ impl Held {
         Self { hold: Some(Arc::new(hold)), ..Self::new(lease) }
     }
 
-    pub(crate) fn all(leases: Leases) -> Self {
+    pub(crate) fn all(leases: MultiLease) -> Self {
         Self::of_tenure(Tenure::Locks(leases))
     }
 
@@ -74,7 +74,7 @@ impl Held {
         Self::of_tenure(Tenure::Lead(lead))
     }
 
-    pub(crate) fn inside(inside: Inside) -> Self {
+    pub(crate) fn inside(inside: BarrierGuard) -> Self {
         Self::of_tenure(Tenure::Inside(inside))
     }
 
@@ -151,16 +151,16 @@ impl Held {
     /// The fencing token; 0 of several, each of which has its own.
     #[must_use]
     pub fn fence(&self) -> u64 {
-        self.lease().map_or(0, Lease::fence)
+        self.lease().map_or(0, Lease::fencing_token)
     }
 
     /// How it is held: `exclusive`, `shared` or `permits`; `several` of more than one.
     #[must_use]
     pub fn kind(&self) -> &'static str {
-        match self.lease().map(Lease::kind) {
-            Some(Kind::Exclusive) => "exclusive",
-            Some(Kind::Shared) => "shared",
-            Some(Kind::Permits { .. }) => "permits",
+        match self.lease().map(Lease::mode) {
+            Some(LockMode::Exclusive) => "exclusive",
+            Some(LockMode::Shared) => "shared",
+            Some(LockMode::Permits { .. }) => "permits",
             None => "several",
         }
     }
@@ -216,7 +216,7 @@ impl Held {
     /// # Errors
     /// `LOCK_LOST` where less is left, `INVALID_INPUT` for a number that is none.
     pub fn check(&self, min_remaining: f64) -> Result<(), ErrorInfo> {
-        Ok(self.left(seconds("min_remaining", min_remaining)?)?)
+        Ok(self.left(duration_from_secs("min_remaining", min_remaining)?)?)
     }
 
     fn left(&self, span: Duration) -> leasehold::Result<()> {
@@ -250,7 +250,7 @@ impl Held {
     pub fn extend(&self, ttl: f64) -> Pending<()> {
         let held = self.clone();
         Pending::start(async move {
-            let ttl = seconds("ttl", ttl)?;
+            let ttl = duration_from_secs("ttl", ttl)?;
             let extended = match held.of() {
                 Of::One(lease) => lease.extend(ttl).await,
                 Of::All(leases) => leases.extend(ttl).await,
@@ -274,7 +274,8 @@ impl Held {
     }
 
     pub(crate) fn sole(&self) -> leasehold::Result<&Lease> {
-        let several = || leasehold::Error::invalid("these are several leases: take one of them");
+        let several =
+            || leasehold::Error::invalid_input("these are several leases: take one of them");
         self.lease().ok_or_else(several)
     }
 
@@ -305,7 +306,7 @@ impl Held {
     pub fn leave(&self, wait: Option<f64>) -> Pending<()> {
         let held = self.clone();
         Pending::wait(async move {
-            let limit = wait.map(|wait| seconds("wait", wait)).transpose()?;
+            let limit = wait.map(|wait| duration_from_secs("wait", wait)).transpose()?;
             match &*held.tenure {
                 Tenure::Inside(inside) => Ok(inside.leave(limit).await?),
                 _ => Err(invalid("this is no place inside a barrier: it is released")),
@@ -327,7 +328,7 @@ impl Held {
                 (Tenure::Inside(inside), _) => inside.release().await.into(),
                 (Tenure::Locks(_), Of::One(lease)) => lease.release().await.into(),
                 (Tenure::Locks(_), Of::All(leases)) => {
-                    leasehold::Release::of_all(&leases.release().await).into()
+                    leasehold::ReleaseStatus::combine(&leases.release().await).into()
                 }
             })
         })
@@ -352,5 +353,5 @@ impl Held {
 }
 
 fn invalid(message: &str) -> ErrorInfo {
-    leasehold::Error::invalid(message).into()
+    leasehold::Error::invalid_input(message).into()
 }

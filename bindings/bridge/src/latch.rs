@@ -1,15 +1,15 @@
 //! A latch as a handle that any thread of any language may use.
 
-use leasehold::options::seconds;
+use leasehold::options::duration_from_secs;
 
 use crate::{ErrorInfo, Pending};
 
 /// A latch. To be kept by who counts down several times: it tells its calls apart.
 #[derive(Clone)]
-pub struct Latch(Result<leasehold::Latch, ErrorInfo>);
+pub struct Latch(Result<leasehold::CountDownLatch, ErrorInfo>);
 
 impl Latch {
-    pub(crate) fn of(latch: leasehold::Result<leasehold::Latch>) -> Self {
+    pub(crate) fn of(latch: leasehold::Result<leasehold::CountDownLatch>) -> Self {
         Self(latch.map_err(ErrorInfo::from))
     }
 
@@ -34,7 +34,7 @@ impl Latch {
     pub fn wait(&self, wait: Option<f64>) -> Pending<()> {
         let latch = self.0.clone();
         Pending::wait(async move {
-            let limit = wait.map(|wait| seconds("wait", wait)).transpose()?;
+            let limit = wait.map(|wait| duration_from_secs("wait", wait)).transpose()?;
             Ok(latch?.wait(limit).await?)
         })
     }

@@ -43,7 +43,7 @@ impl Mailbox {
     pub fn new(reads: bool) -> Result<Self, ErrorInfo> {
         let bell = Bell::new().map_err(|cause| {
             Error::new(ErrorKind::Internal, "there is no descriptor for completions")
-                .caused_by(cause)
+                .with_source(cause)
         })?;
         let here = if reads { EventLoop::new() } else { None };
         let here = here.filter(|here| here.hear(bell.hearing()).is_ok());

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use leasehold::manager::{Config, LockKind, Revoked};
-use leasehold::options::seconds;
-use leasehold::store::{Evict, Evicted, Kind};
+use leasehold::manager::{Config, LockType, RevokeResult};
+use leasehold::options::duration_from_secs;
+use leasehold::store::{ForceReleaseOptions, ForceReleaseResult, LockMode};
 use leasehold::{Error, Lock, Name, RwLock, Semaphore};
 
 use crate::ask_back::ask;
@@ -96,7 +96,7 @@ impl Manager {
             Source::File(path) => Config::from_file(path)?,
             Source::Json(text) => Config::from_json(&text)?,
         };
-        Ok(Self(leasehold::manager::Manager::with(config, request.options()?)?))
+        Ok(Self(leasehold::manager::Manager::with_options(config, request.options()?)?))
     }
 
     /// Describes a lock of the kind `exclusive`, `rwlock` or `semaphore`.
@@ -114,9 +114,11 @@ impl Manager {
                 (What::Semaphore(semaphore), capacity)
             }
             other => {
-                let kinds = [LockKind::Exclusive, LockKind::RwLock, LockKind::Semaphore];
-                let kinds = kinds.map(LockKind::word).join(", ");
-                return Err(Error::invalid(format!("{other:?} is no kind: {kinds} are")).into());
+                let kinds = [LockType::Exclusive, LockType::RwLock, LockType::Semaphore];
+                let kinds = kinds.map(LockType::as_str).join(", ");
+                return Err(
+                    Error::invalid_input(format!("{other:?} is no kind: {kinds} are")).into()
+                );
             }
         };
         Ok(Managed { what, capacity })
@@ -174,19 +176,19 @@ impl Manager {
         let manager = self.0.clone();
         Pending::wait(async move {
             let ask = ask(why, grace, fence)?;
-            Ok(manager.ask_back(&name, &ask).await?.into())
+            Ok(manager.request_release(&name, &ask).await?.into())
         })
     }
 
     /// Ends the tenures of a lock from outside, or the one that has this fence, where the configuration
     /// permits it (`UNSUPPORTED` otherwise); the fence of the first that was ended.
     #[must_use]
-    pub fn evict(&self, name: String, options: Evict) -> Pending<Option<u64>> {
+    pub fn evict(&self, name: String, options: ForceReleaseOptions) -> Pending<Option<u64>> {
         let manager = self.0.clone();
         Pending::start(async move {
-            Ok(match manager.evict(&name, &options).await? {
-                Evicted::Evicted { fence, .. } => Some(fence),
-                Evicted::NotHeld => None,
+            Ok(match manager.force_release(&name, &options).await? {
+                ForceReleaseResult::Released { fencing_token: fence, .. } => Some(fence),
+                ForceReleaseResult::NotHeld => None,
             })
         })
     }
@@ -205,11 +207,11 @@ impl Manager {
         Pending::wait(async move {
             let ask = ask(why, grace, fence)?;
             Ok(match manager.revoke(&name, &ask).await? {
-                Revoked::NotHeld => Returned::of("not_held", None),
-                Revoked::GivenBack { fence, profile } => {
+                RevokeResult::NotHeld => Returned::of("not_held", None),
+                RevokeResult::Released { fencing_token: fence, client_info: profile } => {
                     Returned::of("given_back", Some((fence, &profile)))
                 }
-                Revoked::Evicted { fence, profile } => {
+                RevokeResult::ForceReleased { fencing_token: fence, client_info: profile } => {
                     Returned::of("evicted", Some((fence, &profile)))
                 }
             })
@@ -234,7 +236,7 @@ impl Manager {
     /// How this process uses each name that it uses, in order of name.
     #[must_use]
     pub fn usages(&self) -> Vec<UsageInfo> {
-        self.0.usages().into_iter().map(UsageInfo::from).collect()
+        self.0.list_usage().into_iter().map(UsageInfo::from).collect()
     }
 
     /// Ends the clients of all stores within `grace` seconds; whether that was enough.
@@ -242,7 +244,7 @@ impl Manager {
     pub fn shutdown(&self, grace: f64) -> Pending<bool> {
         let manager = self.0.clone();
         Pending::start(async move {
-            let grace: Duration = seconds("grace", grace)?;
+            let grace: Duration = duration_from_secs("grace", grace)?;
             Ok(manager.shutdown(grace).await)
         })
     }
@@ -271,16 +273,16 @@ impl Managed {
 
     fn lock(&self, request: &LockRequest) -> leasehold::Result<Lock> {
         let lock = match (&self.what, request.kind) {
-            (What::Lock(lock), Kind::Exclusive) => Ok(lock.clone()),
-            (What::RwLock(lock), Kind::Exclusive) => Ok(lock.write()),
-            (What::RwLock(lock), Kind::Shared) => Ok(lock.read()),
-            (What::Semaphore(all), Kind::Permits { count, .. }) => Ok(all.permits(count)),
-            _ => {
-                Err(Error::invalid("the lock is described as another kind than it is asked for as"))
-            }
+            (What::Lock(lock), LockMode::Exclusive) => Ok(lock.clone()),
+            (What::RwLock(lock), LockMode::Exclusive) => Ok(lock.write()),
+            (What::RwLock(lock), LockMode::Shared) => Ok(lock.read()),
+            (What::Semaphore(all), LockMode::Permits { count, .. }) => Ok(all.permits(count)),
+            _ => Err(Error::invalid_input(
+                "the lock is described as another kind than it is asked for as",
+            )),
         };
         lock.and_then(|lock| {
-            let options = request.options(lock.described())?;
+            let options = request.options(lock.get_options())?;
             Ok(lock.options(options))
         })
     }
@@ -290,14 +292,14 @@ impl Managed {
     pub fn resize(&self, permits: u32) -> Pending<u64> {
         let semaphore = match &self.what {
             What::Semaphore(semaphore) => Ok(semaphore.clone()),
-            _ => Err(Error::invalid("a lock has no permits to be changed in number")),
+            _ => Err(Error::invalid_input("a lock has no permits to be changed in number")),
         };
         Pending::start(async move { Ok(semaphore?.resize(permits).await?) })
     }
 }
 
-impl From<leasehold::manager::Health> for HealthInfo {
-    fn from(health: leasehold::manager::Health) -> Self {
+impl From<leasehold::manager::StoreHealth> for HealthInfo {
+    fn from(health: leasehold::manager::StoreHealth) -> Self {
         Self {
             store: health.store,
             url: health.url,
@@ -309,8 +311,8 @@ impl From<leasehold::manager::Health> for HealthInfo {
     }
 }
 
-impl From<leasehold::manager::Usage> for UsageInfo {
-    fn from(usage: leasehold::manager::Usage) -> Self {
+impl From<leasehold::manager::LockUsage> for UsageInfo {
+    fn from(usage: leasehold::manager::LockUsage) -> Self {
         Self {
             name: usage.name.as_str().to_owned(),
             held: usage.held as u64,

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use leasehold::sys::fork::Inherited;
+use leasehold::sys::fork::ForkLocal;
 
 use crate::request::WaiterInfo;
 use crate::{ErrorInfo, Pending};
@@ -24,17 +24,17 @@ pub struct LeaderInfo {
 
 impl From<leasehold::Leader> for LeaderInfo {
     fn from(leader: leasehold::Leader) -> Self {
-        let leasehold::Leader { fence, value, profile } = leader;
+        let leasehold::Leader { fencing_token: fence, value, client_info: profile } = leader;
         Self { fence, value, who: WaiterInfo::of(&profile) }
     }
 }
 
 /// Watches who leads. Does nothing by itself: a caller that no longer asks leaves nothing behind.
-pub struct Observer(Inherited<Arc<Mutex<State>>>);
+pub struct Observer(ForkLocal<Arc<Mutex<State>>>);
 
 struct State {
     /// Where it goes on.
-    observer: leasehold::Observer,
+    observer: leasehold::LeaderObserver,
     /// How many changes were found.
     found: u64,
     /// The last, until it is taken.
@@ -42,9 +42,9 @@ struct State {
 }
 
 impl Observer {
-    pub(crate) fn of(observer: leasehold::Observer) -> Self {
+    pub(crate) fn of(observer: leasehold::LeaderObserver) -> Self {
         let state = State { observer, found: 0, change: None };
-        Self(Inherited::new(Arc::new(Mutex::new(state))))
+        Self(ForkLocal::new(Arc::new(Mutex::new(state))))
     }
 
     /// Waits until there is a change to take: at the first call there is, later as soon as another

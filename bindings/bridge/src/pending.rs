@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use leasehold::runtime::{EventLoop, Roused};
-use leasehold::sys::fork::Inherited;
+use leasehold::sys::fork::ForkLocal;
 
 use crate::stop::Stop;
 use crate::{ErrorInfo, Mailbox};
@@ -26,7 +26,7 @@ type Work<T> = Pin<Box<dyn Future<Output = Result<T, ErrorInfo>> + Send>>;
 
 /// Work that yields a `T` or an error.
 pub struct Pending<T: Clone + Send + 'static> {
-    inner: Inherited<Arc<Inner<T>>>,
+    inner: ForkLocal<Arc<Inner<T>>>,
     /// Of work that may be given up.
     stop: Option<Stop>,
 }
@@ -74,14 +74,14 @@ impl<T: Clone + Send + 'static> Pending<T> {
         if let Some(here) = EventLoop::of_thread() {
             let inner = Arc::new(Inner::of(State { hand_over: true, ..State::default() }));
             here.polling(|| Inner::let_sleep(&inner, work));
-            return Self { inner: Inherited::new(inner), stop };
+            return Self { inner: ForkLocal::new(inner), stop };
         }
         let (result, work) = match leasehold::runtime::poll_undecided(&mut work) {
             Poll::Ready(result) => (Some(result), None),
             Poll::Pending => (None, Some(work)),
         };
         let inner = Inner::of(State { result, work, ..State::default() });
-        Self { inner: Inherited::new(Arc::new(inner)), stop }
+        Self { inner: ForkLocal::new(Arc::new(inner)), stop }
     }
 
     /// The result, if the work is done. Whoever looks does not block for it: our runtime goes on.

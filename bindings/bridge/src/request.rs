@@ -1,8 +1,10 @@
 //! Requests and views as plain data, in the units that languages have: seconds as a float.
 
-use leasehold::options::seconds;
-use leasehold::store::{HolderView, Kind, LockView, WaiterView};
-use leasehold::{ClientOptions, LockOptions, Order, Owner, Patience, Result};
+use leasehold::options::duration_from_secs;
+use leasehold::store::{
+    HolderInfo as HolderView, LockInfo as LockView, LockMode, WaiterInfo as WaiterView,
+};
+use leasehold::{ClientOptions, LockOptions, Order, Owner, Result, WaitTimeout};
 
 use crate::Audit;
 
@@ -25,7 +27,7 @@ pub struct LockRequest {
     /// The lock's name.
     pub name: String,
     /// How it is to be held.
-    pub kind: Kind,
+    pub kind: LockMode,
     /// The lease's length in seconds.
     pub ttl: Option<f64>,
     /// How long to wait in seconds; none: for ever.
@@ -51,11 +53,11 @@ pub struct LockRequest {
 /// What a language says of how a lock is to be held: so many of `capacity` permits, or together with
 /// other readers, or alone.
 #[must_use]
-pub fn kind(shared: bool, permits: Option<u32>, capacity: u32) -> Kind {
+pub fn kind(shared: bool, permits: Option<u32>, capacity: u32) -> LockMode {
     match permits {
-        Some(count) => Kind::Permits { count, capacity },
-        None if shared => Kind::Shared,
-        None => Kind::Exclusive,
+        Some(count) => LockMode::Permits { count, capacity },
+        None if shared => LockMode::Shared,
+        None => LockMode::Exclusive,
     }
 }
 
@@ -64,7 +66,7 @@ impl ClientRequest {
     pub(crate) fn options(self) -> Result<ClientOptions> {
         Ok(ClientOptions {
             language: Some(self.language),
-            deadlock_depth: self.deadlock_depth,
+            deadlock_search_depth: self.deadlock_depth,
             audit: self.audit.map(Audit::sink).transpose()?,
             ..ClientOptions::default()
         })
@@ -75,17 +77,17 @@ impl LockRequest {
     pub(crate) fn options(&self, defaults: &LockOptions) -> Result<LockOptions> {
         let mut options = defaults.clone();
         if let Some(ttl) = self.ttl {
-            options.ttl = seconds("ttl", ttl)?;
+            options.ttl = duration_from_secs("ttl", ttl)?;
         }
         if let Some(wait) = self.wait {
-            options.wait = Patience::AtMost(seconds("wait", wait)?);
+            options.wait = WaitTimeout::After(duration_from_secs("wait", wait)?);
         }
         if self.try_only {
-            options.wait = Patience::None;
+            options.wait = WaitTimeout::NoWait;
         }
         options.renew &= !self.fixed_term;
         options.max_hold = match self.max_hold {
-            Some(limit) => Some(seconds("max_hold", limit)?),
+            Some(limit) => Some(duration_from_secs("max_hold", limit)?),
             None => options.max_hold,
         };
         options.owner = self.owner.map(Owner::from_number).or(options.owner);
@@ -149,8 +151,8 @@ impl From<LockView> for LockInfo {
         Self {
             name: view.name.as_str().to_owned(),
             holder: view.holder.as_ref().map(HolderInfo::from),
-            queue: view.queue.iter().map(WaiterInfo::from).collect(),
-            waiting: view.waiting,
+            queue: view.waiters.iter().map(WaiterInfo::from).collect(),
+            waiting: view.waiter_count,
         }
     }
 }
@@ -158,22 +160,22 @@ impl From<LockView> for LockInfo {
 impl From<&HolderView> for HolderInfo {
     fn from(view: &HolderView) -> Self {
         Self {
-            fence: view.fence,
-            told: view.told.as_secs_f64(),
-            stored: view.stored.as_secs_f64(),
-            who: WaiterInfo::of(&view.profile),
+            fence: view.fencing_token,
+            told: view.remaining_ttl.as_secs_f64(),
+            stored: view.store_ttl.as_secs_f64(),
+            who: WaiterInfo::of(&view.client_info),
         }
     }
 }
 
 impl From<&WaiterView> for WaiterInfo {
     fn from(view: &WaiterView) -> Self {
-        Self::of(&view.profile)
+        Self::of(&view.client_info)
     }
 }
 
 impl WaiterInfo {
-    pub(crate) fn of(profile: &leasehold::Profile) -> Self {
+    pub(crate) fn of(profile: &leasehold::ClientInfo) -> Self {
         Self {
             host: profile.host.clone(),
             pid: profile.pid,

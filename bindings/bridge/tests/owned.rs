@@ -37,7 +37,7 @@ fn obtained(attempt: &Attempt) {
 
 /// What is given back in the background comes back at some time, and nothing tells when.
 fn free(client: &Client, name: &str) {
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let limit = sys.now() + PATIENCE;
     loop {
         let info = finish(&client.inspect(name.to_owned())).expect("a look");
@@ -317,7 +317,8 @@ fn nothing_is_done_that_a_full_trail_does_not_take() {
         ..ClientRequest::default()
     });
     let client = client.expect("a client");
-    let evict = || client.evict("a".to_owned(), leasehold_bridge::Evict::because("a test"));
+    let evict =
+        || client.evict("a".to_owned(), leasehold_bridge::ForceReleaseOptions::because("a test"));
     let waiting = trail.arrived();
     waiting.unless_done(|_| ());
     // Each tells twice.

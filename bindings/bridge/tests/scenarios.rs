@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_bridge::{
-    Attempt, Client, ClientRequest, ErrorInfo, Evict, Held, Latch, LeaderInfo, LockInfo,
-    LockRequest, Observer, Outcome, Pending, Returned, kind,
+    Attempt, Client, ClientRequest, ErrorInfo, ForceReleaseOptions, Held, Latch, LeaderInfo,
+    LockInfo, LockRequest, Observer, Outcome, Pending, Returned, kind,
 };
 use leasehold_testkit::proxy::{Fault, Proxy};
 use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
@@ -228,7 +228,10 @@ impl Runner {
             }
             "evict" => {
                 let fence = (!step.who.is_empty()).then(|| self.lease(step).fence());
-                let options = Evict { fence, ..Evict::because("a test") };
+                let options = ForceReleaseOptions {
+                    fencing_token: fence,
+                    ..ForceReleaseOptions::because("a test")
+                };
                 let ended = self.clients[1].evict(step.lock.clone(), options);
                 return finish(&ended).expect("an answer").is_some().into();
             }
@@ -397,7 +400,7 @@ impl Runner {
 
     /// Waits until `fits` is true of whether the lock is held and of the number of its waiters.
     fn until(&self, lock: &str, fits: impl Fn(bool, u64) -> bool) {
-        let sys = leasehold::runtime::native_sys().expect("threads");
+        let sys = leasehold::runtime::native_env().expect("threads");
         let limit = sys.now() + PATIENCE;
         loop {
             let info = self.look(lock);

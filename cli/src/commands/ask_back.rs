@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::{AskBack, Returned};
+use leasehold::{RequestReleaseOptions, RequestReleaseResult};
 
 use crate::exit::{Exit, Failure, code};
 use crate::{cli, print, table};
@@ -37,18 +37,22 @@ pub(crate) struct AskBackArgs {
 
 pub(crate) fn execute(args: AskBackArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::audited(store, args.audit)?;
-    let ask = AskBack { why: args.why, grace: args.grace, fence: args.fence };
-    match leasehold::block_on(client.ask_back(&args.name, &ask))? {
-        Returned::GivenBack { fence, profile } => {
+    let ask = RequestReleaseOptions {
+        reason: args.why,
+        grace_period: args.grace,
+        fencing_token: args.fence,
+    };
+    match leasehold::block_on(client.request_release(&args.name, &ask))? {
+        RequestReleaseResult::Released { fencing_token: fence, client_info: profile } => {
             let line = print::line(&format!("fence {fence} of {} is over", table::who(&profile)));
             print::out(format!("{line}\n").as_bytes())?;
             Ok(Exit::Code(0))
         }
-        Returned::NotHeld => {
+        RequestReleaseResult::NotHeld => {
             print::complain(&crate::store::not_held(&client, &args.name));
             Ok(Exit::Code(1))
         }
-        Returned::StillHeld { fence, profile, .. } => {
+        RequestReleaseResult::StillHeld { fencing_token: fence, client_info: profile, .. } => {
             let what = format!("it is still held with fence {fence} by {}", table::who(&profile));
             print::tell(&print::line(&what));
             Ok(Exit::Code(code::TEMPORARY))

@@ -4,8 +4,8 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::Observer;
-use leasehold::options::{DEFAULT_TTL, LockOptions, Patience};
+use leasehold::LeaderObserver;
+use leasehold::options::{DEFAULT_TTL, LockOptions, WaitTimeout};
 
 use super::run::grace;
 use crate::exit::{Exit, Failure};
@@ -85,9 +85,9 @@ pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Fa
     }
     let grace = grace(args.ttl, None, args.grace)?;
     let wait = match args.wait {
-        None => Patience::Forever,
-        Some(Duration::ZERO) => Patience::None,
-        Some(limit) => Patience::AtMost(limit),
+        None => WaitTimeout::Unbounded,
+        Some(Duration::ZERO) => WaitTimeout::NoWait,
+        Some(limit) => WaitTimeout::After(limit),
     };
     let ttl = args.ttl.unwrap_or(DEFAULT_TTL);
     let options = LockOptions { ttl, wait, note: args.note, ..LockOptions::default() };
@@ -98,7 +98,7 @@ pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Fa
     run(Plan { right, options, grace, command: args.command, first })
 }
 
-async fn observe(name: &str, mut observer: Observer) -> Result<Exit, Failure> {
+async fn observe(name: &str, mut observer: LeaderObserver) -> Result<Exit, Failure> {
     let mut told = false;
     loop {
         match observer.next().await {
@@ -108,7 +108,7 @@ async fn observe(name: &str, mut observer: Observer) -> Result<Exit, Failure> {
                     return Ok(Exit::Code(0));
                 }
             }
-            Err(error) if told && error.kind().retryable() => {
+            Err(error) if told && error.kind().is_retryable() => {
                 tracing::warn!(%error, "observing on");
                 tokio::time::sleep(AGAIN).await;
             }

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use clap::Args;
-use leasehold::store::{Evict, Evicted};
+use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
 
 use crate::exit::{Exit, Failure};
 use crate::{cli, print, table};
@@ -35,14 +35,15 @@ pub(crate) struct EvictArgs {
 
 pub(crate) fn execute(args: EvictArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::audited(store, args.audit)?;
-    let why = Evict { why: args.why, fence: args.fence, foreign: args.foreign };
-    match leasehold::block_on(client.evict(&args.name, &why))? {
-        Evicted::Evicted { fence, profile } => {
+    let why =
+        ForceReleaseOptions { reason: args.why, fencing_token: args.fence, foreign: args.foreign };
+    match leasehold::block_on(client.force_release(&args.name, &why))? {
+        ForceReleaseResult::Released { fencing_token: fence, client_info: profile } => {
             let line = print::line(&format!("ended fence {fence} of {}", table::who(&profile)));
             print::out(format!("{line}\n").as_bytes())?;
             Ok(Exit::Code(0))
         }
-        Evicted::NotHeld => {
+        ForceReleaseResult::NotHeld => {
             print::complain(&crate::store::not_held(&client, &args.name));
             Ok(Exit::Code(1))
         }

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 
 use clap::Args;
-use leasehold::store::LockView;
+use leasehold::store::LockInfo;
 
 use crate::exit::{Exit, Failure};
 use crate::{cli, json, print, table};
@@ -27,7 +27,7 @@ pub(crate) struct LsArgs {
 
 pub(crate) fn execute(args: &LsArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client(store)?;
-    let mut views: Vec<LockView> = Vec::new();
+    let mut views: Vec<LockInfo> = Vec::new();
     loop {
         let after = views.last().map(|view| &view.name);
         let page = leasehold::block_on(client.list(&args.prefix, after, PAGE))?;

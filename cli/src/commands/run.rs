@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::options::{DEFAULT_TTL, LockOptions, Patience};
+use leasehold::options::{DEFAULT_TTL, LockOptions, WaitTimeout};
 
 use crate::cli;
 use crate::exit::{Exit, Failure, code};
@@ -90,9 +90,9 @@ pub(crate) fn execute(args: RunArgs, store: Option<&OsStr>) -> Result<Exit, Fail
     let grace = grace(args.ttl, args.max_hold, args.grace)?;
     let client = crate::store::client(store)?;
     let wait = match args.wait {
-        None => Patience::Forever,
-        Some(Duration::ZERO) => Patience::None,
-        Some(limit) => Patience::AtMost(limit),
+        None => WaitTimeout::Unbounded,
+        Some(Duration::ZERO) => WaitTimeout::NoWait,
+        Some(limit) => WaitTimeout::After(limit),
     };
     let options = LockOptions {
         ttl: args.ttl.unwrap_or(DEFAULT_TTL),

@@ -54,5 +54,5 @@ pub(crate) fn execute(args: &ShowArgs, store: Option<&OsStr>) -> Result<Exit, Fa
 
 /// The wall-clock time in microseconds since 1970.
 pub(super) fn wall_us() -> Result<u64, Failure> {
-    Ok(leasehold::runtime::native_sys()?.moment().wall_us)
+    Ok(leasehold::runtime::native_env()?.timestamp().wall_us)
 }

@@ -46,7 +46,7 @@ impl Process {
         command
             .args(arguments)
             .env("LEASEHOLD_NAME", lease.name().as_str())
-            .env("LEASEHOLD_FENCE", lease.fence().to_string())
+            .env("LEASEHOLD_FENCE", lease.fencing_token().to_string())
             // systemd's for this process: the program would take it that nobody waits for its signs of life.
             .env_remove("WATCHDOG_PID");
         child::bind_to_parent(&mut command);

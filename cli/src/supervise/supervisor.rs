@@ -7,10 +7,10 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use leasehold::options::Patience;
+use leasehold::options::WaitTimeout;
 use leasehold::sys::{BootClock, BootTime, Clock, child};
 use leasehold::{
-    Campaign, Election, ErrorKind, Leadership, Lease, Lock, LockOptions, LostReason, Release,
+    Campaign, Election, ErrorKind, Leadership, Lease, Lock, LockOptions, LostReason, ReleaseStatus,
 };
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use tokio::runtime::{Builder, Runtime};
@@ -76,7 +76,7 @@ pub(crate) fn run(plan: Plan) -> Result<Exit, Failure> {
         let mut signals = Signals::listen()?;
         // Who stands by for ever does so also while the store is away.
         let stands_by = matches!(plan.right, Right::Lead(_));
-        let persists = stands_by && plan.options.wait == Patience::Forever;
+        let persists = stands_by && plan.options.wait == WaitTimeout::Unbounded;
         if let Some(election) = &plan.first {
             tokio::select! {
                 biased;
@@ -137,13 +137,13 @@ impl Taken {
 async fn acquire(plan: &Plan, persists: bool) -> leasehold::Result<(Taken, BootTime)> {
     let (ttl, limit) = (plan.options.ttl, plan.options.max_hold.unwrap_or(plan.options.ttl));
     let until = match plan.options.wait {
-        Patience::Forever => BootTime::NEVER,
-        Patience::AtMost(limit) => BootClock.now() + limit,
-        Patience::None => BootTime::default(),
+        WaitTimeout::Unbounded => BootTime::NEVER,
+        WaitTimeout::After(limit) => BootClock.now() + limit,
+        WaitTimeout::NoWait => BootTime::default(),
     };
     loop {
         let mut options = plan.options.clone();
-        if let Patience::AtMost(left) = &mut options.wait {
+        if let WaitTimeout::After(left) = &mut options.wait {
             *left = until.since(BootClock.now());
         }
         let taken = match &plan.right {
@@ -215,7 +215,7 @@ async fn under(
             return Err(failure);
         }
     };
-    tracing::info!(name = %lease.name(), fence = lease.fence(), group = ?process.group(), "running");
+    tracing::info!(name = %lease.name(), fence = lease.fencing_token(), group = ?process.group(), "running");
     let supervisor = Supervisor {
         plan,
         lease,
@@ -460,7 +460,7 @@ impl Supervisor<'_> {
             gone(group, self.lease.remaining().min(LAST_BREATH), || true).await;
         }
         let (mut known, mut for_good) = ("the program was ended", self.told_to_end);
-        if let (Release::Lost(reason), None) = (self.lease.release().await, &lost) {
+        if let (ReleaseStatus::Lost(reason), None) = (self.lease.release().await, &lost) {
             lost = Some(why(reason).to_owned());
             known = "the program had ended before that was known";
             for_good = true;

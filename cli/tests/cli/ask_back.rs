@@ -23,14 +23,17 @@ fn a_holder_that_listens_gives_back() {
         "--audit",
         log.to_str().unwrap(),
     ]);
-    let request = block_on(lease.asked_back()).unwrap().unwrap();
-    assert_eq!((request.why.as_str(), request.by.language.as_str()), ("a newer one", "cli"));
-    assert_eq!(request.by.pid, asking.pid().as_raw_pid().cast_unsigned());
-    assert!(request.grace <= Duration::from_secs(60));
+    let request = block_on(lease.release_requests()).unwrap().unwrap();
+    assert_eq!(
+        (request.reason.as_str(), request.requester.language.as_str()),
+        ("a newer one", "cli")
+    );
+    assert_eq!(request.requester.pid, asking.pid().as_raw_pid().cast_unsigned());
+    assert!(request.grace_period <= Duration::from_secs(60));
     block_on(lease.release());
     let ended = asking.finish();
     assert_eq!(ended.code(), Some(0), "{ended:?}");
-    assert!(ended.text().starts_with(&format!("fence {}", lease.fence())), "{ended:?}");
+    assert!(ended.text().starts_with(&format!("fence {}", lease.fencing_token())), "{ended:?}");
 
     let events: Vec<Value> = std::fs::read_to_string(&log)
         .unwrap()
@@ -38,12 +41,18 @@ fn a_holder_that_listens_gives_back() {
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();
     let outcomes: Vec<&Value> = events.iter().map(|event| &event["outcome"]).collect();
-    assert_eq!(outcomes, ["begun", "given_back"]);
+    assert_eq!(outcomes, ["started", "released"]);
     for event in &events {
-        assert_eq!((&event["action"], &event["lock"]), (&"ask_back".into(), &"asked".into()));
-        assert_eq!((&event["why"], &event["store"]), (&"a newer one".into(), &place.url().into()));
+        assert_eq!(
+            (&event["action"], &event["lock"]),
+            (&"request_release".into(), &"asked".into())
+        );
+        assert_eq!(
+            (&event["reason"], &event["store"]),
+            (&"a newer one".into(), &place.url().into())
+        );
     }
-    assert_eq!(events[1]["fence"], lease.fence());
+    assert_eq!(events[1]["fencing_token"], lease.fencing_token());
 }
 
 #[test]

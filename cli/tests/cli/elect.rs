@@ -1,6 +1,6 @@
 //! A program that runs where the leader is, and those who watch who that is.
 
-use leasehold::store::Evict;
+use leasehold::store::ForceReleaseOptions;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -23,8 +23,8 @@ fn seen(observer: &mut Running) -> Value {
 }
 
 fn evict(place: &Place) {
-    let why = Evict::because("a test");
-    leasehold::block_on(place.client().evict("x", &why)).unwrap();
+    let why = ForceReleaseOptions::because("a test");
+    leasehold::block_on(place.client().force_release("x", &why)).unwrap();
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn what_does_not_fit_is_refused() {
         let ended = place.run(words);
         assert_eq!(ended.code(), Some(64), "{ended:?}");
     }
-    leasehold::block_on(place.client().latch("x", 2).count_down(1)).unwrap();
+    leasehold::block_on(place.client().count_down_latch("x", 2).count_down(1)).unwrap();
     let ended = elect(&place, &[], "true").finish();
     assert_eq!(ended.code(), Some(64), "{ended:?}");
     assert!(ended.err.contains("latch"), "{ended:?}");

@@ -7,7 +7,7 @@ use std::io::{BufRead, Read};
 use std::path::Path;
 use std::sync::mpsc::Sender;
 
-use leasehold::store::Evict;
+use leasehold::store::ForceReleaseOptions;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
@@ -123,7 +123,7 @@ fn a_program_that_outlasts_the_silence_has_lost_nothing() {
     assert_eq!(running.line(), "term");
     flock(&side, FlockOperation::Unlock).unwrap();
     let client = place.client();
-    let left = || leasehold::block_on(client.inspect("x")).unwrap().holder.unwrap().told;
+    let left = || leasehold::block_on(client.inspect("x")).unwrap().holder.unwrap().remaining_ttl;
     while left() < std::time::Duration::from_secs(4) {
         std::thread::yield_now();
     }
@@ -138,8 +138,8 @@ fn a_tenure_ended_from_outside_ends_the_program() {
     let place = Place::new();
     let mut running = place.under("x", &["--ttl", "3s"], "echo ready; read x; read x");
     assert_eq!(running.line(), "ready");
-    let why = Evict::because("a test");
-    leasehold::block_on(place.client().evict("x", &why)).unwrap();
+    let why = ForceReleaseOptions::because("a test");
+    leasehold::block_on(place.client().force_release("x", &why)).unwrap();
     assert_eq!(running.line(), "", "its stdin is open: it ends by being killed");
     let ended = running.finish();
     assert_eq!(ended.code(), Some(70), "{ended:?}");
@@ -152,8 +152,8 @@ fn a_program_that_ended_without_the_lock_is_no_success() {
     let place = Place::new();
     let mut running = place.under("x", &[], "echo ready; read x");
     assert_eq!(running.line(), "ready");
-    let why = Evict::because("a test");
-    leasehold::block_on(place.client().evict("x", &why)).unwrap();
+    let why = ForceReleaseOptions::because("a test");
+    leasehold::block_on(place.client().force_release("x", &why)).unwrap();
     running.say("");
     let ended = running.finish();
     assert_eq!(ended.code(), Some(70), "{ended:?}");

@@ -106,7 +106,7 @@ impl Place {
         let client = self.client();
         for _ in 0..LIMIT.as_millis() / 10 {
             let view = leasehold::block_on(client.inspect(name)).unwrap();
-            if view.waiting == count {
+            if view.waiter_count == count {
                 return;
             }
             pause(Duration::from_millis(10));

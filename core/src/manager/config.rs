@@ -7,8 +7,8 @@ use std::ops::Bound;
 
 use serde::Deserialize;
 
-use super::{LockKind, Settings};
-use crate::name::shown;
+use super::{LockConfig, LockType};
+use crate::name::quote_truncated;
 use crate::options::{LockOptions, Order};
 use crate::url::redacted;
 use crate::{Error, Name, Result, StoreUrl};
@@ -18,7 +18,7 @@ use crate::{Error, Name, Result, StoreUrl};
 /// completed by the defaults only.
 ///
 /// ```
-/// use leasehold::manager::{Config, Settings};
+/// use leasehold::manager::{Config, LockConfig};
 /// let config = Config::from_toml(r#"
 ///     [stores.main]
 ///     url = "memory://orders"
@@ -38,15 +38,15 @@ use crate::{Error, Name, Result, StoreUrl};
 ///     capacity = 10
 ///
 ///     [permissions]
-///     evict = true
+///     force_release = true
 /// "#)?;
 /// let same = Config::new()
 ///     .store("main", "memory://orders")?
 ///     .store("local", "memory://")?
-///     .defaults(Settings {
+///     .defaults(LockConfig {
 ///         store: Some("main".into()),
 ///         ttl: Some(std::time::Duration::from_secs(30)),
-///         ..Settings::default()
+///         ..LockConfig::default()
 ///     });
 /// assert_eq!(config.stores, same.stores);
 /// # Ok::<(), leasehold::Error>(())
@@ -58,11 +58,11 @@ pub struct Config {
     pub stores: BTreeMap<String, StoreConfig>,
     /// What counts where nothing else is said. Without a store here, each rule must name one and what
     /// no rule names is refused; of one single store it needn't be said.
-    pub defaults: Settings,
+    pub defaults: LockConfig,
     /// Settings of single names.
-    pub name: BTreeMap<String, Settings>,
+    pub name: BTreeMap<String, LockConfig>,
     /// Settings of all names that begin so.
-    pub prefix: BTreeMap<String, Settings>,
+    pub prefix: BTreeMap<String, LockConfig>,
     /// What this program may do to the tenures of others.
     pub permissions: Permissions,
 }
@@ -80,13 +80,13 @@ pub struct StoreConfig {
 #[serde(deny_unknown_fields, default)]
 pub struct Permissions {
     /// To end a tenure from outside. Default: no.
-    pub evict: bool,
+    pub force_release: bool,
 }
 
 /// Where one name goes.
 pub(super) struct Route<'c> {
     pub(super) store: &'c str,
-    pub(super) kind: LockKind,
+    pub(super) kind: LockType,
     pub(super) capacity: u32,
     pub(super) options: LockOptions,
 }
@@ -109,7 +109,7 @@ impl Config {
 
     /// With these defaults, in the place of those before.
     #[must_use]
-    pub fn defaults(mut self, settings: Settings) -> Self {
+    pub fn defaults(mut self, settings: LockConfig) -> Self {
         self.defaults = settings;
         self
     }
@@ -118,7 +118,7 @@ impl Config {
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where it has some.
-    pub fn name(mut self, name: impl Into<String>, settings: Settings) -> Result<Self> {
+    pub fn name(mut self, name: impl Into<String>, settings: LockConfig) -> Result<Self> {
         insert("name", &mut self.name, name.into(), settings)?;
         Ok(self)
     }
@@ -127,7 +127,7 @@ impl Config {
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where it has some.
-    pub fn prefix(mut self, prefix: impl Into<String>, settings: Settings) -> Result<Self> {
+    pub fn prefix(mut self, prefix: impl Into<String>, settings: LockConfig) -> Result<Self> {
         insert("prefix", &mut self.prefix, prefix.into(), settings)?;
         Ok(self)
     }
@@ -144,26 +144,31 @@ impl Config {
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the place and what is wrong;
     /// [`Unsupported`](crate::ErrorKind::Unsupported) for a store that this version lacks.
-    pub fn check(&self, base: &LockOptions) -> Result<()> {
+    pub fn validate(&self, base: &LockOptions) -> Result<()> {
         if self.stores.is_empty() {
-            return Err(Error::invalid("the configuration has no store: [stores.NAME] with a url"));
+            return Err(Error::invalid_input(
+                "the configuration has no store: [stores.NAME] with a url",
+            ));
         }
         for (name, store) in &self.stores {
             StoreUrl::parse(&store.url).map_err(|error| {
-                Error::new(error.kind(), format!("store {}: {}", shown(name), error.message()))
+                Error::new(
+                    error.kind(),
+                    format!("store {}: {}", quote_truncated(name), error.message()),
+                )
             })?;
         }
-        self.check_settings("defaults", &Settings::default(), base, false)?;
+        self.check_settings("defaults", &LockConfig::default(), base, false)?;
         for (name, settings) in &self.name {
-            let place = format!("name {}", shown(name));
+            let place = format!("name {}", quote_truncated(name));
             Name::new(name).map_err(|error| at(&place, &error))?;
             self.check_settings(&place, settings, base, true)?;
         }
         for (prefix, settings) in &self.prefix {
-            let place = format!("prefix {}", shown(prefix));
+            let place = format!("prefix {}", quote_truncated(prefix));
             if prefix.is_empty() {
                 let what = "it is empty: settings of all names are the defaults";
-                return Err(at(&place, &Error::invalid(what)));
+                return Err(at(&place, &Error::invalid_input(what)));
             }
             Name::new(prefix).map_err(|error| at(&place, &error))?;
             self.check_settings(&place, settings, base, true)?;
@@ -174,19 +179,19 @@ impl Config {
     fn check_settings(
         &self,
         place: &str,
-        own: &Settings,
+        own: &LockConfig,
         base: &LockOptions,
         needs_store: bool,
     ) -> Result<()> {
-        let wrong = |what: String| Err(Error::invalid(format!("{place}: {what}")));
+        let wrong = |what: String| Err(Error::invalid_input(format!("{place}: {what}")));
         let all = own.or(&self.defaults);
         let known = || {
-            let names: Vec<String> = self.stores.keys().map(|name| shown(name)).collect();
+            let names: Vec<String> = self.stores.keys().map(|name| quote_truncated(name)).collect();
             names.join(", ")
         };
         match &all.store {
             Some(store) if !self.stores.contains_key(store) => {
-                let store = shown(&redacted(store));
+                let store = quote_truncated(&redacted(store));
                 return wrong(format!("there is no store {store}: there is {}", known()));
             }
             None if needs_store && self.stores.len() > 1 => {
@@ -196,23 +201,26 @@ impl Config {
         }
         let kind = all.kind.unwrap_or_default();
         match (kind, all.capacity) {
-            (LockKind::Semaphore, None | Some(0)) => {
+            (LockType::Semaphore, None | Some(0)) => {
                 return wrong("a semaphore needs a capacity, from 1".to_owned());
             }
             // Among the defaults it is that of all semaphores.
-            (LockKind::Exclusive | LockKind::RwLock, Some(_)) if own.capacity.is_some() => {
-                return wrong(format!("a capacity is a semaphore's: the kind is {}", kind.word()));
+            (LockType::Exclusive | LockType::RwLock, Some(_)) if own.capacity.is_some() => {
+                return wrong(format!(
+                    "a capacity is a semaphore's: the kind is {}",
+                    kind.as_str()
+                ));
             }
             _ => {}
         }
         // Among the defaults it is that of all exclusive locks: see `route`.
-        if own.order == Some(Order::Throughput) && kind != LockKind::Exclusive {
+        if own.order == Some(Order::Throughput) && kind != LockType::Exclusive {
             return wrong(format!(
                 "the order throughput is for exclusive locks: the kind is {}",
-                kind.word()
+                kind.as_str()
             ));
         }
-        all.options(base).check().map_err(|error| at(place, &error))
+        all.options(base).validate().map_err(|error| at(place, &error))
     }
 
     /// Where `name` goes.
@@ -223,14 +231,14 @@ impl Config {
     pub(super) fn route(&self, name: &Name, base: &LockOptions) -> Result<Route<'_>> {
         let own = self.rule(name.as_str());
         let Some(store) = self.store_of(own) else {
-            return Err(Error::invalid(format!(
+            return Err(Error::invalid_input(format!(
                 "lock {name}: no rule of the configuration names it, and the defaults have no store"
             )));
         };
-        let none = Settings::default();
+        let none = LockConfig::default();
         let all = own.unwrap_or(&none).or(&self.defaults);
         let (kind, mut options) = (all.kind.unwrap_or_default(), all.options(base));
-        if kind != LockKind::Exclusive {
+        if kind != LockType::Exclusive {
             // That of the defaults is that of all exclusive locks.
             options.order = Order::Fifo;
         }
@@ -239,7 +247,7 @@ impl Config {
 
     /// The stores in which locks whose names begin with `prefix` may live, in order of name.
     pub(super) fn stores_of(&self, prefix: &str) -> Vec<&str> {
-        let longer = |rules: &BTreeMap<String, Settings>| {
+        let longer = |rules: &BTreeMap<String, LockConfig>| {
             let from = (Bound::Included(prefix), Bound::Unbounded);
             let rules: Vec<_> = rules
                 .range::<str, _>(from)
@@ -261,12 +269,12 @@ impl Config {
         stores
     }
 
-    fn rule(&self, name: &str) -> Option<&Settings> {
+    fn rule(&self, name: &str) -> Option<&LockConfig> {
         self.name.get(name).or_else(|| self.longest(name))
     }
 
     /// The settings of the longest prefix of `name`.
-    fn longest(&self, name: &str) -> Option<&Settings> {
+    fn longest(&self, name: &str) -> Option<&LockConfig> {
         let mut bound = name;
         loop {
             let up_to = (Bound::Unbounded, Bound::Included(bound));
@@ -280,7 +288,7 @@ impl Config {
         }
     }
 
-    fn store_of<'c>(&'c self, own: Option<&'c Settings>) -> Option<&'c str> {
+    fn store_of<'c>(&'c self, own: Option<&'c LockConfig>) -> Option<&'c str> {
         let said = own.and_then(|own| own.store.as_ref()).or(self.defaults.store.as_ref());
         let single = || match self.stores.len() {
             1 => self.stores.keys().next(),
@@ -292,7 +300,10 @@ impl Config {
 
 fn insert<T>(what: &str, into: &mut BTreeMap<String, T>, name: String, value: T) -> Result<()> {
     if into.contains_key(&name) {
-        return Err(Error::invalid(format!("{what} {} is there twice", shown(&name))));
+        return Err(Error::invalid_input(format!(
+            "{what} {} is there twice",
+            quote_truncated(&name)
+        )));
     }
     into.insert(name, value);
     Ok(())

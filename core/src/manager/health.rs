@@ -8,7 +8,7 @@ use crate::{Client, Error, StoreUrl};
 /// One store of a manager at one moment.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Health {
+pub struct StoreHealth {
     /// Its name in the configuration.
     pub store: String,
     /// Its URL without secrets.
@@ -25,7 +25,7 @@ pub struct Health {
     pub waiting: usize,
 }
 
-impl Health {
+impl StoreHealth {
     /// Whether it answered.
     #[must_use]
     pub fn is_reachable(&self) -> bool {
@@ -33,19 +33,19 @@ impl Health {
     }
 }
 
-pub(super) async fn health_of(store: &str, client: &Client) -> Health {
+pub(super) async fn health_of(store: &str, client: &Client) -> StoreHealth {
     let answered = async {
-        let sys = client.sys()?;
-        let asked = sys.now();
+        let env = client.env()?;
+        let asked = env.now();
         client.ping().await?;
-        Ok(sys.now().since(asked))
+        Ok(env.now().since(asked))
     };
     let (round_trip, error) = match answered.await {
         Ok(span) => (Some(span), None),
         Err(error) => (None, Some(error)),
     };
     let (held, waiting) = client.counts();
-    Health {
+    StoreHealth {
         store: store.to_owned(),
         url: client.url().map(StoreUrl::to_string).unwrap_or_default(),
         round_trip,

@@ -3,13 +3,14 @@
 
 mod config;
 mod health;
-mod names;
-mod settings;
-mod text;
+mod lock_config;
+#[allow(clippy::module_inception, reason = "one type per file")]
+mod manager;
+mod parse;
 
 pub use config::{Config, Permissions, StoreConfig};
-pub use health::Health;
-pub use names::{Manager, Placed, Revoked};
-pub use settings::{LockKind, Settings};
+pub use health::StoreHealth;
+pub use lock_config::{LockConfig, LockType};
+pub use manager::{Manager, RevokeResult, StoreLockInfo};
 
-pub use crate::wait::Usage;
+pub use crate::acquire::LockUsage;

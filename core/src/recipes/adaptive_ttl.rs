@@ -34,8 +34,8 @@ const MARGIN: f64 = 0.5;
 /// for _ in 0..10 {
 ///     reports.run(client.lock("report"), async |lease| assert!(lease.is_held())).await?;
 /// }
-/// println!("{}", reports.choose());
-/// assert_eq!(reports.choose().ttl, std::time::Duration::from_secs(1));
+/// println!("{}", reports.estimate());
+/// assert_eq!(reports.estimate().ttl, std::time::Duration::from_secs(1));
 /// # Ok(()) }) }
 /// ```
 #[derive(Debug, Default)]
@@ -43,35 +43,35 @@ pub struct AdaptiveTtl(Mutex<History>);
 
 #[derive(Debug, Default)]
 struct History {
-    holds: VecDeque<Duration>,
+    samples: VecDeque<Duration>,
     waits: VecDeque<Duration>,
 }
 
 /// What was chosen, and from what. Says so in words where it is displayed.
 #[derive(Clone, Copy, PartialEq, Debug)]
 #[non_exhaustive]
-pub struct Choice {
+pub struct TtlEstimate {
     /// The lease's length: 30 s until enough is known, from then on 1 s to 30 s.
     pub ttl: Duration,
     /// How long to wait, 1 s to 30 s as well; no less than the ttl.
     pub wait: Duration,
     /// How many of the latest holds it goes by, at most 50.
-    pub holds: usize,
+    pub samples: usize,
     /// What 95 % of them were not longer than.
-    pub hold: Duration,
+    pub hold_p95: Duration,
     /// What 95 % of the latest waits were not longer than.
     pub waited: Duration,
     /// The part of the latest acquires that had to wait, 0 to 1.
-    pub load: f64,
+    pub contention: f64,
 }
 
 impl AdaptiveTtl {
     /// The shortest ttl and wait that are chosen.
-    pub const SHORTEST: Duration = Duration::from_secs(1);
+    pub const MIN_TTL: Duration = Duration::from_secs(1);
     /// The longest ttl and wait that are chosen.
-    pub const LONGEST: Duration = Duration::from_secs(30);
+    pub const MAX_TTL: Duration = Duration::from_secs(30);
     /// Who waited less than this did not wait: it is a slow answer.
-    pub const AT_ONCE: Duration = Duration::from_millis(10);
+    pub const CONTENTION_THRESHOLD: Duration = Duration::from_millis(10);
 
     /// One that knows nothing yet.
     #[must_use]
@@ -81,7 +81,7 @@ impl AdaptiveTtl {
 
     /// Notes how long the lock was held.
     pub fn held(&self, span: Duration) {
-        note(&mut self.history().holds, span);
+        note(&mut self.history().samples, span);
     }
 
     /// Notes how long it was waited for.
@@ -91,25 +91,25 @@ impl AdaptiveTtl {
 
     /// What to ask for now.
     #[must_use]
-    pub fn choose(&self) -> Choice {
+    pub fn estimate(&self) -> TtlEstimate {
         let history = self.history();
-        let (holds, hold) = (history.holds.len(), quantile(&history.holds));
+        let (samples, hold_p95) = (history.samples.len(), quantile(&history.samples));
         let waited = quantile(&history.waits);
-        let slow = history.waits.iter().filter(|wait| **wait >= Self::AT_ONCE).count();
-        let load = slow as f64 / history.waits.len().max(1) as f64;
+        let slow = history.waits.iter().filter(|wait| **wait >= Self::CONTENTION_THRESHOLD).count();
+        let contention = slow as f64 / history.waits.len().max(1) as f64;
         let of = |span: Duration, known: usize| {
             if known < FEW {
                 return DEFAULT_TTL;
             }
-            let span = span.as_secs_f64() * (1.0 + MARGIN + MARGIN * load);
+            let span = span.as_secs_f64() * (1.0 + MARGIN + MARGIN * contention);
             // What is longer than the longest is that in any case.
-            let span = Duration::try_from_secs_f64(span).unwrap_or(Self::LONGEST);
-            span.clamp(Self::SHORTEST, Self::LONGEST)
+            let span = Duration::try_from_secs_f64(span).unwrap_or(Self::MAX_TTL);
+            span.clamp(Self::MIN_TTL, Self::MAX_TTL)
         };
-        let ttl = of(hold, holds);
+        let ttl = of(hold_p95, samples);
         // Whoever meets a holder waits for its end, also where nobody had to until now.
         let wait = of(waited, history.waits.len()).max(ttl);
-        Choice { ttl, wait, holds, hold, waited, load }
+        TtlEstimate { ttl, wait, samples, hold_p95, waited, contention }
     }
 
     /// Runs `body` under `lock` with the ttl and the wait that are chosen now, and notes how long it
@@ -118,15 +118,15 @@ impl AdaptiveTtl {
     /// # Errors
     /// As [`Lock::run`].
     pub async fn run<T>(&self, lock: Lock, body: impl AsyncFnOnce(&Lease) -> T) -> Result<T> {
-        let Choice { ttl, wait, .. } = self.choose();
-        let sys = lock.sys()?;
-        let begun = sys.now();
+        let TtlEstimate { ttl, wait, .. } = self.estimate();
+        let env = lock.env()?;
+        let begun = env.now();
         let mut granted = None;
         let done = lock
             .ttl(ttl)
             .wait(wait)
-            .run(async |lease| {
-                let at = sys.now();
+            .with_lock(async |lease| {
+                let at = env.now();
                 granted = Some(at);
                 self.waited(at.since(begun));
                 body(lease).await
@@ -134,9 +134,9 @@ impl AdaptiveTtl {
             .await;
         match (granted, &done) {
             // Also where it was lost: it took that long at least.
-            (Some(at), _) => self.held(sys.now().since(at)),
+            (Some(at), _) => self.held(env.now().since(at)),
             (None, Err(error)) if error.kind() == ErrorKind::Timeout => {
-                self.waited(sys.now().since(begun));
+                self.waited(env.now().since(begun));
             }
             _ => {}
         }
@@ -148,19 +148,19 @@ impl AdaptiveTtl {
     }
 }
 
-impl fmt::Display for Choice {
+impl fmt::Display for TtlEstimate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { ttl, wait, holds, hold, waited, load } = self;
-        if *holds < FEW {
+        let Self { ttl, wait, samples, hold_p95, waited, contention } = self;
+        if *samples < FEW {
             return write!(
                 f,
-                "ttl {ttl:?}: the lock was held {holds} times, which says nothing yet"
+                "ttl {ttl:?}: the lock was held {samples} times, which says nothing yet"
             );
         }
-        let percent = load * 100.0;
+        let percent = contention * 100.0;
         write!(
             f,
-            "ttl {ttl:.1?}, wait {wait:.1?}: of the last {holds} holds 95 % took {hold:.1?} at most, of the \
+            "ttl {ttl:.1?}, wait {wait:.1?}: of the last {samples} holds 95 % took {hold_p95:.1?} at most, of the \
              waits {waited:.1?}, and {percent:.0} % had to wait"
         )
     }
@@ -188,26 +188,26 @@ mod tests {
         Duration::from_millis(number)
     }
 
-    fn fed(holds: impl IntoIterator<Item = Duration>) -> AdaptiveTtl {
+    fn fed(samples: impl IntoIterator<Item = Duration>) -> AdaptiveTtl {
         let adaptive = AdaptiveTtl::new();
-        holds.into_iter().for_each(|hold| adaptive.held(hold));
+        samples.into_iter().for_each(|hold_p95| adaptive.held(hold_p95));
         adaptive
     }
 
     #[test]
     fn nothing_known_is_the_default() {
-        let choice = fed([millis(1); FEW - 1]).choose();
+        let choice = fed([millis(1); FEW - 1]).estimate();
         assert_eq!((choice.ttl, choice.wait), (DEFAULT_TTL, DEFAULT_TTL));
         assert!(choice.to_string().contains("says nothing yet"), "{choice}");
-        assert_eq!(fed([millis(1); FEW]).choose().ttl, AdaptiveTtl::SHORTEST);
+        assert_eq!(fed([millis(1); FEW]).estimate().ttl, AdaptiveTtl::MIN_TTL);
     }
 
     #[test]
     fn one_slow_hold_in_ten_counts_and_one_in_a_hundred_does_not() {
         let slow =
             |each: usize| fed((1..=200).map(|it| millis(if it % each == 0 { 8000 } else { 10 })));
-        assert_eq!(slow(10).choose().ttl, millis(12_000));
-        assert_eq!(slow(100).choose().ttl, AdaptiveTtl::SHORTEST);
+        assert_eq!(slow(10).estimate().ttl, millis(12_000));
+        assert_eq!(slow(100).estimate().ttl, AdaptiveTtl::MIN_TTL);
     }
 
     /// The first that has to wait meets a whole hold.
@@ -215,27 +215,27 @@ mod tests {
     fn a_wait_is_no_shorter_than_a_hold() {
         let adaptive = fed([millis(10_000); 10]);
         (0..10).for_each(|_| adaptive.waited(Duration::ZERO));
-        let choice = adaptive.choose();
+        let choice = adaptive.estimate();
         assert_eq!((choice.ttl, choice.wait), (millis(15_000), millis(15_000)));
     }
 
     #[test]
     fn a_change_is_followed_within_fifty_holds_either_way() {
         let adaptive = fed([millis(4000); 500]);
-        assert_eq!(adaptive.choose().ttl, millis(6000));
+        assert_eq!(adaptive.estimate().ttl, millis(6000));
         (0..50).for_each(|_| adaptive.held(millis(1000)));
-        assert_eq!(adaptive.choose().ttl, millis(1500));
+        assert_eq!(adaptive.estimate().ttl, millis(1500));
         // Longer holds count at once: three of fifty are more than 5 %.
         (0..3).for_each(|_| adaptive.held(millis(10_000)));
-        assert_eq!(adaptive.choose().ttl, millis(15_000));
+        assert_eq!(adaptive.estimate().ttl, millis(15_000));
     }
 
     #[test]
     fn a_loaded_lock_is_given_more_room() {
         let adaptive = fed([millis(4000); 50]);
         (0..10).for_each(|it| adaptive.waited(millis(if it < 5 { 0 } else { 6000 })));
-        let choice = adaptive.choose();
-        assert!((choice.load - 0.5).abs() < 1e-9, "{choice:?}");
+        let choice = adaptive.estimate();
+        assert!((choice.contention - 0.5).abs() < 1e-9, "{choice:?}");
         assert_eq!((choice.ttl, choice.wait), (millis(7000), millis(10_500)));
         assert_eq!(
             choice.to_string(),
@@ -246,13 +246,13 @@ mod tests {
 
     #[test]
     fn whatever_the_history_the_choice_is_in_bounds() {
-        for hold in [Duration::ZERO, millis(1), millis(29_999), Duration::MAX] {
-            let adaptive = fed([hold; 50]);
-            (0..50).for_each(|_| adaptive.waited(hold));
-            let choice = adaptive.choose();
+        for hold_p95 in [Duration::ZERO, millis(1), millis(29_999), Duration::MAX] {
+            let adaptive = fed([hold_p95; 50]);
+            (0..50).for_each(|_| adaptive.waited(hold_p95));
+            let choice = adaptive.estimate();
             for span in [choice.ttl, choice.wait] {
                 assert!(
-                    (AdaptiveTtl::SHORTEST..=AdaptiveTtl::LONGEST).contains(&span),
+                    (AdaptiveTtl::MIN_TTL..=AdaptiveTtl::MAX_TTL).contains(&span),
                     "{choice:?}"
                 );
             }

@@ -1,7 +1,41 @@
-//! What is built on locks and needs nothing of a store but what every caller has.
+//! Coordination recipes, built on locks and the key-value API.
 
 mod adaptive_ttl;
-mod batch;
+mod batcher;
+mod count_down_latch;
+mod double_barrier;
+mod election;
+mod record;
+mod release_request;
 
-pub use adaptive_ttl::{AdaptiveTtl, Choice};
-pub use batch::Batcher;
+use std::time::Duration;
+
+use crate::options::MAX_WAIT;
+use crate::sys::{BootTime, Env};
+use crate::{Error, Result};
+
+pub use adaptive_ttl::{AdaptiveTtl, TtlEstimate};
+pub use batcher::Batcher;
+pub use count_down_latch::CountDownLatch;
+pub use double_barrier::{BarrierGuard, DoubleBarrier};
+pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
+pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
+
+/// The kinds that keep a state in the cell of their name, by their words there.
+const WITH_STATE: [&str; 4] = [
+    release_request::RECORD_TAG,
+    double_barrier::RECORD_TAG,
+    election::RECORD_TAG,
+    count_down_latch::RECORD_TAG,
+];
+
+/// When a wait of at most `limit` that begins now is over.
+fn until(env: &Env, limit: Option<Duration>) -> Result<BootTime> {
+    match limit {
+        None => Ok(BootTime::NEVER),
+        Some(limit) if limit <= MAX_WAIT => Ok(env.now() + limit),
+        Some(limit) => {
+            Err(Error::invalid_input(format!("wait is {limit:?}: at most 365 days are allowed")))
+        }
+    }
+}

@@ -67,7 +67,7 @@ pub struct EventLoop {
     /// The thread that runs it.
     home: OnceLock<ThreadId>,
     /// Whether its last turn told of several calls.
-    crowded: AtomicBool,
+    is_queue_full: AtomicBool,
 }
 
 #[derive(Default)]
@@ -84,8 +84,17 @@ impl EventLoop {
         let poller = Poller::new().ok()?;
         let (sources, roused) = (Mutex::default(), Mutex::default());
         let (born, eager, asleep_since) = (generation(), Eager::default(), AtomicU64::new(0));
-        let (home, crowded) = (OnceLock::new(), AtomicBool::new(false));
-        Some(Arc::new(Self { poller, born, sources, roused, eager, asleep_since, home, crowded }))
+        let (home, is_queue_full) = (OnceLock::new(), AtomicBool::new(false));
+        Some(Arc::new(Self {
+            poller,
+            born,
+            sources,
+            roused,
+            eager,
+            asleep_since,
+            home,
+            is_queue_full,
+        }))
     }
 
     /// Readable when there is something to do. It is the loop's own: not to be closed.
@@ -141,7 +150,7 @@ impl EventLoop {
 
     /// The [`turn`](Self::turn) came to so much news, which is told now.
     pub fn tells(&self, news: usize) {
-        self.crowded.store(news > 1, Ordering::Relaxed);
+        self.is_queue_full.store(news > 1, Ordering::Relaxed);
     }
 
     /// Ends a turn: sends what its callbacks asked for. Whether answers are due, for which
@@ -202,11 +211,11 @@ impl EventLoop {
     /// several, so that it looks for nobody's answer.
     #[must_use]
     pub fn of_thread() -> Option<Arc<Self>> {
-        let crowded = |turn: &&Arc<Self>| {
+        let is_queue_full = |turn: &&Arc<Self>| {
             // A child that was forked in the turn has a loop no more.
-            turn.crowded.load(Ordering::Relaxed) && turn.born == generation()
+            turn.is_queue_full.load(Ordering::Relaxed) && turn.born == generation()
         };
-        let of_turn = TURN.with_borrow(|turn| turn.as_ref().filter(crowded).cloned());
+        let of_turn = TURN.with_borrow(|turn| turn.as_ref().filter(is_queue_full).cloned());
         of_turn.or_else(|| OWN.with_borrow(Weak::upgrade))
     }
 

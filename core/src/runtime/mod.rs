@@ -32,7 +32,7 @@ pub(crate) use nap::Nap;
 pub(crate) use parked::{Came, Mode, Parked, Source, mode, offer, readable};
 #[cfg(feature = "native")]
 pub use parked::{block_on, block_on_for, glance, poll_undecided};
-pub(crate) use reaper::{Burial, MAX_FLUSH_WAIT, Reaper, UnderWay};
+pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT, Reaper, ReleaseJob};
 #[cfg(feature = "native")]
 #[cfg(feature = "sqlite")]
 pub(crate) use shared::io;
@@ -40,6 +40,6 @@ pub(crate) use shared::io;
 pub use shared::{release_all, shared, shutdown, spawn, stop_renewing};
 pub use state::Runtime;
 #[cfg(feature = "native")]
-pub use threads::native_sys;
+pub use threads::native_env;
 pub(crate) use unless::unless;
-pub(crate) use within::within;
+pub(crate) use within::timeout_at;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::threads::{Threads, sys_of};
 use super::{Runtime, block_on};
-use crate::sys::fork::PerProcess;
+use crate::sys::fork::ForkSafeOnce;
 use crate::{Error, Result};
 
 struct Process {
@@ -16,7 +16,7 @@ struct Process {
 }
 
 /// Never dropped, for a static isn't; a forked child leaks it and makes its own.
-static PROCESS: PerProcess<Process> = PerProcess::new();
+static PROCESS: ForkSafeOnce<Process> = ForkSafeOnce::new();
 
 fn process() -> Result<Arc<Process>> {
     PROCESS.get_or_try_init(|| {
@@ -39,23 +39,23 @@ pub fn shared() -> Result<Arc<Runtime>> {
 /// # Errors
 /// [`Internal`](crate::ErrorKind::Internal) where the threads can't be started.
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
-    process()?.runtime.sys.spawn(Box::pin(task));
+    process()?.runtime.env.spawn(Box::pin(task));
     Ok(())
 }
 
 /// For an exit hook: tells all holders in this process (`shutdown`), refuses its waiters, gives
-/// everything back and waits at most `grace` for it. Does nothing where no lock was ever taken.
-pub fn release_all(grace: Duration) -> bool {
+/// everything back and waits at most `timeout` for it. Does nothing where no lock was ever taken.
+pub fn release_all(timeout: Duration) -> bool {
     match PROCESS.get() {
-        Some(process) => block_on(process.runtime.release_all(grace)),
+        Some(process) => block_on(process.runtime.release_all(timeout)),
         None => true,
     }
 }
 
 /// The same for an exit hook beside which other threads run on: they are refused a lock that nobody would give back.
-pub fn shutdown(grace: Duration) -> bool {
+pub fn shutdown(timeout: Duration) -> bool {
     match PROCESS.get() {
-        Some(process) => block_on(process.runtime.shutdown(grace)),
+        Some(process) => block_on(process.runtime.shutdown(timeout)),
         None => true,
     }
 }

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::parked::{Mode, mode};
 use super::timers::Timers;
-use crate::sys::{BootClock, BootTime, BoxFuture, Executor, OsRandom, Sys};
+use crate::sys::{BootClock, BootTime, BoxFuture, Env, Executor, OsRandom};
 use crate::{Error, ErrorKind, Result};
 
 /// tokio's clock stops while the machine is suspended: never sleep longer than this in one go, so
@@ -45,7 +45,7 @@ impl Threads {
     pub(crate) fn start() -> Result<Self> {
         let failed = |cause| {
             Error::new(ErrorKind::Internal, "the background threads could not be started")
-                .caused_by(cause)
+                .with_source(cause)
         };
         let workers = std::env::var("LEASEHOLD_THREADS").ok().and_then(|text| text.parse().ok());
         let io = Builder::new_multi_thread()
@@ -109,7 +109,7 @@ impl Executor for Threads {
     }
 
     #[allow(clippy::disallowed_methods, reason = "the one implementation of spawning")]
-    fn spawn_lease(&self, task: BoxFuture<'static, ()>) {
+    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
         self.lease.spawn(task);
     }
 
@@ -128,8 +128,8 @@ impl Executor for Threads {
 }
 
 /// The operating system's time and randomness, over `threads`.
-pub(crate) fn sys_of(threads: Arc<Threads>) -> Sys {
-    Sys::new(Arc::new(BootClock), Arc::new(OsRandom), threads)
+pub(crate) fn sys_of(threads: Arc<Threads>) -> Env {
+    Env::new(Arc::new(BootClock), Arc::new(OsRandom), threads)
 }
 
 /// The operating system's time, randomness and the shared threads, for a test or a tool that opens
@@ -137,8 +137,8 @@ pub(crate) fn sys_of(threads: Arc<Threads>) -> Sys {
 ///
 /// # Errors
 /// [`Internal`](ErrorKind::Internal) where threads can't be started.
-pub fn native_sys() -> Result<Sys> {
-    Ok(super::shared()?.sys.clone())
+pub fn native_env() -> Result<Env> {
+    Ok(super::shared()?.env.clone())
 }
 
 #[cfg(test)]

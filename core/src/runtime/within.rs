@@ -6,12 +6,12 @@ use std::task::{Context, Poll};
 
 use pin_project_lite::pin_project;
 
-use crate::sys::{BootTime, BoxFuture, Sys};
+use crate::sys::{BootTime, BoxFuture, Env};
 
 pin_project! {
-    /// See [`within`].
+    /// See [`timeout_at`].
     pub(crate) struct Within<'s, F> {
-        sys: &'s Sys,
+        env: &'s Env,
         until: BootTime,
         #[pin]
         future: F,
@@ -21,8 +21,8 @@ pin_project! {
 
 /// The future's result, or none when `until` came first. The timer is made only when the future
 /// isn't ready at once: an uncontended local lock must not pay for one.
-pub(crate) fn within<F: Future>(sys: &Sys, until: BootTime, future: F) -> Within<'_, F> {
-    Within { sys, until, future, timer: None }
+pub(crate) fn timeout_at<F: Future>(env: &Env, until: BootTime, future: F) -> Within<'_, F> {
+    Within { env, until, future, timer: None }
 }
 
 impl<F: Future> Future for Within<'_, F> {
@@ -36,7 +36,7 @@ impl<F: Future> Future for Within<'_, F> {
         if *this.until == BootTime::NEVER {
             return Poll::Pending;
         }
-        let timer = this.timer.get_or_insert_with(|| this.sys.sleep_until(*this.until));
+        let timer = this.timer.get_or_insert_with(|| this.env.sleep_until(*this.until));
         timer.as_mut().poll(context).map(|()| None)
     }
 }

@@ -11,69 +11,82 @@
 use std::fmt;
 use std::sync::Weak;
 
-use super::extras::{Cells, Limiter, WaitsFor};
+use super::extras::{KvStore, RateLimitStore, WaitForGraph};
 use super::{
-    Answer, Ask, Cancel, Evict, Evicted, Hold, How, Kind, LockView, Query, Released, Renewal,
-    Resize, Resized,
+    AcquireRequest, AcquireResponse, BatchMode, Cancel, ForceReleaseOptions, ForceReleaseResult,
+    InspectQuery, LeaseRef, LockInfo, LockMode, ReleaseResponse, RenewResponse, ResizeRequest,
+    ResizeResponse,
 };
-use crate::lock::HandOff;
-use crate::sys::{BootTime, BoxFuture, MaybeSend, MaybeSync, Token};
+use crate::store::queue::rules::HandOff;
+use crate::sys::{AttemptId, BootTime, BoxFuture, MaybeSend, MaybeSync};
 use crate::{Error, ErrorKind, Name, Result};
 
 /// Access to one store. Object-safe. Cancelling (dropping) a returned future leaves it unknown
 /// whether the request took place; the caller then releases with a tombstone.
 ///
-/// `acquire`, `release`, `inspect` and `evict` may do a bounded amount of local work in the polling
+/// `acquire`, `release`, `inspect` and `force_release` may do a bounded amount of local work in the polling
 /// thread; `renew` must not block it at all, for it runs on the lease thread.
 pub trait Store: MaybeSend + MaybeSync {
     /// What this store can do, survive and promise.
     fn capabilities(&self) -> &Capabilities;
 
     /// Asks for locks, in one round trip per node. The answers are in the order of the asks.
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>>;
+    fn acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>>;
 
     /// Prolongs tenures; never re-creates one. Never shortens one.
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>>;
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>>;
 
     /// Ends tenures and leaves queues, and grants the next waiters.
     fn release<'a>(
         &'a self,
-        holds: &'a [Hold],
+        holds: &'a [LeaseRef],
         cancel: Cancel,
-    ) -> BoxFuture<'a, Result<Vec<Released>>>;
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>>;
 
     /// Shows locks to people and tools.
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>>;
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>>;
 
     /// Ends a tenure from outside. The holder is told `revoked` at its next renewal.
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>>;
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        reason: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>>;
 
     /// Changes a semaphore's number of permits, if it is what the change says; those who fit then are
     /// granted in the same step. Refused by a store that can't.
-    fn resize<'a>(&'a self, name: &'a Name, change: &'a Resize) -> BoxFuture<'a, Result<Resized>> {
+    fn resize<'a>(
+        &'a self,
+        name: &'a Name,
+        change: &'a ResizeRequest,
+    ) -> BoxFuture<'a, Result<ResizeResponse>> {
         let _ = change;
-        let refusal = self.capabilities().lacks("change of its permits", name);
+        let refusal = self.capabilities().unsupported("change of its permits", name);
         Box::pin(std::future::ready(Err(refusal)))
     }
 
     /// Who waits for whom, where the store keeps it; without it no deadlock is found.
-    fn waits_for(&self) -> Option<&dyn WaitsFor> {
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
         None
     }
 
     /// Small fenced values, where the store has them.
-    fn cells(&self) -> Option<&dyn Cells> {
+    fn kv(&self) -> Option<&dyn KvStore> {
         None
     }
 
     /// Atomic admission counters, where the store has them.
-    fn limiter(&self) -> Option<&dyn Limiter> {
+    fn limiter(&self) -> Option<&dyn RateLimitStore> {
         None
     }
 
     /// Where to tell of grants that no request asked for. Called once, before the first ask. A
     /// store without pushes ignores it: the heartbeat finds every grant.
-    fn subscribe(&self, to: Weak<dyn Pushed>);
+    fn subscribe(&self, to: Weak<dyn BackendListener>);
 
     /// When the store last answered, where requests wait for their turn on the way to it; else never.
     fn answered_at(&self) -> BootTime {
@@ -92,36 +105,36 @@ pub trait Store: MaybeSend + MaybeSync {
 }
 
 /// Receives what a store pushes. Called outside all of the store's own locks.
-pub trait Pushed: MaybeSend + MaybeSync {
+pub trait BackendListener: MaybeSend + MaybeSync {
     /// A release granted the lock to this waiter.
-    fn granted(&self, grant: Grant);
+    fn on_grant(&self, grant: HandOffNotice);
 
     /// Something changed for this lock: a renewal or heartbeat should look at once.
     fn hint(&self, name: &Name);
 
     /// The cell `name`, which this client watched, was written.
-    fn changed(&self, name: &Name);
+    fn on_kv_change(&self, name: &Name);
 
     /// The connection that pushes come by was lost, and pushes with it: every waiter and every watcher
     /// should look at once.
-    fn lost(&self);
+    fn on_disconnect(&self);
 }
 
 /// A grant by hand-off.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Grant {
+pub struct HandOffNotice {
     /// The attempt that holds the lock now.
-    pub token: Token,
+    pub attempt_id: AttemptId,
     /// Its fence.
-    pub fence: u64,
+    pub fencing_token: u64,
     /// When the claim ends, where the store's clock is this machine's boot clock. Elsewhere the
     /// waiter counts from when it sent its last ask.
-    pub claim_until: Option<BootTime>,
+    pub provisional_until: Option<BootTime>,
     /// The attempts of the same client that stood directly behind it in the queue, in their order; at
-    /// most [`MAX_BEHIND`](crate::lock::MAX_BEHIND), and a store may name none. They keep their places
-    /// until they are released, and as many fences after `fence` are nobody else's: so they may hold this
+    /// most [`MAX_BEHIND`](crate::store::queue::rules::MAX_BEHIND), and a store may name none. They keep their places
+    /// until they are released, and as many fences after `token_source` are nobody else's: so they may hold this
     /// tenure in turn.
-    pub behind: Vec<Token>,
+    pub behind: Vec<AttemptId>,
     /// Whether others than those are known to stand behind them.
     pub followed: bool,
 }
@@ -133,11 +146,11 @@ pub struct Capabilities {
     /// The store's name, as in its URL scheme.
     pub store: &'static str,
     /// The kinds of lock.
-    pub kinds: Kinds,
+    pub modes: SupportedModes,
     /// What a ttl applies to.
     pub ttl: TtlScope,
     /// Where fences come from.
-    pub fence: FenceSource,
+    pub token_source: TokenSource,
     /// Grants are pushed; without it a waiter finds its grant at the next heartbeat.
     pub push: bool,
     /// Who waits is served by arrival and by hand-off; without it whoever looks first has the lock.
@@ -150,12 +163,12 @@ pub struct Capabilities {
     /// The store's expiry clock is this machine's boot clock.
     pub local_clock: bool,
     /// What failures exclusion outlives.
-    pub survives: Survives,
+    pub fault_tolerance: FaultTolerance,
 }
 
 /// The kinds of lock that a store grants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Kinds {
+pub struct SupportedModes {
     /// One holder.
     pub exclusive: bool,
     /// Readers and writers.
@@ -177,7 +190,7 @@ pub enum TtlScope {
 
 /// Where a store takes its fences from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum FenceSource {
+pub enum TokenSource {
     /// `max(previous + 1, clock in µs)`.
     Clock,
     /// The store's own revision of the key.
@@ -188,7 +201,7 @@ pub enum FenceSource {
 
 /// Failures after which the store still excludes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Survives {
+pub struct FaultTolerance {
     /// The holder's process dies.
     pub holder_crash: bool,
     /// The store's process dies and comes back.
@@ -203,17 +216,17 @@ impl Capabilities {
     /// # Errors
     /// [`Unsupported`](ErrorKind::Unsupported) where there are no permits;
     /// [`InvalidInput`](ErrorKind::InvalidInput) for a semaphore of none.
-    pub fn check_resize(&self, name: &Name, change: &Resize) -> Result<()> {
-        if !self.kinds.permits {
-            return Err(self.lacks("permits", name));
+    pub fn ensure_resizable(&self, name: &Name, change: &ResizeRequest) -> Result<()> {
+        if !self.modes.permits {
+            return Err(self.unsupported("permits", name));
         }
         if change.to == 0 {
-            return Err(Error::invalid(format!("semaphore {name} can't have 0 permits")));
+            return Err(Error::invalid_input(format!("semaphore {name} can't have 0 permits")));
         }
         Ok(())
     }
 
-    fn lacks(&self, what: &str, name: &Name) -> Error {
+    fn unsupported(&self, what: &str, name: &Name) -> Error {
         let message = format!("the {} store has no {what} (lock {name})", self.store);
         Error::new(ErrorKind::Unsupported, message)
     }
@@ -223,36 +236,37 @@ impl Capabilities {
     /// # Errors
     /// [`Unsupported`](ErrorKind::Unsupported), naming the store and the kind;
     /// [`InvalidInput`](ErrorKind::InvalidInput) for permits that can never be granted.
-    pub fn check(&self, asks: &[Ask]) -> Result<()> {
-        for ask in asks {
-            if let Kind::Permits { count, capacity } = ask.kind
+    pub fn ensure_supported(&self, requests: &[AcquireRequest]) -> Result<()> {
+        for request in requests {
+            if let LockMode::Permits { count, capacity } = request.mode
                 && !(1..=capacity).contains(&count)
             {
-                return Err(Error::invalid(format!(
+                return Err(Error::invalid_input(format!(
                     "{count} permits of {capacity} were asked for (lock {})",
-                    ask.name
+                    request.name
                 )));
             }
-            let (able, what) = match ask.kind {
-                Kind::Exclusive => (self.kinds.exclusive, "exclusive locks"),
-                Kind::Shared => (self.kinds.shared, "shared locks"),
-                Kind::Permits { .. } => (self.kinds.permits, "permits"),
+            let (able, what) = match request.mode {
+                LockMode::Exclusive => (self.modes.exclusive, "exclusive locks"),
+                LockMode::Shared => (self.modes.shared, "shared locks"),
+                LockMode::Permits { .. } => (self.modes.permits, "permits"),
             };
             if !able {
-                return Err(self.lacks(what, &ask.name));
+                return Err(self.unsupported(what, &request.name));
             }
         }
         Ok(())
     }
 }
 
-impl Grant {
+impl HandOffNotice {
     /// `hand_off` by a store whose clock is this machine's boot clock.
     #[must_use]
     pub fn of(hand_off: &HandOff) -> Self {
-        let (claim_until, behind) = (Some(hand_off.until), hand_off.behind.clone());
-        let (token, fence, followed) = (hand_off.token, hand_off.fence, false);
-        Self { token, fence, claim_until, behind, followed }
+        let (provisional_until, behind) = (Some(hand_off.until), hand_off.behind.clone());
+        let (attempt_id, fencing_token, followed) =
+            (hand_off.attempt_id, hand_off.fencing_token, false);
+        Self { attempt_id, fencing_token, provisional_until, behind, followed }
     }
 }
 

@@ -3,21 +3,30 @@
 //! To add a store: a folder with the same file names, an implementation of [`Store`], an arm in
 //! `open.rs`, and a line in `testkit` that runs the contract suite over it.
 
-mod ask;
 mod contract;
 mod extras;
+mod info;
 pub mod memory;
 mod open;
+pub mod queue;
 pub mod redis;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
-mod view;
+mod types;
 
-pub use ask::{
-    Answer, Ask, Cancel, Company, Hold, Holding, How, Kind, Released, Renewal, Resize, Resized,
-    Wait,
+pub use contract::{
+    BackendListener, Capabilities, FaultTolerance, HandOffNotice, Store, SupportedModes,
+    TokenSource, TtlScope,
 };
-pub use contract::{Capabilities, FenceSource, Grant, Kinds, Pushed, Store, Survives, TtlScope};
-pub use extras::{Cell, Cells, Decision, Limit, Limiter, WaitsFor, Wanting, Watched};
+pub use extras::{
+    KvEntry, KvStore, Quota, RateDecision, RateLimitStore, WaitEdge, WaitForGraph, WatchResponse,
+};
+pub use info::{
+    ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, MAX_LISTED,
+    WaiterInfo,
+};
 pub(crate) use open::open;
-pub use view::{Evict, Evicted, HolderView, LockView, Query, SHOWN, WaiterView};
+pub use types::{
+    AcquireRequest, AcquireResponse, BatchMode, Cancel, Company, CurrentHolder, LeaseRef, LockMode,
+    QueueOptions, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse,
+};

@@ -60,7 +60,7 @@ fn nanos(span: Duration) -> u64 {
 /// One reading of both clocks: boot time decides, wall time only numbers fences and labels people's
 /// views.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct Timestamp {
     /// Boot time: all expiry is counted on it.
     pub now: BootTime,
     /// Microseconds since 1970 by the wall clock; may step.

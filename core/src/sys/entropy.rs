@@ -10,7 +10,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use super::fork::generation;
-use super::{BootClock, BootTime, Clock, Randomness};
+use super::{BootClock, BootTime, Clock, Rng};
 
 const FRESH: Duration = Duration::from_millis(1);
 /// Ten tokens of one client.
@@ -18,7 +18,7 @@ const DRAWN: usize = 128;
 
 pub(crate) struct OsRandom;
 
-impl Randomness for OsRandom {
+impl Rng for OsRandom {
     fn fill(&self, bytes: &mut [u8]) {
         thread_local! {
             static DRAW: RefCell<Draw> = const { RefCell::new(Draw::NONE) };
@@ -28,7 +28,7 @@ impl Randomness for OsRandom {
         });
         // A thread that ends has none any more.
         if drawn.is_err() {
-            ask(bytes);
+            request(bytes);
         }
     }
 }
@@ -47,11 +47,11 @@ impl Draw {
 
     fn fill(&mut self, out: &mut [u8], now: BootTime, generation: u64) {
         if out.len() > DRAWN {
-            return ask(out);
+            return request(out);
         }
         let end = self.used + out.len();
         if end > DRAWN || now >= self.until || generation != self.generation {
-            ask(&mut self.bytes);
+            request(&mut self.bytes);
             *self = Self { used: 0, until: now + FRESH, generation, ..*self };
         }
         let drawn = &mut self.bytes[self.used..][..out.len()];
@@ -62,7 +62,7 @@ impl Draw {
 }
 
 #[allow(clippy::disallowed_methods, reason = "the one place that asks for randomness")]
-fn ask(bytes: &mut [u8]) {
+fn request(bytes: &mut [u8]) {
     getrandom::fill(bytes).expect("the operating system's random generator failed");
 }
 
@@ -71,18 +71,18 @@ mod tests {
     use super::*;
 
     fn drawn(draw: &mut Draw, now: u64, generation: u64) -> [u8; 16] {
-        let mut token = [0; 16];
-        draw.fill(&mut token, BootTime::from_nanos(now), generation);
-        token
+        let mut attempt_id = [0; 16];
+        draw.fill(&mut attempt_id, BootTime::from_nanos(now), generation);
+        attempt_id
     }
 
     #[test]
     fn no_token_is_drawn_twice() {
         let mut draw = Draw::NONE;
-        let tokens: std::collections::HashSet<_> =
+        let attempt_ids: std::collections::HashSet<_> =
             (0..1000).map(|_| drawn(&mut draw, 5, 1)).collect();
-        assert_eq!(tokens.len(), 1000);
-        assert!(!tokens.contains(&[0; 16]));
+        assert_eq!(attempt_ids.len(), 1000);
+        assert!(!attempt_ids.contains(&[0; 16]));
         let mut long = [0; 1000];
         OsRandom.fill(&mut long);
         assert_ne!(long[..500], long[500..]);

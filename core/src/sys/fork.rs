@@ -45,7 +45,7 @@ static QUIESCE: OnceLock<fn()> = OnceLock::new();
 const FORK_PATIENCE: Duration = Duration::from_secs(6);
 const FORK_PAUSE: Duration = Duration::from_micros(50);
 
-/// Has `quiesce` called in the forking thread before each fork, when no [`Pass`] is out. It must be
+/// Has `quiesce` called in the forking thread before each fork, when no [`ForkBlocker`] is out. It must be
 /// quick. One per process.
 pub fn before_fork(quiesce: fn()) {
     let _ = generation();
@@ -54,23 +54,23 @@ pub fn before_fork(quiesce: fn()) {
 
 /// Leave to do work that a fork must not cut in two. Dropped when the work is done.
 #[derive(Debug)]
-pub struct Pass(u64);
+pub struct ForkBlocker(u64);
 
 /// Waits while a fork is under way, then holds off the next one. The work must be short, and never
 /// run user code.
 #[must_use]
-pub fn pass() -> Pass {
+pub fn block_fork() -> ForkBlocker {
     loop {
         PASSES.fetch_add(1, Ordering::SeqCst);
         if FORKING.load(Ordering::SeqCst) == 0 {
-            return Pass(generation());
+            return ForkBlocker(generation());
         }
         PASSES.fetch_sub(1, Ordering::SeqCst);
         std::thread::yield_now();
     }
 }
 
-impl Drop for Pass {
+impl Drop for ForkBlocker {
     fn drop(&mut self) {
         // In a forked child the count began anew.
         if self.0 == GENERATION.load(Ordering::Acquire) {
@@ -122,12 +122,12 @@ static SLOTS: AtomicPtr<Slot> = AtomicPtr::new(ptr::null_mut());
 /// A file whose descriptor a forked child closes at birth. A `flock` belongs to the open file, not
 /// to the process: a child that kept its copy would hold the lock on after the parent was killed.
 #[derive(Debug)]
-pub struct NotInherited {
+pub struct CloseOnForkFd {
     file: ManuallyDrop<OwnedFd>,
     slot: &'static AtomicI32,
 }
 
-impl NotInherited {
+impl CloseOnForkFd {
     /// Takes `file` under watch.
     #[must_use]
     pub fn new(file: OwnedFd) -> Self {
@@ -142,7 +142,7 @@ impl NotInherited {
     }
 }
 
-impl Drop for NotInherited {
+impl Drop for CloseOnForkFd {
     fn drop(&mut self) {
         // Whoever takes the descriptor out of the slot closes it: here, or `in_child`.
         if self.slot.swap(-1, Ordering::AcqRel) >= 0 {
@@ -156,12 +156,12 @@ impl Drop for NotInherited {
 /// socket would keep the other side believing in a process that is gone. Must be dropped before the
 /// owner closes the descriptor.
 #[derive(Debug)]
-pub struct ClosedInChild {
+pub struct CloseOnForkGuard {
     fd: RawFd,
     slot: &'static AtomicI32,
 }
 
-impl ClosedInChild {
+impl CloseOnForkGuard {
     /// Marks `fd`.
     #[must_use]
     pub fn new(fd: BorrowedFd<'_>) -> Self {
@@ -170,7 +170,7 @@ impl ClosedInChild {
     }
 }
 
-impl Drop for ClosedInChild {
+impl Drop for CloseOnForkGuard {
     fn drop(&mut self) {
         // In a forked child the slot was emptied, and may be another's by now.
         let _ = self.slot.compare_exchange(self.fd, -1, Ordering::AcqRel, Ordering::Relaxed);
@@ -203,12 +203,12 @@ fn claim_slot(fd: RawFd) -> &'static AtomicI32 {
 
 /// A value of this process only: in a forked child it is neither reachable nor dropped.
 #[derive(Debug)]
-pub struct Inherited<T> {
+pub struct ForkLocal<T> {
     generation: u64,
     value: ManuallyDrop<T>,
 }
 
-impl<T> Inherited<T> {
+impl<T> ForkLocal<T> {
     /// Stamps `value` with this process.
     #[must_use]
     pub fn new(value: T) -> Self {
@@ -222,14 +222,14 @@ impl<T> Inherited<T> {
     }
 }
 
-impl<T> Deref for Inherited<T> {
+impl<T> Deref for ForkLocal<T> {
     type Target = T;
     fn deref(&self) -> &T {
         &self.value
     }
 }
 
-impl<T> Drop for Inherited<T> {
+impl<T> Drop for ForkLocal<T> {
     fn drop(&mut self) {
         if !self.forked() {
             // SAFETY: dropped once, here, and not used again.
@@ -241,7 +241,7 @@ impl<T> Drop for Inherited<T> {
 /// A slot filled once per process: a forked child finds it empty and fills it anew. Lock-free, for
 /// a mutex could have been held by another thread at the moment of the fork.
 #[derive(Debug)]
-pub struct PerProcess<T> {
+pub struct ForkSafeOnce<T> {
     slot: AtomicPtr<Stamped<T>>,
 }
 
@@ -251,7 +251,7 @@ struct Stamped<T> {
     value: Arc<T>,
 }
 
-impl<T> PerProcess<T> {
+impl<T> ForkSafeOnce<T> {
     /// An empty slot.
     #[must_use]
     pub const fn new() -> Self {
@@ -300,13 +300,13 @@ impl<T> PerProcess<T> {
     }
 }
 
-impl<T> Default for PerProcess<T> {
+impl<T> Default for ForkSafeOnce<T> {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl<T> Drop for PerProcess<T> {
+impl<T> Drop for ForkSafeOnce<T> {
     fn drop(&mut self) {
         let stamped = *self.slot.get_mut();
         // SAFETY: exclusive access; a value of another generation is left alone.
@@ -320,9 +320,9 @@ impl<T> Drop for PerProcess<T> {
 }
 
 // SAFETY: the slot hands out `Arc<T>` across threads and nothing else.
-unsafe impl<T: Send + Sync> Send for PerProcess<T> {}
+unsafe impl<T: Send + Sync> Send for ForkSafeOnce<T> {}
 // SAFETY: as above.
-unsafe impl<T: Send + Sync> Sync for PerProcess<T> {}
+unsafe impl<T: Send + Sync> Sync for ForkSafeOnce<T> {}
 
 #[cfg(test)]
 pub(crate) mod tests {
@@ -358,7 +358,7 @@ pub(crate) mod tests {
 
     #[test]
     fn a_slot_is_empty_in_a_child_and_full_in_the_parent() {
-        let slot = PerProcess::new();
+        let slot = ForkSafeOnce::new();
         let make = |value| slot.get_or_try_init(|| Ok::<_, ()>(value));
         assert_eq!(make(1).as_deref(), Ok(&1));
         assert!(in_forked_child(|| slot.get().is_none() && make(2).as_deref() == Ok(&2)));
@@ -374,7 +374,7 @@ pub(crate) mod tests {
             }
         }
         let dropped = Arc::new(AtomicUsize::new(0));
-        let value = Inherited::new(Flag(Arc::clone(&dropped)));
+        let value = ForkLocal::new(Flag(Arc::clone(&dropped)));
         let seen = Arc::clone(&dropped);
         assert!(in_forked_child(|| {
             let forked = value.forked();
@@ -387,7 +387,7 @@ pub(crate) mod tests {
     #[test]
     fn a_child_is_born_without_the_lock_files_and_the_slot_is_used_again() {
         let open = || OwnedFd::from(std::fs::File::open("/dev/null").unwrap());
-        let watched = NotInherited::new(open());
+        let watched = CloseOnForkFd::new(open());
         let fd = watched.file().as_raw_fd();
         // SAFETY: asks for a descriptor's flags only.
         let is_open = move || unsafe { libc::fcntl(fd, libc::F_GETFD) } >= 0;
@@ -397,7 +397,7 @@ pub(crate) mod tests {
         let slot = std::ptr::from_ref(watched.slot);
         drop(watched);
         assert!(!is_open());
-        let again: Vec<_> = (0..3).map(|_| NotInherited::new(open())).collect();
+        let again: Vec<_> = (0..3).map(|_| CloseOnForkFd::new(open())).collect();
         assert!(again.iter().any(|other| std::ptr::eq(other.slot, slot)));
     }
 }

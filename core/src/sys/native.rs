@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::{BootTime, Clock, Moment};
+use super::{BootTime, Clock, Timestamp};
 
 /// CLOCK_BOOTTIME on Linux; on macOS CLOCK_MONOTONIC, which counts sleep there
 /// (`mach_continuous_time`, unlike CLOCK_UPTIME_RAW).
@@ -22,9 +22,9 @@ impl Clock for BootClock {
     }
 
     #[allow(clippy::disallowed_methods, reason = "the one place that reads the wall clock")]
-    fn moment(&self) -> Moment {
+    fn timestamp(&self) -> Timestamp {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Moment { now: self.now(), wall_us: u64::try_from(wall.as_micros()).unwrap_or(u64::MAX) }
+        Timestamp { now: self.now(), wall_us: u64::try_from(wall.as_micros()).unwrap_or(u64::MAX) }
     }
 }
 

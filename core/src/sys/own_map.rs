@@ -43,23 +43,24 @@ mod tests {
     use std::hash::BuildHasher;
 
     use super::*;
-    use crate::sys::Token;
+    use crate::sys::AttemptId;
 
     /// Keys that differ little must not share places.
     #[test]
     fn keys_are_spread() {
         let build = BuildHasherDefault::<OwnHasher>::default();
-        let crowded = |hashes: Vec<u64>| {
+        let is_queue_full = |hashes: Vec<u64>| {
             let mut places = vec![0_u32; 4096];
             hashes.iter().for_each(|hash| places[*hash as usize % 4096] += 1);
             places.into_iter().max()
         };
         let counted = (0..4096_u64).map(|id| build.hash_one(id)).collect();
         let apart = (0..4096_u64).map(|id| build.hash_one(id << 32)).collect();
-        let tokens = (0..4096_u128).map(|id| build.hash_one(Token::from_bytes(id.to_le_bytes())));
-        for hashes in [counted, apart, tokens.collect()] {
+        let attempt_ids =
+            (0..4096_u128).map(|id| build.hash_one(AttemptId::from_bytes(id.to_le_bytes())));
+        for hashes in [counted, apart, attempt_ids.collect()] {
             // Drawn at random, the fullest of so many places holds seven or eight.
-            assert!(crowded(hashes) <= Some(12));
+            assert!(is_queue_full(hashes) <= Some(12));
         }
     }
 }

@@ -12,19 +12,19 @@ pub(crate) use none::Poller;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use super::fork::ClosedInChild;
+use super::fork::CloseOnForkGuard;
 
 /// A copy of a descriptor, for one [`Poller`] to watch.
 pub(crate) struct Watch {
     // First: the mark goes before the descriptor's number can be another's.
-    _mark: ClosedInChild,
+    _mark: CloseOnForkGuard,
     copy: OwnedFd,
 }
 
 impl Watch {
     fn of(descriptor: BorrowedFd<'_>) -> io::Result<Self> {
         let copy = descriptor.try_clone_to_owned()?;
-        Ok(Self { _mark: ClosedInChild::new(copy.as_fd()), copy })
+        Ok(Self { _mark: CloseOnForkGuard::new(copy.as_fd()), copy })
     }
 }
 

@@ -11,13 +11,13 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use super::fork::ClosedInChild;
+use super::fork::CloseOnForkGuard;
 
 /// A registration with the current runtime.
 #[derive(Debug)]
 pub(crate) struct Readiness {
     // First: the mark goes before the descriptor's number can be another's.
-    _mark: ClosedInChild,
+    _mark: CloseOnForkGuard,
     copy: AsyncFd<OwnedFd>,
 }
 
@@ -25,7 +25,7 @@ impl Readiness {
     /// Registers a copy of `fd`. Must be called in a runtime with I/O.
     pub(crate) fn of(fd: BorrowedFd<'_>) -> io::Result<Self> {
         let copy = fd.try_clone_to_owned()?;
-        let mark = ClosedInChild::new(copy.as_fd());
+        let mark = CloseOnForkGuard::new(copy.as_fd());
         // SAFETY: an `OwnedFd` is open until it is dropped, and always answers the same number.
         let copy = unsafe { AsyncFd::register(copy) }.map_err(io::Error::from)?;
         Ok(Self { _mark: mark, copy })

@@ -1,25 +1,25 @@
 //! The three things the core may not take from a global: time, randomness, spawning.
 
-use super::{BootTime, BoxFuture, MaybeSend, MaybeSync, Moment};
+use super::{BootTime, BoxFuture, MaybeSend, MaybeSync, Timestamp};
 
 /// Reads the clocks.
 pub trait Clock: MaybeSend + MaybeSync {
     /// Boot time and wall time, read together.
-    fn moment(&self) -> Moment;
+    fn timestamp(&self) -> Timestamp;
 
     /// Boot time alone.
     fn now(&self) -> BootTime {
-        self.moment().now
+        self.timestamp().now
     }
 }
 
 /// Fills buffers with unpredictable bytes.
-pub trait Randomness: MaybeSend + MaybeSync {
+pub trait Rng: MaybeSend + MaybeSync {
     /// Fills `bytes`. Never blocks after the machine's early boot.
     fn fill(&self, bytes: &mut [u8]);
 
     /// A token that begins with `client`. A method of its own so that a simulator knows whose it is.
-    fn token(&self, client: [u8; 4]) -> [u8; 16] {
+    fn attempt_id(&self, client: [u8; 4]) -> [u8; 16] {
         let mut bytes = [0; 16];
         bytes[..4].copy_from_slice(&client);
         self.fill(&mut bytes[4..]);
@@ -33,7 +33,7 @@ pub trait Executor: MaybeSend + MaybeSync {
     fn spawn(&self, task: BoxFuture<'static, ()>);
 
     /// Runs `task` where user code, store traffic and other tasks can't delay it.
-    fn spawn_lease(&self, task: BoxFuture<'static, ()>);
+    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>);
 
     /// Runs `line`, which writes to the program's log, where it delays nothing else though it may block or panic. It may
     /// be left out.

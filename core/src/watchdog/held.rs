@@ -12,9 +12,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::schedule::EntryId;
-use crate::options::{CLAIM, TOMBSTONE};
-use crate::store::{Cancel, Hold, Kind, Store};
-use crate::sys::{BootTime, MaybeSend, Sys};
+use crate::options::{HANDOFF_TTL, TOMBSTONE_TTL};
+use crate::store::{Cancel, LeaseRef, LockMode, Store};
+use crate::sys::{BootTime, Env, MaybeSend};
 use crate::{LostReason, Owner};
 
 const HELD: u8 = 0;
@@ -26,13 +26,13 @@ const LOST: u8 = 2;
 const SEALED: u32 = 1 << 31;
 
 #[cfg(not(feature = "wasm"))]
-type Tell = Box<dyn FnOnce(LostReason) + Send>;
+type LostCallback = Box<dyn FnOnce(LostReason) + Send>;
 #[cfg(feature = "wasm")]
-type Tell = Box<dyn FnOnce(LostReason)>;
+type LostCallback = Box<dyn FnOnce(LostReason)>;
 
 /// Who is told of the loss.
 struct Listener {
-    tell: Tell,
+    tell: LostCallback,
     /// Whether the lease that it listens for was given back; none for one of the tenure itself.
     released: Option<Arc<AtomicBool>>,
 }
@@ -44,22 +44,22 @@ impl Listener {
 }
 
 /// What the holder was granted, and how it is to be kept.
-pub(crate) struct Terms {
-    pub(crate) fence: u64,
+pub(crate) struct LeaseParams {
+    pub(crate) fencing_token: u64,
     pub(crate) ttl: Duration,
     pub(crate) deadline: BootTime,
     pub(crate) renew: bool,
     pub(crate) max_hold: Option<Duration>,
     pub(crate) owner: Option<Owner>,
     /// An ask of its attempt was never answered, and could still take the lock again.
-    pub(crate) strays: bool,
+    pub(crate) in_doubt: bool,
 }
 
 /// A tenure that this process holds or held.
 ///
 /// Laid out as written, with what a renewal reads first: of thousands none is in the processor's cache any more.
 #[repr(C)]
-pub(crate) struct Held {
+pub(crate) struct LeaseState {
     id: EntryId,
     deadline: AtomicU64,
     limit: AtomicU64,
@@ -74,18 +74,18 @@ pub(crate) struct Held {
     /// Leases of this tenure: more than one by re-entry.
     leases: AtomicU32,
     store: Arc<dyn Store>,
-    hold: Hold,
-    sys: Sys,
+    hold: LeaseRef,
+    env: Env,
     owner: Option<Owner>,
     /// As the store knows it.
-    fence: AtomicU64,
+    fencing_token: AtomicU64,
     /// In nanoseconds; 0 for none.
     max_hold: AtomicU64,
     /// The longest that it was asked to be kept for: a store never shortens a tenure.
     longest: AtomicU64,
     /// The longest of those that it is known to have had.
     confirmed: AtomicU64,
-    strays: AtomicBool,
+    in_doubt: AtomicBool,
     /// Whether an upgrade was never answered.
     may_write: AtomicBool,
     /// Whether a reader is to become a writer just now, or the other way round.
@@ -99,28 +99,28 @@ pub(crate) struct Held {
     listened: AtomicBool,
 }
 
-impl Held {
+impl LeaseState {
     pub(crate) fn new(
         id: EntryId,
-        sys: Sys,
+        env: Env,
         store: Arc<dyn Store>,
-        hold: Hold,
-        terms: Terms,
+        hold: LeaseRef,
+        terms: LeaseParams,
     ) -> Self {
-        let alone = hold.kind == Kind::Exclusive;
-        let limit = terms.max_hold.map_or(BootTime::NEVER, |span| sys.now() + span);
+        let alone = hold.mode == LockMode::Exclusive;
+        let limit = terms.max_hold.map_or(BootTime::NEVER, |span| env.now() + span);
         let max_hold = AtomicU64::new(terms.max_hold.map_or(0, nanos));
         Self {
             id,
-            sys,
+            env,
             store,
             hold,
             owner: terms.owner,
-            fence: AtomicU64::new(terms.fence),
+            fencing_token: AtomicU64::new(terms.fencing_token),
             renew: AtomicBool::new(terms.renew),
             expires_at_exit: AtomicBool::new(false),
             max_hold,
-            strays: AtomicBool::new(terms.strays),
+            in_doubt: AtomicBool::new(terms.in_doubt),
             may_write: AtomicBool::new(false),
             changing: AtomicBool::new(false),
             alone: AtomicBool::new(alone),
@@ -147,7 +147,7 @@ impl Held {
         &self.store
     }
 
-    pub(crate) fn hold(&self) -> &Hold {
+    pub(crate) fn hold(&self) -> &LeaseRef {
         &self.hold
     }
 
@@ -156,26 +156,26 @@ impl Held {
         self.owner
     }
 
-    pub(crate) fn fence(&self) -> u64 {
-        self.fence.load(Ordering::Acquire)
+    pub(crate) fn fencing_token(&self) -> u64 {
+        self.fencing_token.load(Ordering::Acquire)
     }
 
-    pub(crate) fn set_fence(&self, fence: u64) {
-        self.fence.store(fence, Ordering::Release);
+    pub(crate) fn set_fencing_token(&self, fencing_token: u64) {
+        self.fencing_token.store(fencing_token, Ordering::Release);
     }
 
     /// What its release must leave behind.
     pub(crate) fn cancel(&self) -> Cancel {
-        if self.has_strays() { Cancel::Tombstone(TOMBSTONE) } else { Cancel::No }
+        if self.is_in_doubt() { Cancel::Tombstone(TOMBSTONE_TTL) } else { Cancel::No }
     }
 
     /// Whether a request of this tenure was never answered, and could still change it.
-    pub(crate) fn has_strays(&self) -> bool {
-        self.strays.load(Ordering::Acquire)
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.in_doubt.load(Ordering::Acquire)
     }
 
-    pub(crate) fn set_strays(&self) {
-        self.strays.store(true, Ordering::Release);
+    pub(crate) fn set_in_doubt(&self) {
+        self.in_doubt.store(true, Ordering::Release);
     }
 
     /// Whether the store may have it write, with another fence, though it counts as a reader here.
@@ -197,16 +197,16 @@ impl Held {
     }
 
     /// How the lock is held: a writer may have become a reader, or a reader a writer.
-    pub(crate) fn kind(&self) -> Kind {
-        match (self.hold.kind, self.alone.load(Ordering::Acquire)) {
-            (Kind::Permits { count, capacity }, _) => Kind::Permits { count, capacity },
-            (_, true) => Kind::Exclusive,
-            (_, false) => Kind::Shared,
+    pub(crate) fn mode(&self) -> LockMode {
+        match (self.hold.mode, self.alone.load(Ordering::Acquire)) {
+            (LockMode::Permits { count, capacity }, _) => LockMode::Permits { count, capacity },
+            (_, true) => LockMode::Exclusive,
+            (_, false) => LockMode::Shared,
         }
     }
 
-    pub(crate) fn set_kind(&self, kind: Kind) {
-        self.alone.store(kind == Kind::Exclusive, Ordering::Release);
+    pub(crate) fn set_kind(&self, mode: LockMode) {
+        self.alone.store(mode == LockMode::Exclusive, Ordering::Release);
     }
 
     /// One more lease of this tenure; false where it is over or may have no more.
@@ -262,15 +262,15 @@ impl Held {
     }
 
     /// For how long the store may keep it from its last renewal on, however that was answered.
-    pub(crate) fn kept_for(&self) -> Duration {
+    pub(crate) fn max_store_ttl(&self) -> Duration {
         let longest = Duration::from_nanos(self.longest.load(Ordering::Acquire));
-        longest + crate::options::grace(longest)
+        longest + crate::options::lock_delay(longest)
     }
 
     /// Whether a request that was not answered may have made it longer in the store than its holder knows.
     pub(crate) fn may_be_longer(&self) -> bool {
         self.unreachable.load(Ordering::Acquire)
-            || self.has_strays()
+            || self.is_in_doubt()
             || self.longest.load(Ordering::Acquire) > self.confirmed.load(Ordering::Acquire)
     }
 
@@ -284,10 +284,10 @@ impl Held {
     }
 
     /// Asks for another length of the lease from now on; dropped before it succeeded, for the old one again.
-    pub(crate) fn try_ttl(&self, ttl: Duration) -> Trial<'_> {
+    pub(crate) fn try_ttl(&self, ttl: Duration) -> TtlChangeGuard<'_> {
         let before = Some(self.ttl());
         self.set_ttl(ttl);
-        Trial { held: self, before }
+        TtlChangeGuard { held: self, before }
     }
 
     fn set_ttl(&self, ttl: Duration) {
@@ -296,18 +296,23 @@ impl Held {
     }
 
     /// The renewal request for this tenure.
-    pub(crate) fn request(&self) -> Hold {
+    pub(crate) fn request(&self) -> LeaseRef {
         let ttl = self.ttl();
-        Hold { kind: self.kind(), ttl, grace: crate::options::grace(ttl), ..self.hold.clone() }
+        LeaseRef {
+            mode: self.mode(),
+            ttl,
+            lock_delay: crate::options::lock_delay(ttl),
+            ..self.hold.clone()
+        }
     }
 
     /// When the belief ends: the lease's deadline, or the longest tenure if that is sooner.
     pub(crate) fn deadline(&self) -> BootTime {
-        self.kept_until().min(self.limit())
+        self.ttl_deadline().min(self.limit())
     }
 
     /// The lease's own deadline, whatever limit the tenure has besides.
-    pub(crate) fn kept_until(&self) -> BootTime {
+    pub(crate) fn ttl_deadline(&self) -> BootTime {
         BootTime::from_nanos(self.deadline.load(Ordering::Acquire))
     }
 
@@ -319,18 +324,18 @@ impl Held {
     pub(crate) fn touch(&self) {
         let span = self.max_hold.load(Ordering::Acquire);
         if span > 0 && self.is_held() {
-            let limit = self.sys.now() + Duration::from_nanos(span);
+            let limit = self.env.now() + Duration::from_nanos(span);
             self.limit.store(limit.as_nanos(), Ordering::Release);
         }
     }
 
     /// Goes on under another lease, once its last one was left: for as long as a hand-off by the store lasts,
     /// unless that one is [taken](Self::taken). False where the tenure is over at `now`, or was sealed.
-    pub(crate) fn hand_on(&self, now: BootTime) -> bool {
+    pub(crate) fn begin_handoff(&self, now: BootTime) -> bool {
         if self.state.load(Ordering::Acquire) != HELD || now >= self.deadline() {
             return false;
         }
-        self.limit.store((now + CLAIM).as_nanos(), Ordering::Release);
+        self.limit.store((now + HANDOFF_TTL).as_nanos(), Ordering::Release);
         self.leases.compare_exchange(0, 1, Ordering::AcqRel, Ordering::Acquire).is_ok()
     }
 
@@ -341,7 +346,7 @@ impl Held {
             return false;
         }
         self.max_hold.store(max_hold.map_or(0, nanos), Ordering::Release);
-        let limit = max_hold.map_or(BootTime::NEVER, |span| self.sys.now() + span);
+        let limit = max_hold.map_or(BootTime::NEVER, |span| self.env.now() + span);
         self.limit.store(limit.as_nanos(), Ordering::Release);
         // The watchdog may have looked between the first line and the last.
         self.state.load(Ordering::Acquire) == HELD
@@ -350,7 +355,7 @@ impl Held {
     /// Whether the tenure is believed. The first look past the deadline ends it for good: a
     /// renewal that succeeds a moment later must not make a `false` true again.
     pub(crate) fn is_held(&self) -> bool {
-        self.is_held_at(self.sys.now())
+        self.is_held_at(self.env.now())
     }
 
     fn is_held_at(&self, now: BootTime) -> bool {
@@ -361,7 +366,7 @@ impl Held {
             return true;
         }
         // Only marked: whoever looks may hold a mutex that a listener wants. The watchdog tells them.
-        self.mark(self.overdue());
+        self.mark(self.expiry_reason());
         false
     }
 
@@ -372,7 +377,7 @@ impl Held {
 
     /// Why the tenure is over, if it is and was not released.
     pub(crate) fn lost_reason(&self) -> Option<LostReason> {
-        self.lost_reason_at(self.sys.now())
+        self.lost_reason_at(self.env.now())
     }
 
     /// The same for one who has just looked at the clock.
@@ -385,8 +390,8 @@ impl Held {
     }
 
     /// The reason for a deadline that passed.
-    pub(crate) fn overdue(&self) -> LostReason {
-        if self.sys.now() >= self.limit() {
+    pub(crate) fn expiry_reason(&self) -> LostReason {
+        if self.env.now() >= self.limit() {
             LostReason::MaxHold
         } else if self.unreachable.load(Ordering::Acquire) {
             LostReason::StoreUnreachable
@@ -432,7 +437,7 @@ impl Held {
             // One that panics must end neither the watchdog, which keeps all other leases, nor the others' news.
             if catch_unwind(AssertUnwindSafe(|| tell(reason))).is_err() {
                 let name = self.hold.name.clone();
-                self.sys.log(move || {
+                self.env.log(move || {
                     tracing::error!(%name, "a listener for the loss of a lease panicked");
                 });
             }
@@ -448,7 +453,7 @@ impl Held {
         {
             // A waker of a program's own executor, which may have ended.
             let name = self.hold.name.clone();
-            self.sys
+            self.env
                 .log(move || tracing::error!(%name, "who waited for a loss could not be woken"));
         }
         swapped.is_ok()
@@ -517,18 +522,18 @@ impl Held {
 }
 
 /// A length of the lease that the store has not confirmed.
-pub(crate) struct Trial<'h> {
-    held: &'h Held,
+pub(crate) struct TtlChangeGuard<'h> {
+    held: &'h LeaseState,
     before: Option<Duration>,
 }
 
-impl Trial<'_> {
+impl TtlChangeGuard<'_> {
     pub(crate) fn succeeded(mut self) {
         self.before = None;
     }
 }
 
-impl Drop for Trial<'_> {
+impl Drop for TtlChangeGuard<'_> {
     fn drop(&mut self) {
         if let Some(before) = self.before {
             self.held.set_ttl(before);

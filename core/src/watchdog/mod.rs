@@ -5,7 +5,7 @@ mod held;
 mod renew;
 mod schedule;
 
-pub(crate) use belief::{believed_until, claimed_until};
-pub(crate) use held::{Held, Terms};
+pub(crate) use belief::{handoff_deadline, lease_deadline};
+pub(crate) use held::{LeaseParams, LeaseState};
 pub(crate) use renew::Watchdog;
 pub use schedule::{EntryId, Schedule};

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::belief::believed_until;
-use super::held::{Held, Terms};
+use super::belief::lease_deadline;
+use super::held::{LeaseParams, LeaseState};
 use super::schedule::Schedule;
 use crate::LostReason;
 use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::{Burial, Nap, Reaper, within};
-use crate::store::{Hold, Renewal, Store};
-use crate::sys::{BootTime, Sys};
+use crate::runtime::{Nap, Reaper, ReleaseJob, timeout_at};
+use crate::store::{LeaseRef, RenewResponse, Store};
+use crate::sys::{BootTime, Env};
 
 /// Renewals in one request.
 const BATCH: usize = 500;
@@ -30,7 +30,7 @@ const GRID: u32 = 100;
 
 /// Keeps the leases of one runtime.
 pub(crate) struct Watchdog {
-    sys: Sys,
+    env: Env,
     reaper: Reaper,
     state: Mutex<State>,
     wake: Notify,
@@ -40,36 +40,36 @@ pub(crate) struct Watchdog {
 struct State {
     running: bool,
     nap: Nap,
-    schedule: Schedule<Watched>,
+    schedule: Schedule<RenewalEntry>,
 }
 
-struct Watched {
-    held: Arc<Held>,
+struct RenewalEntry {
+    held: Arc<LeaseState>,
     /// When to renew next; never while a renewal is under way.
     renew_at: BootTime,
 }
 
-impl Watched {
+impl RenewalEntry {
     fn due(&self) -> BootTime {
         self.renew_at.min(self.held.deadline())
     }
 }
 
 impl Watchdog {
-    pub(crate) fn new(sys: Sys, reaper: Reaper) -> Self {
-        Self { sys, reaper, state: Mutex::default(), wake: Notify::new() }
+    pub(crate) fn new(env: Env, reaper: Reaper) -> Self {
+        Self { env, reaper, state: Mutex::default(), wake: Notify::new() }
     }
 
     /// Takes a tenure into its care, `now`. `confirm_in` asks for a first renewal sooner than a third of
     /// the ttl: a hand-off lasts only for its claim until then.
-    pub(crate) fn watch(
+    pub(crate) fn register(
         self: &Arc<Self>,
         now: BootTime,
         store: Arc<dyn Store>,
-        hold: Hold,
-        terms: Terms,
+        hold: LeaseRef,
+        terms: LeaseParams,
         confirm_in: Option<Duration>,
-    ) -> Arc<Held> {
+    ) -> Arc<LeaseState> {
         let renew_at = match (terms.renew, confirm_in) {
             (false, _) => BootTime::NEVER,
             (true, Some(span)) => now + span,
@@ -80,8 +80,8 @@ impl Watchdog {
         };
         let mut state = self.state();
         let (id, watched) = state.schedule.add(|id| {
-            let held = Arc::new(Held::new(id, self.sys.clone(), store, hold, terms));
-            Watched { held, renew_at }
+            let held = Arc::new(LeaseState::new(id, self.env.clone(), store, hold, terms));
+            RenewalEntry { held, renew_at }
         });
         let (held, due) = (Arc::clone(&watched.held), watched.due());
         state.schedule.set(id, due);
@@ -89,7 +89,7 @@ impl Watchdog {
         let start = !std::mem::replace(&mut state.running, true);
         drop(state);
         if start {
-            self.sys.spawn_lease(Box::pin(run(Arc::clone(self))));
+            self.env.spawn_watchdog(Box::pin(run(Arc::clone(self))));
         } else if wake {
             self.wake.notify_one();
         }
@@ -97,24 +97,24 @@ impl Watchdog {
     }
 
     /// Lets a tenure go out of its care.
-    pub(crate) fn forget(&self, held: &Held) {
+    pub(crate) fn unregister(&self, held: &LeaseState) {
         self.state().schedule.remove(held.id());
     }
 
     /// Ends `held` as lost. False if it was over already.
-    pub(crate) fn lose(&self, held: &Held, reason: LostReason) -> bool {
-        self.forget(held);
+    pub(crate) fn lose(&self, held: &LeaseState, reason: LostReason) -> bool {
+        self.unregister(held);
         let lost = held.lose(reason);
         if lost && reason != LostReason::Shutdown {
-            let (name, fence) = (held.hold().name.clone(), held.fence());
-            self.sys.log(move || tracing::warn!(%name, fence, %reason, "lease lost"));
+            let (name, fencing_token) = (held.hold().name.clone(), held.fencing_token());
+            self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost"));
         }
         lost
     }
 
     /// Looks at `held` again: its limit was moved.
-    pub(crate) fn rearm(&self, held: &Held) {
-        let now = self.sys.now();
+    pub(crate) fn reschedule(&self, held: &LeaseState) {
+        let now = self.env.now();
         let mut state = self.state();
         let Some(due) = state.schedule.get_mut(held.id()).map(|it| it.due()) else { return };
         state.schedule.set(held.id(), due);
@@ -126,7 +126,7 @@ impl Watchdog {
     }
 
     /// The tenures in its care that `which` picks.
-    pub(crate) fn held(&self, which: impl Fn(&Held) -> bool) -> Vec<Arc<Held>> {
+    pub(crate) fn held(&self, which: impl Fn(&LeaseState) -> bool) -> Vec<Arc<LeaseState>> {
         let state = self.state();
         let all = state.schedule.iter().map(|(_, watched)| &watched.held);
         all.filter(|held| which(held)).cloned().collect()
@@ -136,20 +136,20 @@ impl Watchdog {
     ///
     /// # Errors
     /// As the store fails; [`Lost`](crate::ErrorKind::Lost) where the lease is gone.
-    pub(crate) async fn renew_now(self: &Arc<Self>, held: &Arc<Held>) -> crate::Result<()> {
-        let sent = self.sys.now();
+    pub(crate) async fn renew_now(self: &Arc<Self>, held: &Arc<LeaseState>) -> crate::Result<()> {
+        let sent = self.env.now();
         let request = [held.request()];
         let limit = held.deadline().min(sent + REQUEST_TIMEOUT);
         // Until it is answered, and that may never be, it may have made the lease longer.
         let confirmed = held.doubt();
-        let answer = within(&self.sys, limit, held.store().renew(&request)).await;
-        match answer {
+        let response = timeout_at(&self.env, limit, held.store().renew(&request)).await;
+        match response {
             Some(Ok(renewals)) => {
                 self.answered(std::slice::from_ref(held), sent, &request, &renewals);
                 let name = &held.hold().name;
                 match (held.lost_reason(), renewals.first()) {
                     (Some(reason), _) => Err(crate::Error::lost(name, reason)),
-                    (None, Some(Renewal::Renewed { .. })) => {
+                    (None, Some(RenewResponse::Renewed { .. })) => {
                         held.confirm(confirmed.max(request[0].ttl));
                         Ok(())
                     }
@@ -172,7 +172,7 @@ impl Watchdog {
     }
 
     /// Takes what is due: tenures to renew, and tenures whose deadline passed.
-    fn take_due(&self, now: BootTime) -> (Vec<Arc<Held>>, Vec<Arc<Held>>) {
+    fn take_due(&self, now: BootTime) -> (Vec<Arc<LeaseState>>, Vec<Arc<LeaseState>>) {
         let (mut renew, mut over) = (Vec::new(), Vec::new());
         let mut state = self.state();
         let schedule = &mut state.schedule;
@@ -194,35 +194,41 @@ impl Watchdog {
 
     /// What the store answered to the renewals of `leases` that were sent at `sent`; nothing, where they
     /// failed.
-    fn answered(&self, leases: &[Arc<Held>], sent: BootTime, asked: &[Hold], answers: &[Renewal]) {
-        let now = self.sys.now();
+    fn answered(
+        &self,
+        leases: &[Arc<LeaseState>],
+        sent: BootTime,
+        asked: &[LeaseRef],
+        responses: &[RenewResponse],
+    ) {
+        let now = self.env.now();
         let mut next = Vec::with_capacity(leases.len());
         // Those that were renewed together stay together.
         let mut third = (Duration::ZERO, now);
         for (index, held) in leases.iter().enumerate() {
-            match answers.get(index) {
-                Some(Renewal::Renewed { .. }) => {
+            match responses.get(index) {
+                Some(RenewResponse::Renewed { .. }) => {
                     let ttl = asked[index].ttl;
-                    if held.renewed(believed_until(sent, ttl)) {
+                    if held.renewed(lease_deadline(sent, ttl)) {
                         if third.0 != ttl {
                             third = (ttl, self.in_a_third(now, ttl));
                         }
                         // Timers are exact to a millisecond or two, which is much of the shortest ttl.
-                        let half = now + held.kept_until().since(now) / 2;
+                        let half = now + held.ttl_deadline().since(now) / 2;
                         next.push((held, third.1.min(half)));
                     } else if let Some(reason) = held.lost_reason() {
                         // It came back to life in the store after its holder was told.
                         self.lose(held, reason);
-                        self.give_back(held);
+                        self.release_in_background(held);
                     }
                 }
-                Some(Renewal::Gone(_)) => {}
-                Some(Renewal::Refused) | None => {
+                Some(RenewResponse::Lost(_)) => {}
+                Some(RenewResponse::Failed) | None => {
                     held.renewal_failed();
                     if let Some(reason) = held.lost_reason() {
                         // This may have made it longer.
                         self.lose(held, reason);
-                        self.give_back(held);
+                        self.release_in_background(held);
                         continue;
                     }
                     let left = held.deadline().since(now);
@@ -232,8 +238,8 @@ impl Watchdog {
         }
         self.renew_next(&next);
         // Last: whoever is told may take long, or panic, and the others must be renewed all the same.
-        for (held, answer) in leases.iter().zip(answers) {
-            if let Renewal::Gone(reason) = answer {
+        for (held, response) in leases.iter().zip(responses) {
+            if let RenewResponse::Lost(reason) = response {
                 self.lose(held, *reason);
             }
         }
@@ -241,14 +247,14 @@ impl Watchdog {
 
     /// A third of `ttl` from `now`, with jitter, on a grid that other leases share.
     fn in_a_third(&self, now: BootTime, ttl: Duration) -> BootTime {
-        let at = now + self.sys.jitter(ttl / 3);
+        let at = now + self.env.jitter(ttl / 3);
         let grid = u64::try_from((ttl / GRID).as_nanos()).unwrap_or(u64::MAX).max(1);
         BootTime::from_nanos(at.as_nanos() / grid * grid)
     }
 
     /// Sets when each is to be renewed next.
-    fn renew_next(&self, next: &[(&Arc<Held>, BootTime)]) {
-        let now = self.sys.now();
+    fn renew_next(&self, next: &[(&Arc<LeaseState>, BootTime)]) {
+        let now = self.env.now();
         let mut state = self.state();
         let State { schedule, nap, running } = &mut *state;
         let mut wake = false;
@@ -267,43 +273,43 @@ impl Watchdog {
 
     /// Has the reaper release `held`, which was lost, for as long as the store may keep it. Not what its holder is giving
     /// back just now: that would find it gone, and take it for lost.
-    pub(crate) fn give_back(&self, held: &Held) {
+    pub(crate) fn release_in_background(&self, held: &LeaseState) {
         if !held.is_marked() {
             return;
         }
-        self.reaper.bury(Burial {
+        self.reaper.enqueue(ReleaseJob {
             store: Arc::clone(held.store()),
             hold: held.hold().clone(),
             cancel: held.cancel(),
-            until: self.sys.now() + held.kept_for(),
+            until: self.env.now() + held.max_store_ttl(),
             desk: None,
         });
     }
 }
 
 async fn run(watchdog: Arc<Watchdog>) {
-    let sys = watchdog.sys.clone();
+    let env = watchdog.env.clone();
     loop {
-        let now = sys.now();
+        let now = env.now();
         let (renew, over) = watchdog.take_due(now);
         for held in over {
-            if sys.now() < held.deadline() && !held.is_marked() {
+            if env.now() < held.deadline() && !held.is_marked() {
                 // It went on to another holder just now, with a limit of its own.
-                watchdog.rearm(&held);
+                watchdog.reschedule(&held);
                 continue;
             }
             // Whoever is told may end the process: not before the lock is on its way back.
-            let _under_way = watchdog.reaper.wait_for_mine(held.store());
-            let reason = held.overdue();
+            let _in_flight = watchdog.reaper.track_in_flight(held.store());
+            let reason = held.expiry_reason();
             watchdog.lose(&held, reason);
             // What ends before its time in the store, as a longest tenure, ends there too: the next holder need
             // not wait for the expiry. One that was made longer there would be held for nobody.
-            if sys.now() < held.kept_until() || held.may_be_longer() {
-                watchdog.give_back(&held);
+            if env.now() < held.ttl_deadline() || held.may_be_longer() {
+                watchdog.release_in_background(&held);
             }
         }
         for batch in by_store(renew, now) {
-            sys.spawn_lease(Box::pin(renew_batch(Arc::clone(&watchdog), batch)));
+            env.spawn_watchdog(Box::pin(renew_batch(Arc::clone(&watchdog), batch)));
         }
         let notified = watchdog.wake.notified();
         let until = {
@@ -315,19 +321,19 @@ async fn run(watchdog: Arc<Watchdog>) {
             state.nap = Nap::until(next);
             next
         };
-        within(&sys, until, notified).await;
+        timeout_at(&env, until, notified).await;
     }
 }
 
 /// Leases that are renewed in one request.
 struct Batch {
     store: Arc<dyn Store>,
-    leases: Vec<Arc<Held>>,
+    leases: Vec<Arc<LeaseState>>,
 }
 
 /// Those of which little is left, as of a hand-off until it is confirmed, go apart: they can't wait for an answer as
 /// long as the others.
-fn by_store(all: Vec<Arc<Held>>, now: BootTime) -> impl Iterator<Item = Batch> {
+fn by_store(all: Vec<Arc<LeaseState>>, now: BootTime) -> impl Iterator<Item = Batch> {
     // In the order in which they are due: the simulator's runs are to be the same each time.
     let mut groups: Vec<((usize, bool), Vec<Batch>)> = Vec::new();
     for held in all {
@@ -349,20 +355,20 @@ fn by_store(all: Vec<Arc<Held>>, now: BootTime) -> impl Iterator<Item = Batch> {
 
 async fn renew_batch(watchdog: Arc<Watchdog>, batch: Batch) {
     let Batch { store, leases: batch } = batch;
-    let sys = watchdog.sys.clone();
-    let holds: Vec<Hold> = batch.iter().map(|held| held.request()).collect();
-    let sent = sys.now();
+    let env = watchdog.env.clone();
+    let holds: Vec<LeaseRef> = batch.iter().map(|held| held.request()).collect();
+    let sent = env.now();
     // Longer than the shortest ttl's retry would starve it behind the others of its batch.
     let shortest = batch.iter().map(|held| held.ttl()).min().unwrap_or(REQUEST_TIMEOUT);
     // And half of what is left of any, for another try: the first may meet a connection that is dead.
     let left = batch.iter().map(|held| held.deadline().since(sent)).min().unwrap_or_default();
     let limit = sent + REQUEST_TIMEOUT.min(shortest / 3).min((left / 2).max(LEAST));
     let mut renewal = store.renew(&holds);
-    let answers = match within(&sys, limit, &mut renewal).await {
-        Some(Ok(answers)) => answers,
+    let responses = match timeout_at(&env, limit, &mut renewal).await {
+        Some(Ok(responses)) => responses,
         Some(Err(error)) => {
             let leases = holds.len();
-            sys.log(move || tracing::warn!(%error, leases, "renewal failed; trying again"));
+            env.log(move || tracing::warn!(%error, leases, "renewal failed; trying again"));
             Vec::new()
         }
         None => {
@@ -370,11 +376,11 @@ async fn renew_batch(watchdog: Arc<Watchdog>, batch: Batch) {
             watchdog.answered(&batch, sent, &holds, &[]);
             // Over a slow network the next tries may be as late, and this the only answer that comes in time.
             let last = batch.iter().map(|held| held.deadline()).max().unwrap_or_default();
-            match within(&sys, last.min(sent + REQUEST_TIMEOUT), renewal).await {
-                Some(Ok(answers)) => answers,
+            match timeout_at(&env, last.min(sent + REQUEST_TIMEOUT), renewal).await {
+                Some(Ok(responses)) => responses,
                 _ => return,
             }
         }
     };
-    watchdog.answered(&batch, sent, &holds, &answers);
+    watchdog.answered(&batch, sent, &holds, &responses);
 }

@@ -33,7 +33,7 @@ fn the_ttl_follows_the_holds() {
     }
     let left = hold(&stage, &adaptive, seconds(4));
     assert!(left > millis(5900) && left <= millis(6000), "{left:?}");
-    println!("{}", adaptive.choose());
+    println!("{}", adaptive.estimate());
 }
 
 #[test]
@@ -42,14 +42,14 @@ fn a_wait_in_vain_is_a_part_of_the_history() {
     for _ in 0..10 {
         hold(&stage, &adaptive, millis(20));
     }
-    assert_eq!(adaptive.choose().wait, AdaptiveTtl::SHORTEST);
+    assert_eq!(adaptive.estimate().wait, AdaptiveTtl::MIN_TTL);
     let _other = stage.world.run(stage.other.lock("report").acquire()).expect("free");
     for _ in 0..5 {
         let run = adaptive.run(stage.client.lock("report"), async |_| ());
         let error = stage.world.run(run).expect_err("another holds it");
         assert_eq!(error.kind(), ErrorKind::Timeout);
     }
-    let choice = adaptive.choose();
-    assert!(choice.wait > AdaptiveTtl::SHORTEST * 2, "{choice}");
-    assert_eq!(choice.holds, 10, "nothing was held");
+    let choice = adaptive.estimate();
+    assert!(choice.wait > AdaptiveTtl::MIN_TTL * 2, "{choice}");
+    assert_eq!(choice.samples, 10, "nothing was held");
 }

@@ -31,7 +31,8 @@ impl Stage {
         let store = Arc::new(Counting::new(&world));
         let runtime = Some(Arc::new(Runtime::new(world.sys())));
         let options = ClientOptions { runtime, ..ClientOptions::default() };
-        let client = Client::over(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+        let client =
+            Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
         let batcher = Batcher::new(&client, size, FLUSH).expect("a batcher");
         Self { world, store, client, batcher }
     }

@@ -74,7 +74,7 @@ fn acquire(client: &Client) -> impl Future<Output = Result<Lease>> + use<> {
 fn explore(what: What, history: &[Event], contended: bool, polls: usize, late: bool) -> bool {
     let stage = Stage::new();
     let mut holder = contended.then(|| {
-        let lock = what.other(&stage.other).ttl(seconds(60)).fixed_term();
+        let lock = what.other(&stage.other).ttl(seconds(60)).non_renewing();
         stage.world.run(lock.acquire()).expect("free")
     });
     let mut future = Box::pin(what.of(&stage.client).ttl(seconds(30)).acquire());
@@ -100,10 +100,14 @@ fn explore(what: What, history: &[Event], contended: bool, polls: usize, late: b
     let case = format!("{what:?}, {history:?}, contended {contended}, {polls} polls, late {late}");
     stage.world.settle();
     let view = stage.view("explored");
-    assert_eq!(view.waiting, 0, "{case}: a waiter without a future");
+    assert_eq!(view.waiter_count, 0, "{case}: a waiter without a future");
     match &holder {
         Some(lease) if lease.is_held() => {
-            assert_eq!(view.holder.map(|held| held.fence), Some(lease.fence()), "{case}");
+            assert_eq!(
+                view.holder.map(|held| held.fencing_token),
+                Some(lease.fencing_token()),
+                "{case}"
+            );
         }
         _ => assert_eq!(view.holder, None, "{case}: an orphan"),
     }
@@ -115,7 +119,7 @@ fn explore(what: What, history: &[Event], contended: bool, polls: usize, late: b
     // What was still under way may not bring anything back either.
     stage.world.advance(seconds(120));
     let view = stage.view("explored");
-    assert_eq!((view.holder, view.waiting), (None, 0), "{case}: something came late");
+    assert_eq!((view.holder, view.waiter_count), (None, 0), "{case}: something came late");
     done
 }
 
@@ -145,7 +149,7 @@ fn a_body_dropped_anywhere_leaves_nothing() {
     for polls in 0..6 {
         let stage = Stage::new();
         let lock = stage.client.lock("body").ttl(seconds(30));
-        let mut future = Box::pin(lock.run(async |_| {
+        let mut future = Box::pin(lock.with_lock(async |_| {
             for _ in 0..3 {
                 let mut ready = false;
                 std::future::poll_fn(|context| {
@@ -166,7 +170,7 @@ fn a_body_dropped_anywhere_leaves_nothing() {
         }
         drop(future);
         let view = stage.view("body");
-        assert_eq!((view.holder, view.waiting), (None, 0), "dropped after {polls} polls");
+        assert_eq!((view.holder, view.waiter_count), (None, 0), "dropped after {polls} polls");
     }
 }
 
@@ -274,7 +278,7 @@ fn a_waiter_dropped_anywhere_leaves_nothing_on_sqlite() {
         let lease = block_on(what.other(&file.other).acquire()).expect("free");
         let mut stepper = Stepper::new(what.of(&file.client).acquire());
         while stepper.poll().is_pending() {
-            let waiting = block_on(file.other.inspect("explored")).expect("a view").waiting;
+            let waiting = block_on(file.other.inspect("explored")).expect("a view").waiter_count;
             if waiting == 1 {
                 break;
             }
@@ -303,7 +307,7 @@ fn a_dropped_client_leaves_no_socket() {
     let lease = block_on(acquire(&other)).expect("free");
     let mut waiting = Stepper::new(acquire(&client));
     while waiting.poll().is_pending() {
-        if block_on(other.inspect("explored")).expect("a view").waiting == 1 {
+        if block_on(other.inspect("explored")).expect("a view").waiter_count == 1 {
             break;
         }
         assert!(waiting.woken(STUCK), "nothing woke the acquire");
@@ -334,7 +338,7 @@ fn an_abandoned_attempt_does_not_block_the_next_call() {
             holder.release().await;
             let free = match round % 3 {
                 0 => lock.try_acquire().await.expect("a response").is_some(),
-                1 => client.lock_all([lock]).try_acquire().await.expect("a response").is_some(),
+                1 => client.multi_lock([lock]).try_acquire().await.expect("a response").is_some(),
                 _ => {
                     client.inspect(&format!("job-{round}")).await.expect("a view").holder.is_none()
                 }

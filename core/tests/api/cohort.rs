@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use crate::common::{Acquire, Stage, granted, is_waiting, millis, seconds, waiting};
 use leasehold::runtime::Runtime;
-use leasehold::store::Evict;
+use leasehold::store::ForceReleaseOptions;
 use leasehold::{
-    Client, ClientOptions, ErrorKind, Lease, Lock, LockOptions, LostReason, Order, Owner, Release,
+    Client, ClientOptions, ErrorKind, Lease, Lock, LockOptions, LostReason, Order, Owner,
+    ReleaseStatus,
 };
 
 const TTL: Duration = seconds(30);
@@ -21,8 +22,8 @@ fn hot(client: &Client) -> Lock {
     client.lock("hot").ttl(TTL).order(Order::Throughput)
 }
 
-fn why() -> Evict {
-    Evict::because("a test")
+fn why() -> ForceReleaseOptions {
+    ForceReleaseOptions::because("a test")
 }
 
 /// The first lease of a tenure that others wait for, and these, in their order.
@@ -38,22 +39,26 @@ fn tenure(stage: &Stage, others: usize) -> (Lease, Vec<Acquire>) {
 fn a_lock_goes_from_hand_to_hand_with_no_step_of_the_store() {
     let stage = Stage::new();
     let (first, mut rest) = tenure(&stage, 3);
-    let stored = stage.holder("hot").expect("held").fence;
-    assert_eq!((stored, stage.view("hot").waiting), (first.fence() + FIRST - 1, 0));
+    let stored = stage.holder("hot").expect("held").fencing_token;
+    assert_eq!((stored, stage.view("hot").waiter_count), (first.fencing_token() + FIRST - 1, 0));
     let (mut lease, mut fence) = (first, 0);
     for next in &mut rest {
-        assert!(lease.fence() > fence && lease.is_held());
-        fence = lease.fence();
-        assert_eq!(stage.world.run(lease.release()), Release::Released);
+        assert!(lease.fencing_token() > fence && lease.is_held());
+        fence = lease.fencing_token();
+        assert_eq!(stage.world.run(lease.release()), ReleaseStatus::Released);
         assert!(!lease.is_held());
-        assert_eq!(stage.holder("hot").expect("held").fence, stored, "the store took a step");
+        assert_eq!(
+            stage.holder("hot").expect("held").fencing_token,
+            stored,
+            "the store took a step"
+        );
         lease = granted(&stage, next);
-        assert_eq!(lease.fence(), fence + 1);
+        assert_eq!(lease.fencing_token(), fence + 1);
     }
     drop(lease);
     assert_eq!(stage.holder("hot"), None);
     let next = stage.world.run(stage.other.lock("hot").acquire()).expect("free");
-    assert!(next.fence() > stored, "a fence that the tenure had reserved");
+    assert!(next.fencing_token() > stored, "a fence that the tenure had reserved");
 }
 
 /// Hazard 48: who waits elsewhere is overtaken by so many and no more. A tenure grows with those who want it,
@@ -62,7 +67,7 @@ fn a_lock_goes_from_hand_to_hand_with_no_step_of_the_store() {
 fn a_cohort_gives_the_lock_back_after_so_many() {
     let stage = Stage::new();
     let (mut lease, mut rest) = tenure(&stage, 4200);
-    let stored = || stage.holder("hot").expect("held").fence;
+    let stored = || stage.holder("hot").expect("held").fencing_token;
     let (mut holders, mut before) = (vec![1], stored());
     rest.reverse();
     for _ in 0..3070 {
@@ -93,7 +98,7 @@ fn a_cohort_gives_the_lock_back_after_so_many() {
     let far = granted(&stage, &mut remote);
     assert!(far.is_held());
     // The cohort asks again, behind it.
-    assert_eq!(stage.view("hot").waiting, 1);
+    assert_eq!(stage.view("hot").waiter_count, 1);
     drop(far);
     let mut next = rest.pop().expect("more of them wait");
     assert!(granted(&stage, &mut next).is_held());
@@ -109,12 +114,12 @@ fn a_cohort_gives_the_lock_back_after_a_while() {
             let mut second = waiting(&stage, lock());
             drop(first);
             let second = granted(&stage, &mut second);
-            let stored = stage.holder("hot").expect("held").fence;
+            let stored = stage.holder("hot").expect("held").fencing_token;
             let mut third = waiting(&stage, lock());
             stage.world.advance(span.checked_sub(late).expect("longer"));
             drop(second);
             let third = granted(&stage, &mut third);
-            let same = stage.holder("hot").expect("held").fence == stored;
+            let same = stage.holder("hot").expect("held").fencing_token == stored;
             assert_eq!(same, passed, "{ttl:?}, {late:?} before the end");
             assert!(third.is_held());
         }
@@ -130,9 +135,9 @@ fn a_lease_that_was_given_back_does_nothing_to_the_next() {
     let (mut second, mut third) = (waiting(&stage, lock(600)), waiting(&stage, lock(5)));
     drop(first);
     let second = granted(&stage, &mut second);
-    assert_eq!(stage.world.run(second.release()), Release::Released);
+    assert_eq!(stage.world.run(second.release()), ReleaseStatus::Released);
     let third = granted(&stage, &mut third);
-    assert_eq!(stage.world.run(second.release()), Release::Repeated);
+    assert_eq!(stage.world.run(second.release()), ReleaseStatus::AlreadyReleased);
     assert_eq!(stage.world.run(second.extend(TTL)).unwrap_err().kind(), ErrorKind::Lost);
     assert_eq!(stage.world.run(second.downgrade()).unwrap_err().kind(), ErrorKind::Lost);
     second.touch();
@@ -167,19 +172,22 @@ fn a_tenure_is_renewed_for_whoever_has_it() {
 fn a_loss_is_the_present_holders_and_the_rest_ask_anew() {
     let stage = Stage::new();
     let (first, mut rest) = tenure(&stage, 2);
-    let stored = stage.holder("hot").expect("held").fence;
+    let stored = stage.holder("hot").expect("held").fencing_token;
     drop(first);
     let second = granted(&stage, &mut rest[0]);
-    stage.world.run(stage.other.evict("hot", &why())).expect("evicted");
+    stage.world.run(stage.other.force_release("hot", &why())).expect("evicted");
     assert!(is_waiting(&stage, &mut rest[1]), "the tenure's end is not known yet");
     stage.world.advance(TTL / 2);
     assert_eq!(second.lost_reason(), Some(LostReason::Revoked));
     let third = granted(&stage, &mut rest[1]);
-    assert!(third.fence() > stored && third.is_held());
-    assert!(matches!(stage.world.run(second.release()), Release::Lost(LostReason::Revoked)));
+    assert!(third.fencing_token() > stored && third.is_held());
+    assert!(matches!(stage.world.run(second.release()), ReleaseStatus::Lost(LostReason::Revoked)));
     drop(second);
     assert!(third.is_held());
-    assert_eq!(stage.holder("hot").map(|holder| holder.fence >= third.fence()), Some(true));
+    assert_eq!(
+        stage.holder("hot").map(|holder| holder.fencing_token >= third.fencing_token()),
+        Some(true)
+    );
 }
 
 #[test]
@@ -207,7 +215,7 @@ fn waiters_go_by_priority_and_give_up_in_time() {
 fn a_fixed_term_is_not_handed_on() {
     let stage = Stage::new();
     let first = stage.world.run(hot(&stage.client).acquire()).expect("free");
-    let mut term = waiting(&stage, hot(&stage.client).fixed_term());
+    let mut term = waiting(&stage, hot(&stage.client).non_renewing());
     let mut next = waiting(&stage, hot(&stage.client));
     drop(first);
     drop(granted(&stage, &mut term));
@@ -237,9 +245,9 @@ fn a_larger_priority_goes_first_in_the_store_too() {
     let far = stage.world.run(stage.other.lock("hot").ttl(TTL).acquire()).expect("free");
     let mut low = waiting(&stage, hot(&stage.client));
     let mut beside = waiting(&stage, hot(&stage.client));
-    assert_eq!(stage.view("hot").waiting, 1, "one asks for both");
+    assert_eq!(stage.view("hot").waiter_count, 1, "one asks for both");
     let mut high = waiting(&stage, hot(&stage.client).priority(7));
-    assert_eq!(stage.view("hot").waiting, 2);
+    assert_eq!(stage.view("hot").waiter_count, 2);
     drop(far);
     let ahead = granted(&stage, &mut high);
     assert!(is_waiting(&stage, &mut low) && is_waiting(&stage, &mut beside));
@@ -252,13 +260,13 @@ fn a_larger_priority_goes_first_in_the_store_too() {
 #[test]
 fn who_wants_another_lease_asks_the_store_for_it() {
     let stage = Stage::new();
-    for other in [hot(&stage.client).ttl(2 * TTL), hot(&stage.client).fixed_term()] {
+    for other in [hot(&stage.client).ttl(2 * TTL), hot(&stage.client).non_renewing()] {
         let (first, _) = tenure(&stage, 0);
-        let stored = stage.holder("hot").expect("held").fence;
+        let stored = stage.holder("hot").expect("held").fencing_token;
         let mut next = waiting(&stage, other);
         drop(first);
         let next = granted(&stage, &mut next);
-        assert!(next.fence() > stored);
+        assert!(next.fencing_token() > stored);
         drop(next);
         stage.world.settle();
     }
@@ -277,7 +285,7 @@ fn what_has_no_cohort_is_refused() {
     refused(client.rwlock("hot").read());
     refused(client.semaphore("hot", 2).permits(1));
     refused(client.lock("hot").owner(Owner::from_number(1)));
-    let all = client.lock_all([hot(client), client.lock("cold")]);
+    let all = client.multi_lock([hot(client), client.lock("cold")]);
     assert_eq!(stage.world.run(all.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
     let campaign = client.election("hot").campaign().options(order);
     assert_eq!(stage.world.run(campaign.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
@@ -290,7 +298,7 @@ fn what_was_downgraded_ends_with_its_lease() {
     let stage = Stage::new();
     let (first, mut rest) = tenure(&stage, 1);
     stage.world.run(first.downgrade()).expect("a reader now");
-    assert_eq!(first.epoch(), stage.holder("hot").map(|holder| holder.fence));
+    assert_eq!(first.epoch(), stage.holder("hot").map(|holder| holder.fencing_token));
     let beside = stage.world.run(stage.other.rwlock("hot").read().try_acquire()).expect("answered");
     assert!(beside.is_some());
     drop(first);
@@ -313,7 +321,7 @@ fn the_end_of_the_client_ends_all_of_them() {
         assert_eq!(refused.unwrap_err().kind(), ErrorKind::ShutDown);
     }
     let view = stage.view("hot");
-    assert_eq!((view.holder, view.waiting), (None, 0));
+    assert_eq!((view.holder, view.waiter_count), (None, 0));
 }
 
 #[test]
@@ -322,7 +330,7 @@ fn the_end_of_the_process_ends_the_holder_and_refuses_the_rest() {
     let runtime = Arc::new(Runtime::new(stage.world.sys()));
     let options = ClientOptions { runtime: Some(Arc::clone(&runtime)), ..ClientOptions::default() };
     let url = stage.client.url().expect("one").to_string();
-    let client = Client::with(&url, options).expect("a client");
+    let client = Client::with_options(&url, options).expect("a client");
     let first = stage.world.run(hot(&client).acquire()).expect("free");
     let (mut second, mut third) = (waiting(&stage, hot(&client)), waiting(&stage, hot(&client)));
     drop(first);
@@ -395,7 +403,7 @@ fn drop_one(history: &[Event], far: bool, late: bool, polls: usize) {
             Some(Event::Release) => drop(holder.take()),
             Some(Event::Late) => stage.world.advance(millis(60)),
             Some(Event::Evict) => {
-                stage.world.run(stage.other.evict("hot", &why())).expect("an answer");
+                stage.world.run(stage.other.force_release("hot", &why())).expect("an answer");
             }
             Some(Event::Beat) => stage.world.advance(seconds(15)),
             None => {}
@@ -420,10 +428,10 @@ fn drop_one(history: &[Event], far: bool, late: bool, polls: usize) {
     }
     assert!(rest.is_empty(), "{case}: {} were not granted", rest.len());
     let view = stage.view("hot");
-    assert_eq!((view.holder, view.waiting), (None, 0), "{case}: an orphan");
+    assert_eq!((view.holder, view.waiter_count), (None, 0), "{case}: an orphan");
     stage.world.advance(seconds(120));
     let view = stage.view("hot");
-    assert_eq!((view.holder, view.waiting), (None, 0), "{case}: something came late");
+    assert_eq!((view.holder, view.waiter_count), (None, 0), "{case}: something came late");
     let next = stage.world.run(hot(&stage.client).try_acquire()).expect("an answer");
     assert!(next.is_some(), "{case}: its cohort believes in a holder");
 }

@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crate::common::{Stage, millis, seconds, seed};
-use leasehold::{Client, ClientOptions, Deadlocks, ErrorKind, Lease, Lock, Owner, Result};
+use leasehold::{Client, ClientOptions, DeadlockStats, ErrorKind, Lease, Lock, Owner, Result};
 use leasehold_testkit::{SeededRandom, folder};
 
 type Taking = Pin<Box<dyn Future<Output = Result<Lease>>>>;
@@ -49,8 +49,8 @@ fn pass(stage: &Stage, span: Duration, waits: &mut [Taking]) -> Vec<(usize, Resu
     ended
 }
 
-fn deadlocks(client: &Client) -> Deadlocks {
-    client.deadlocks().expect("counts")
+fn deadlocks(client: &Client) -> DeadlockStats {
+    client.deadlock_stats().expect("counts")
 }
 
 #[test]
@@ -69,10 +69,10 @@ fn the_wait_that_closes_a_cycle_ends_and_names_it() {
     assert!(own.contains("waits for lock \"a\", held by rust process"), "{own}");
     assert!(other.contains("(the first) waits for lock \"b\""), "{other}");
     let counts = deadlocks(&stage.other);
-    assert_eq!((counts.found, counts.victims, counts.longest), (1, 1, 2));
+    assert_eq!((counts.cycles_found, counts.victims, counts.max_cycle_len), (1, 1, 2));
     // The victim is out of the queue; the other wait goes on and is not disturbed.
     stage.world.settle();
-    assert_eq!((stage.view("a").waiting, stage.view("b").waiting), (0, 1));
+    assert_eq!((stage.view("a").waiter_count, stage.view("b").waiter_count), (0, 1));
     assert!(pass(&stage, seconds(5), &mut waits[..1]).is_empty());
     assert_eq!(deadlocks(&stage.client).victims, 0);
 }
@@ -156,7 +156,11 @@ fn how_many_stand_still_is_counted() {
     waits.push(wait(&stage, lock(&stage.other, "a", 2)));
     assert!(matches!(&pass(&stage, millis(60), &mut waits[3..])[..], [(0, Err(_))]));
     let counts = deadlocks(&stage.other);
-    assert_eq!((counts.victims, counts.longest, counts.severest), (1, 2, 4), "{counts:?}");
+    assert_eq!(
+        (counts.victims, counts.max_cycle_len, counts.max_blocked_waiters),
+        (1, 2, 4),
+        "{counts:?}"
+    );
 }
 
 /// A chain beyond the client's limit is not searched to its end, and that is said; one more is enough.
@@ -164,8 +168,8 @@ fn how_many_stand_still_is_counted() {
 fn a_chain_that_is_too_long_is_cut_and_counted() {
     for (depth, found) in [(4, true), (3, false)] {
         let stage = Stage::new();
-        let deep =
-            stage.with(ClientOptions { deadlock_depth: Some(depth), ..ClientOptions::default() });
+        let deep = stage
+            .with(ClientOptions { deadlock_search_depth: Some(depth), ..ClientOptions::default() });
         let name = |index: u128| format!("lock {}", index % 4);
         let _held = [0, 1, 2, 3].map(|it| take(&stage, &stage.client, &name(it), it));
         let mut waits: Vec<Taking> =
@@ -174,14 +178,19 @@ fn a_chain_that_is_too_long_is_cut_and_counted() {
         let ended = pass(&stage, seconds(3), &mut waits);
         let counts = deadlocks(&deep);
         assert_eq!(ended.len(), usize::from(found), "{depth}: {ended:?}");
-        assert_eq!((counts.found > 0, counts.cut > 0), (found, !found), "{depth}: {counts:?}");
-        assert_eq!(counts.deepest, u64::from(depth), "{counts:?}");
+        assert_eq!(
+            (counts.cycles_found > 0, counts.truncated_checks > 0),
+            (found, !found),
+            "{depth}: {counts:?}"
+        );
+        assert_eq!(counts.max_chain_len, u64::from(depth), "{counts:?}");
         // Those with a larger limit find it, and know whose wait it is that must end.
-        assert!(deadlocks(&stage.other).found > 0 || found);
+        assert!(deadlocks(&stage.other).cycles_found > 0 || found);
     }
     for depth in [0, 10_001] {
-        let options = ClientOptions { deadlock_depth: Some(depth), ..ClientOptions::default() };
-        let error = Client::with("memory://", options).expect_err("out of bounds");
+        let options =
+            ClientOptions { deadlock_search_depth: Some(depth), ..ClientOptions::default() };
+        let error = Client::with_options("memory://", options).expect_err("out of bounds");
         assert!(error.message().contains(&format!("deadlock_depth is {depth}")), "{error}");
     }
 }
@@ -216,7 +225,7 @@ fn an_owner_that_waits_for_itself_is_told_at_once() {
 #[test]
 fn what_another_has_lost_closes_no_cycle() {
     let stage = Stage::new();
-    let lost = lock(&stage.client, "a", 2).ttl(seconds(1)).fixed_term();
+    let lost = lock(&stage.client, "a", 2).ttl(seconds(1)).non_renewing();
     let lost = stage.world.run(lost.acquire()).expect("free");
     let _b = take(&stage, &stage.other, "b", 3);
     stage.world.advance(seconds(1));
@@ -232,7 +241,7 @@ fn a_reader_that_was_lost_may_ask_to_write() {
     // What is believed ends the sooner before the store's word the longer the lease.
     for ttl in [seconds(1), seconds(60), seconds(3600)] {
         let stage = Stage::new();
-        let read = stage.client.rwlock("book").read().owner(owner(1)).ttl(ttl).fixed_term();
+        let read = stage.client.rwlock("book").read().owner(owner(1)).ttl(ttl).non_renewing();
         let lost = stage.world.run(read.acquire()).expect("free");
         stage.world.run(lost.lost());
         let mut waits = [wait(&stage, stage.client.rwlock("book").write().owner(owner(1)))];
@@ -260,7 +269,7 @@ fn a_reader_that_wrote_before_waits_for_itself() {
 #[test]
 fn what_an_owner_has_lost_is_waited_for() {
     let stage = Stage::new();
-    let short = lock(&stage.client, "own", 1).ttl(seconds(1)).fixed_term();
+    let short = lock(&stage.client, "own", 1).ttl(seconds(1)).non_renewing();
     let lost = stage.world.run(short.acquire()).expect("free");
     stage.world.advance(seconds(1));
     assert!(!lost.is_held() && stage.holder("own").is_some());
@@ -268,7 +277,7 @@ fn what_an_owner_has_lost_is_waited_for() {
     assert!(matches!(&ended[..], [(0, Ok(_))]), "{ended:?}");
 
     // Also where it is the end of a longer chain.
-    let short = lock(&stage.client, "a", 2).ttl(seconds(1)).fixed_term();
+    let short = lock(&stage.client, "a", 2).ttl(seconds(1)).non_renewing();
     let lost = stage.world.run(short.acquire()).expect("free");
     let b = take(&stage, &stage.other, "b", 3);
     let waits = wait(&stage, lock(&stage.other, "a", 3));
@@ -317,8 +326,8 @@ fn a_holder_without_an_owner_ends_the_search() {
         [wait(&stage, lock(&stage.client, "b", 1)), wait(&stage, stage.client.lock("a"))];
     assert!(pass(&stage, seconds(3), &mut waits).is_empty());
     let counts = deadlocks(&stage.client);
-    assert!(counts.looks >= 3, "{counts:?}");
-    assert_eq!((counts.found, counts.cut), (0, 0));
+    assert!(counts.checks >= 3, "{counts:?}");
+    assert_eq!((counts.cycles_found, counts.truncated_checks), (0, 0));
 }
 
 /// A wait whose time runs out by itself is not held up by the search, nor counted.
@@ -346,7 +355,7 @@ fn chains_that_are_no_cycle_are_never_taken_for_one() {
     let mut owners: Vec<(Vec<Lease>, Wanted)> = (0..OWNERS).map(|_| (Vec::new(), None)).collect();
     let mut level = [0_u64; OWNERS];
     let (mut granted, mut waited) = (0, 0);
-    while deadlocks(&stage.client).looks < LOOKS {
+    while deadlocks(&stage.client).checks < LOOKS {
         for index in 0..OWNERS {
             let (held, wanted) = &mut owners[index];
             if let Some((number, taking)) = wanted {
@@ -378,7 +387,7 @@ fn chains_that_are_no_cycle_are_never_taken_for_one() {
     }
     let counts = deadlocks(&stage.client);
     println!("{counts:?}, {granted} grants, {waited} waits seen");
-    assert_eq!((counts.found, counts.victims), (0, 0));
+    assert_eq!((counts.cycles_found, counts.victims), (0, 0));
     assert!(granted > 1000 && waited > 1000);
 }
 

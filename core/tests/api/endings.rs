@@ -10,11 +10,12 @@ use crate::common::{millis, seconds};
 use leasehold::runtime::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
 use leasehold::store::{
-    Answer, Ask, Cancel, Capabilities, Evict, Evicted, Hold, How, LockView, Pushed, Query,
-    Released, Renewal, Store, WaitsFor,
+    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
+    ForceReleaseOptions, ForceReleaseResult, InspectQuery, LeaseRef, LockInfo, ReleaseResponse,
+    RenewResponse, Store, WaitForGraph,
 };
-use leasehold::sys::{BoxFuture, Sys};
-use leasehold::{Client, ClientOptions, Error, ErrorKind, LostReason, Name, Release, Result};
+use leasehold::sys::{BoxFuture, Env};
+use leasehold::{Client, ClientOptions, Error, ErrorKind, LostReason, Name, ReleaseStatus, Result};
 use leasehold_testkit::World;
 
 /// A store that counts the renewals of leases, and may be out of reach.
@@ -37,22 +38,26 @@ struct Counting {
     late: AtomicU64,
     /// What happens while its client uses it for the first time.
     meanwhile: Mutex<Option<Box<dyn FnOnce() + Send>>>,
-    sys: Sys,
+    sys: Env,
 }
 
 impl Store for Counting {
     fn capabilities(&self) -> &Capabilities {
         self.store.capabilities()
     }
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
+    fn acquire<'a>(
+        &'a self,
+        asks: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         Box::pin(async move {
             if self.full.load(Ordering::Relaxed) {
                 return Err(Error::new(ErrorKind::StoreFailed, "there is no room"));
             }
             if self.twice.swap(false, Ordering::Relaxed) {
                 self.store.acquire(asks, how).await?;
-                let why = Evict::because("a test");
-                self.store.evict(&asks[asks.len() - 1].name, &why).await?;
+                let why = ForceReleaseOptions::because("a test");
+                self.store.force_release(&asks[asks.len() - 1].name, &why).await?;
             }
             let answers = self.store.acquire(asks, how).await;
             if self.silent.load(Ordering::Relaxed) {
@@ -63,7 +68,7 @@ impl Store for Counting {
             answers
         })
     }
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>> {
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         self.renewals.fetch_add(holds.len(), Ordering::Relaxed);
         Box::pin(async move {
             let answers = self.store.renew(holds).await;
@@ -75,9 +80,9 @@ impl Store for Counting {
     }
     fn release<'a>(
         &'a self,
-        holds: &'a [Hold],
+        holds: &'a [LeaseRef],
         cancel: Cancel,
-    ) -> BoxFuture<'a, Result<Vec<Released>>> {
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         if self.stuck.load(Ordering::Relaxed) {
             return Box::pin(std::future::pending());
         }
@@ -91,13 +96,17 @@ impl Store for Counting {
         }
         self.store.release(holds, cancel)
     }
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         self.store.inspect(what)
     }
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
-        self.store.evict(name, why)
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        why: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
+        self.store.force_release(name, why)
     }
-    fn subscribe(&self, to: Weak<dyn Pushed>) {
+    fn subscribe(&self, to: Weak<dyn BackendListener>) {
         if let Some(meanwhile) = self.meanwhile.lock().unwrap().take() {
             meanwhile();
         }
@@ -106,8 +115,8 @@ impl Store for Counting {
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         self.store.ping()
     }
-    fn waits_for(&self) -> Option<&dyn WaitsFor> {
-        self.store.waits_for()
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
+        self.store.wait_graph()
     }
 }
 
@@ -129,7 +138,8 @@ fn stage() -> (World, Arc<Counting>, Client, Arc<Runtime>) {
     });
     let runtime = Arc::new(Runtime::new(world.sys()));
     let options = ClientOptions { runtime: Some(Arc::clone(&runtime)), ..ClientOptions::default() };
-    let client = Client::over(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+    let client =
+        Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
     (world, store, client, runtime)
 }
 
@@ -143,11 +153,11 @@ fn a_lease_that_was_given_back_is_renewed_no_more() {
     world.advance(seconds(30));
     let both = renewals();
     assert!(both >= 2 * 9, "{both} renewals of two leases in ten ttls");
-    assert_eq!(world.run(given.release()), Release::Released);
+    assert_eq!(world.run(given.release()), ReleaseStatus::Released);
     world.advance(seconds(30));
     let one = renewals() - both;
     assert!((9..=both * 2 / 3).contains(&one), "{one} renewals of the lease that is kept");
-    assert_eq!(world.run(kept.release()), Release::Released);
+    assert_eq!(world.run(kept.release()), ReleaseStatus::Released);
     let before = renewals();
     world.advance(seconds(60));
     assert_eq!(renewals(), before, "nobody holds anything");
@@ -180,7 +190,8 @@ fn a_lease_is_given_back_for_as_long_as_the_store_may_keep_it() {
 #[test]
 fn a_lease_is_given_back_for_as_long_as_it_was_ever_to_be_kept() {
     let (world, store, client, _) = stage();
-    let lease = world.run(client.lock("a").ttl(seconds(10)).fixed_term().acquire()).expect("free");
+    let lease =
+        world.run(client.lock("a").ttl(seconds(10)).non_renewing().acquire()).expect("free");
     for ttl in [120, 10] {
         world.run(lease.extend(seconds(ttl))).expect("it is held");
     }
@@ -228,7 +239,8 @@ fn a_lost_lease_is_given_back_that_a_renewal_may_have_made_longer() {
 #[test]
 fn a_term_that_is_over_is_given_back_where_it_may_have_been_extended() {
     let (world, store, client, _) = stage();
-    let lease = world.run(client.lock("a").ttl(seconds(10)).fixed_term().acquire()).expect("free");
+    let lease =
+        world.run(client.lock("a").ttl(seconds(10)).non_renewing().acquire()).expect("free");
     world.advance(seconds(8));
     store.silent.store(true, Ordering::Relaxed);
     let error = world.run(lease.extend(seconds(10))).expect_err("not answered");
@@ -242,7 +254,7 @@ fn a_term_that_is_over_is_given_back_where_it_may_have_been_extended() {
 #[test]
 fn a_term_that_is_over_is_given_back_where_it_may_have_been_downgraded() {
     let (world, store, client, _) = stage();
-    let writer = client.rwlock("a").write().ttl(seconds(10)).fixed_term();
+    let writer = client.rwlock("a").write().ttl(seconds(10)).non_renewing();
     let lease = world.run(writer.acquire()).expect("free");
     world.advance(seconds(4));
     store.silent.store(true, Ordering::Relaxed);
@@ -261,7 +273,7 @@ fn a_release_that_is_refused_for_a_while_is_tried_again() {
     store.silent.store(true, Ordering::Relaxed);
     world.run(lease.downgrade()).expect_err("not answered");
     store.barred.store(true, Ordering::Relaxed);
-    assert_eq!(world.run(lease.release()), Release::Background);
+    assert_eq!(world.run(lease.release()), ReleaseStatus::Pending);
     world.advance(seconds(3));
     store.barred.store(false, Ordering::Relaxed);
     world.advance(seconds(3));
@@ -274,13 +286,14 @@ fn a_release_that_is_refused_for_a_while_is_tried_again() {
 fn a_wait_that_the_store_refuses_leaves_the_queue() {
     let (world, store, client, _) = stage();
     let lease = world.run(client.lock("a").acquire()).expect("free");
-    let mut waiting = Box::pin(client.lock("a").owner(client.owner().expect("alive")).acquire());
+    let mut waiting =
+        Box::pin(client.lock("a").owner(client.new_owner().expect("alive")).acquire());
     assert!(world.poll_once(waiting.as_mut()).is_pending());
     store.full.store(true, Ordering::Relaxed);
     let error = world.run(waiting).expect_err("its heartbeat was refused");
     assert_eq!(error.kind(), ErrorKind::StoreFailed, "{error}");
     world.settle();
-    assert_eq!(world.run(lease.release()), Release::Released);
+    assert_eq!(world.run(lease.release()), ReleaseStatus::Released);
     assert!(!holder(&world, &store, "a"), "it is held by nobody");
 }
 
@@ -291,7 +304,7 @@ fn a_wait_that_the_store_refuses_leaves_the_queue() {
 fn several_leases_are_given_back_in_the_time_of_one() {
     let (world, store, client, _) = stage();
     let locks = ["a", "b"].map(|name| client.rwlock(name).write());
-    let leases = world.run(client.lock_all(locks).acquire()).expect("free");
+    let leases = world.run(client.multi_lock(locks).acquire()).expect("free");
     store.silent.store(true, Ordering::Relaxed);
     let mut change = Box::pin(leases[0].downgrade());
     assert!(world.poll_once(change.as_mut()).is_pending());
@@ -303,7 +316,7 @@ fn several_leases_are_given_back_in_the_time_of_one() {
     let Poll::Ready(found) = world.poll_once(release.as_mut()) else {
         panic!("it waits for longer than it would for one lock");
     };
-    assert_eq!(found, [Release::Background; 2]);
+    assert_eq!(found, [ReleaseStatus::Pending; 2]);
     store.stuck.store(false, Ordering::Relaxed);
     world.advance(seconds(8));
     assert!(!["a", "b"].iter().any(|name| holder(&world, &store, name)), "the reaper goes on");
@@ -316,10 +329,10 @@ fn several_leases_are_given_back_in_the_time_of_one() {
 fn several_that_were_asked_for_twice_are_asked_for_anew() {
     let (world, store, client, _) = stage();
     store.twice.store(true, Ordering::Relaxed);
-    let leases = world.run(client.lock_all(["a", "b"].map(|name| client.lock(name))).acquire());
+    let leases = world.run(client.multi_lock(["a", "b"].map(|name| client.lock(name))).acquire());
     let leases = leases.expect("both are free in the end");
     assert!(leases.is_held());
-    assert_eq!(world.run(leases.release()), [Release::Released; 2]);
+    assert_eq!(world.run(leases.release()), [ReleaseStatus::Released; 2]);
     assert!(!["a", "b"].iter().any(|name| holder(&world, &store, name)), "one is held by nobody");
 }
 
@@ -328,11 +341,11 @@ fn several_that_were_asked_for_twice_are_asked_for_anew() {
 fn one_of_each_that_was_asked_for_twice_is_asked_for_anew() {
     let (world, store, client, _) = stage();
     store.twice.store(true, Ordering::Relaxed);
-    let each = client.lock_all(["a", "b"].map(|name| client.lock(name))).try_each();
+    let each = client.multi_lock(["a", "b"].map(|name| client.lock(name))).try_acquire_each();
     for (name, lease) in ["a", "b"].iter().zip(world.run(each).expect("asked")) {
         let lease = lease.expect("nobody cancelled it").expect("it is free in the end");
         assert!(lease.is_held(), "{name}");
-        assert_eq!(world.run(lease.release()), Release::Released, "{name}");
+        assert_eq!(world.run(lease.release()), ReleaseStatus::Released, "{name}");
     }
     assert!(!["a", "b"].iter().any(|name| holder(&world, &store, name)), "one is held by nobody");
 }
@@ -342,7 +355,7 @@ fn one_of_each_that_was_asked_for_twice_is_asked_for_anew() {
 #[test]
 fn a_tenure_whose_answer_came_too_late_closes_no_circle() {
     let (world, store, client, _) = stage();
-    let lock = client.lock("own").ttl(millis(200)).owner(client.owner().expect("alive"));
+    let lock = client.lock("own").ttl(millis(200)).owner(client.new_owner().expect("alive"));
     store.late.store(250, Ordering::Relaxed);
     store.away.store(true, Ordering::Relaxed);
     let lease = world.run(lock.acquire()).expect("what is left of it ends by itself");
@@ -377,7 +390,7 @@ fn a_shutdown_waits_for_a_release_that_is_under_way() {
     assert!(!early, "the lock was not given back");
     store.stuck.store(false, Ordering::Relaxed);
     world.advance(seconds(1));
-    assert_eq!(world.run(release), Release::Background);
+    assert_eq!(world.run(release), ReleaseStatus::Pending);
     world.advance(seconds(1));
     assert!(world.run(client.shutdown(seconds(1))), "the reaper gave it back");
 }
@@ -426,7 +439,7 @@ fn a_shutdown_ends_an_attempt_that_was_granted_and_does_not_know() {
         let first = world.run(client.lock("a").acquire()).expect("free");
         let mut second = Box::pin(client.lock("a").acquire());
         assert!(world.poll_once(second.as_mut()).is_pending());
-        assert_eq!(world.run(first.release()), Release::Released);
+        assert_eq!(world.run(first.release()), ReleaseStatus::Released);
         world.advance(millis(1));
         let ended = match process_ends {
             false => world.run(client.shutdown(seconds(1))),
@@ -448,7 +461,7 @@ fn a_shutdown_ends_an_attempt_that_was_granted_and_does_not_know() {
 fn a_shutdown_ends_an_attempt_that_waits_for_its_owner() {
     let (world, store, client, runtime) = stage();
     let held = world.run(client.lock("a").acquire()).expect("free");
-    let owner = client.owner().expect("an owner");
+    let owner = client.new_owner().expect("an owner");
     let mut waits = [(); 2].map(|()| Box::pin(client.lock("a").owner(owner).acquire()));
     for wait in &mut waits {
         assert!(world.poll_once(wait.as_mut()).is_pending());
@@ -485,7 +498,7 @@ fn no_client_of_a_process_that_ends_gets_a_lock() {
     assert!(world.run(runtime.shutdown(seconds(1))), "the store answers");
     assert_eq!(lease.lost_reason(), Some(LostReason::Shutdown));
     let options = ClientOptions { runtime: Some(runtime), ..ClientOptions::default() };
-    let late = Client::over(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+    let late = Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
     for client in [client, late] {
         let error = world.run(client.lock("a").acquire()).expect_err("nobody would give it back");
         assert_eq!(error.kind(), ErrorKind::ShutDown, "{error}");
@@ -494,6 +507,6 @@ fn no_client_of_a_process_that_ends_gets_a_lock() {
 }
 
 fn holder(world: &World, store: &Counting, name: &str) -> bool {
-    let query = Query::Name(Name::new(name).expect("a name"));
+    let query = InspectQuery::Name(Name::new(name).expect("a name"));
     world.run(store.inspect(&query)).expect("a view")[0].holder.is_some()
 }

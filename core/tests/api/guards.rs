@@ -6,8 +6,8 @@ use std::sync::Barrier;
 use std::time::Duration;
 
 use crate::common::millis;
-use leasehold::guard::sql::{Column, Dialect, Style, Table};
-use leasehold::guard::{Fenced, Gate, http};
+use leasehold::fencing::sql::{Dialect, FencingColumn, FencingTable, ParamStyle};
+use leasehold::fencing::{Fenced, FencingValidator, http};
 use leasehold::{Client, ErrorKind, LostReason, Name, block_on};
 use leasehold_testkit::{folder, property};
 use proptest::prelude::*;
@@ -20,10 +20,10 @@ fn open(path: &std::path::Path) -> Connection {
 }
 
 /// One guarded write; false where it was refused.
-fn append(database: &mut Connection, fences: &Table, fence: u64) -> bool {
+fn append(database: &mut Connection, fences: &FencingTable, fence: u64) -> bool {
     let behaviour = TransactionBehavior::Immediate;
     let transaction = database.transaction_with_behavior(behaviour).expect("a transaction");
-    let [admit] = &fences.admit()[..] else { panic!("one statement is enough here") };
+    let [admit] = &fences.validate()[..] else { panic!("one statement is enough here") };
     let admitted = transaction.execute(admit, params!["the log", fence as i64]);
     if admitted.expect("a statement") == 0 {
         return false;
@@ -40,8 +40,10 @@ fn a_table_of_fences_takes_no_write_after_a_newer_one() {
     const THREADS: u64 = 6;
     const WRITES: u64 = 60;
     let folder = folder("guards").expect("a folder");
-    let (path, fences) =
-        (folder.path().join("data.db"), Table::new(Dialect::Sqlite, "fences").expect("a name"));
+    let (path, fences) = (
+        folder.path().join("data.db"),
+        FencingTable::new(Dialect::Sqlite, "fences").expect("a name"),
+    );
     let made = open(&path);
     made.execute_batch(
         "PRAGMA journal_mode = WAL; CREATE TABLE log (at INTEGER PRIMARY KEY, fence)",
@@ -69,7 +71,7 @@ fn a_table_of_fences_takes_no_write_after_a_newer_one() {
     assert!(written.is_sorted(), "an old fence after a newer one: {written:?}");
     assert_eq!(written.len() as u64 + refused, THREADS * WRITES);
     assert!(refused > 0, "nobody was late");
-    assert_eq!(made.execute(&fences.forget(), ["the log"]).expect("a statement"), 1);
+    assert_eq!(made.execute(&fences.remove(), ["the log"]).expect("a statement"), 1);
 }
 
 /// The whole story: the lease of one ends while it is about to write, another takes the lock and writes.
@@ -78,57 +80,57 @@ fn a_holder_that_slept_too_long_is_refused() {
     let folder = folder("guards").expect("a folder");
     let url = format!("sqlite://{}", folder.path().join("locks.db").display());
     let (first, second) = [0, 1].map(|_| Client::connect(&url).expect("a client")).into();
-    let fences = Table::new(Dialect::Sqlite, "fences").expect("a name");
+    let fences = FencingTable::new(Dialect::Sqlite, "fences").expect("a name");
     let mut data = open(&folder.path().join("data.db"));
     data.execute_batch("CREATE TABLE log (at INTEGER PRIMARY KEY, fence)").expect("a table");
     data.execute_batch(&fences.create()).expect("a table");
-    let gate = Gate::new();
+    let gate = FencingValidator::new();
     let account = Fenced::new("account", 100);
 
-    let late = first.lock("log").ttl(millis(50)).fixed_term().acquire_blocking().expect("free");
-    assert!(append(&mut data, &fences, late.fence()));
-    gate.admit("log", late.fence()).expect("the first");
-    account.write(late.fence(), |balance| *balance -= 1).expect("the first");
+    let late = first.lock("log").ttl(millis(50)).non_renewing().acquire_blocking().expect("free");
+    assert!(append(&mut data, &fences, late.fencing_token()));
+    gate.validate("log", late.fencing_token()).expect("the first");
+    account.write(late.fencing_token(), |balance| *balance -= 1).expect("the first");
     // It believed a moment ago; then it stood still.
     let next = second.lock("log").acquire_blocking().expect("the lease has ended");
-    assert!(append(&mut data, &fences, next.fence()));
-    assert!(!append(&mut data, &fences, late.fence()), "written after its time");
-    assert!(append(&mut data, &fences, next.fence()), "the holder writes on");
-    gate.admit("log", next.fence()).expect("newer");
+    assert!(append(&mut data, &fences, next.fencing_token()));
+    assert!(!append(&mut data, &fences, late.fencing_token()), "written after its time");
+    assert!(append(&mut data, &fences, next.fencing_token()), "the holder writes on");
+    gate.validate("log", next.fencing_token()).expect("newer");
     let refused = [
-        gate.admit("log", late.fence()),
+        gate.validate("log", late.fencing_token()),
         account
-            .write(next.fence(), |balance| *balance -= 1)
-            .and_then(|()| account.write(late.fence(), |balance| *balance = 0)),
+            .write(next.fencing_token(), |balance| *balance -= 1)
+            .and_then(|()| account.write(late.fencing_token(), |balance| *balance = 0)),
     ];
     for error in refused.map(|it| it.expect_err("out of date")) {
         assert_eq!(
             (error.kind(), error.lost_reason()),
             (ErrorKind::Lost, Some(LostReason::Superseded))
         );
-        assert!(error.message().contains(&late.fence().to_string()), "{error}");
+        assert!(error.message().contains(&late.fencing_token().to_string()), "{error}");
     }
     assert_eq!(account.read(|balance| *balance), 98);
-    gate.forget("log");
-    gate.admit("log", 1).expect("nothing is known of it");
-    let (name, fence) = http::read(&http::value(&next)).expect("its own");
-    assert_eq!((&name, fence), (next.name(), next.fence()));
+    gate.remove("log");
+    gate.validate("log", 1).expect("nothing is known of it");
+    let (name, fence) = http::parse_header(&http::value(&next)).expect("its own");
+    assert_eq!((&name, fence), (next.name(), next.fencing_token()));
     block_on(next.release());
 }
 
 /// 0 is that of every lease of a store without fences; a larger one than any would shut all out.
 #[test]
 fn a_fence_that_no_lock_has_is_refused_and_shuts_nobody_out() {
-    let (gate, account) = (Gate::new(), Fenced::new("account", 100));
+    let (gate, account) = (FencingValidator::new(), Fenced::new("account", 100));
     for wrong in [0, 1 << 53, u64::MAX] {
-        let refused = [gate.admit("log", wrong), account.write(wrong, |balance| *balance = 0)];
+        let refused = [gate.validate("log", wrong), account.write(wrong, |balance| *balance = 0)];
         for error in refused.map(|it| it.expect_err("no lock has it")) {
             assert_eq!(error.kind(), ErrorKind::InvalidInput);
             assert!(error.message().contains(&format!("fence {wrong} ")), "{error}");
         }
     }
     for fence in [1, (1 << 53) - 1] {
-        gate.admit("log", fence).expect("a lock may have it");
+        gate.validate("log", fence).expect("a lock may have it");
         account.write(fence, |balance| *balance -= 1).expect("a lock may have it");
     }
     assert_eq!(account.read(|balance| *balance), 98);
@@ -138,7 +140,10 @@ fn a_fence_that_no_lock_has_is_refused_and_shuts_nobody_out() {
 fn names_that_would_be_a_part_of_a_statement_are_refused() {
     for wrong in ["", "1st", "a b", "a;DROP TABLE b", "a\"b", "a.b", "é", &"a".repeat(64)] {
         for dialect in Dialect::ALL {
-            let errors = [Table::new(dialect, wrong).err(), Column::new(dialect, wrong, "?").err()];
+            let errors = [
+                FencingTable::new(dialect, wrong).err(),
+                FencingColumn::new(dialect, wrong, "?").err(),
+            ];
             for error in errors {
                 let error = error.unwrap_or_else(|| panic!("{wrong:?} was taken"));
                 assert_eq!(error.kind(), ErrorKind::InvalidInput);
@@ -148,8 +153,8 @@ fn names_that_would_be_a_part_of_a_statement_are_refused() {
     }
     // Its second column is one too many letters.
     let long = "a".repeat(60);
-    Column::new(Dialect::Sqlite, &long, "?").expect("a name");
-    Column::new(Dialect::Mysql, &long, "?").expect_err("too long with what is added");
+    FencingColumn::new(Dialect::Sqlite, &long, "?").expect("a name");
+    FencingColumn::new(Dialect::Mysql, &long, "?").expect_err("too long with what is added");
 }
 
 #[test]
@@ -158,14 +163,14 @@ fn a_dialect_and_a_style_are_found_by_their_names() {
         assert_eq!(dialect.to_string().parse::<Dialect>().expect("its name"), dialect);
     }
     assert_eq!("mariadb".parse::<Dialect>().expect("the same"), Dialect::Mysql);
-    for style in Style::ALL {
-        assert_eq!(style.name().parse::<Style>().expect("its name"), style);
+    for style in ParamStyle::ALL {
+        assert_eq!(style.name().parse::<ParamStyle>().expect("its name"), style);
     }
     for wrong in ["", "SQLite", "postgres ", "oracle"] {
         let error = wrong.parse::<Dialect>().expect_err(wrong);
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
         assert!(error.message().contains("sqlite, postgresql, mysql are"), "{error}");
-        wrong.parse::<Style>().expect_err(wrong);
+        wrong.parse::<ParamStyle>().expect_err(wrong);
     }
 }
 
@@ -173,21 +178,21 @@ fn a_dialect_and_a_style_are_found_by_their_names() {
 fn a_header_says_what_it_was_made_of() {
     property(512, &(any::<String>(), 1..1_u64 << 53), |(text, fence)| {
         let Ok(name) = Name::new(text) else { return Ok(()) };
-        let value = http::write(&name, *fence);
+        let value = http::format_header(&name, *fence);
         if !value.bytes().all(|byte| (0x20..0x7f).contains(&byte)) {
             return Err(format!("not a header's value: {value:?}"));
         }
-        match http::read(&value) {
+        match http::parse_header(&value) {
             Ok(found) if found == (name, *fence) => Ok(()),
             other => Err(format!("{value}: {other:?}")),
         }
     });
     // As JavaScript's encodeURIComponent has it.
-    let (name, fence) = http::read("7; lock=it's%20(a)*!").expect("another encoder's");
+    let (name, fence) = http::parse_header("7; lock=it's%20(a)*!").expect("another encoder's");
     assert_eq!((name.as_str(), fence), ("it's (a)*!", 7));
     // Whatever comes, it is an answer.
     property(512, &any::<String>(), |text| {
-        drop(http::read(text));
+        drop(http::parse_header(text));
         Ok(())
     });
     for wrong in [
@@ -210,7 +215,7 @@ fn a_header_says_what_it_was_made_of() {
         "6; lock=a, 8; lock=a",
         "x; lock=a",
     ] {
-        let error = http::read(wrong).expect_err(wrong);
+        let error = http::parse_header(wrong).expect_err(wrong);
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{wrong}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, Patience, block_on};
+use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, WaitTimeout, block_on};
 
 fn client() -> Client {
     Client::connect("memory://").expect("a client")
@@ -157,8 +157,8 @@ fn wrong_options_are_refused_by_name_and_value() {
         (LockOptions { ttl: year + Duration::from_nanos(1), ..options() }, "ttl is"),
         (LockOptions { ttl: Duration::from_secs(1 << 63), ..options() }, "ttl is"),
         (LockOptions { ttl: Duration::MAX, ..options() }, "ttl is"),
-        (LockOptions { wait: Patience::AtMost(Duration::MAX), ..options() }, "wait is"),
-        (LockOptions { wait: Patience::AtMost(2 * year), ..options() }, "wait is"),
+        (LockOptions { wait: WaitTimeout::After(Duration::MAX), ..options() }, "wait is"),
+        (LockOptions { wait: WaitTimeout::After(2 * year), ..options() }, "wait is"),
         (LockOptions { max_hold: Some(Duration::ZERO), ..options() }, "max_hold is 0ns"),
         (LockOptions { max_hold: Some(Duration::MAX), ..options() }, "max_hold is"),
         (LockOptions { note: "n".repeat(257), ..options() }, "257 bytes"),
@@ -169,11 +169,11 @@ fn wrong_options_are_refused_by_name_and_value() {
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{wrong:?}: {error:?}");
         assert!(error.message().contains(names), "{error} should say {names:?}");
         let with = ClientOptions { defaults: wrong, ..ClientOptions::default() };
-        let error = Client::with("memory://", with).expect_err("a wrong default");
+        let error = Client::with_options("memory://", with).expect_err("a wrong default");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     }
     let view = block_on(client.inspect("options")).expect("a view");
-    assert!(view.holder.is_none() && view.waiting == 0, "a refusal does nothing");
+    assert!(view.holder.is_none() && view.waiter_count == 0, "a refusal does nothing");
 }
 
 #[test]
@@ -182,27 +182,27 @@ fn the_bounds_themselves_are_allowed() {
     let year = Duration::from_secs(365 * 24 * 3600);
     let options = LockOptions {
         ttl: year,
-        wait: Patience::AtMost(year),
+        wait: WaitTimeout::After(year),
         max_hold: Some(year),
         note: "n".repeat(256),
         ..LockOptions::default()
     };
     let lease = client.lock("bounds").options(options).acquire_blocking().expect("allowed");
     assert!(lease.is_held());
-    let short = client.lock("short").ttl(Duration::from_millis(10)).fixed_term();
+    let short = client.lock("short").ttl(Duration::from_millis(10)).non_renewing();
     drop(short.acquire_blocking().expect("allowed"));
 }
 
 #[test]
 fn seconds_of_other_languages_are_checked() {
     for wrong in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -1.0, -0.001, 1e300, 2_f64.powi(64)] {
-        let error = leasehold::options::seconds("ttl", wrong).expect_err("no duration");
+        let error = leasehold::options::duration_from_secs("ttl", wrong).expect_err("no duration");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{wrong}: {error:?}");
         assert!(error.message().starts_with("ttl is"), "{error}");
     }
-    let half = leasehold::options::seconds("ttl", 0.5).expect("half a second");
+    let half = leasehold::options::duration_from_secs("ttl", 0.5).expect("half a second");
     assert_eq!(half, Duration::from_millis(500));
-    assert_eq!(leasehold::options::seconds("wait", 0.0).expect("zero"), Duration::ZERO);
+    assert_eq!(leasehold::options::duration_from_secs("wait", 0.0).expect("zero"), Duration::ZERO);
 }
 
 #[test]
@@ -211,9 +211,12 @@ fn names_of_internal_records_are_rejected() {
     let name = "leasehold:{a}:s:victim";
     let errors = [
         client.lock(name).acquire_blocking().err(),
-        block_on(client.latch(name, 1).count_down(1)).err(),
+        block_on(client.count_down_latch(name, 1).count_down(1)).err(),
         block_on(client.election(name).leader()).err(),
-        block_on(client.evict(name, &leasehold::store::Evict::because("a test"))).err(),
+        block_on(
+            client.force_release(name, &leasehold::store::ForceReleaseOptions::because("a test")),
+        )
+        .err(),
     ];
     for error in errors.map(|error| error.expect("rejected")) {
         assert_eq!(error.kind(), ErrorKind::InvalidInput);

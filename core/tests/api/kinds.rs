@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use crate::common::counting::counted;
 use crate::common::{Stage, millis, seconds};
-use leasehold::store::{Evict, Kind};
-use leasehold::{Client, ErrorKind, Lease, Lock, LostReason, Owner, Release};
+use leasehold::store::{ForceReleaseOptions, LockMode};
+use leasehold::{Client, ErrorKind, Lease, Lock, LostReason, Owner, ReleaseStatus};
 
 const TTL: Duration = seconds(30);
 
@@ -64,7 +64,7 @@ fn readers_share_and_writers_do_not() {
     let stage = Stage::new();
     let prices = stage.client.rwlock("prices");
     let (one, other) = (take(&stage, prices.read()), take(&stage, prices.read()));
-    assert_eq!((one.kind(), one.epoch()), (Kind::Shared, other.epoch()));
+    assert_eq!((one.mode(), one.epoch()), (LockMode::Shared, other.epoch()));
     assert!(!is_free_for(&stage, stage.other.rwlock("prices").write()));
     assert!(!is_free_for(&stage, stage.other.lock("prices")), "a lock is what a writer takes");
     assert!(is_free_for(&stage, stage.other.rwlock("prices").read()));
@@ -73,7 +73,7 @@ fn readers_share_and_writers_do_not() {
     drop(other);
     stage.world.settle();
     let writer = take(&stage, stage.other.rwlock("prices").write());
-    assert_eq!((writer.kind(), writer.epoch()), (Kind::Exclusive, None));
+    assert_eq!((writer.mode(), writer.epoch()), (LockMode::Exclusive, None));
     assert!(!is_free_for(&stage, prices.read()));
 }
 
@@ -90,7 +90,7 @@ fn a_writer_waits_for_one_phase_of_readers() {
     }
     stage.world.advance(seconds(20));
     for _ in 0..20 {
-        assert!(stage.view("stream").holding > 0, "no moment without a reader");
+        assert!(stage.view("stream").holder_count > 0, "no moment without a reader");
         let start = stage.world.now();
         let lock = stage.other.rwlock("stream").write().ttl(TTL);
         let writer = stage.world.run(lock.acquire()).expect("granted");
@@ -114,7 +114,7 @@ fn a_reader_waits_for_one_writer() {
         .collect();
     stage.world.advance(seconds(5));
     for _ in 0..20 {
-        assert_eq!(stage.view("busy").waiting, 2, "writers wait all the time");
+        assert_eq!(stage.view("busy").waiter_count, 2, "writers wait all the time");
         let start = stage.world.now();
         let lock = stage.other.rwlock("busy").read().ttl(TTL);
         let reader = stage.world.run(lock.acquire()).expect("granted");
@@ -147,8 +147,8 @@ fn holders_of_all_kinds_are_told_of_their_loss() {
     let leases = one_of_each(&stage);
     let told = leases.each_ref().map(heard);
     for lease in &leases {
-        let why = Evict::because("test");
-        stage.world.run(stage.other.evict(lease.name().as_str(), &why)).expect("evicted");
+        let why = ForceReleaseOptions::because("test");
+        stage.world.run(stage.other.force_release(lease.name().as_str(), &why)).expect("evicted");
     }
     stage.world.advance(TTL / 2);
     for (lease, told) in leases.iter().zip(&told) {
@@ -168,13 +168,13 @@ fn holders_of_all_kinds_are_told_of_their_loss() {
 fn one_of_several_readers_is_lost_alone() {
     let stage = Stage::new();
     let kept = take(&stage, stage.client.rwlock("alone").read());
-    let term = stage.other.rwlock("alone").read().ttl(seconds(10)).fixed_term();
+    let term = stage.other.rwlock("alone").read().ttl(seconds(10)).non_renewing();
     let gone = stage.world.run(term.acquire()).expect("shared");
-    assert_eq!(stage.view("alone").holding, 2);
+    assert_eq!(stage.view("alone").holder_count, 2);
     stage.world.advance(seconds(12));
     assert_eq!(gone.lost_reason(), Some(LostReason::Expired));
     assert!(kept.is_held());
-    assert_eq!(stage.view("alone").holding, 1);
+    assert_eq!(stage.view("alone").holder_count, 1);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn a_dropped_lease_of_any_kind_is_given_back() {
         let name = lease.name().clone();
         drop(lease);
         let view = stage.view(name.as_str());
-        assert_eq!((view.holding, view.waiting), (0, 0), "{name}");
+        assert_eq!((view.holder_count, view.waiter_count), (0, 0), "{name}");
     }
 }
 
@@ -192,9 +192,12 @@ fn a_dropped_lease_of_any_kind_is_given_back() {
 fn a_writer_that_reads_on_keeps_its_fence() {
     let stage = Stage::new();
     let lease = take(&stage, stage.client.rwlock("down").write());
-    let fence = lease.fence();
+    let fence = lease.fencing_token();
     stage.world.run(lease.downgrade()).expect("downgraded");
-    assert_eq!((lease.kind(), lease.fence(), lease.epoch()), (Kind::Shared, fence, Some(fence)));
+    assert_eq!(
+        (lease.mode(), lease.fencing_token(), lease.epoch()),
+        (LockMode::Shared, fence, Some(fence))
+    );
     let other = take(&stage, stage.other.rwlock("down").read());
     assert_eq!(other.epoch(), Some(fence), "what it reads is what the writer left");
     stage.world.run(lease.downgrade()).expect("twice is fine");
@@ -205,7 +208,7 @@ fn a_writer_that_reads_on_keeps_its_fence() {
     assert!(lease.is_held(), "it reads on");
     stage.world.run(other.release());
     stage.world.run(lease.upgrade()).expect("the only reader");
-    assert!(lease.kind() == Kind::Exclusive && lease.fence() > fence);
+    assert!(lease.mode() == LockMode::Exclusive && lease.fencing_token() > fence);
     assert!(!is_free_for(&stage, stage.other.rwlock("down").read()));
     stage.world.run(lease.release());
     assert!(is_free_for(&stage, stage.other.rwlock("down").write()));
@@ -215,8 +218,8 @@ fn a_writer_that_reads_on_keeps_its_fence() {
 fn a_lease_that_is_over_is_not_changed() {
     let stage = Stage::new();
     let lease = take(&stage, stage.client.rwlock("over").write());
-    let why = Evict::because("test");
-    stage.world.run(stage.other.evict("over", &why)).expect("evicted");
+    let why = ForceReleaseOptions::because("test");
+    stage.world.run(stage.other.force_release("over", &why)).expect("evicted");
     let error = stage.world.run(lease.downgrade()).expect_err("evicted");
     assert_eq!(error.lost_reason(), Some(LostReason::Revoked), "{error:?}");
     assert!(!lease.is_held());
@@ -240,10 +243,10 @@ fn a_change_that_was_given_up_leaves_a_reader() {
         drop(change);
         stage.world.advance(3 * TTL);
         assert!(lease.is_held());
-        let expected = if polls == 0 { Kind::Exclusive } else { Kind::Shared };
-        assert_eq!(lease.kind(), expected);
+        let expected = if polls == 0 { LockMode::Exclusive } else { LockMode::Shared };
+        assert_eq!(lease.mode(), expected);
         stage.world.run(lease.release());
-        assert_eq!(stage.view("given up").holding, 0);
+        assert_eq!(stage.view("given up").holder_count, 0);
     }
 }
 
@@ -258,10 +261,10 @@ fn who_was_not_told_that_it_writes_can_read_on() {
     let error = world.run(lease.downgrade()).expect_err("one change at a time");
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     let error = world.run(change).expect_err("not answered in time");
-    assert_eq!((error.kind(), lease.kind()), (ErrorKind::StoreUnavailable, Kind::Shared));
+    assert_eq!((error.kind(), lease.mode()), (ErrorKind::StoreUnavailable, LockMode::Shared));
     assert!(world.run(lock.read().try_acquire()).expect("an answer").is_none(), "it took place");
     world.run(lease.downgrade()).expect("it reads on");
-    assert!(lease.is_held() && lease.epoch() == Some(lease.fence()));
+    assert!(lease.is_held() && lease.epoch() == Some(lease.fencing_token()));
     let other = world.run(lock.read().try_acquire()).expect("an answer").expect("readers share");
     assert_eq!(other.epoch(), lease.epoch());
 }
@@ -271,7 +274,7 @@ fn permits_are_counted_and_weighed() {
     let stage = Stage::new();
     let (mine, theirs) = (stage.client.semaphore("slots", 10), stage.other.semaphore("slots", 10));
     let (light, heavy) = (take(&stage, mine.permits(3)), take(&stage, theirs.permits(7)));
-    assert_ne!(light.fence(), heavy.fence());
+    assert_ne!(light.fencing_token(), heavy.fencing_token());
     assert!(!is_free_for(&stage, mine.permits(1)));
     drop(light);
     assert!(!is_free_for(&stage, mine.permits(4)));
@@ -323,7 +326,7 @@ fn what_a_name_is_not_is_refused_with_both_named() {
         assert!(error.message().contains(&format!("{count} permits of {capacity}")), "{error}");
     }
     let view = stage.view("none");
-    assert_eq!((view.holding, view.waiting), (0, 0));
+    assert_eq!((view.holder_count, view.waiter_count), (0, 0));
 }
 
 fn owned(client: &Client, owner: Owner) -> Lock {
@@ -334,16 +337,16 @@ fn owned(client: &Client, owner: Owner) -> Lock {
 #[test]
 fn an_owner_may_enter_again() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let outer = take(&stage, owned(&stage.client, owner));
     let inner = take(&stage, owned(&stage.client, owner));
     let tried = stage.world.run(owned(&stage.client, owner).try_acquire()).expect("an answer");
     let tried = tried.expect("a try enters, too");
-    assert_eq!([inner.fence(), tried.fence()], [outer.fence(); 2]);
-    assert_eq!(stage.view("own").holding, 1, "the store knows of one tenure");
+    assert_eq!([inner.fencing_token(), tried.fencing_token()], [outer.fencing_token(); 2]);
+    assert_eq!(stage.view("own").holder_count, 1, "the store knows of one tenure");
     let told = heard(&inner);
-    assert_eq!(stage.world.run(inner.release()), Release::Released);
-    assert_eq!(stage.world.run(inner.release()), Release::Repeated);
+    assert_eq!(stage.world.run(inner.release()), ReleaseStatus::Released);
+    assert_eq!(stage.world.run(inner.release()), ReleaseStatus::AlreadyReleased);
     assert!(!inner.is_held() && outer.is_held());
     drop(tried);
     stage.world.advance(10 * TTL);
@@ -358,7 +361,7 @@ fn an_owner_may_enter_again() {
 #[test]
 fn who_listened_for_a_lease_is_forgotten_with_it() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let outer = take(&stage, owned(&stage.client, owner));
     let listener = Arc::new(());
     for _ in 0..100 {
@@ -379,7 +382,7 @@ fn who_listened_for_a_lease_is_forgotten_with_it() {
 #[test]
 fn a_reader_that_became_the_writer_may_enter_again() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let lock = stage.client.rwlock("own");
     for outer in [lock.read().owner(owner), lock.write().owner(owner)] {
         let outer = take(&stage, outer);
@@ -387,7 +390,7 @@ fn a_reader_that_became_the_writer_may_enter_again() {
         stage.world.run(outer.upgrade()).expect("the only reader");
         stage.world.run(outer.upgrade()).expect("it writes already");
         let inner = take(&stage, lock.write().owner(owner));
-        assert_eq!(inner.fence(), outer.fence());
+        assert_eq!(inner.fencing_token(), outer.fencing_token());
         stage.world.run(outer.release());
         assert!(inner.is_held() && !is_free_for(&stage, stage.other.rwlock("own").read()));
         stage.world.run(inner.release());
@@ -398,7 +401,7 @@ fn a_reader_that_became_the_writer_may_enter_again() {
 #[test]
 fn the_outer_lease_may_go_first() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let outer = take(&stage, owned(&stage.client, owner));
     let inner = take(&stage, owned(&stage.client, owner));
     drop(outer);
@@ -413,12 +416,12 @@ fn the_outer_lease_may_go_first() {
 #[test]
 fn all_leases_of_a_tenure_are_lost_together() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let leases = [0; 3].map(|_| take(&stage, owned(&stage.client, owner)));
     let told = leases.each_ref().map(heard);
     stage.world.run(leases[0].release());
-    let why = Evict::because("test");
-    stage.world.run(stage.other.evict("own", &why)).expect("evicted");
+    let why = ForceReleaseOptions::because("test");
+    stage.world.run(stage.other.force_release("own", &why)).expect("evicted");
     stage.world.advance(TTL / 2);
     assert_eq!(leases[0].lost_reason(), None, "it was given back before");
     assert!(told[0].lock().unwrap().is_empty());
@@ -427,7 +430,7 @@ fn all_leases_of_a_tenure_are_lost_together() {
         assert_eq!(*told[index].lock().unwrap(), [LostReason::Revoked]);
     }
     let next = take(&stage, owned(&stage.client, owner));
-    assert!(next.fence() > leases[1].fence(), "no re-entry into what is lost");
+    assert!(next.fencing_token() > leases[1].fencing_token(), "no re-entry into what is lost");
 }
 
 /// Hazard 36: a listener is called by whoever finds the tenure over, which may be an acquire of its owner.
@@ -437,7 +440,7 @@ fn a_listener_may_ask_for_the_lock_that_was_lost() {
     let (done, heard) = mpsc::channel();
     std::thread::spawn(move || {
         let stage = Stage::new();
-        let owner = stage.client.owner().expect("an owner");
+        let owner = stage.client.new_owner().expect("an owner");
         let lost = take(&stage, owned(&stage.client, owner));
         let (client, told) = (stage.client.clone(), done.clone());
         lost.on_lost(move |_| {
@@ -447,7 +450,7 @@ fn a_listener_may_ask_for_the_lock_that_was_lost() {
         });
         stage.world.pause(TTL);
         let next = take(&stage, owned(&stage.client, owner));
-        assert!(next.is_held() && next.fence() > lost.fence());
+        assert!(next.is_held() && next.fencing_token() > lost.fencing_token());
         done.send("another tenure".to_owned()).expect("somebody hears");
     });
     let patience = Duration::from_secs(30);
@@ -459,9 +462,9 @@ fn a_listener_may_ask_for_the_lock_that_was_lost() {
 #[test]
 fn nobody_else_enters() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let _held = take(&stage, owned(&stage.client, owner));
-    let another = stage.client.owner().expect("an owner");
+    let another = stage.client.new_owner().expect("an owner");
     assert!(!is_free_for(&stage, owned(&stage.client, another)), "another owner");
     assert!(!is_free_for(&stage, stage.client.lock("own")), "no owner");
     assert!(!is_free_for(&stage, owned(&stage.other, owner)), "another process, with its number");
@@ -472,7 +475,7 @@ fn nobody_else_enters() {
 #[test]
 fn an_owner_does_not_wait_for_itself() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let holder = take(&stage, stage.other.lock("own"));
     let leases = Arc::<Mutex<Vec<Lease>>>::default();
     for _ in 0..5 {
@@ -483,7 +486,7 @@ fn an_owner_does_not_wait_for_itself() {
         }));
     }
     stage.world.settle();
-    assert_eq!(stage.view("own").waiting, 1);
+    assert_eq!(stage.view("own").waiter_count, 1);
     let tried = stage.world.run(owned(&stage.client, owner).try_acquire()).expect("an answer");
     assert!(tried.is_none(), "a try does not wait");
     let start = stage.world.now();
@@ -494,7 +497,11 @@ fn an_owner_does_not_wait_for_itself() {
     stage.world.settle();
     let mut leases = leases.lock().unwrap();
     assert_eq!(leases.len(), 5);
-    assert!(leases.iter().all(|lease| lease.is_held() && lease.fence() == leases[0].fence()));
+    assert!(
+        leases
+            .iter()
+            .all(|lease| lease.is_held() && lease.fencing_token() == leases[0].fencing_token())
+    );
     leases.clear();
     drop(leases);
     assert!(is_free_for(&stage, stage.other.lock("own")));
@@ -504,7 +511,7 @@ fn an_owner_does_not_wait_for_itself() {
 #[test]
 fn an_owners_second_acquire_outlives_the_first() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let holder = take(&stage, stage.other.lock("own"));
     let mut first = Box::pin(owned(&stage.client, owner).acquire());
     let mut second = Box::pin(owned(&stage.client, owner).acquire());
@@ -519,7 +526,7 @@ fn an_owners_second_acquire_outlives_the_first() {
 #[test]
 fn a_lock_taken_twice_is_not_downgraded() {
     let stage = Stage::new();
-    let owner = stage.client.owner().expect("an owner");
+    let owner = stage.client.new_owner().expect("an owner");
     let outer = take(&stage, owned(&stage.client, owner));
     let inner = take(&stage, owned(&stage.client, owner));
     let error = stage.world.run(inner.downgrade()).expect_err("the outer one writes");
@@ -533,7 +540,7 @@ fn a_lock_taken_twice_is_not_downgraded() {
 #[test]
 fn a_lease_of_any_kind_moves_between_threads() {
     let client = Client::connect("memory://").expect("a client");
-    let owner = client.owner().expect("an owner");
+    let owner = client.new_owner().expect("an owner");
     for lock in [
         client.rwlock("moves").read(),
         client.rwlock("moves").write(),
@@ -546,7 +553,7 @@ fn a_lease_of_any_kind_moves_between_threads() {
             assert!(lease.is_held());
             leasehold::block_on(lease.release())
         });
-        assert_eq!(thread.join().expect("no panic"), Release::Released);
+        assert_eq!(thread.join().expect("no panic"), ReleaseStatus::Released);
         let again = leasehold::block_on(lock.try_acquire()).expect("an answer");
         drop(again.expect("free again"));
         crate::common::await_view(&client, "moves", "free", crate::common::is_free);
@@ -605,8 +612,8 @@ fn expired_permits_reach_every_waiter_promptly() {
         let permit = |client: &leasehold::Client| client.semaphore("slots", 3).permits(1);
         let mut holders = Vec::new();
         for _ in 0..3 {
-            let expiry = world.now() + ttl + leasehold::options::grace(ttl);
-            let lease = world.run(permit(&stage.client).ttl(ttl).fixed_term().acquire());
+            let expiry = world.now() + ttl + leasehold::options::lock_delay(ttl);
+            let lease = world.run(permit(&stage.client).ttl(ttl).non_renewing().acquire());
             holders.push((lease.expect("free"), expiry));
             world.advance(millis(50));
         }

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::common::{Stage, millis, seconds};
-use leasehold::store::Evict;
-use leasehold::{Error, ErrorKind, Lease, LostReason, Release, Result};
+use leasehold::store::ForceReleaseOptions;
+use leasehold::{Error, ErrorKind, Lease, LostReason, ReleaseStatus, Result};
 
 const TTL: Duration = seconds(30);
 
@@ -16,8 +16,8 @@ fn take(stage: &Stage, name: &str) -> Lease {
 }
 
 fn evict(stage: &Stage, name: &str) {
-    let why = Evict::because("test");
-    stage.world.run(stage.other.evict(name, &why)).expect("evicted");
+    let why = ForceReleaseOptions::because("test");
+    stage.world.run(stage.other.force_release(name, &why)).expect("evicted");
 }
 
 /// The reasons that `lease`'s listener hears.
@@ -43,14 +43,14 @@ fn who_listened_is_forgotten_with_the_release() {
 fn a_lease_is_kept_for_as_long_as_it_is_wanted() {
     let stage = Stage::new();
     let lease = take(&stage, "kept");
-    let (fence, heard) = (lease.fence(), heard(&lease));
+    let (fence, heard) = (lease.fencing_token(), heard(&lease));
     for _ in 0..100 {
         stage.world.advance(TTL / 2);
         assert!(lease.is_held() && lease.remaining() > TTL / 3);
     }
-    assert_eq!(stage.holder("kept").map(|holder| holder.fence), Some(fence));
+    assert_eq!(stage.holder("kept").map(|holder| holder.fencing_token), Some(fence));
     assert!(heard.lock().unwrap().is_empty());
-    assert_eq!(lease.fence(), fence, "renewals keep the fence");
+    assert_eq!(lease.fencing_token(), fence, "renewals keep the fence");
 }
 
 /// Hazard 1: the very first look after a pause must know, with no timer of ours having run.
@@ -70,7 +70,7 @@ fn the_first_look_after_a_pause_knows() {
     // The store kept it longer than the holder believed; a late renewal must not revive it.
     stage.world.advance(TTL);
     assert!(!lease.is_held(), "once lost, lost for ever");
-    assert_eq!(stage.world.run(lease.release()), Release::Lost(LostReason::Expired));
+    assert_eq!(stage.world.run(lease.release()), ReleaseStatus::Lost(LostReason::Expired));
 }
 
 /// The holder stops believing before the store lets go (oracle O6).
@@ -79,7 +79,7 @@ fn the_belief_ends_before_the_stores_tenure() {
     let stage = Stage::new();
     let lease = take(&stage, "sound");
     for _ in 0..50 {
-        let stored = stage.holder("sound").expect("held").stored;
+        let stored = stage.holder("sound").expect("held").store_ttl;
         assert!(lease.remaining() < stored, "{:?} of {stored:?}", lease.remaining());
         stage.world.advance(seconds(7));
     }
@@ -89,7 +89,7 @@ fn the_belief_ends_before_the_stores_tenure() {
 fn a_fixed_term_ends_and_is_told_in_time() {
     let stage = Stage::new();
     let start = stage.world.now();
-    let lock = stage.client.lock("term").ttl(TTL).fixed_term();
+    let lock = stage.client.lock("term").ttl(TTL).non_renewing();
     let lease = stage.world.run(lock.acquire()).expect("free");
     let told = heard(&lease);
     stage.world.advance(TTL - millis(100));
@@ -132,7 +132,7 @@ fn a_touch_starts_the_longest_tenure_anew() {
 #[test]
 fn a_lease_can_be_extended() {
     let stage = Stage::new();
-    let lock = stage.client.lock("longer").ttl(TTL).fixed_term();
+    let lock = stage.client.lock("longer").ttl(TTL).non_renewing();
     let lease = stage.world.run(lock.acquire()).expect("free");
     stage.world.advance(seconds(20));
     stage.world.run(lease.extend(seconds(300))).expect("extended");
@@ -253,7 +253,7 @@ fn listeners_hear_once_and_late_ones_at_once() {
 fn a_listener_that_panics_ends_nothing_else() {
     let stage = Stage::new();
     let kept = take(&stage, "kept");
-    let lock = stage.client.lock("term").ttl(TTL).fixed_term();
+    let lock = stage.client.lock("term").ttl(TTL).non_renewing();
     let term = stage.world.run(lock.acquire()).expect("free");
     term.on_lost(|_| panic!("a test: this is no failure"));
     let heard = heard(&term);
@@ -267,12 +267,12 @@ fn a_released_lease_is_never_reported_lost() {
     let stage = Stage::new();
     let lease = take(&stage, "clean");
     let heard = heard(&lease);
-    assert_eq!(stage.world.run(lease.release()), Release::Released);
+    assert_eq!(stage.world.run(lease.release()), ReleaseStatus::Released);
     assert!(!lease.is_held());
     stage.world.advance(10 * TTL);
     assert_eq!(lease.lost_reason(), None);
     assert!(heard.lock().unwrap().is_empty());
-    assert_eq!(stage.world.run(lease.release()), Release::Repeated);
+    assert_eq!(stage.world.run(lease.release()), ReleaseStatus::AlreadyReleased);
     let error = lease.check(Duration::ZERO).expect_err("given back");
     assert_eq!(error.kind(), ErrorKind::Lost);
 }
@@ -283,11 +283,14 @@ fn a_second_release_touches_no_successor() {
     let lease = take(&stage, "successor");
     stage.world.run(lease.release());
     let next = stage.world.run(stage.other.lock("successor").acquire()).expect("free");
-    assert_eq!(stage.world.run(lease.release()), Release::Repeated);
+    assert_eq!(stage.world.run(lease.release()), ReleaseStatus::AlreadyReleased);
     drop(lease);
     stage.world.advance(seconds(5));
     assert!(next.is_held());
-    assert_eq!(stage.holder("successor").map(|holder| holder.fence), Some(next.fence()));
+    assert_eq!(
+        stage.holder("successor").map(|holder| holder.fencing_token),
+        Some(next.fencing_token())
+    );
 }
 
 #[test]
@@ -300,7 +303,7 @@ fn a_dropped_lease_is_given_back() {
 #[test]
 fn a_check_demands_what_is_left() {
     let stage = Stage::new();
-    let lock = stage.client.lock("check").ttl(TTL).fixed_term();
+    let lock = stage.client.lock("check").ttl(TTL).non_renewing();
     let lease = stage.world.run(lock.acquire()).expect("free");
     lease.check(TTL / 2).expect("enough");
     stage.world.advance(TTL / 2);
@@ -313,7 +316,7 @@ fn a_check_demands_what_is_left() {
 #[test]
 fn a_body_under_the_lock_gives_it_back_with_its_value() {
     let stage = Stage::new();
-    let value = stage.world.run(stage.client.lock("run").run(async |lease| {
+    let value = stage.world.run(stage.client.lock("run").with_lock(async |lease| {
         assert!(lease.is_held());
         7
     }));
@@ -321,7 +324,7 @@ fn a_body_under_the_lock_gives_it_back_with_its_value() {
     assert_eq!(stage.holder("run"), None);
     // A body's own error is its value: it is not masked by anything of ours.
     let failed: Result<Result<(), &str>> =
-        stage.world.run(stage.client.lock("run").run(async |_| Err("the body's own")));
+        stage.world.run(stage.client.lock("run").with_lock(async |_| Err("the body's own")));
     assert_eq!(failed.expect("free"), Err("the body's own"));
     assert_eq!(stage.holder("run"), None);
 }
@@ -331,10 +334,11 @@ fn a_body_under_the_lock_gives_it_back_with_its_value() {
 fn a_body_that_ends_after_its_lease_is_no_success() {
     let stage = Stage::new();
     let lock = stage.client.lock("late").ttl(TTL);
-    let error = stage.world.run(lock.run(async |_| stage.world.pause(TTL))).expect_err("lost");
+    let error =
+        stage.world.run(lock.with_lock(async |_| stage.world.pause(TTL))).expect_err("lost");
     assert_eq!(error.lost_reason(), Some(LostReason::Expired), "{error}");
     let locks = ["a", "b"].map(|name| stage.client.lock(name).ttl(TTL));
-    let all = stage.client.lock_all(locks).run(async |_| stage.world.pause(TTL));
+    let all = stage.client.multi_lock(locks).with_lock(async |_| stage.world.pause(TTL));
     assert_eq!(stage.world.run(all).expect_err("lost").lost_reason(), Some(LostReason::Expired));
 }
 
@@ -352,7 +356,7 @@ fn a_body_is_dropped_where_it_awaits_when_its_lease_is_lost() {
     let lock = stage.client.lock("body").ttl(TTL).max_hold(seconds(50));
     let error: Error = stage
         .world
-        .run(lock.run(async move |_| {
+        .run(lock.with_lock(async move |_| {
             let _guard = guard;
             std::future::pending::<()>().await;
         }))
@@ -376,14 +380,14 @@ fn a_shutdown_tells_holders_refuses_waiters_and_frees_locks() {
         *kind.lock().unwrap() = Some(error.kind());
     }));
     stage.world.settle();
-    assert_eq!(stage.view("foreign").waiting, 1);
+    assert_eq!(stage.view("foreign").waiter_count, 1);
     assert!(stage.world.run(stage.client.shutdown(seconds(5))), "all was given back in time");
     stage.world.settle();
     assert_eq!(lease.lost_reason(), Some(LostReason::Shutdown));
     assert_eq!(*told.lock().unwrap(), [LostReason::Shutdown]);
     assert_eq!(*refused.lock().unwrap(), Some(ErrorKind::ShutDown));
     assert_eq!(stage.holder("held"), None, "free at once");
-    assert_eq!(stage.view("foreign").waiting, 0);
+    assert_eq!(stage.view("foreign").waiter_count, 0);
     assert!(foreign.is_held(), "another client's lease is its own");
     let late = stage.world.run(stage.client.lock("late").acquire()).expect_err("closed");
     assert_eq!(late.kind(), ErrorKind::ShutDown);
@@ -393,7 +397,7 @@ fn a_shutdown_tells_holders_refuses_waiters_and_frees_locks() {
 #[test]
 fn extend_never_shortens_the_deadline() {
     let stage = Stage::new();
-    let lock = stage.client.lock("a").ttl(seconds(60)).fixed_term();
+    let lock = stage.client.lock("a").ttl(seconds(60)).non_renewing();
     let lease = stage.world.run(lock.acquire()).expect("free");
     stage.world.run(lease.extend(seconds(1))).expect("renewed");
     stage.world.advance(seconds(59));

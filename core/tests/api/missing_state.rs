@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use leasehold::store::{Cell, Cells, Evict};
+use leasehold::store::{ForceReleaseOptions, KvEntry, KvStore};
 use leasehold::{ErrorKind, Name};
 use leasehold_testkit::World;
 
@@ -14,7 +14,7 @@ use crate::common::seconds;
 
 const TTL: Duration = seconds(10);
 
-fn record(world: &World, store: &Counting, name: &str) -> Option<Cell> {
+fn record(world: &World, store: &Counting, name: &str) -> Option<KvEntry> {
     world.run(store.get(&Name::new(name).expect("a name"))).expect("a response")
 }
 
@@ -39,14 +39,14 @@ fn a_lost_latch_does_not_open() {
     for pause in [Duration::ZERO, seconds(56), seconds(7200)] {
         for recreated in [false, true] {
             let (world, store, client) = counted();
-            world.run(client.latch("ready", 5).count_down(1)).expect("counted");
-            let latch = client.latch("ready", 5);
+            world.run(client.count_down_latch("ready", 5).count_down(1)).expect("counted");
+            let latch = client.count_down_latch("ready", 5);
             let mut wait = Box::pin(latch.wait(Some(seconds(10_000))));
             start(&world, &mut wait);
             lose(&world, &store, "ready");
             world.pause(pause);
             if recreated {
-                world.run(client.latch("ready", 5).count_down(5)).expect("a new latch");
+                world.run(client.count_down_latch("ready", 5).count_down(5)).expect("a new latch");
             }
             assert_eq!(world.run(wait).expect_err("unknown").kind(), ErrorKind::StateLost);
         }
@@ -56,7 +56,7 @@ fn a_lost_latch_does_not_open() {
 #[test]
 fn a_latch_object_notices_a_loss_between_calls() {
     let (world, store, client) = counted();
-    let latch = client.latch("ready", 5);
+    let latch = client.count_down_latch("ready", 5);
     world.run(latch.count_down(1)).expect("counted");
     lose(&world, &store, "ready");
     assert_eq!(world.run(latch.count_down(1)).expect_err("lost").kind(), ErrorKind::StateLost);
@@ -68,7 +68,8 @@ fn a_latch_object_notices_a_loss_between_calls() {
 #[test]
 fn a_latch_object_can_be_reused_after_the_retention() {
     let (world, _, client) = counted();
-    let [first, second] = [(); 2].map(|()| client.latch("daily", 2).keep(seconds(60)));
+    let [first, second] =
+        [(); 2].map(|()| client.count_down_latch("daily", 2).retention(seconds(60)));
     for _ in 0..2 {
         assert_eq!(world.run(first.count_down(1)).expect("counted"), 1);
         assert_eq!(world.run(second.count_down(1)).expect("counted"), 0);
@@ -80,7 +81,7 @@ fn a_latch_object_can_be_reused_after_the_retention() {
 fn a_lost_barrier_lets_no_member_leave() {
     for recreated in [false, true] {
         let (world, store, client) = counted();
-        let barrier = client.barrier("step", 2);
+        let barrier = client.double_barrier("step", 2);
         let both = async { tokio::join!(barrier.enter(None), barrier.enter(None)) };
         let (first, second) = world.run(both);
         let (first, _still_inside) = (first.expect("full"), second.expect("full"));
@@ -98,7 +99,7 @@ fn a_lost_barrier_lets_no_member_leave() {
 #[test]
 fn a_member_that_waits_to_enter_notices_a_lost_barrier() {
     let (world, store, client) = counted();
-    let barrier = client.barrier("step", 2);
+    let barrier = client.double_barrier("step", 2);
     let mut enter = Box::pin(barrier.enter(Some(seconds(60))));
     start(&world, &mut enter);
     lose(&world, &store, "step");
@@ -122,7 +123,9 @@ fn an_observer_does_not_take_a_lost_record_for_a_resignation() {
     assert_eq!(world.run(election.leader()).expect("a response").expect("restored").value, b"a");
 
     lose(&world, &store, "primary");
-    world.run(client.evict("primary", &Evict::because("data loss"))).expect("a response");
+    world
+        .run(client.force_release("primary", &ForceReleaseOptions::because("data loss")))
+        .expect("a response");
     assert_eq!(world.run(next).expect_err("unknown").kind(), ErrorKind::StateLost);
     assert_eq!(world.run(observer.next()).expect("it continues"), None);
 }
@@ -133,7 +136,7 @@ fn records_last_as_long_as_a_participant_and_then_expire() {
     let [store, admin] = [(); 2].map(|()| Arc::new(Counting::with(&world, &shared)));
     let client = over(&world, &store);
     let _leader = world.run(client.election("led").campaign().ttl(TTL).acquire()).expect("free");
-    let _member = world.run(client.barrier("step", 1).ttl(TTL).enter(None)).expect("alone");
+    let _member = world.run(client.double_barrier("step", 1).ttl(TTL).enter(None)).expect("alone");
     let exist = || ["led", "step"].map(|name| record(&world, &admin, name).is_some());
     for _ in 0..60 {
         world.advance(TTL);

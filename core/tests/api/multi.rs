@@ -7,15 +7,15 @@ use std::task::Poll;
 
 use crate::common::counting::counted;
 use crate::common::{Stage, millis, seconds};
-use leasehold::store::{Evict, Kind};
-use leasehold::{Client, ErrorKind, Lease, Leases, LockAll, LostReason, Release};
+use leasehold::store::{ForceReleaseOptions, LockMode};
+use leasehold::{Client, ErrorKind, Lease, LostReason, MultiLease, MultiLock, ReleaseStatus};
 use leasehold_testkit::property;
 use proptest::strategy::Strategy;
 
 const NAMES: [&str; 4] = ["d", "b", "a", "c"];
 
-fn all(client: &Client, names: &[&str]) -> LockAll {
-    client.lock_all(names.iter().map(|name| client.lock(name)).collect::<Vec<_>>())
+fn all(client: &Client, names: &[&str]) -> MultiLock {
+    client.multi_lock(names.iter().map(|name| client.lock(name)).collect::<Vec<_>>())
 }
 
 fn take(stage: &Stage, client: &Client, name: &str) -> Lease {
@@ -36,11 +36,14 @@ fn all_are_taken_in_the_order_of_the_list() {
     assert!(leases.remaining() > seconds(29) && leases.remaining() < seconds(30));
     leases.check(seconds(20)).expect("enough is left");
     for (lease, name) in leases.iter().zip(NAMES) {
-        assert_eq!(stage.holder(name).map(|holder| holder.fence), Some(lease.fence()));
+        assert_eq!(
+            stage.holder(name).map(|holder| holder.fencing_token),
+            Some(lease.fencing_token())
+        );
     }
-    assert_eq!(stage.world.run(leases.release()), [Release::Released; 4]);
+    assert_eq!(stage.world.run(leases.release()), [ReleaseStatus::Released; 4]);
     assert_eq!(held(&stage), [""; 0]);
-    assert_eq!(stage.world.run(leases.release()), [Release::Repeated; 4]);
+    assert_eq!(stage.world.run(leases.release()), [ReleaseStatus::AlreadyReleased; 4]);
     let none = stage.world.run(all(&stage.client, &[]).acquire()).expect("nothing to wait for");
     assert!(none.is_empty() && none.is_held());
 }
@@ -70,13 +73,13 @@ fn those_that_are_taken_are_waited_for_in_the_order_of_names() {
         assert_eq!(stage.holder(name).is_some(), mine, "{name}");
     };
     holds("a", true);
-    assert_eq!((stage.view("b").waiting, stage.view("d").waiting), (1, 0));
+    assert_eq!((stage.view("b").waiter_count, stage.view("d").waiter_count), (1, 0));
     holds("c", false);
     stage.world.run(b.release());
     stage.world.settle();
     assert!(stage.world.poll_once(taking.as_mut()).is_pending());
     holds("c", true);
-    assert_eq!(stage.view("d").waiting, 1);
+    assert_eq!(stage.view("d").waiter_count, 1);
     stage.world.run(d.release());
     let leases = stage.world.run(taking).expect("all are free");
     assert!(leases.is_held());
@@ -88,8 +91,8 @@ fn one_that_is_lost_during_the_wait_is_no_part_of_all() {
     let stage = Stage::new();
     let b = take(&stage, &stage.other, "b");
     let short = || {
-        let a = stage.client.lock("a").ttl(seconds(1)).fixed_term();
-        stage.client.lock_all([a, stage.client.lock("b")])
+        let a = stage.client.lock("a").ttl(seconds(1)).non_renewing();
+        stage.client.multi_lock([a, stage.client.lock("b")])
     };
     let mut taking = Box::pin(short().acquire());
     assert!(stage.world.poll_once(taking.as_mut()).is_pending());
@@ -122,8 +125,8 @@ fn a_term_that_is_shorter_than_anothers_queue_starves_nobody() {
         }));
     }
     stage.world.settle();
-    let a = stage.client.lock("a").ttl(seconds(1)).fixed_term();
-    let all = stage.client.lock_all([a, stage.client.lock("b")]).wait(seconds(20));
+    let a = stage.client.lock("a").ttl(seconds(1)).non_renewing();
+    let all = stage.client.multi_lock([a, stage.client.lock("b")]).wait(seconds(20));
     let leases = stage.world.run(all.acquire()).expect("in its turn");
     assert!(leases.is_held());
 }
@@ -134,8 +137,8 @@ fn many_terms_that_are_short_cost_no_request_each() {
     const MANY: usize = 200;
     let (world, store, client) = counted();
     let last = world.run(client.lock("last").acquire()).expect("free");
-    let short = (0..MANY).map(|it| client.lock(format!("a{it}")).ttl(seconds(1)).fixed_term());
-    let all = client.lock_all(short.chain([client.lock("last")]).collect::<Vec<_>>());
+    let short = (0..MANY).map(|it| client.lock(format!("a{it}")).ttl(seconds(1)).non_renewing());
+    let all = client.multi_lock(short.chain([client.lock("last")]).collect::<Vec<_>>());
     let mut taking = Box::pin(all.acquire());
     assert!(world.poll_once(taking.as_mut()).is_pending());
     world.advance(seconds(5));
@@ -153,8 +156,8 @@ fn the_terms_of_all_begin_when_all_are_had() {
     let stage = Stage::new();
     let b = take(&stage, &stage.other, "b");
     let limited = stage.client.lock("a").max_hold(seconds(10));
-    let fixed = stage.client.lock("aa").ttl(seconds(12)).fixed_term();
-    let all = stage.client.lock_all([limited, fixed, stage.client.lock("b")]);
+    let fixed = stage.client.lock("aa").ttl(seconds(12)).non_renewing();
+    let all = stage.client.multi_lock([limited, fixed, stage.client.lock("b")]);
     let mut taking = Box::pin(all.acquire());
     assert!(stage.world.poll_once(taking.as_mut()).is_pending());
     stage.world.advance(seconds(9));
@@ -178,7 +181,7 @@ fn a_grant_that_comes_after_its_lease_is_asked_for_anew() {
     let (world, store, client) = counted();
     *store.late.lock().expect("never poisoned") = millis(200);
     let short = client.lock("a").ttl(millis(100));
-    let leases = world.run(client.lock_all([short, client.lock("b")]).acquire());
+    let leases = world.run(client.multi_lock([short, client.lock("b")]).acquire());
     assert!(leases.expect("asked for anew").is_held());
 }
 
@@ -208,7 +211,10 @@ fn what_is_dropped_at_any_point_leaves_nothing() {
         stage.world.settle();
         for name in NAMES {
             let view = stage.view(name);
-            assert!(view.holder.is_none() && view.waiting == 0, "after {polls} polls: {view:?}");
+            assert!(
+                view.holder.is_none() && view.waiter_count == 0,
+                "after {polls} polls: {view:?}"
+            );
         }
         if done {
             assert!(polls > 3, "it waited for nothing");
@@ -263,35 +269,35 @@ fn kinds_and_owners_are_mixed() {
     let stage = Stage::new();
     let client = &stage.client;
     let reader = stage.world.run(stage.other.rwlock("prices").read().acquire()).expect("free");
-    let owner = client.owner().expect("a number");
+    let owner = client.new_owner().expect("a number");
     let outer = stage.world.run(client.lock("own").owner(owner).acquire()).expect("free");
     let list = [
         client.rwlock("prices").read(),
         client.semaphore("slots", 3).permits(2),
         client.lock("plain"),
     ];
-    let leases = stage.world.run(client.lock_all(list.clone()).acquire()).expect("free");
-    let kinds: Vec<Kind> = leases.iter().map(Lease::kind).collect();
-    let permits = Kind::Permits { count: 2, capacity: 3 };
-    assert_eq!(kinds, [Kind::Shared, permits, Kind::Exclusive]);
+    let leases = stage.world.run(client.multi_lock(list.clone()).acquire()).expect("free");
+    let kinds: Vec<LockMode> = leases.iter().map(Lease::mode).collect();
+    let permits = LockMode::Permits { count: 2, capacity: 3 };
+    assert_eq!(kinds, [LockMode::Shared, permits, LockMode::Exclusive]);
     assert_eq!(leases[0].epoch(), reader.epoch());
-    assert!(stage.world.run(client.lock_all(list).try_acquire()).expect("an answer").is_none());
+    assert!(stage.world.run(client.multi_lock(list).try_acquire()).expect("an answer").is_none());
     stage.world.run(leases.release());
 
     let again = [client.lock("own").owner(owner), client.lock("plain").owner(owner)];
-    let inner = stage.world.run(client.lock_all(again).acquire()).expect("its own");
-    assert_eq!(inner[0].fence(), outer.fence());
+    let inner = stage.world.run(client.multi_lock(again).acquire()).expect("its own");
+    assert_eq!(inner[0].fencing_token(), outer.fencing_token());
     stage.world.run(inner.release());
     assert!(outer.is_held() && stage.holder("own").is_some());
 
     let tried =
         [client.lock("plain"), client.lock("own").owner(owner), client.lock("new").owner(owner)];
-    let each = stage.world.run(client.lock_all(tried).try_each()).expect("an answer");
+    let each = stage.world.run(client.multi_lock(tried).try_acquire_each()).expect("an answer");
     let leases: Vec<_> =
         each.into_iter().map(|one| one.expect("an answer").expect("its own")).collect();
-    assert_eq!(leases[1].fence(), outer.fence());
+    assert_eq!(leases[1].fencing_token(), outer.fencing_token());
     let again = stage.world.run(client.lock("new").owner(owner).acquire()).expect("its own");
-    assert_eq!(again.fence(), leases[2].fence());
+    assert_eq!(again.fencing_token(), leases[2].fencing_token());
 }
 
 #[test]
@@ -302,7 +308,7 @@ fn each_for_itself() {
     let slots = slots.expect("free");
     let client = &stage.client;
     let list = [client.lock("a"), client.lock("b"), client.semaphore("slots", 4).permits(1)];
-    let mut each = stage.world.run(client.lock_all(list).try_each()).expect("an answer");
+    let mut each = stage.world.run(client.multi_lock(list).try_acquire_each()).expect("an answer");
     let error = each.remove(2).expect_err("another capacity");
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error}");
     assert!(each.remove(1).expect("an answer").is_none(), "it is held");
@@ -314,16 +320,19 @@ fn each_for_itself() {
 fn the_loss_of_one_is_told_by_all() {
     let stage = Stage::new();
     let leases = stage.world.run(all(&stage.client, &NAMES).acquire()).expect("free");
-    let why = Evict::because("a test");
-    stage.world.run(stage.other.evict("b", &why)).expect("it is held");
+    let why = ForceReleaseOptions::because("a test");
+    stage.world.run(stage.other.force_release("b", &why)).expect("it is held");
     stage.world.advance(seconds(15));
     assert!(!leases.is_held());
     assert!(leases.remaining().is_zero());
     let error = leases.check(millis(1)).expect_err("one is lost");
     assert!(error.to_string().contains("lock \"b\""), "{error}");
     let found = stage.world.run(leases.release());
-    let lost = Release::Lost(LostReason::Revoked);
-    assert_eq!(found, [Release::Released, lost, Release::Released, Release::Released]);
+    let lost = ReleaseStatus::Lost(LostReason::Revoked);
+    assert_eq!(
+        found,
+        [ReleaseStatus::Released, lost, ReleaseStatus::Released, ReleaseStatus::Released]
+    );
     assert_eq!(held(&stage), [""; 0]);
 }
 
@@ -331,16 +340,16 @@ fn the_loss_of_one_is_told_by_all() {
 fn wrong_lists_are_refused_before_anything_is_asked() {
     let stage = Stage::new();
     let client = &stage.client;
-    let many: Vec<_> = (0..=LockAll::MOST).map(|n| client.lock(n.to_string())).collect();
+    let many: Vec<_> = (0..=MultiLock::MAX_LOCKS).map(|n| client.lock(n.to_string())).collect();
     let cases = [
         (all(client, &["a", "b", "a"]), "lock \"a\" is in the list twice"),
         (
-            client.lock_all([client.lock("a"), stage.other.lock("b")]),
+            client.multi_lock([client.lock("a"), stage.other.lock("b")]),
             "lock \"b\" is of another client",
         ),
-        (client.lock_all(many), "1001 locks at once: at most 1000 can be"),
-        (client.lock_all([client.lock("a"), client.lock("")]), "name"),
-        (client.lock_all([client.lock("a"), client.lock("b").ttl(millis(1))]), "ttl is 1ms"),
+        (client.multi_lock(many), "1001 locks at once: at most 1000 can be"),
+        (client.multi_lock([client.lock("a"), client.lock("")]), "name"),
+        (client.multi_lock([client.lock("a"), client.lock("b").ttl(millis(1))]), "ttl is 1ms"),
     ];
     for (list, says) in cases {
         let error = stage.world.run(list.acquire()).expect_err(says);
@@ -370,8 +379,8 @@ fn a_shutdown_ends_those_that_wait() {
 #[test]
 fn the_loss_of_one_is_told_once_and_ends_what_needs_them_all() {
     let stage = Stage::new();
-    let short = stage.client.lock("b").ttl(seconds(1)).fixed_term();
-    let locks = || stage.client.lock_all([stage.client.lock("a"), short.clone()]);
+    let short = stage.client.lock("b").ttl(seconds(1)).non_renewing();
+    let locks = || stage.client.multi_lock([stage.client.lock("a"), short.clone()]);
     let leases = stage.world.run(locks().acquire()).expect("free");
     let told = Arc::new(AtomicU32::new(0));
     let count = Arc::clone(&told);
@@ -386,7 +395,10 @@ fn the_loss_of_one_is_told_once_and_ends_what_needs_them_all() {
     assert_eq!(leases.lost_reason(), Some(LostReason::Expired));
     assert_eq!((leases.is_held(), leases[0].is_held()), (false, true));
     // What is lost later is no news.
-    stage.world.run(stage.other.evict("a", &Evict::because("test"))).expect("held");
+    stage
+        .world
+        .run(stage.other.force_release("a", &ForceReleaseOptions::because("test")))
+        .expect("held");
     stage.world.advance(seconds(11));
     stage.world.settle();
     assert!(!leases[0].is_held());
@@ -395,7 +407,7 @@ fn the_loss_of_one_is_told_once_and_ends_what_needs_them_all() {
     // Beyond what the store keeps.
     stage.world.advance(seconds(2));
 
-    let mut run = Box::pin(locks().run(async |_| std::future::pending::<()>().await));
+    let mut run = Box::pin(locks().with_lock(async |_| std::future::pending::<()>().await));
     assert!(stage.world.poll_once(run.as_mut()).is_pending());
     stage.world.advance(seconds(2));
     stage.world.settle();
@@ -406,7 +418,7 @@ fn the_loss_of_one_is_told_once_and_ends_what_needs_them_all() {
     assert!(error.message().contains("\"b\""), "{error}");
     drop(run);
     stage.world.advance(seconds(2));
-    let done = stage.world.run(locks().run(async |leases| leases.len()));
+    let done = stage.world.run(locks().with_lock(async |leases| leases.len()));
     assert_eq!(done.expect("held to the end"), 2);
     assert_eq!(held(&stage), [""; 0]);
 }
@@ -415,7 +427,7 @@ fn the_loss_of_one_is_told_once_and_ends_what_needs_them_all() {
 fn leases_of_several_stores_are_given_back_to_each() {
     let (stage, other) = (Stage::new(), Stage::new());
     let leases = [take(&stage, &stage.client, "here"), take(&other, &other.client, "there")];
-    let leases: Leases = leases.into_iter().collect();
-    assert_eq!(stage.world.run(leases.release()), [Release::Released; 2]);
+    let leases: MultiLease = leases.into_iter().collect();
+    assert_eq!(stage.world.run(leases.release()), [ReleaseStatus::Released; 2]);
     assert_eq!((stage.holder("here"), other.holder("there")), (None, None));
 }

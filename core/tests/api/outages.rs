@@ -22,13 +22,17 @@ fn calls(client: &Client, wait: Duration) -> Vec<(&'static str, Call)> {
     fn call<T>(future: impl Future<Output = Result<T>> + 'static) -> Call {
         Box::pin(async { future.await.map(drop) })
     }
-    let (latch, barrier) = (client.latch("latch", 1), client.barrier("barrier", 1));
+    let (latch, barrier) =
+        (client.count_down_latch("latch", 1), client.double_barrier("barrier", 1));
     let batcher = Batcher::new(client, 10, millis(1)).expect("a batcher");
     let batched = client.lock("batched").wait(wait);
     vec![
         ("lock", call(client.lock("lock").wait(wait).acquire())),
         ("cohort", call(client.lock("cohort").order(Order::Throughput).wait(wait).acquire())),
-        ("multi", call(client.lock_all(["a", "b"].map(|it| client.lock(it))).wait(wait).acquire())),
+        (
+            "multi",
+            call(client.multi_lock(["a", "b"].map(|it| client.lock(it))).wait(wait).acquire()),
+        ),
         ("batcher", call(async move { batcher.acquire(batched).await })),
         ("campaign", call(client.election("election").campaign().wait(wait).acquire())),
         ("latch", call(async move { latch.wait(Some(wait)).await })),
@@ -52,7 +56,7 @@ fn poll_for(world: &World, call: &mut Call, span: Duration) -> Poll<Result<()>> 
 fn a_wait_outlasts_an_outage() {
     for outage in OUTAGES {
         let (world, store, client) = counted();
-        world.run(client.latch("latch", 1).count_down(1)).expect("the store is up");
+        world.run(client.count_down_latch("latch", 1).count_down(1)).expect("the store is up");
         for (name, mut call) in calls(&client, seconds(600)) {
             outage(&store).store(true, Ordering::Relaxed);
             let during = poll_for(&world, &mut call, seconds(60));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::common::counting::counted;
 use crate::common::{Stage, millis, seconds};
-use leasehold::{ClientOptions, ErrorKind, LockOptions, LostReason, Order, Release};
+use leasehold::{ClientOptions, ErrorKind, LockOptions, LostReason, Order, ReleaseStatus};
 
 const TTL: Duration = seconds(30);
 
@@ -15,7 +15,7 @@ const TTL: Duration = seconds(30);
 #[test]
 fn a_barrier_that_fills_at_the_last_moment_is_full_for_all() {
     let stage = Stage::new();
-    let [one, other] = [&stage.client, &stage.other].map(|client| client.barrier("step", 2));
+    let [one, other] = [&stage.client, &stage.other].map(|client| client.double_barrier("step", 2));
     let mut first = Box::pin(one.enter(Some(TTL / 10)));
     assert!(stage.world.poll_once(first.as_mut()).is_pending());
     stage.world.pause(TTL / 10);
@@ -28,7 +28,7 @@ fn a_barrier_that_fills_at_the_last_moment_is_full_for_all() {
 #[test]
 fn a_count_that_nobody_looks_at_keeps_no_other_from_counting() {
     let stage = Stage::far();
-    let latch = stage.client.latch("open", 2);
+    let latch = stage.client.count_down_latch("open", 2);
     let mut first = Box::pin(latch.count_down(1));
     assert!(stage.world.poll_once(first.as_mut()).is_pending());
     assert_eq!(stage.world.run(latch.count_down(1)).expect("counted"), 0);
@@ -54,7 +54,7 @@ fn a_resignation_that_nobody_awaits_is_told() {
 #[test]
 fn an_owner_leads_once() {
     let stage = Stage::new();
-    let owner = Some(stage.client.owner().expect("an owner"));
+    let owner = Some(stage.client.new_owner().expect("an owner"));
     let options = LockOptions { owner, ..LockOptions::default() };
     let campaign = stage.client.election("led").campaign().options(options);
     let refused = stage.world.run(campaign.acquire()).expect_err("it has no owners");
@@ -65,7 +65,7 @@ fn an_owner_leads_once() {
 #[test]
 fn calls_in_a_row_fail_together() {
     let (world, store, client) = counted();
-    let latch = client.latch("open", 100);
+    let latch = client.count_down_latch("open", 100);
     world.run(latch.count_down(1)).expect("counted");
     store.silent.store(true, Ordering::Relaxed);
     let mut calls: Vec<_> = (0..10).map(|_| Box::pin(latch.count_down(1))).collect();
@@ -88,7 +88,7 @@ fn calls_in_a_row_fail_together() {
 #[test]
 fn a_call_that_came_late_does_not_fail_with_the_others() {
     let (world, store, client) = counted();
-    let latch = client.latch("open", 3);
+    let latch = client.count_down_latch("open", 3);
     world.run(client.ping()).expect("the store is up");
     store.silent.store(true, Ordering::Relaxed);
     let mut first = Box::pin(latch.count_down(1));
@@ -106,7 +106,7 @@ fn a_call_that_came_late_does_not_fail_with_the_others() {
 #[test]
 fn who_leaves_while_the_store_is_silent_is_seen_to_go() {
     let (world, store, client) = counted();
-    let (barrier, sys) = (client.barrier("step", 2).ttl(TTL), world.sys());
+    let (barrier, sys) = (client.double_barrier("step", 2).ttl(TTL), world.sys());
     let both = async { tokio::join!(barrier.enter(None), barrier.enter(None)) };
     let (first, second) = world.run(both);
     let (first, second) = (first.expect("both came"), second.expect("both came"));
@@ -148,7 +148,7 @@ fn who_is_shut_down_is_seen_to_go() {
     let leadership = leadership.expect("nobody leads");
     let mut observer = stage.other.election("led").observe();
     assert!(stage.world.run(observer.next()).expect("an answer").is_some());
-    let [one, other] = [&stage.client, &stage.other].map(|client| client.barrier("step", 2));
+    let [one, other] = [&stage.client, &stage.other].map(|client| client.double_barrier("step", 2));
     let both = async { tokio::join!(one.enter(None), other.enter(None)) };
     let (first, second) = stage.world.run(both);
     let (first, second) = (first.expect("both came"), second.expect("both came"));
@@ -160,7 +160,7 @@ fn who_is_shut_down_is_seen_to_go() {
     let took = stage.world.now().since(begun);
     assert!(took < seconds(2), "seen after {took:?}, the ttl is {TTL:?}");
     assert_eq!(leadership.lease().lost_reason(), Some(LostReason::Shutdown));
-    assert_eq!(stage.world.run(first.release()), Release::Lost(LostReason::Shutdown));
+    assert_eq!(stage.world.run(first.release()), ReleaseStatus::Lost(LostReason::Shutdown));
 }
 
 /// To drop it and then end the client is the usual end of a program.
@@ -179,7 +179,7 @@ fn the_end_waits_until_a_dropped_leader_has_said_so() {
 fn each_member_writes_once_when_it_comes() {
     const PARTIES: u32 = 20;
     let (world, store, client) = counted();
-    let barrier = client.barrier("step", PARTIES + 1);
+    let barrier = client.double_barrier("step", PARTIES + 1);
     let mut members: Vec<_> = (0..PARTIES).map(|_| Box::pin(barrier.enter(None))).collect();
     for (come, member) in members.iter_mut().enumerate() {
         for _ in 0..10 {
@@ -203,10 +203,12 @@ fn a_barrier_heeds_no_default_that_is_for_locks() {
         ..LockOptions::default()
     };
     let client = stage.with(ClientOptions { defaults, ..ClientOptions::default() });
-    let barrier = client.barrier("step", 2);
+    let barrier = client.double_barrier("step", 2);
     let mut first = Box::pin(barrier.enter(None));
     assert!(stage.world.poll_once(first.as_mut()).is_pending());
     stage.world.advance(3 * TTL);
-    drop(stage.world.run(stage.other.barrier("step", 2).enter(None)).expect("both are there"));
+    drop(
+        stage.world.run(stage.other.double_barrier("step", 2).enter(None)).expect("both are there"),
+    );
     drop(stage.world.run(first).expect("both are there"));
 }

@@ -74,7 +74,7 @@ impl Arena {
     /// Waits until `count` wait for `name`. Polls: nobody is told when another queues.
     fn await_queue(&self, client: &Client, name: &str, count: u64) {
         let patience = Instant::now() + Duration::from_secs(60);
-        while block_on(client.inspect(name)).expect("a view").waiting != count {
+        while block_on(client.inspect(name)).expect("a view").waiter_count != count {
             assert!(Instant::now() < patience, "{count} never waited for {name}");
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -83,7 +83,7 @@ impl Arena {
 
 /// A lost wake-up costs at most a heartbeat, and an orphan would cost a ttl of 30 s.
 fn assert_progress(verdict: &Verdict) {
-    let bound = leasehold::options::HEARTBEAT + Duration::from_secs(5);
+    let bound = leasehold::options::HEARTBEAT_INTERVAL + Duration::from_secs(5);
     assert!(verdict.longest_gap() <= bound, "nobody held the lock for long: {verdict}");
 }
 
@@ -211,8 +211,8 @@ fn late_after_a_killed_holder() -> f64 {
     arena.await_queue(&client, "killed", 1);
     holder.kill();
     let view = block_on(client.inspect("killed")).expect("a view").holder.expect("still held");
-    let expiry = boot_nanos() + view.stored.as_nanos() as u64;
-    assert_eq!(view.fence, fence);
+    let expiry = boot_nanos() + view.store_ttl.as_nanos() as u64;
+    assert_eq!(view.fencing_token, fence);
     let (next, at) = granted(&waiter);
     let late = seconds(at) - seconds(expiry);
     println!("granted {late:.3} s after the expiry that the store keeps (ttl + grace)");
@@ -236,7 +236,7 @@ fn a_killed_first_waiter_delays_the_rest_little() {
     let (_, at) = granted(&second);
     let delay = seconds(at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
-    let bound = leasehold::options::ALIVE_FOR + leasehold::options::CLAIM;
+    let bound = leasehold::options::WAITER_TTL + leasehold::options::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
 }
 
@@ -256,7 +256,7 @@ fn a_stopped_first_waiter_delays_the_rest_by_its_claim_and_comes_back() {
     let (fence, at) = granted(&second);
     let delay = seconds(at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
-    let bound = leasehold::options::ALIVE_FOR + leasehold::options::CLAIM;
+    let bound = leasehold::options::WAITER_TTL + leasehold::options::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
     // Its claim is over; it must wait again instead of believing the hand-off in its socket.
     first.wake();

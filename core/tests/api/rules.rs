@@ -12,7 +12,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use leasehold::LostReason;
-use leasehold::store::{Answer, Company, Evicted, Holding, How, Kind, Renewal, Resized, Wait};
+use leasehold::store::{
+    AcquireResponse, BatchMode, Company, CurrentHolder, ForceReleaseResult, LockMode, QueueOptions,
+    RenewResponse, ResizeResponse,
+};
 use leasehold_testkit::contract::{MemoryRig, SimRedisRig, SqliteRig};
 use leasehold_testkit::model::{
     Mix, Op, Outcome, Rules, Seen, Subject, Through, Try, history, play, who,
@@ -95,19 +98,27 @@ fn what_nobody_gives_back_is_gone_in_time() {
         let millis = Duration::from_millis;
         let (alive_for, claim, heartbeat) = (millis(250), millis(150), millis(100));
         let (max_queue, priority, fences, company) = (2, 0, 1, Company::None);
-        let wait = Wait { alive_for, claim, heartbeat, max_queue, priority, fences, company };
+        let wait = QueueOptions {
+            waiter_ttl: alive_for,
+            handoff_ttl: claim,
+            heartbeat_interval: heartbeat,
+            max_queue,
+            priority,
+            token_count: fences,
+            company,
+        };
         let wait = waits.then_some(wait);
         let (ttl, grace) = (millis(500), millis(100));
-        Op::Ask(vec![Try { name: 1, attempt, kind, ttl, grace, wait }], How::EachAlone)
+        Op::Ask(vec![Try { name: 1, attempt, kind, ttl, grace, wait }], BatchMode::Independent)
     };
     let dead = Op::Advance(Duration::from_millis(250));
     let free = Op::Release { name: 1, attempt: 4, tomb: None };
-    let alone = |attempt, wait| ask(attempt, Kind::Exclusive, wait);
-    let permit = Kind::Permits { count: 1, capacity: 4 };
-    let all = Kind::Permits { count: 4, capacity: 4 };
+    let alone = |attempt, wait| ask(attempt, LockMode::Exclusive, wait);
+    let permit = LockMode::Permits { count: 1, capacity: 4 };
+    let all = LockMode::Permits { count: 4, capacity: 4 };
     for history in [
         vec![alone(4, false), alone(0, true), alone(1, true), dead, alone(5, true)],
-        vec![alone(4, false), ask(0, Kind::Shared, true), free.clone()],
+        vec![alone(4, false), ask(0, LockMode::Shared, true), free.clone()],
         vec![ask(4, all, false), ask(0, permit, true), free],
     ] {
         leaves_nothing(&history);
@@ -120,11 +131,19 @@ fn what_nobody_gives_back_is_gone_in_time() {
 fn a_dead_waiter_that_a_holder_does_not_fit_keeps_its_place() {
     let millis = Duration::from_millis;
     let ask = |attempt, count, capacity, alive_for, priority| {
-        let (ttl, grace, kind) = (millis(900), millis(100), Kind::Permits { count, capacity });
+        let (ttl, grace, kind) = (millis(900), millis(100), LockMode::Permits { count, capacity });
         let (claim, heartbeat, max_queue) = (millis(150), millis(100), 10_000);
         let (fences, company) = (1, Company::None);
-        let wait = Some(Wait { alive_for, claim, heartbeat, max_queue, priority, fences, company });
-        Op::Ask(vec![Try { name: 1, attempt, kind, ttl, grace, wait }], How::EachAlone)
+        let wait = Some(QueueOptions {
+            waiter_ttl: alive_for,
+            handoff_ttl: claim,
+            heartbeat_interval: heartbeat,
+            max_queue,
+            priority,
+            token_count: fences,
+            company,
+        });
+        Op::Ask(vec![Try { name: 1, attempt, kind, ttl, grace, wait }], BatchMode::Independent)
     };
     let history = [
         ask(5, 1, 4, millis(250), 1),
@@ -144,14 +163,14 @@ fn a_dead_waiter_that_a_holder_does_not_fit_keeps_its_place() {
 fn a_lock_that_is_seldom_used_has_no_queue() {
     let one = |name, attempt| {
         let (ttl, grace) = (Duration::from_secs(30), Duration::from_millis(100));
-        Try { name, attempt, kind: Kind::Exclusive, ttl, grace, wait: None }
+        Try { name, attempt, kind: LockMode::Exclusive, ttl, grace, wait: None }
     };
     let used = |first, second, how| {
         let free = |name, attempt| Op::Release { name, attempt, tomb: None };
         let asks = Op::Ask(vec![one(0, first), one(1, second)], how);
         [asks, free(0, first), free(1, second), Op::Advance(Duration::from_secs(91))]
     };
-    for how in [How::AllOrNothing, How::EachAlone] {
+    for how in [BatchMode::Atomic, BatchMode::Independent] {
         let history = [used(0, 1, how), used(2, 3, how)].concat();
         let rig = SimRedisRig::new(1);
         play(&mut Through::new(&rig, Rules::default().moment()), &history)
@@ -187,9 +206,9 @@ fn in_millis(history: &[Op]) -> Vec<Op> {
     let short = history.len().is_multiple_of(2);
     let waits = |one: &Try| {
         let wait = one.wait.map(|wait| match wait.max_queue {
-            _ if short => Wait { alive_for: Duration::from_secs(86_400), ..wait },
+            _ if short => QueueOptions { waiter_ttl: Duration::from_secs(86_400), ..wait },
             0 => wait,
-            _ => Wait { max_queue: 10_000, ..wait },
+            _ => QueueOptions { max_queue: 10_000, ..wait },
         });
         Try { wait, ..one.clone() }
     };
@@ -207,7 +226,7 @@ fn in_millis(history: &[Op]) -> Vec<Op> {
             }
             Op::StepWall(_) => {}
             Op::Ask(tries, how) => {
-                let how = if tries.len() == 1 { How::EachAlone } else { *how };
+                let how = if tries.len() == 1 { BatchMode::Independent } else { *how };
                 let new = |one: &&Try| {
                     let who = (one.name, one.attempt);
                     let known = |at: &Duration| now < *at + Duration::from_secs(60);
@@ -262,8 +281,8 @@ fn unnumbered(
     (outcome, seen): &(Outcome, Vec<Seen>),
     there: &[usize],
 ) -> (Outcome, Vec<Seen>) {
-    let one = |holding: &mut Option<Holding>| {
-        if let Some(profile) = holding.as_mut().and_then(|holding| holding.profile.as_mut()) {
+    let one = |holding: &mut Option<CurrentHolder>| {
+        if let Some(profile) = holding.as_mut().and_then(|holding| holding.client_info.as_mut()) {
             assert!(there.contains(&who(profile)), "{profile:?} is none of those who hold");
             *profile = std::sync::Arc::default();
         }
@@ -274,26 +293,31 @@ fn unnumbered(
         Outcome::Answers(answers) => {
             for answer in answers {
                 match answer {
-                    Answer::Granted { fence, .. } => *fence = 0,
-                    Answer::Busy { holder } => one(holder),
-                    Answer::Misfit { used: Kind::Permits { count, .. } } => *count = 0,
+                    AcquireResponse::Granted { fencing_token: fence, .. } => *fence = 0,
+                    AcquireResponse::Busy { holder } => one(holder),
+                    AcquireResponse::ModeConflict { current: LockMode::Permits { count, .. } } => {
+                        *count = 0
+                    }
                     _ => {}
                 }
             }
         }
-        Outcome::Evicted(Evicted::Evicted { fence, profile }) => {
+        Outcome::Evicted(ForceReleaseResult::Released {
+            fencing_token: fence,
+            client_info: profile,
+        }) => {
             assert!(there.contains(&who(profile)), "{profile:?} is none of those who held");
             (*fence, *profile) = (0, std::sync::Arc::default());
         }
-        Outcome::Resized(Resized::Changed { version }) => *version = 0,
-        Outcome::Resized(Resized::Unchanged { used, version }) => {
+        Outcome::Resized(ResizeResponse::Changed { version }) => *version = 0,
+        Outcome::Resized(ResizeResponse::Unchanged { current: used, version }) => {
             *version = (*version).min(1);
-            if let Some(Kind::Permits { count, .. }) = used {
+            if let Some(LockMode::Permits { count, .. }) = used {
                 *count = 0;
             }
         }
         // Whether somebody held a lock since that is free now, the scripts may know and the rules not.
-        Outcome::Renewal(Renewal::Gone(why @ LostReason::Superseded)) if free => {
+        Outcome::Renewal(RenewResponse::Lost(why @ LostReason::Superseded)) if free => {
             *why = LostReason::Expired;
         }
         _ => {}
@@ -321,18 +345,18 @@ fn same(history: &[Op], store: &mut dyn Subject) -> Result<(), String> {
 #[test]
 fn the_oracle_takes_an_uncertain_order_from_the_fences() {
     let ask = |attempt, count, alive_for: Option<u64>| {
-        let wait = alive_for.map(|alive_for| Wait {
-            alive_for: Duration::from_millis(alive_for),
-            claim: Duration::from_millis(150),
-            heartbeat: Duration::from_millis(100),
+        let wait = alive_for.map(|alive_for| QueueOptions {
+            waiter_ttl: Duration::from_millis(alive_for),
+            handoff_ttl: Duration::from_millis(150),
+            heartbeat_interval: Duration::from_millis(100),
             max_queue: 9,
             priority: i32::from(attempt == 3),
-            fences: 1,
+            token_count: 1,
             company: Company::None,
         });
         let (ttl, grace) = (Duration::from_millis(500), Duration::from_millis(100));
-        let kind = Kind::Permits { count, capacity: 4 };
-        Op::Ask(vec![Try { name: 0, attempt, kind, ttl, grace, wait }], How::EachAlone)
+        let kind = LockMode::Permits { count, capacity: 4 };
+        Op::Ask(vec![Try { name: 0, attempt, kind, ttl, grace, wait }], BatchMode::Independent)
     };
     let history = [
         ask(4, 4, None),
@@ -371,8 +395,10 @@ fn the_oracle_catches_broken_rules() {
 mod broken {
     //! Subjects that break one promise each, by lying between the rules and the observer.
 
-    use leasehold::store::{Answer, How, Kind, Released, Renewal, Resized};
-    use leasehold::sys::Moment;
+    use leasehold::store::{
+        AcquireResponse, BatchMode, LockMode, ReleaseResponse, RenewResponse, ResizeResponse,
+    };
+    use leasehold::sys::Timestamp;
     use leasehold_testkit::model::{Mix, Op, Outcome, Rules, Seen, Subject, history, play};
     use proptest::strategy::{Strategy, ValueTree};
     use proptest::test_runner::{Config, RngSeed, TestRunner};
@@ -462,14 +488,14 @@ mod broken {
                 }
                 (
                     Broken::Barge | Broken::ReadOn | Broken::SmallFirst,
-                    Op::Ask(tries, How::EachAlone),
+                    Op::Ask(tries, BatchMode::Independent),
                 ) => {
                     // Those who wait are made to leave first: for a free lock, or for one that the
                     // newcomer can share.
                     for one in tries {
                         let seen = self.rules.see(one.name);
                         let share = match self.broken {
-                            Broken::ReadOn => one.kind == Kind::Shared,
+                            Broken::ReadOn => one.kind == LockMode::Shared,
                             Broken::SmallFirst => true,
                             _ => seen.holders.is_empty(),
                         };
@@ -502,7 +528,7 @@ mod broken {
                 (Broken::Asleep, Op::Release { name, .. })
                     if self.rules.see(*name).holders.is_empty() =>
                 {
-                    return Outcome::Released(Released::NotHeld);
+                    return Outcome::Released(ReleaseResponse::NotHeld);
                 }
                 _ => op.clone(),
             };
@@ -512,7 +538,7 @@ mod broken {
             };
             let outcome = self.rules.apply(&op, fence);
             if let (Op::Resize { name, from, to, .. }, Outcome::Resized(answer)) = (&op, &outcome)
-                && let Resized::Changed { version } = answer
+                && let ResizeResponse::Changed { version } = answer
             {
                 self.changes[*name] = *version;
                 let holder = self.rules.see(*name).holders.first().map(|holder| holder.attempt);
@@ -521,12 +547,14 @@ mod broken {
                 }
             }
             match (self.broken, outcome) {
-                (Broken::Resurrect, Outcome::Renewal(Renewal::Gone(_))) => {
-                    Outcome::Renewal(Renewal::Renewed { stored_for: super::Duration::from_secs(9) })
+                (Broken::Resurrect, Outcome::Renewal(RenewResponse::Lost(_))) => {
+                    Outcome::Renewal(RenewResponse::Renewed {
+                        granted_ttl: super::Duration::from_secs(9),
+                    })
                 }
                 (Broken::NewFence, Outcome::Answers(mut answers)) => {
                     for answer in &mut answers {
-                        if let Answer::Granted { fence, .. } = answer {
+                        if let AcquireResponse::Granted { fencing_token: fence, .. } = answer {
                             *fence += 1;
                         }
                     }
@@ -540,7 +568,7 @@ mod broken {
             self.rules.see(name)
         }
 
-        fn moment(&self) -> Moment {
+        fn moment(&self) -> Timestamp {
             self.rules.moment()
         }
     }

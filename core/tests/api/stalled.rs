@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::{await_view, eventually, is_free, millis, seconds};
 use leasehold::store::sqlite::SqliteStore;
-use leasehold::store::{Ask, How, Kind, Store};
+use leasehold::store::{AcquireRequest, BatchMode, LockMode, Store};
 use leasehold::{Client, ErrorKind, Lease, LostReason, block_on};
 use leasehold_testkit::{Stepper, Turn, folder};
 use tempfile::TempDir;
@@ -61,11 +61,11 @@ type Waiting = Stepper<'static, leasehold::Result<Lease>>;
 
 /// An acquire by `client` that stands in the queue, behind those that are there.
 fn in_line(client: &Client, name: &str) -> Waiting {
-    let before = block_on(client.inspect(name)).expect("a view").waiting;
+    let before = block_on(client.inspect(name)).expect("a view").waiter_count;
     let mut waiting = Stepper::new(client.lock(name).acquire());
     loop {
         assert!(waiting.poll().is_pending(), "it should have to wait");
-        if block_on(client.inspect(name)).expect("a view").waiting > before {
+        if block_on(client.inspect(name)).expect("a view").waiter_count > before {
             return waiting;
         }
         assert!(waiting.woken(seconds(30)), "nothing woke the acquire");
@@ -134,19 +134,19 @@ fn an_acquire_that_was_given_up_does_not_take_place_late() {
     let file = File::new();
     let turn = file.turn();
     // The store is used directly, because a client would also send a release.
-    let sys = leasehold::runtime::native_sys().expect("a runtime");
+    let sys = leasehold::runtime::native_env().expect("a runtime");
     let store = SqliteStore::open(&file.folder.path().join("locks.db"), &sys).expect("a store");
-    let request = [Ask {
+    let request = [AcquireRequest {
         name: "given-up".parse().expect("a name"),
-        kind: Kind::Exclusive,
-        token: sys.token(),
+        mode: LockMode::Exclusive,
+        attempt_id: sys.attempt_id(),
         ttl: seconds(60),
-        grace: Duration::ZERO,
+        lock_delay: Duration::ZERO,
         wait: None,
         owner: None,
-        profile: std::sync::Arc::default(),
+        client_info: std::sync::Arc::default(),
     }];
-    assert!(Stepper::new(store.acquire(&request, How::EachAlone)).poll().is_pending());
+    assert!(Stepper::new(store.acquire(&request, BatchMode::Independent)).poll().is_pending());
     let mut ping = store.ping();
     assert!(Stepper::new(&mut ping).poll().is_pending());
     drop(turn);
@@ -269,7 +269,7 @@ fn a_holder_is_told_in_time_though_the_store_is_silent() {
     assert!(!lease.is_held());
     drop(turn);
     let next = file.other.lock("silent").acquire_blocking().expect("after the expiry");
-    assert!(next.fence() > lease.fence());
+    assert!(next.fencing_token() > lease.fencing_token());
 }
 
 /// A store silent for less than a lease costs nobody anything (hazard 17).
@@ -325,9 +325,9 @@ fn a_waiter_whose_socket_was_deleted_is_heard_again() {
     let lease = file.other.lock("deaf").acquire_blocking().expect("free");
     let mut queue = [&file.client, &file.other].map(|client| {
         let mut waiting = Stepper::new(client.lock("deaf").acquire());
-        let before = block_on(file.other.inspect("deaf")).expect("a view").waiting;
+        let before = block_on(file.other.inspect("deaf")).expect("a view").waiter_count;
         while waiting.poll().is_pending() {
-            if block_on(file.other.inspect("deaf")).expect("a view").waiting > before {
+            if block_on(file.other.inspect("deaf")).expect("a view").waiter_count > before {
                 break;
             }
             assert!(waiting.woken(seconds(30)), "nothing woke the acquire");
@@ -354,7 +354,7 @@ fn strange_datagrams_make_nobody_a_holder() {
     let lease = file.other.lock("stray").acquire_blocking().expect("free");
     let mut waiting = Stepper::new(file.client.lock("stray").acquire());
     while waiting.poll().is_pending() {
-        if block_on(file.other.inspect("stray")).expect("a view").waiting == 1 {
+        if block_on(file.other.inspect("stray")).expect("a view").waiter_count == 1 {
             break;
         }
         assert!(waiting.woken(seconds(30)), "nothing woke the acquire");
@@ -380,5 +380,5 @@ fn strange_datagrams_make_nobody_a_holder() {
             std::task::Poll::Pending => assert!(waiting.woken(seconds(30)), "never granted"),
         }
     };
-    assert!(next.fence() > lease.fence());
+    assert!(next.fencing_token() > lease.fencing_token());
 }

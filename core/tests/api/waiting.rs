@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use crate::common::counting::{Counting, counted, over};
 use crate::common::{Stage, millis, seconds};
-use leasehold::options::HEARTBEAT;
+use leasehold::options::HEARTBEAT_INTERVAL;
 use leasehold::runtime::Runtime;
 use leasehold::store::Store;
 use leasehold::store::memory::{MemoryStore, Shared};
 use leasehold::sys::BootClock;
-use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, LostReason, Patience, block_on};
+use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, LostReason, WaitTimeout, block_on};
 use leasehold_testkit::World;
 
 #[test]
@@ -28,7 +28,7 @@ fn a_wait_ends_when_it_was_said_to() {
         assert!(error.message().contains("\"wait\""), "{error} should name the lock");
         let took = stage.world.now().since(start);
         assert!(took >= wait && took <= wait + millis(50), "{took:?}, not {wait:?}");
-        assert_eq!(stage.view("wait").waiting, 0, "its place is given up");
+        assert_eq!(stage.view("wait").waiter_count, 0, "its place is given up");
     }
 }
 
@@ -40,7 +40,7 @@ fn a_try_takes_what_is_free_and_nothing_else() {
     let start = stage.world.now();
     assert!(stage.world.run(stage.other.lock("try").try_acquire()).expect("an answer").is_none());
     assert_eq!(stage.world.now(), start, "at once");
-    assert_eq!(stage.view("try").waiting, 0);
+    assert_eq!(stage.view("try").waiter_count, 0);
     drop(lease);
     stage.world.settle();
     let again = stage.world.run(stage.other.lock("try").try_acquire()).expect("an answer");
@@ -51,14 +51,14 @@ fn a_try_takes_what_is_free_and_nothing_else() {
 fn no_patience_takes_no_place() {
     let stage = Stage::new();
     let _held = stage.world.run(stage.other.lock("none").acquire()).expect("free");
-    let none = LockOptions { wait: Patience::None, ..LockOptions::default() };
-    let zero = LockOptions { wait: Patience::AtMost(Duration::ZERO), ..LockOptions::default() };
+    let none = LockOptions { wait: WaitTimeout::NoWait, ..LockOptions::default() };
+    let zero = LockOptions { wait: WaitTimeout::After(Duration::ZERO), ..LockOptions::default() };
     for options in [none, zero] {
         let start = stage.world.now();
         let lock = stage.client.lock("none").options(options);
         let error = stage.world.run(lock.acquire()).expect_err("held");
         assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
-        assert_eq!((stage.world.now(), stage.view("none").waiting), (start, 0));
+        assert_eq!((stage.world.now(), stage.view("none").waiter_count), (start, 0));
     }
     let error = stage.world.run(stage.client.lock("none").wait(Duration::ZERO).acquire());
     assert_eq!(error.expect_err("held").kind(), ErrorKind::Timeout);
@@ -94,7 +94,7 @@ fn a_push_that_is_lost_costs_a_heartbeat_at_most() {
         for one in waiting {
             let lease = world.run(one).expect("granted");
             let took = world.now().since(released);
-            assert!(took > Duration::ZERO && took <= HEARTBEAT + millis(50), "{took:?}");
+            assert!(took > Duration::ZERO && took <= HEARTBEAT_INTERVAL + millis(50), "{took:?}");
             world.run(lease.release());
         }
     }
@@ -108,7 +108,7 @@ fn patience_without_end_waits_for_hours() {
     assert!(stage.world.poll_once(waiting.as_mut()).is_pending());
     stage.world.advance(seconds(5 * 3600));
     assert!(stage.world.poll_once(waiting.as_mut()).is_pending());
-    assert_eq!(stage.view("ever").waiting, 1, "its heartbeats kept its place");
+    assert_eq!(stage.view("ever").waiter_count, 1, "its heartbeats kept its place");
     drop(held);
     let start = stage.world.now();
     let lease = stage.world.run(waiting).expect("handed over");
@@ -129,10 +129,10 @@ fn waiters_of_two_clients_are_served_in_order() {
         waiting.push(one);
     }
     for one in waiting {
-        let fence = held.fence();
+        let fence = held.fencing_token();
         drop(held);
         held = stage.world.run(one).expect("its turn");
-        assert!(held.fence() > fence);
+        assert!(held.fencing_token() > fence);
     }
 }
 
@@ -140,9 +140,9 @@ fn waiters_of_two_clients_are_served_in_order() {
 fn a_wait_outlives_the_holders_crash() {
     let stage = Stage::new();
     let ttl = seconds(10);
-    let held = stage.world.run(stage.other.lock("crash").ttl(ttl).fixed_term().acquire());
+    let held = stage.world.run(stage.other.lock("crash").ttl(ttl).non_renewing().acquire());
     std::mem::forget(held.expect("free"));
-    let stored = stage.holder("crash").expect("held").stored;
+    let stored = stage.holder("crash").expect("held").store_ttl;
     let start = stage.world.now();
     drop(stage.world.run(stage.client.lock("crash").acquire()).expect("after the expiry"));
     let took = stage.world.now().since(start);
@@ -153,7 +153,7 @@ fn a_wait_outlives_the_holders_crash() {
 fn a_fixed_term_that_was_waited_for_has_its_whole_length() {
     let stage = Stage::new();
     let held = stage.world.run(stage.other.lock("term").acquire()).expect("free");
-    let lock = stage.client.lock("term").ttl(seconds(30)).fixed_term();
+    let lock = stage.client.lock("term").ttl(seconds(30)).non_renewing();
     let mut waiting = Box::pin(lock.acquire());
     assert!(stage.world.poll_once(waiting.as_mut()).is_pending());
     drop(held);
@@ -178,7 +178,7 @@ fn a_grant_that_comes_late_is_renewed_in_time() {
 #[test]
 fn a_lease_that_was_extended_too_late_is_given_back() {
     let (world, store, client) = counted();
-    let lock = || client.lock("long").ttl(seconds(10)).fixed_term();
+    let lock = || client.lock("long").ttl(seconds(10)).non_renewing();
     let lease = world.run(lock().acquire()).expect("free");
     world.advance(seconds(9));
     *store.late.lock().expect("never poisoned") = seconds(2);
@@ -193,7 +193,7 @@ fn a_lease_that_was_extended_too_late_is_given_back() {
 #[test]
 fn a_lease_that_was_extended_in_time_ends_as_any_other() {
     let (world, _store, client) = counted();
-    let lock = || client.lock("long").ttl(seconds(10)).fixed_term();
+    let lock = || client.lock("long").ttl(seconds(10)).non_renewing();
     let lease = world.run(lock().acquire()).expect("free");
     world.run(lease.extend(seconds(60))).expect("an answer");
     world.advance(seconds(60));
@@ -208,7 +208,8 @@ fn a_wait_outlives_a_suspended_machine() {
     let store = Arc::new(Counting::new(&world));
     let runtime = Some(Arc::new(Runtime::new(world.sys())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    let client = Client::over(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+    let client =
+        Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
     let held = world.run(client.lock("slept").ttl(seconds(7200)).acquire()).expect("free");
     let mut waiting = Box::pin(client.lock("slept").acquire());
     assert!(world.poll_once(waiting.as_mut()).is_pending());
@@ -230,7 +231,8 @@ fn a_wait_outlives_a_suspended_machine() {
 fn a_client_that_two_threads_use_first_hears_of_its_grants() {
     for _ in 0..300 {
         let store = MemoryStore::new(Arc::new(Shared::default()), Arc::new(BootClock));
-        let client = Client::over(Arc::new(store), ClientOptions::default()).expect("a client");
+        let client =
+            Client::from_store(Arc::new(store), ClientOptions::default()).expect("a client");
         let first = Barrier::new(2);
         std::thread::scope(|scope| {
             let come = || {
@@ -251,7 +253,7 @@ fn a_client_that_two_threads_use_first_hears_of_its_grants() {
         };
         // Without a push the grant is found at the next heartbeat, each time. A busy machine is
         // slow only now and then.
-        assert!((0..3).any(|_| hand_off() < HEARTBEAT / 2), "it was told by no push");
+        assert!((0..3).any(|_| hand_off() < HEARTBEAT_INTERVAL / 2), "it was told by no push");
     }
 }
 
@@ -270,10 +272,10 @@ fn a_claim_that_was_slept_through_is_waited_for_again() {
     let next = stage.world.run(second).expect("the claim was over");
     assert!(stage.world.poll_once(waiting.as_mut()).is_pending(), "two holders");
     assert!(next.is_held());
-    let fence = next.fence();
+    let fence = next.fencing_token();
     drop(next);
     let lease = stage.world.run(waiting).expect("its second turn");
-    assert!(lease.fence() > fence);
+    assert!(lease.fencing_token() > fence);
 }
 
 #[test]
@@ -286,7 +288,7 @@ fn a_full_queue_is_said_so() {
     let second = stage.client.lock("full").options(options).acquire();
     let error = stage.world.run(second).expect_err("one waits already");
     assert_eq!(error.kind(), ErrorKind::QueueFull, "{error:?}");
-    assert_eq!(stage.view("full").waiting, 1);
+    assert_eq!(stage.view("full").waiter_count, 1);
 }
 
 #[test]
@@ -347,9 +349,9 @@ fn names_that_ran_out_are_forgotten() {
     let store = Arc::new(MemoryStore::new(Arc::default(), world.sys().clock()));
     let runtime = Some(Arc::new(Runtime::new(world.sys())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    let client = Client::over(Arc::clone(&store) as _, options).expect("a client");
+    let client = Client::from_store(Arc::clone(&store) as _, options).expect("a client");
     for job in 0..1000 {
-        let lock = client.lock(format!("job-{job}")).ttl(seconds(1)).fixed_term();
+        let lock = client.lock(format!("job-{job}")).ttl(seconds(1)).non_renewing();
         let lease = world.run(lock.acquire()).expect("free");
         world.advance(seconds(2));
         assert!(!lease.is_held());

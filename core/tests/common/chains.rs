@@ -14,8 +14,8 @@ const LEVELS: u64 = 10;
 pub fn no_phantoms(url: &str, seed: u64) {
     let looks = size(300, 10_000) as u64;
     let clients = [0; 2].map(|_| Client::connect(url).expect("a client"));
-    let counts = || clients.each_ref().map(|client| client.deadlocks().expect("counts"));
-    let enough = || counts().iter().map(|count| count.looks).sum::<u64>() >= looks;
+    let counts = || clients.each_ref().map(|client| client.deadlock_stats().expect("counts"));
+    let enough = || counts().iter().map(|count| count.checks).sum::<u64>() >= looks;
     std::thread::scope(|scope| {
         for owner in 0..OWNERS {
             let (client, enough) = (&clients[owner as usize % 2], &enough);
@@ -29,8 +29,8 @@ pub fn no_phantoms(url: &str, seed: u64) {
     });
     for count in counts() {
         println!("    {count:?}");
-        assert_eq!((count.found, count.victims, count.cut), (0, 0, 0));
-        assert!(count.deepest > 1, "nobody waited for one who waits");
+        assert_eq!((count.cycles_found, count.victims, count.truncated_checks), (0, 0, 0));
+        assert!(count.max_chain_len > 1, "nobody waited for one who waits");
     }
 }
 

@@ -7,10 +7,11 @@ use std::time::Duration;
 use leasehold::runtime::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
 use leasehold::store::{
-    Answer, Ask, Cancel, Capabilities, Cell, Cells, Evict, Evicted, Hold, How, LockView, Pushed,
-    Query, Released, Renewal, Store, Watched,
+    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
+    ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvEntry, KvStore, LeaseRef, LockInfo,
+    ReleaseResponse, RenewResponse, Store, WatchResponse,
 };
-use leasehold::sys::{BoxFuture, Sys};
+use leasehold::sys::{BoxFuture, Env};
 use leasehold::{Client, ClientOptions, Error, ErrorKind, Name, Result};
 use leasehold_testkit::World;
 
@@ -19,7 +20,7 @@ const MOMENT: Duration = Duration::from_millis(1);
 
 /// A store that notes how many asks each request has.
 pub struct Counting {
-    sys: Sys,
+    sys: Env,
     store: MemoryStore,
     requests: Mutex<Vec<usize>>,
     /// Whether it is out of reach.
@@ -58,8 +59,8 @@ impl Counting {
         std::mem::take(&mut self.requests.lock().expect("never poisoned"))
     }
 
-    fn kept(&self) -> &dyn Cells {
-        self.store.cells().expect("it has cells")
+    fn kept(&self) -> &dyn KvStore {
+        self.store.kv().expect("it has cells")
     }
 
     /// An answer that takes so long.
@@ -84,8 +85,8 @@ impl Counting {
     }
 }
 
-impl Cells for Counting {
-    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<Cell>>> {
+impl KvStore for Counting {
+    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         self.heard(MOMENT, self.kept().get(name))
     }
     fn compare_and_set<'a>(
@@ -94,7 +95,7 @@ impl Cells for Counting {
         version: u64,
         value: &'a [u8],
         keep: Option<Duration>,
-    ) -> BoxFuture<'a, Result<(bool, Option<Cell>)>> {
+    ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
         self.heard(
             MOMENT,
             Box::pin(async move {
@@ -109,7 +110,7 @@ impl Cells for Counting {
         name: &'a Name,
         version: u64,
         alive_for: Duration,
-    ) -> BoxFuture<'a, Result<Watched>> {
+    ) -> BoxFuture<'a, Result<WatchResponse>> {
         self.heard(MOMENT, self.kept().watch(name, version, alive_for))
     }
 }
@@ -126,39 +127,47 @@ pub fn counted() -> (World, Arc<Counting>, Client) {
 pub fn over(world: &World, store: &Arc<Counting>) -> Client {
     let runtime = Some(Arc::new(Runtime::new(world.sys())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    Client::over(Arc::clone(store) as _, options).expect("a client")
+    Client::from_store(Arc::clone(store) as _, options).expect("a client")
 }
 
 impl Store for Counting {
     fn capabilities(&self) -> &Capabilities {
         self.store.capabilities()
     }
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
+    fn acquire<'a>(
+        &'a self,
+        asks: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         self.requests.lock().expect("never poisoned").push(asks.len());
         let late = std::mem::take(&mut *self.late.lock().expect("never poisoned"));
         self.heard(late, self.store.acquire(asks, how))
     }
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>> {
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         let late = std::mem::take(&mut *self.late.lock().expect("never poisoned"));
         self.heard(late, self.store.renew(holds))
     }
     fn release<'a>(
         &'a self,
-        holds: &'a [Hold],
+        holds: &'a [LeaseRef],
         cancel: Cancel,
-    ) -> BoxFuture<'a, Result<Vec<Released>>> {
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         self.store.release(holds, cancel)
     }
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         self.store.inspect(what)
     }
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
-        self.store.evict(name, why)
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        why: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
+        self.store.force_release(name, why)
     }
-    fn cells(&self) -> Option<&dyn Cells> {
+    fn kv(&self) -> Option<&dyn KvStore> {
         Some(self)
     }
-    fn subscribe(&self, to: Weak<dyn Pushed>) {
+    fn subscribe(&self, to: Weak<dyn BackendListener>) {
         if !self.mute.load(Ordering::Relaxed) {
             self.store.subscribe(to);
         }

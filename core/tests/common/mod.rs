@@ -12,7 +12,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use leasehold::runtime::Runtime;
-use leasehold::store::{HolderView, LockView};
+use leasehold::store::{HolderInfo, LockInfo};
 use leasehold::{Client, ClientOptions, Lease, Lock, Result, block_on};
 use leasehold_testkit::World;
 use leasehold_testkit::contract::sim_redis;
@@ -42,7 +42,7 @@ impl Stage {
         let client = || {
             let runtime = Some(Arc::new(Runtime::new(world.sys())));
             let options = ClientOptions { runtime, ..ClientOptions::default() };
-            Client::over(store(), options).expect("a client")
+            Client::from_store(store(), options).expect("a client")
         };
         let (client, other) = (client(), client());
         Self { world, client, other }
@@ -50,7 +50,7 @@ impl Stage {
 
     fn client(world: &World, url: &str, options: ClientOptions) -> Client {
         let runtime = Some(Arc::new(Runtime::new(world.sys())));
-        Client::with(url, ClientOptions { runtime, ..options }).expect("a client")
+        Client::with_options(url, ClientOptions { runtime, ..options }).expect("a client")
     }
 
     /// One more client, with options.
@@ -59,12 +59,12 @@ impl Stage {
         Self::client(&self.world, &url, options)
     }
 
-    pub fn view(&self, name: &str) -> LockView {
+    pub fn view(&self, name: &str) -> LockInfo {
         self.world.settle();
         self.world.run(self.other.inspect(name)).expect("a view")
     }
 
-    pub fn holder(&self, name: &str) -> Option<HolderView> {
+    pub fn holder(&self, name: &str) -> Option<HolderInfo> {
         self.view(name).holder
     }
 }
@@ -97,7 +97,7 @@ pub fn granted(stage: &Stage, acquire: &mut Acquire) -> Lease {
 /// Waits until `done` of the lock's view. Polls: what gives a lock back in the background tells
 /// nobody.
 #[allow(clippy::disallowed_methods, reason = "bounded polling in real time")]
-pub fn await_view(client: &Client, name: &str, what: &str, done: impl Fn(&LockView) -> bool) {
+pub fn await_view(client: &Client, name: &str, what: &str, done: impl Fn(&LockInfo) -> bool) {
     let patience = Instant::now() + Duration::from_secs(30);
     loop {
         let view = block_on(client.inspect(name)).expect("a view");
@@ -109,8 +109,8 @@ pub fn await_view(client: &Client, name: &str, what: &str, done: impl Fn(&LockVi
     }
 }
 
-pub fn is_free(view: &LockView) -> bool {
-    view.holder.is_none() && view.waiting == 0
+pub fn is_free(view: &LockInfo) -> bool {
+    view.holder.is_none() && view.waiter_count == 0
 }
 
 pub const fn seconds(number: u64) -> Duration {

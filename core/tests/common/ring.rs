@@ -50,7 +50,7 @@ fn close(client: &Client, ring: &mut [Process], round: usize) -> Duration {
         owner.say(&format!("want {}", name(index + 1)));
         owner.wait_for("wants");
         // In the queue before the next one begins, so that the last is the youngest.
-        while block_on(client.inspect(&name(index + 1))).expect("a view").waiting == 0 {
+        while block_on(client.inspect(&name(index + 1))).expect("a view").waiter_count == 0 {
             std::thread::sleep(Duration::from_millis(1));
         }
     }

@@ -77,9 +77,16 @@ fn threads_of_two_clients_exclude_each_other(url: &str, _: &Path) {
                 for _ in 0..TURNS {
                     let lease = hot(client).acquire_blocking().expect("granted");
                     assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "not alone");
-                    let before = last.swap(lease.fence(), Ordering::SeqCst);
-                    assert!(lease.fence() > before, "{} after {before}", lease.fence());
-                    passed.fetch_add(u64::from(lease.fence() == before + 1), Ordering::SeqCst);
+                    let before = last.swap(lease.fencing_token(), Ordering::SeqCst);
+                    assert!(
+                        lease.fencing_token() > before,
+                        "{} after {before}",
+                        lease.fencing_token()
+                    );
+                    passed.fetch_add(
+                        u64::from(lease.fencing_token() == before + 1),
+                        Ordering::SeqCst,
+                    );
                     turns.fetch_add(1, Ordering::SeqCst);
                     std::thread::yield_now();
                     inside.fetch_sub(1, Ordering::SeqCst);
@@ -126,8 +133,10 @@ fn who_waits_elsewhere_is_overtaken_by_few(url: &str, _: &Path) {
             let seen = loop {
                 let view = block_on(far.inspect("hot")).expect("a view");
                 let before = grants.load(Ordering::SeqCst);
-                let holds = view.holder.is_some_and(|holder| holder.profile.note == "from afar");
-                let waits = view.queue.iter().any(|waiter| waiter.profile.note == "from afar");
+                let holds =
+                    view.holder.is_some_and(|holder| holder.client_info.note == "from afar");
+                let waits =
+                    view.waiters.iter().any(|waiter| waiter.client_info.note == "from afar");
                 if waits || holds || waiter.is_finished() {
                     break before;
                 }
@@ -162,7 +171,7 @@ fn ten_thousand_names_are_as_many_locks(url: &str, _: &Path) {
         for name in 0..NAMES {
             held.push(lock(&client, name).acquire().await.expect("nobody else asks for it"));
         }
-        let mut fences: Vec<u64> = held.iter().map(leasehold::Lease::fence).collect();
+        let mut fences: Vec<u64> = held.iter().map(leasehold::Lease::fencing_token).collect();
         assert!(held.iter().all(leasehold::Lease::is_held));
         fences.dedup();
         assert!(fences.len() > NAMES / 2, "hardly any fence is a lock's own");
@@ -240,5 +249,5 @@ fn a_killed_cohort_costs_one_lease(url: &str, folder: &Path) {
     let verdict = judge(folder).expect("the oracle's files");
     assert!(verdict.overlaps.is_empty() && verdict.disorder.is_empty(), "{verdict}");
     let last = verdict.sections.iter().map(|section| section.fence).max().unwrap_or_default();
-    assert!(lease.fence() > last, "{} after {last}", lease.fence());
+    assert!(lease.fencing_token() > last, "{} after {last}", lease.fencing_token());
 }

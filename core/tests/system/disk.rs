@@ -10,9 +10,9 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use leasehold::runtime::native_sys;
+use leasehold::runtime::native_env;
 use leasehold::store::sqlite::SqliteStore;
-use leasehold::store::{Evict, Store};
+use leasehold::store::{ForceReleaseOptions, Store};
 use leasehold::{Client, ClientOptions, ErrorKind, block_on};
 use leasehold_testkit::contract::required;
 use leasehold_testkit::{Process, folder, program};
@@ -60,7 +60,7 @@ fn assert_refused(path: &Path, names: &str) {
         let message = error.message();
         assert!(message.contains(&*path.to_string_lossy()), "{error} should name the path");
         assert!(message.contains(names), "{error} should say {names:?}");
-        assert!(!error.kind().retryable(), "trying again doesn't help");
+        assert!(!error.kind().is_retryable(), "trying again doesn't help");
     }
 }
 
@@ -188,7 +188,7 @@ fn a_full_quota_ends_no_lease() {
         block_on(client.lock("y").acquire_blocking().expect("free").release());
     }
     // Two ttls of the holder's.
-    let term = client.lock("z").ttl(std::time::Duration::from_secs(6)).fixed_term();
+    let term = client.lock("z").ttl(std::time::Duration::from_secs(6)).non_renewing();
     block_on(term.acquire_blocking().expect("free").lost());
     holder.say("held");
     assert_eq!(holder.wait_for("held"), "true");
@@ -353,9 +353,12 @@ fn reads_create_no_files() {
         assert_eq!(client.inspect("a").await.expect("a view").holder, None);
         assert_eq!(client.list("", None, 10).await.expect("a list"), []);
         assert_eq!(client.election("a").leader().await.expect("a response"), None);
-        let waited = client.latch("l", 1).wait(Some(crate::common::millis(10))).await;
+        let waited = client.count_down_latch("l", 1).wait(Some(crate::common::millis(10))).await;
         assert_eq!(waited.expect_err("closed").kind(), ErrorKind::Timeout);
-        client.evict("a", &Evict::because("a test")).await.expect("a response");
+        client
+            .force_release("a", &ForceReleaseOptions::because("a test"))
+            .await
+            .expect("a response");
     });
     assert_eq!(files_in(folder.path()), [""; 0]);
 }
@@ -363,9 +366,10 @@ fn reads_create_no_files() {
 /// Applications and tests delete the directory as soon as they have closed the client.
 fn a_closed_client_touches_no_files() {
     let folder = folder("closed").expect("a directory");
-    let (state, sys) = (folder.path().join("state"), native_sys().expect("a runtime"));
+    let (state, sys) = (folder.path().join("state"), native_env().expect("a runtime"));
     let store = Arc::new(SqliteStore::open(&state.join("locks.db"), &sys).expect("a store"));
-    let client = Client::over(Arc::clone(&store) as _, ClientOptions::default()).expect("a client");
+    let client =
+        Client::from_store(Arc::clone(&store) as _, ClientOptions::default()).expect("a client");
     block_on(client.ping()).expect("a response");
     assert!(block_on(client.shutdown(crate::common::seconds(10))));
     assert!(!state.join("locks.db-wal").exists(), "the connection is still open");

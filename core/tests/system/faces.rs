@@ -71,6 +71,6 @@ fn contend(url: &str) {
     assert_eq!(verdict.counter, verdict.ended, "an increment was overwritten");
     assert_eq!(verdict.shares().len(), contenders.len());
     // A lost wake-up costs at most a heartbeat, and an orphan would cost a ttl of 30 s.
-    let bound = leasehold::options::HEARTBEAT + Duration::from_secs(5);
+    let bound = leasehold::options::HEARTBEAT_INTERVAL + Duration::from_secs(5);
     assert!(verdict.longest_gap() <= bound, "nobody held the lock for long: {verdict}");
 }

@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use crate::common::{await_view, is_free, millis, seed};
-use leasehold::store::{Kind, LockView};
+use leasehold::store::{LockInfo, LockMode};
 use leasehold::{Client, Lease, Lock, block_on};
 use leasehold_testkit::beliefs::{Believed, believed};
 use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
@@ -80,8 +80,12 @@ fn threads_never_read_while_one_writes(url: &str) {
                     if writer {
                         let lease = lock.write().acquire_blocking().expect("granted");
                         assert_eq!(inside.fetch_sub(1000, Ordering::SeqCst), 0, "not alone");
-                        let before = last.swap(lease.fence(), Ordering::SeqCst);
-                        assert!(lease.fence() > before, "{} after {before}", lease.fence());
+                        let before = last.swap(lease.fencing_token(), Ordering::SeqCst);
+                        assert!(
+                            lease.fencing_token() > before,
+                            "{} after {before}",
+                            lease.fencing_token()
+                        );
                         std::thread::yield_now();
                         writes.fetch_add(1, Ordering::SeqCst);
                         inside.fetch_add(1000, Ordering::SeqCst);
@@ -142,7 +146,7 @@ fn threads_never_have_more_permits_than_there_are(url: &str) {
 /// Threads that share an owner each enter and leave; the lock is free when the last has left.
 fn threads_of_one_owner_share_a_tenure(url: &str) {
     let clients = two(url);
-    let owner = clients[0].owner().expect("an owner");
+    let owner = clients[0].new_owner().expect("an owner");
     let (theirs, done) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for _ in 0..4 {
@@ -196,14 +200,14 @@ fn a_writer_gets_through_a_stream_of_readers(url: &str) {
         let _over = Over(&over);
         for round in 0..rounds {
             // Nobody waits among readers alone: whoever does came behind the writer, or is it.
-            let waits = |view: &LockView| view.waiting > 0;
+            let waits = |view: &LockInfo| view.waiter_count > 0;
             let (lease, before) = phase(&clients[0], lock.clone().write(), waits, &reads);
             for (before, now) in before.iter().zip(counts(&reads)) {
                 // One that was granted before the writer came may count itself after.
                 assert!(now <= before + 1, "round {round}: a reader came twice before the writer");
             }
             block_on(lease.release());
-            while block_on(clients[1].inspect("stream")).expect("a view").holding < 2 {
+            while block_on(clients[1].inspect("stream")).expect("a view").holder_count < 2 {
                 std::thread::yield_now();
             }
         }
@@ -234,12 +238,12 @@ fn a_reader_gets_through_a_stream_of_writers(url: &str) {
         let lock = clients[0].rwlock("stream");
         let _over = Over(&over);
         for round in 0..rounds {
-            let waits = |view: &LockView| view.queue.iter().any(|it| it.kind == Kind::Shared);
+            let waits = |view: &LockInfo| view.waiters.iter().any(|it| it.mode == LockMode::Shared);
             let (lease, before) = phase(&clients[0], lock.clone().read(), waits, &writes);
             let passed = counts(&writes).iter().sum::<u64>() - before.iter().sum::<u64>();
             assert!(passed <= 1, "round {round}: {passed} writers came before the reader");
             block_on(lease.release());
-            while block_on(clients[1].inspect("stream")).expect("a view").waiting + 1
+            while block_on(clients[1].inspect("stream")).expect("a view").waiter_count + 1
                 < WRITERS as u64
             {
                 std::thread::yield_now();
@@ -268,7 +272,7 @@ fn counts(counts: &[AtomicU64]) -> Vec<u64> {
 fn phase(
     client: &Client,
     lock: Lock,
-    waits: impl Fn(&LockView) -> bool,
+    waits: impl Fn(&LockInfo) -> bool,
     counted: &[AtomicU64],
 ) -> (Lease, Vec<u64>) {
     loop {
@@ -324,7 +328,7 @@ fn in_order([client, other]: &[Client; 2], waiters: usize) -> bool {
             Box::pin(async move {
                 let lease = lock.acquire().await?;
                 lease.release().await;
-                leasehold::Result::<u64>::Ok(lease.fence())
+                leasehold::Result::<u64>::Ok(lease.fencing_token())
             })
         })
         .collect();
@@ -332,7 +336,7 @@ fn in_order([client, other]: &[Client; 2], waiters: usize) -> bool {
     let mut released = false;
     block_on(async {
         let mut giving = Box::pin(async {
-            while other.inspect("line").await.expect("a view").waiting < waiters as u64 {}
+            while other.inspect("line").await.expect("a view").waiter_count < waiters as u64 {}
             first.release().await
         });
         std::future::poll_fn(|context| {
@@ -384,7 +388,7 @@ fn in_turn(clients: &[Client], waiters: usize) -> bool {
             let mut one = take(index);
             assert!(poll_once(&mut one).await.is_none(), "granted beside another");
             waiting.push((one, None));
-            while clients[0].inspect("line").await.expect("a view").waiting <= index as u64 {
+            while clients[0].inspect("line").await.expect("a view").waiter_count <= index as u64 {
                 for (one, _) in &mut waiting {
                     assert!(poll_once(one).await.is_none(), "granted beside another");
                 }
@@ -418,10 +422,10 @@ fn a_killed_reader_leaves_and_the_other_reads_on(url: &str) {
     let (mut dead, mut live) = (holder(url, "3000", "read"), holder(url, "60000", "read"));
     dead.wait_for("granted");
     live.wait_for("granted");
-    assert_eq!(block_on(client.inspect("killed")).expect("a view").holding, 2);
+    assert_eq!(block_on(client.inspect("killed")).expect("a view").holder_count, 2);
     dead.kill();
     let start = Instant::now();
-    await_view(&client, "killed", "read by one", |view| view.holding == 1);
+    await_view(&client, "killed", "read by one", |view| view.holder_count == 1);
     let took = start.elapsed();
     println!("the killed reader was gone after {took:.2?}");
     assert!(took < Duration::from_secs(20), "{took:?}");
@@ -483,10 +487,10 @@ fn permits_are_conserved_through_random_kills(url: &str) {
     assert!(most > u64::from(CAPACITY) / 4, "more than one may take: they met");
 }
 
-fn permits(view: &LockView) -> u32 {
+fn permits(view: &LockInfo) -> u32 {
     let all = view.holder.iter().chain(&view.others);
-    all.map(|holder| match holder.kind {
-        Kind::Permits { count, .. } => count,
+    all.map(|holder| match holder.mode {
+        LockMode::Permits { count, .. } => count,
         other => panic!("{other:?} among permits"),
     })
     .sum()

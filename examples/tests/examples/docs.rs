@@ -107,7 +107,7 @@ fn every_code_and_reason_has_its_row() {
     let text = page("docs/errors.md");
     for kind in ErrorKind::ALL {
         let cells = row(&text, kind.code()).unwrap_or_else(|| panic!("no row for {kind:?}"));
-        assert_eq!(cells[2] == "yes", kind.retryable(), "{kind:?} in {cells:?}");
+        assert_eq!(cells[2] == "yes", kind.is_retryable(), "{kind:?} in {cells:?}");
         assert_eq!(cells[3], format!("`{kind:?}`"), "{cells:?}");
     }
     for reason in LostReason::ALL {

@@ -38,7 +38,7 @@ fn each_language_waits_for_another_holder() {
             .spawn()
             .unwrap_or_else(|cause| panic!("{name}: {cause}"));
         leasehold::block_on(waiter(&client));
-        let ours = lease.fence();
+        let ours = lease.fencing_token();
         leasehold::block_on(lease.release());
         let output = child.wait_with_output().unwrap_or_else(|cause| panic!("{name}: {cause}"));
         let fence = fence(name, &said(name, &output));
@@ -49,9 +49,9 @@ fn each_language_waits_for_another_holder() {
 /// Completes when the program is in the queue. Looked at again and again: the store tells nobody of
 /// a new waiter.
 async fn waiter(client: &leasehold::Client) {
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let limit = sys.now() + Duration::from_secs(30);
-    while client.inspect("invoice:42").await.expect("a store that answers").waiting == 0 {
+    while client.inspect("invoice:42").await.expect("a store that answers").waiter_count == 0 {
         assert!(sys.now() < limit, "nobody waits");
         sys.sleep_until(sys.now() + Duration::from_millis(10)).await;
     }

@@ -42,7 +42,7 @@ class Manager:
             "defaults": {"store": "main", "ttl": "30s"},
             "prefix": {"report:": {"store": "local", "wait": "5s"}},
             "name": {"workers": {"kind": "semaphore", "capacity": 10}},
-            "permissions": {"evict": True},
+            "permissions": {"force_release": True},
         })
         with manager.lock("report:2031"), manager.semaphore("workers"):
             ...
@@ -205,7 +205,7 @@ class Manager:
         self, name: str, *, why: str, fence: int | None = None, foreign: bool = False
     ) -> int | None:
         """Ends the tenures of a lock from outside, as ``client.evict`` does. Raises ``Unsupported``
-        where the configuration does not permit it (``permissions.evict``)."""
+        where the configuration does not permit it (``permissions.force_release``)."""
         return ended(_calls.finish(self._evict(name, why, fence, foreign), name))
 
     async def evict_async(

@@ -82,7 +82,7 @@ fn together(arguments: &Arguments, client: &Client, tasks: u64) -> leasehold::Re
 #[allow(clippy::disallowed_methods, reason = "stands for the work that is done under a lock")]
 fn contend(arguments: &Arguments, client: &Client, task: u64) -> leasehold::Result<()> {
     let broken = |cause: std::io::Error| {
-        leasehold::Error::new(ErrorKind::Internal, "the oracle's files").caused_by(cause)
+        leasehold::Error::new(ErrorKind::Internal, "the oracle's files").with_source(cause)
     };
     let order = if arguments.tasks.is_some() { Order::Throughput } else { Order::Fifo };
     let lock = client.lock(&arguments.name).ttl(arguments.ttl).order(order);
@@ -100,8 +100,8 @@ fn contend(arguments: &Arguments, client: &Client, task: u64) -> leasehold::Resu
     let mut log = Log::open(&arguments.folder, &who).map_err(broken)?;
     for _ in 0..arguments.count {
         let lease = lock.clone().acquire_blocking()?;
-        println!("granted {}", lease.fence());
-        let section = log.enter(lease.fence()).map_err(broken)?;
+        println!("granted {}", lease.fencing_token());
+        let section = log.enter(lease.fencing_token()).map_err(broken)?;
         if !arguments.hold.is_zero() {
             std::thread::sleep(arguments.hold);
         }

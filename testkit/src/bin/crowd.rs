@@ -47,7 +47,7 @@ async fn wait(url: &str, name: &str, count: usize) -> Result<Vec<u64>, Error> {
                 let lease = lock.acquire().await?;
                 lease.check(Duration::ZERO)?;
                 lease.release().await;
-                Ok(lease.fence())
+                Ok(lease.fencing_token())
             })
         })
         .collect();

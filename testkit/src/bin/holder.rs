@@ -48,7 +48,7 @@ fn hold() -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     let lease = lock.ttl(Duration::from_millis(ttl.parse()?)).acquire_blocking()?;
-    println!("granted {} {}", lease.fence(), boot_nanos());
+    println!("granted {} {}", lease.fencing_token(), boot_nanos());
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         if line == "exit" {
@@ -68,7 +68,9 @@ fn obey(line: &str, lease: &Lease) -> Result<String, Box<dyn std::error::Error>>
         return Ok(format!("held {held}{why}"));
     }
     if line == "listen" {
-        lease.on_asked_back(|request| println!("asked {} {}", request.by.pid, request.why));
+        lease.on_release_requested(|request| {
+            println!("asked {} {}", request.requester.pid, request.reason)
+        });
         return Ok("listening".to_owned());
     }
     if line == "release" {
@@ -79,7 +81,7 @@ fn obey(line: &str, lease: &Lease) -> Result<String, Box<dyn std::error::Error>>
     guarded.busy_timeout(Duration::from_secs(10))?;
     let written = guarded.execute(
         "UPDATE guarded SET fence = ?1, writes = writes + 1 WHERE fence <= ?1",
-        params![lease.fence() as i64],
+        params![lease.fencing_token() as i64],
     )?;
     Ok(if written == 1 { "written" } else { "refused" }.to_owned())
 }

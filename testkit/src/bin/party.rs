@@ -46,7 +46,7 @@ fn take_part() -> Done {
 fn lead(client: &Client, name: &str, ttl_ms: u64, value: &str) -> Done {
     let campaign = client.election(name).campaign().ttl(Duration::from_millis(ttl_ms)).value(value);
     let leadership = block_on(campaign.acquire())?;
-    println!("leading {}", leadership.fence());
+    println!("leading {}", leadership.fencing_token());
     for line in lines() {
         match line.split_once(' ') {
             Some(("proclaim", value)) => {
@@ -63,7 +63,7 @@ fn lead(client: &Client, name: &str, ttl_ms: u64, value: &str) -> Done {
 }
 
 fn count_down(client: &Client, name: &str, count: u64, times: u32) -> Done {
-    let latch = client.latch(name, count);
+    let latch = client.count_down_latch(name, count);
     for _ in 0..times {
         block_on(latch.count_down(1))?;
     }
@@ -76,7 +76,7 @@ fn count_down(client: &Client, name: &str, count: u64, times: u32) -> Done {
 }
 
 fn enter(client: &Client, name: &str, parties: u32, ttl_ms: u64) -> Done {
-    let barrier = client.barrier(name, parties).ttl(Duration::from_millis(ttl_ms));
+    let barrier = client.double_barrier(name, parties).ttl(Duration::from_millis(ttl_ms));
     println!("ready");
     let inside = block_on(barrier.enter(None))?;
     println!("entered");

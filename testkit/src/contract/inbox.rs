@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use leasehold::Name;
-use leasehold::store::{Grant, Pushed};
+use leasehold::store::{BackendListener, HandOffNotice};
 
 /// Far beyond any push; a wait this long is a push that never came.
 const NEVER_CAME: Duration = Duration::from_secs(20);
@@ -13,7 +13,7 @@ const NEVER_CAME: Duration = Duration::from_secs(20);
 /// One client's pushes, in order.
 #[derive(Debug, Default)]
 pub struct Inbox {
-    grants: Mutex<Vec<Grant>>,
+    grants: Mutex<Vec<HandOffNotice>>,
     changes: Mutex<Vec<Name>>,
     bell: Condvar,
     rung: Condvar,
@@ -22,7 +22,7 @@ pub struct Inbox {
 impl Inbox {
     /// Grants so far.
     #[must_use]
-    pub fn grants(&self) -> Vec<Grant> {
+    pub fn grants(&self) -> Vec<HandOffNotice> {
         self.state().clone()
     }
 
@@ -31,7 +31,7 @@ impl Inbox {
     /// # Panics
     /// Where they don't come.
     #[must_use]
-    pub fn wait_for(&self, count: usize) -> Vec<Grant> {
+    pub fn wait_for(&self, count: usize) -> Vec<HandOffNotice> {
         let (grants, waited) = self
             .bell
             .wait_timeout_while(self.state(), NEVER_CAME, |grants| grants.len() < count)
@@ -64,23 +64,23 @@ impl Inbox {
         self.changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn state(&self) -> MutexGuard<'_, Vec<Grant>> {
+    fn state(&self) -> MutexGuard<'_, Vec<HandOffNotice>> {
         self.grants.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Pushed for Inbox {
-    fn granted(&self, grant: Grant) {
+impl BackendListener for Inbox {
+    fn on_grant(&self, grant: HandOffNotice) {
         self.state().push(grant);
         self.bell.notify_all();
     }
 
     fn hint(&self, _name: &Name) {}
 
-    fn changed(&self, name: &Name) {
+    fn on_kv_change(&self, name: &Name) {
         self.cells().push(name.clone());
         self.rung.notify_all();
     }
 
-    fn lost(&self) {}
+    fn on_disconnect(&self) {}
 }

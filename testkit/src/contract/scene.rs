@@ -8,11 +8,12 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::store::{
-    Answer, Ask, Cancel, Capabilities, Cell, Cells, Company, Evict, Evicted, Hold, How, Kind,
-    LockView, Query, Released, Renewal, Resize, Resized, Store, Wait, Wanting, Watched,
+    AcquireRequest, AcquireResponse, BatchMode, Cancel, Capabilities, Company, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, KvEntry, KvStore, LeaseRef, LockInfo, LockMode, QueueOptions,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, Store, WaitEdge, WatchResponse,
 };
-use leasehold::sys::Token;
-use leasehold::{Name, Owner, Profile, Result};
+use leasehold::sys::AttemptId;
+use leasehold::{ClientInfo, Name, Owner, Result};
 
 use super::{Inbox, Rig, Seat};
 
@@ -50,14 +51,14 @@ impl<'r> Scene<'r> {
     }
 
     /// A new attempt for `name` that doesn't wait.
-    pub fn ask(&mut self, name: &str) -> Ask {
+    pub fn ask(&mut self, name: &str) -> AcquireRequest {
         self.tokens += 1;
         let mut bytes = [0xA5; 16];
         // Each as of a client of its own, by the first four.
         let number = u32::try_from(self.tokens).unwrap_or_default().to_be_bytes();
         bytes[..4].copy_from_slice(&number);
         bytes[4..8].copy_from_slice(&number);
-        let profile = Profile {
+        let profile = ClientInfo {
             host: "rig".to_owned(),
             pid: 1000 + u32::try_from(self.tokens).unwrap_or_default(),
             language: "rust".to_owned(),
@@ -65,55 +66,63 @@ impl<'r> Scene<'r> {
             note: format!("attempt {}", self.tokens),
             deadlock_priority: self.tokens.is_multiple_of(2).then_some(-3),
         };
-        Ask {
+        AcquireRequest {
             name: named(name),
-            kind: Kind::Exclusive,
-            token: Token::from_bytes(bytes),
+            mode: LockMode::Exclusive,
+            attempt_id: AttemptId::from_bytes(bytes),
             ttl: TTL,
-            grace: GRACE,
+            lock_delay: GRACE,
             wait: None,
             owner: None,
-            profile: Arc::new(profile),
+            client_info: Arc::new(profile),
         }
     }
 
     /// A new attempt for `name` that waits and must repeat its ask to stay alive.
-    pub fn waiter(&mut self, name: &str) -> Ask {
-        let wait = Wait {
-            alive_for: ALIVE,
-            claim: CLAIM,
-            heartbeat: HEARTBEAT,
+    pub fn waiter(&mut self, name: &str) -> AcquireRequest {
+        let wait = QueueOptions {
+            waiter_ttl: ALIVE,
+            handoff_ttl: CLAIM,
+            heartbeat_interval: HEARTBEAT,
             max_queue: 10_000,
             priority: 0,
-            fences: 1,
+            token_count: 1,
             company: Company::None,
         };
-        Ask { wait: Some(wait), ..self.ask(name) }
+        AcquireRequest { wait: Some(wait), ..self.ask(name) }
     }
 
     /// A new attempt for `name` that waits and stays alive for an hour without a word.
-    pub fn patient(&mut self, name: &str) -> Ask {
+    pub fn patient(&mut self, name: &str) -> AcquireRequest {
         let mut ask = self.waiter(name);
         if let Some(wait) = &mut ask.wait {
-            wait.alive_for = Duration::from_secs(3600);
+            wait.waiter_ttl = Duration::from_secs(3600);
         }
         ask
     }
 
     /// Sends `asks` from the client in `seat`.
-    pub fn try_acquire_many(&self, seat: Seat, asks: &[Ask], how: How) -> Result<Vec<Answer>> {
+    pub fn try_acquire_many(
+        &self,
+        seat: Seat,
+        asks: &[AcquireRequest],
+        how: BatchMode,
+    ) -> Result<Vec<AcquireResponse>> {
         let answers = self.drive(self.store(seat).acquire(asks, how))?;
         assert_eq!(answers.len(), asks.len(), "one answer for each ask");
         Ok(answers)
     }
 
     /// Sends `asks` from the first client.
-    pub fn acquire_many(&self, asks: &[Ask], how: How) -> Vec<Answer> {
+    pub fn acquire_many(&self, asks: &[AcquireRequest], how: BatchMode) -> Vec<AcquireResponse> {
         done(self.try_acquire_many(Seat::First, asks, how))
     }
 
     /// Sends each of `calls` from the first client before any is answered; the answers of each.
-    pub fn acquire_at_once(&self, calls: &[(&[Ask], How)]) -> Vec<Vec<Answer>> {
+    pub fn acquire_at_once(
+        &self,
+        calls: &[(&[AcquireRequest], BatchMode)],
+    ) -> Vec<Vec<AcquireResponse>> {
         let store = self.store(Seat::First);
         let mut calls: Vec<_> =
             calls.iter().map(|(asks, how)| (store.acquire(asks, *how), None)).collect();
@@ -134,127 +143,144 @@ impl<'r> Scene<'r> {
     }
 
     /// Sends `ask` from the client in `seat`.
-    pub fn acquire_from(&self, seat: Seat, ask: &Ask) -> Answer {
-        let answers = self.try_acquire_many(seat, std::slice::from_ref(ask), How::EachAlone);
+    pub fn acquire_from(&self, seat: Seat, ask: &AcquireRequest) -> AcquireResponse {
+        let answers =
+            self.try_acquire_many(seat, std::slice::from_ref(ask), BatchMode::Independent);
         only(done(answers))
     }
 
     /// Sends `ask` from the first client.
-    pub fn acquire(&self, ask: &Ask) -> Answer {
+    pub fn acquire(&self, ask: &AcquireRequest) -> AcquireResponse {
         self.acquire_from(Seat::First, ask)
     }
 
     /// Sends `ask`, which must be granted; its fence.
-    pub fn grant(&self, ask: &Ask) -> u64 {
+    pub fn grant(&self, ask: &AcquireRequest) -> u64 {
         self.grant_from(Seat::First, ask)
     }
 
     /// Sends `ask` from the client in `seat`, which must be granted; its fence.
-    pub fn grant_from(&self, seat: Seat, ask: &Ask) -> u64 {
+    pub fn grant_from(&self, seat: Seat, ask: &AcquireRequest) -> u64 {
         match self.acquire_from(seat, ask) {
-            Answer::Granted { fence, .. } => fence,
+            AcquireResponse::Granted { fencing_token: fence, .. } => fence,
             other => panic!("lock {} should be granted, not {other:?}", ask.name),
         }
     }
 
     /// Sends `ask`, which must be put into the queue; whether it is first in line.
-    pub fn queue(&self, ask: &Ask) -> bool {
+    pub fn queue(&self, ask: &AcquireRequest) -> bool {
         self.queue_from(Seat::First, ask)
     }
 
     /// Sends `ask` from the client in `seat`, which must be put into the queue.
-    pub fn queue_from(&self, seat: Seat, ask: &Ask) -> bool {
+    pub fn queue_from(&self, seat: Seat, ask: &AcquireRequest) -> bool {
         match self.acquire_from(seat, ask) {
-            Answer::Queued { first, .. } => first,
+            AcquireResponse::Queued { is_head: first, .. } => first,
             other => panic!("lock {} should be waited for, not {other:?}", ask.name),
         }
     }
 
     /// Renews the tenure of `ask` for its own ttl.
-    pub fn renew(&self, ask: &Ask) -> Renewal {
-        only(self.renew_many(&[Hold::of(ask)]))
+    pub fn renew(&self, ask: &AcquireRequest) -> RenewResponse {
+        only(self.renew_many(&[LeaseRef::of(ask)]))
     }
 
     /// Renews `holds` in one request.
-    pub fn renew_many(&self, holds: &[Hold]) -> Vec<Renewal> {
+    pub fn renew_many(&self, holds: &[LeaseRef]) -> Vec<RenewResponse> {
         done(self.drive(self.store(Seat::First).renew(holds)))
     }
 
     /// Releases what `ask` obtained, from the client in `seat`.
-    pub fn release_from(&self, seat: Seat, ask: &Ask, cancel: Cancel) -> Released {
-        only(done(self.drive(self.store(seat).release(&[Hold::of(ask)], cancel))))
+    pub fn release_from(
+        &self,
+        seat: Seat,
+        ask: &AcquireRequest,
+        cancel: Cancel,
+    ) -> ReleaseResponse {
+        only(done(self.drive(self.store(seat).release(&[LeaseRef::of(ask)], cancel))))
     }
 
     /// Releases `holds` in one request.
-    pub fn release_many(&self, holds: &[Hold]) -> Vec<Released> {
+    pub fn release_many(&self, holds: &[LeaseRef]) -> Vec<ReleaseResponse> {
         done(self.drive(self.store(Seat::First).release(holds, Cancel::No)))
     }
 
     /// Releases what `ask` obtained.
-    pub fn release(&self, ask: &Ask) -> Released {
+    pub fn release(&self, ask: &AcquireRequest) -> ReleaseResponse {
         self.release_from(Seat::First, ask, Cancel::No)
     }
 
     /// Gives the attempt up, with a tombstone for `span`.
-    pub fn cancel(&self, ask: &Ask, span: Duration) -> Released {
+    pub fn cancel(&self, ask: &AcquireRequest, span: Duration) -> ReleaseResponse {
         self.release_from(Seat::First, ask, Cancel::Tombstone(span))
     }
 
     /// Changes the permits of `name`, after the change `version`, from the client in `seat`.
-    pub fn resize(&self, seat: Seat, name: &str, (from, to): (u32, u32), version: u64) -> Resized {
-        let change = Resize { from, to, version };
+    pub fn resize(
+        &self,
+        seat: Seat,
+        name: &str,
+        (from, to): (u32, u32),
+        version: u64,
+    ) -> ResizeResponse {
+        let change = ResizeRequest { from, to, version };
         done(self.drive(self.store(seat).resize(&named(name), &change)))
     }
 
     /// The same, which may be refused.
-    pub fn try_resize(&self, name: &str, (from, to): (u32, u32)) -> Result<Resized> {
-        let change = Resize { from, to, version: 0 };
+    pub fn try_resize(&self, name: &str, (from, to): (u32, u32)) -> Result<ResizeResponse> {
+        let change = ResizeRequest { from, to, version: 0 };
         self.drive(self.store(Seat::First).resize(&named(name), &change))
     }
 
     /// Ends the tenure of `name` from outside.
-    pub fn evict(&self, name: &str, fence: Option<u64>) -> Evicted {
+    pub fn evict(&self, name: &str, fence: Option<u64>) -> ForceReleaseResult {
         // A store without fencing tokens cannot distinguish its own locks from foreign keys.
-        let foreign =
-            self.store(Seat::First).capabilities().fence == leasehold::store::FenceSource::None;
-        let why = Evict { fence, foreign, ..Evict::because("the contract suite") };
-        done(self.drive(self.store(Seat::First).evict(&named(name), &why)))
+        let foreign = self.store(Seat::First).capabilities().token_source
+            == leasehold::store::TokenSource::None;
+        let why = ForceReleaseOptions {
+            fencing_token: fence,
+            foreign,
+            ..ForceReleaseOptions::because("the contract suite")
+        };
+        done(self.drive(self.store(Seat::First).force_release(&named(name), &why)))
     }
 
     /// The lock as people see it.
-    pub fn view(&self, name: &str) -> LockView {
-        let query = Query::Name(named(name));
+    pub fn view(&self, name: &str) -> LockInfo {
+        let query = InspectQuery::Name(named(name));
         let view = only(done(self.drive(self.store(Seat::Second).inspect(&query))));
         assert_eq!(view.name, named(name), "the view is of the lock that was asked for");
         view
     }
 
     /// What `owner` waits for.
-    pub fn wants(&self, owner: Option<Owner>) -> Vec<Wanting> {
+    pub fn wants(&self, owner: Option<Owner>) -> Vec<WaitEdge> {
         let store = self.store(Seat::Second);
-        let graph = store.waits_for().expect("the store knows who waits for whom");
-        done(self.drive(graph.wants(owner.expect("an owner"))))
+        let graph = store.wait_graph().expect("the store knows who waits for whom");
+        done(self.drive(graph.edges(owner.expect("an owner"))))
     }
 
     /// Fence of the holder of `name`, if it is held.
     pub fn holder(&self, name: &str) -> Option<u64> {
-        self.view(name).holder.map(|holder| holder.fence)
+        self.view(name).holder.map(|holder| holder.fencing_token)
     }
 
     /// Names that are held or waited for.
     pub fn list(&self, prefix: &str, after: Option<&str>, limit: u32) -> Vec<String> {
-        let query = Query::Prefix { prefix: prefix.to_owned(), after: after.map(named), limit };
+        let query =
+            InspectQuery::Prefix { prefix: prefix.to_owned(), after: after.map(named), limit };
         let views = done(self.drive(self.store(Seat::First).inspect(&query)));
         views.into_iter().map(|view| view.name.as_str().to_owned()).collect()
     }
 
     /// The store's cells, as the client in `seat` has them.
-    pub fn cells(&self, seat: Seat) -> &dyn Cells {
-        self.store(seat).cells().expect("the store has cells")
+    pub fn cells(&self, seat: Seat) -> &dyn KvStore {
+        self.store(seat).kv().expect("the store has cells")
     }
 
     /// The cell `name`.
-    pub fn cell(&self, name: &str) -> Option<Cell> {
+    pub fn cell(&self, name: &str) -> Option<KvEntry> {
         done(self.drive(self.cells(Seat::Second).get(&named(name))))
     }
 
@@ -265,12 +291,18 @@ impl<'r> Scene<'r> {
         version: u64,
         value: &[u8],
         keep: Option<Duration>,
-    ) -> Result<(bool, Option<Cell>)> {
+    ) -> Result<(bool, Option<KvEntry>)> {
         self.drive(self.cells(Seat::First).compare_and_set(&named(name), version, value, keep))
     }
 
     /// Watches the cell `name` from the client in `seat`.
-    pub fn watch(&self, seat: Seat, name: &str, version: u64, alive_for: Duration) -> Watched {
+    pub fn watch(
+        &self,
+        seat: Seat,
+        name: &str,
+        version: u64,
+        alive_for: Duration,
+    ) -> WatchResponse {
         done(self.drive(self.cells(seat).watch(&named(name), version, alive_for)))
     }
 

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use leasehold::ErrorKind;
-use leasehold::store::{Ask, How, Kind};
+use leasehold::store::{AcquireRequest, BatchMode, LockMode};
 use libtest_mimic::{Completion, Failed, Trial};
 
 use super::{Case, Rig, Scene, Seat};
@@ -64,14 +64,14 @@ static PASSED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 /// How the store refuses what the case is about; none where it declares that.
 fn refusal(case: &Case, rig: &mut dyn Rig) -> Option<String> {
     let store = rig.store(Seat::First);
-    let (cells, waits_for) = (store.cells().is_some(), store.waits_for().is_some());
-    let (kinds, together) = (store.capabilities().kinds, store.capabilities().atomic_multi);
+    let (cells, waits_for) = (store.kv().is_some(), store.wait_graph().is_some());
+    let (kinds, together) = (store.capabilities().modes, store.capabilities().atomic_multi);
     let (kind, names, how): (_, &[&str], _) = match case.about() {
-        "shared" if !kinds.shared => (Kind::Shared, &["refused"], How::EachAlone),
+        "shared" if !kinds.shared => (LockMode::Shared, &["refused"], BatchMode::Independent),
         "permits" | "resize" if !kinds.permits => {
-            (Kind::Permits { count: 1, capacity: 2 }, &["refused"], How::EachAlone)
+            (LockMode::Permits { count: 1, capacity: 2 }, &["refused"], BatchMode::Independent)
         }
-        "batch" if !together => (Kind::Exclusive, &["one", "other"], How::AllOrNothing),
+        "batch" if !together => (LockMode::Exclusive, &["one", "other"], BatchMode::Atomic),
         // What is built on these asks for them first, and is refused where there are none.
         "cell" if !cells => return Some("it keeps no cells".to_owned()),
         "wants" if !waits_for => {
@@ -80,7 +80,8 @@ fn refusal(case: &Case, rig: &mut dyn Rig) -> Option<String> {
         _ => return None,
     };
     let mut scene = Scene::new(rig);
-    let asks: Vec<Ask> = names.iter().map(|name| Ask { kind, ..scene.ask(name) }).collect();
+    let asks: Vec<AcquireRequest> =
+        names.iter().map(|name| AcquireRequest { mode: kind, ..scene.ask(name) }).collect();
     let error = scene.try_acquire_many(Seat::First, &asks, how);
     let error = error.expect_err("what is not declared is refused");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");

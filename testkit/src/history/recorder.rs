@@ -9,7 +9,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use leasehold::Release;
+use leasehold::ReleaseStatus;
 
 use crate::oracle::boot_nanos;
 
@@ -116,18 +116,18 @@ impl Seen<'_> {
     }
 
     /// Gives it back.
-    pub fn release(self, give_back: impl FnOnce() -> Release) -> Release {
+    pub fn release(self, give_back: impl FnOnce() -> ReleaseStatus) -> ReleaseStatus {
         let call = boot_nanos();
         let release = give_back();
         let end = boot_nanos();
         match release {
-            Release::Released => self.write("release", "ok", call, Some(end)),
+            ReleaseStatus::Released => self.write("release", "ok", call, Some(end)),
             // It may have ended by itself, at any time since it was last seen: not since that was
             // noted, for the thread may have been stopped in between.
-            Release::Background | Release::Repeated => {
+            ReleaseStatus::Pending | ReleaseStatus::AlreadyReleased => {
                 self.write("release", "unknown", self.held_at, None);
             }
-            Release::Lost(_) => self.write("lost", "ok", self.held_at, None),
+            ReleaseStatus::Lost(_) => self.write("lost", "ok", self.held_at, None),
         }
         release
     }
@@ -157,7 +157,7 @@ mod tests {
             while boot_nanos() == found {}
             true
         }));
-        seen.release(|| Release::Lost(LostReason::Expired));
+        seen.release(|| ReleaseStatus::Lost(LostReason::Expired));
         history.finish().unwrap();
         let text = std::fs::read_to_string(&file).unwrap();
         std::fs::remove_file(&file).unwrap();

@@ -9,7 +9,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use leasehold::store::{Company, How, Kind, Wait};
+use leasehold::store::{BatchMode, Company, LockMode, QueueOptions};
 use proptest::prelude::Rng as _;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -126,9 +126,9 @@ impl Draw {
 
     fn op(&self) -> Op {
         match self.below(33) {
-            0..10 => Op::Ask(vec![self.a_try(true, 80)], How::EachAlone),
-            10..12 => Op::Ask(self.tries(0..4, 80), How::EachAlone),
-            12..14 => Op::Ask(self.tries(1..3, 0), How::AllOrNothing),
+            0..10 => Op::Ask(vec![self.a_try(true, 80)], BatchMode::Independent),
+            10..12 => Op::Ask(self.tries(0..4, 80), BatchMode::Independent),
+            12..14 => Op::Ask(self.tries(1..3, 0), BatchMode::Atomic),
             14..18 => {
                 let (attempt, ttl) = (self.attempt(), self.ttl());
                 Op::Renew { name: self.name(), attempt, kind: kind(self.mix, attempt, 50), ttl }
@@ -140,7 +140,7 @@ impl Draw {
             23 => Op::Evict { name: self.name(), fence: self.percent(50) },
             24 => Op::StepWall(self.below(10_000) as i64 - 5000),
             25 if matches!(self.mix, Mix::Permits | Mix::All) => self.resize(),
-            26 => Op::Ask(vec![self.a_try(true, 0)], How::Held),
+            26 => Op::Ask(vec![self.a_try(true, 0)], BatchMode::Convert),
             _ => Op::Advance(self.span()),
         }
     }
@@ -170,14 +170,15 @@ impl Draw {
         // An attempt's rank and fences are its own: they don't change between asks. A reader wants none.
         let priority = [0, 0, 0, 0, 1, 1, -1][attempt];
         let kind = kind(self.mix, attempt, other);
-        let fences = if kind == Kind::Exclusive { [1, 16, 1, 1024, 1, 16, 2][attempt] } else { 1 };
-        let wait = self.percent(waits).then(|| Wait {
-            alive_for: millis(self.of([250, 1000, 60_000])),
-            claim: millis(150),
-            heartbeat: millis(100),
+        let fences =
+            if kind == LockMode::Exclusive { [1, 16, 1, 1024, 1, 16, 2][attempt] } else { 1 };
+        let wait = self.percent(waits).then(|| QueueOptions {
+            waiter_ttl: millis(self.of([250, 1000, 60_000])),
+            handoff_ttl: millis(150),
+            heartbeat_interval: millis(100),
             max_queue: self.of([0, 2, 2, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000]),
             priority,
-            fences,
+            token_count: fences,
             company: Company::None,
         });
         Try { name: self.name(), attempt, kind, ttl: self.ttl(), grace: millis(100), wait }
@@ -198,21 +199,21 @@ impl Draw {
 }
 
 /// What an attempt asks for: mostly the same each time, `other` of a hundred times something else.
-fn kind(mix: Mix, attempt: usize, other: usize) -> Kind {
+fn kind(mix: Mix, attempt: usize, other: usize) -> LockMode {
     let odd = other < 10;
     let reads = (attempt < 4) != odd;
-    let permits = Kind::Permits {
+    let permits = LockMode::Permits {
         count: [1, 1, 2, 3, 4, 1, 2][attempt],
         capacity: if other < 4 { 5 } else { 4 },
     };
     match mix {
-        Mix::Exclusive => Kind::Exclusive,
-        Mix::ReadWrite if reads => Kind::Shared,
-        Mix::ReadWrite => Kind::Exclusive,
+        Mix::Exclusive => LockMode::Exclusive,
+        Mix::ReadWrite if reads => LockMode::Shared,
+        Mix::ReadWrite => LockMode::Exclusive,
         Mix::Permits => permits,
         Mix::All => match attempt % 3 {
-            0 => Kind::Exclusive,
-            1 => Kind::Shared,
+            0 => LockMode::Exclusive,
+            1 => LockMode::Shared,
             _ => permits,
         },
     }

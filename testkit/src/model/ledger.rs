@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use leasehold::lock::MAX_FENCE;
-use leasehold::store::{Kind, Wait};
-use leasehold::sys::{BootTime, Moment};
+use leasehold::store::queue::rules::MAX_FENCING_TOKEN;
+use leasehold::store::{LockMode, QueueOptions};
+use leasehold::sys::{BootTime, Timestamp};
 
 use super::op::ATTEMPTS;
 use super::promises::{BARRED, Judged, demand};
@@ -18,7 +18,7 @@ use super::subject::{Seen, SeenHolder};
 pub(super) struct Lock {
     pub(super) holders: Vec<Tenure>,
     /// How the tenure was held that ended last.
-    pub(super) ended: Option<Kind>,
+    pub(super) ended: Option<LockMode>,
     pub(super) live: Vec<Waiter>,
     /// Waiters that fell silent for too long: forgotten, or still known at the place they had.
     pub(super) silent: Vec<Waiter>,
@@ -45,7 +45,7 @@ pub(super) struct Changed {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Tenure {
     pub(super) attempt: usize,
-    pub(super) kind: Kind,
+    pub(super) kind: LockMode,
     pub(super) fence: u64,
     pub(super) until: BootTime,
     pub(super) claimed: bool,
@@ -54,7 +54,7 @@ pub(super) struct Tenure {
 #[derive(Clone, Debug)]
 pub(super) struct Waiter {
     pub(super) attempt: usize,
-    pub(super) kind: Kind,
+    pub(super) kind: LockMode,
     priority: i32,
     /// Its place lies between these; they differ for one that was silent too long.
     earliest: u64,
@@ -79,7 +79,7 @@ pub(super) struct Bar {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller {
     pub(super) attempt: usize,
-    pub(super) kind: Kind,
+    pub(super) kind: LockMode,
     /// It was granted: decides where its place is uncertain.
     pub(super) granted: bool,
 }
@@ -115,15 +115,15 @@ impl Lock {
         &mut self,
         caller: Option<Caller>,
         seen: &Seen,
-        at: &Moment,
+        at: &Timestamp,
     ) -> Result<Verdict, String> {
         let me = caller.map(|caller| caller.attempt);
         loop {
-            if self.holders.iter().any(|held| held.kind == Kind::Exclusive) {
+            if self.holders.iter().any(|held| held.kind == LockMode::Exclusive) {
                 return Ok(Verdict::No);
             }
             let permits = match self.holders.first() {
-                Some(held) => held.kind != Kind::Shared,
+                Some(held) => held.kind != LockMode::Shared,
                 None => self.live.iter().any(|waiter| is_permits(waiter.kind)),
             };
             if !permits {
@@ -166,20 +166,20 @@ impl Lock {
         &mut self,
         caller: Option<Caller>,
         seen: &Seen,
-        at: &Moment,
+        at: &Timestamp,
     ) -> Result<Verdict, String> {
         let me = caller.map(|caller| caller.attempt);
-        let reads = caller.is_some_and(|caller| caller.kind == Kind::Shared);
+        let reads = caller.is_some_and(|caller| caller.kind == LockMode::Shared);
         let waits = |all: &[Waiter]| {
-            all.iter().any(|one| me == Some(one.attempt) && one.kind == Kind::Shared)
+            all.iter().any(|one| me == Some(one.attempt) && one.kind == LockMode::Shared)
         };
         let (own, own_silent) = (waits(&self.live), waits(&self.silent));
-        let others = self.live.iter().filter(|one| one.kind == Kind::Shared);
+        let others = self.live.iter().filter(|one| one.kind == LockMode::Shared);
         let readers: Vec<usize> =
             others.map(|one| one.attempt).filter(|one| me != Some(*one)).collect();
-        let writers = self.live.iter().any(|one| one.kind != Kind::Shared);
+        let writers = self.live.iter().any(|one| one.kind != LockMode::Shared);
         let held = !self.holders.is_empty();
-        let phase = !writers || (!held && self.ended == Some(Kind::Exclusive));
+        let phase = !writers || (!held && self.ended == Some(LockMode::Exclusive));
         if phase && (!readers.is_empty() || (own && reads) || !writers) {
             for reader in &readers {
                 demand!(self.is_new(*reader, seen), "reader {reader} waits on in a readers' phase");
@@ -198,7 +198,7 @@ impl Lock {
         if held {
             return Ok(Verdict::No);
         }
-        let first = self.candidates(|waiter| waiter.kind != Kind::Shared);
+        let first = self.candidates(|waiter| waiter.kind != LockMode::Shared);
         if let Some(caller) = caller
             && first.contains(&caller.attempt)
             && (caller.granted || first.len() == 1)
@@ -222,32 +222,32 @@ impl Lock {
     }
 
     /// How `attempt` waits, if it is alive.
-    pub(super) fn waits(&self, attempt: usize) -> Option<Kind> {
+    pub(super) fn waits(&self, attempt: usize) -> Option<LockMode> {
         self.live.iter().find(|waiter| waiter.attempt == attempt).map(|waiter| waiter.kind)
     }
 
-    fn wants(&self, attempt: usize) -> Kind {
-        self.waits(attempt).unwrap_or(Kind::Exclusive)
+    fn wants(&self, attempt: usize) -> LockMode {
+        self.waits(attempt).unwrap_or(LockMode::Exclusive)
     }
 
     /// Whether there is room for `kind` beside the holders of permits.
-    fn fits(&self, kind: Kind) -> bool {
-        let Kind::Permits { count, capacity } = kind else { return self.holders.is_empty() };
+    fn fits(&self, kind: LockMode) -> bool {
+        let LockMode::Permits { count, capacity } = kind else { return self.holders.is_empty() };
         let held = self.holders.iter().map(|tenure| match tenure.kind {
-            Kind::Permits { count, .. } => count,
+            LockMode::Permits { count, .. } => count,
             _ => capacity,
         });
         held.sum::<u32>() + count <= capacity
     }
 
     /// What `kind` means after a change; and whether that is refused while it is remembered.
-    pub(super) fn meant(&self, kind: Kind) -> (Kind, bool) {
-        let (Kind::Permits { count, capacity }, Some(changed)) = (kind, &self.changed) else {
+    pub(super) fn meant(&self, kind: LockMode) -> (LockMode, bool) {
+        let (LockMode::Permits { count, capacity }, Some(changed)) = (kind, &self.changed) else {
             return (kind, false);
         };
         let former = changed.formers.contains(&capacity);
         let capacity = if former { changed.permits } else { capacity };
-        let kind = Kind::Permits { count, capacity };
+        let kind = LockMode::Permits { count, capacity };
         (kind, capacity != changed.permits || count > capacity)
     }
 
@@ -257,8 +257,8 @@ impl Lock {
         formers.retain(|former| *former != to && *former != from);
         formers.push(from);
         self.changed = Some(Changed { permits: to, formers, version });
-        let change = |kind: &mut Kind| match kind {
-            Kind::Permits { count, capacity } if *capacity == from => {
+        let change = |kind: &mut LockMode| match kind {
+            LockMode::Permits { count, capacity } if *capacity == from => {
                 *capacity = to;
                 *count <= to
             }
@@ -285,15 +285,15 @@ impl Lock {
 
     pub(super) fn queue(
         &mut self,
-        (attempt, kind): (usize, Kind),
-        wait: &Wait,
+        (attempt, kind): (usize, LockMode),
+        wait: &QueueOptions,
         arrival: u64,
         now: BootTime,
     ) {
-        let alive_until = now + wait.alive_for;
+        let alive_until = now + wait.waiter_ttl;
         if let Some(known) = self.live.iter_mut().find(|waiter| waiter.attempt == attempt) {
             known.alive_until = alive_until;
-            known.claim = wait.claim;
+            known.claim = wait.handoff_ttl;
             return;
         }
         let old = self.silent.iter().find(|it| it.attempt == attempt && it.kind == kind);
@@ -306,13 +306,13 @@ impl Lock {
             earliest,
             latest: arrival,
             alive_until,
-            claim: wait.claim,
-            fences: wait.fences,
+            claim: wait.handoff_ttl,
+            fences: wait.token_count,
         });
     }
 
     /// `attempt`, which waits, was handed the lock.
-    pub(super) fn grant(&mut self, attempt: usize, seen: &Seen, at: &Moment) -> Judged {
+    pub(super) fn grant(&mut self, attempt: usize, seen: &Seen, at: &Timestamp) -> Judged {
         let waiter = self.live.iter().find(|waiter| waiter.attempt == attempt);
         let Waiter { kind, claim, fences, .. } =
             waiter.ok_or_else(|| format!("{attempt} waits for nothing"))?.clone();
@@ -320,8 +320,8 @@ impl Lock {
         let shown = shown.ok_or_else(|| format!("attempt {attempt} was not granted"))?;
         // It may have gone on to write within the same step, with a fence of its own.
         let fence = match self.holders.first() {
-            Some(other) if shown.kind != kind && kind == Kind::Shared => other.fence,
-            None if shown.kind != kind && kind == Kind::Shared => self.last_fence,
+            Some(other) if shown.kind != kind && kind == LockMode::Shared => other.fence,
+            None if shown.kind != kind && kind == LockMode::Shared => self.last_fence,
             _ => shown.fence,
         };
         self.forget(attempt);
@@ -330,10 +330,10 @@ impl Lock {
     }
 
     /// Nobody had the `count` fences up to this one.
-    pub(super) fn reserved(&self, kind: Kind, fence: u64, count: u32) -> Judged {
+    pub(super) fn reserved(&self, kind: LockMode, fence: u64, count: u32) -> Judged {
         let above = fence.saturating_sub(self.last_fence) >= u64::from(count);
         let last = self.last_fence;
-        demand!(kind != Kind::Exclusive || above, "{count} fences to {fence} after {last}");
+        demand!(kind != LockMode::Exclusive || above, "{count} fences to {fence} after {last}");
         Ok(())
     }
 
@@ -341,27 +341,27 @@ impl Lock {
     pub(super) fn begin(
         &mut self,
         attempt: usize,
-        kind: Kind,
+        kind: LockMode,
         fence: u64,
         until: BootTime,
         claimed: bool,
-        at: &Moment,
+        at: &Timestamp,
     ) -> Judged {
         match self.holders.first() {
-            Some(other) if kind == Kind::Shared => {
+            Some(other) if kind == LockMode::Shared => {
                 demand!(fence == other.fence, "epoch {fence} among readers of {}", other.fence);
             }
-            None if kind == Kind::Shared => {
+            None if kind == LockMode::Shared => {
                 demand!(fence >= self.last_fence, "epoch {fence} after {}", self.last_fence);
                 self.last_fence = fence;
             }
             _ => self.climb(fence, at.wall_us)?,
         }
-        if let Kind::Permits { count, capacity } = kind {
+        if let LockMode::Permits { count, capacity } = kind {
             demand!(self.fits(kind), "{count} permits more than {capacity}");
         }
         self.last = Some(attempt);
-        self.shared |= kind != Kind::Exclusive;
+        self.shared |= kind != LockMode::Exclusive;
         self.holders.push(Tenure { attempt, kind, fence, until, claimed });
         Ok(())
     }
@@ -369,7 +369,7 @@ impl Lock {
     pub(super) fn climb(&mut self, fence: u64, wall_us: u64) -> Judged {
         demand!(fence > self.last_fence, "fence {fence} after {}", self.last_fence);
         demand!(fence >= wall_us, "fence {fence} is below the wall clock, {wall_us}");
-        demand!(fence <= MAX_FENCE, "fence {fence} is beyond 2^53-1");
+        demand!(fence <= MAX_FENCING_TOKEN, "fence {fence} is beyond 2^53-1");
         self.last_fence = fence;
         Ok(())
     }
@@ -389,9 +389,9 @@ impl Lock {
             .collect();
         held.sort_by_key(|tenure| tenure.attempt);
         demand!(held == seen.holders, "held by {:?}, not {held:?}", seen.holders);
-        let exclusive = held.iter().filter(|one| one.kind == Kind::Exclusive).count();
+        let exclusive = held.iter().filter(|one| one.kind == LockMode::Exclusive).count();
         demand!(exclusive == 0 || held.len() == 1, "a writer among others: {held:?}");
-        let shared = held.iter().filter(|one| one.kind == Kind::Shared).count();
+        let shared = held.iter().filter(|one| one.kind == LockMode::Shared).count();
         demand!(shared == 0 || shared == held.len(), "readers among others: {held:?}");
         demand!(
             self.live.len() == seen.queue.len(),
@@ -416,15 +416,15 @@ impl Lock {
     }
 }
 
-fn is_permits(kind: Kind) -> bool {
-    matches!(kind, Kind::Permits { .. })
+fn is_permits(kind: LockMode) -> bool {
+    matches!(kind, LockMode::Permits { .. })
 }
 
 impl Waiter {
     /// Whether it certainly goes before `other`, of those that wait for the same turn. Readers are
     /// listed after all others.
     pub(super) fn before(&self, other: &Self) -> bool {
-        let reads = |waiter: &Self| waiter.kind == Kind::Shared;
+        let reads = |waiter: &Self| waiter.kind == LockMode::Shared;
         match (reads(self), reads(other)) {
             (false, true) => return true,
             (true, false) => return false,

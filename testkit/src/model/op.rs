@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::{How, Kind, Wait};
+use leasehold::store::{BatchMode, LockMode, QueueOptions};
 
 /// Locks in a history.
 pub(super) const NAMES: usize = 2;
@@ -17,20 +17,20 @@ pub struct Try {
     /// The attempt.
     pub attempt: usize,
     /// How it wants to hold the lock.
-    pub kind: Kind,
+    pub kind: LockMode,
     /// The ttl.
     pub ttl: Duration,
     /// Kept beyond it.
     pub grace: Duration,
     /// Whether and how it waits.
-    pub wait: Option<Wait>,
+    pub wait: Option<QueueOptions>,
 }
 
 /// One step.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Op {
     /// Ask for one lock or several.
-    Ask(Vec<Try>, How),
+    Ask(Vec<Try>, BatchMode),
     /// Renew a tenure.
     Renew {
         /// The lock.
@@ -38,7 +38,7 @@ pub enum Op {
         /// The attempt.
         attempt: usize,
         /// How it thinks that it holds the lock.
-        kind: Kind,
+        kind: LockMode,
         /// For how long.
         ttl: Duration,
     },

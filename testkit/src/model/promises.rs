@@ -11,8 +11,11 @@
 use std::time::Duration;
 
 use leasehold::LostReason;
-use leasehold::store::{Answer, Evicted, How, Kind, Released, Renewal, Resized};
-use leasehold::sys::{BootTime, Moment};
+use leasehold::store::{
+    AcquireResponse, BatchMode, ForceReleaseResult, LockMode, ReleaseResponse, RenewResponse,
+    ResizeResponse,
+};
+use leasehold::sys::{BootTime, Timestamp};
 
 use super::ledger::{Caller, Lock, Tenure, Verdict};
 use super::op::{ATTEMPTS, NAMES};
@@ -28,7 +31,7 @@ pub(super) const BARRED: Duration = Duration::from_secs(60);
 /// The oracle of one history.
 #[derive(Debug)]
 pub struct Promises {
-    at: Moment,
+    at: Timestamp,
     arrivals: u64,
     locks: [Lock; NAMES],
 }
@@ -46,7 +49,7 @@ pub(super) use demand;
 impl Promises {
     /// An oracle that starts at `at`, with nothing held.
     #[must_use]
-    pub fn new(at: Moment) -> Self {
+    pub fn new(at: Timestamp) -> Self {
         Self { at, arrivals: 0, locks: std::array::from_fn(|_| Lock::default()) }
     }
 
@@ -66,26 +69,26 @@ impl Promises {
     ///
     /// # Errors
     /// The broken promise.
-    pub fn judge(&mut self, op: &Op, outcome: &Outcome, seen: &[Seen], at: Moment) -> Judged {
+    pub fn judge(&mut self, op: &Op, outcome: &Outcome, seen: &[Seen], at: Timestamp) -> Judged {
         demand!(!matches!(outcome, Outcome::Refused(_)), "nothing here may be refused");
         self.at = at;
         for lock in &mut self.locks {
             lock.expire(at.now);
         }
         match (op, outcome) {
-            (Op::Ask(tries, How::EachAlone), Outcome::Answers(answers)) => {
+            (Op::Ask(tries, BatchMode::Independent), Outcome::Answers(answers)) => {
                 demand!(tries.len() == answers.len(), "one answer for each ask");
                 for (one, answer) in tries.iter().zip(answers) {
                     self.ask(one, answer, seen)?;
                 }
             }
-            (Op::Ask(tries, How::Held), Outcome::Answers(answers)) => {
+            (Op::Ask(tries, BatchMode::Convert), Outcome::Answers(answers)) => {
                 demand!(tries.len() == answers.len(), "one answer for each ask");
                 for (one, answer) in tries.iter().zip(answers) {
                     self.change(one, answer, seen)?;
                 }
             }
-            (Op::Ask(tries, How::AllOrNothing), Outcome::Answers(answers)) => {
+            (Op::Ask(tries, BatchMode::Atomic), Outcome::Answers(answers)) => {
                 self.together(tries, answers, seen)?;
             }
             (Op::Renew { name, attempt, kind, ttl }, Outcome::Renewal(answer)) => {
@@ -112,36 +115,40 @@ impl Promises {
     }
 
     /// An ask for no more than the attempt holds.
-    fn change(&mut self, one: &Try, answer: &Answer, seen: &[Seen]) -> Judged {
+    fn change(&mut self, one: &Try, answer: &AcquireResponse, seen: &[Seen]) -> Judged {
         let (at, lock) = (self.at, &mut self.locks[one.name]);
         if lock.tenure(one.attempt).is_some() {
             return self.ask(one, answer, seen);
         }
-        demand!(*answer == Answer::Cancelled, "attempt {} holds nothing: {answer:?}", one.attempt);
+        demand!(
+            *answer == AcquireResponse::Cancelled,
+            "attempt {} holds nothing: {answer:?}",
+            one.attempt
+        );
         lock.settle(None, &seen[one.name], &at).map(drop)
     }
 
-    fn ask(&mut self, one: &Try, answer: &Answer, seen: &[Seen]) -> Judged {
+    fn ask(&mut self, one: &Try, answer: &AcquireResponse, seen: &[Seen]) -> Judged {
         let (at, attempt, seen) = (self.at, one.attempt, &seen[one.name]);
         let lock = &mut self.locks[one.name];
         let (kind, refused) = lock.meant(one.kind);
         let one = &Try { kind, ..one.clone() };
-        if *answer == Answer::Cancelled {
+        if *answer == AcquireResponse::Cancelled {
             demand!(lock.bars[attempt].may(at.now), "attempt {attempt} was cancelled by nobody");
             return lock.settle(None, seen, &at).map(drop);
         }
         demand!(!lock.bars[attempt].must(at.now), "attempt {attempt} is barred, yet was answered");
         if let Some(own) = lock.tenure(attempt).cloned() {
-            if own.kind != Kind::Exclusive {
+            if own.kind != LockMode::Exclusive {
                 lock.settle(None, seen, &at)?;
             }
             return again(lock, &own, one, answer, seen, &at);
         }
         if let Some(waits) = lock.waits(attempt).filter(|kind| *kind != one.kind) {
-            let misfit = matches!(answer, Answer::Misfit { .. });
+            let misfit = matches!(answer, AcquireResponse::ModeConflict { .. });
             let odd = lock.holders.iter().any(|tenure| !tenure.kind.fits(one.kind));
             let left = !odd || !seen.queue.iter().any(|(other, _)| *other == attempt);
-            if *answer == (Answer::Misfit { used: waits }) && left {
+            if *answer == (AcquireResponse::ModeConflict { current: waits }) && left {
                 lock.forget(attempt);
                 return lock.settle(None, seen, &at).map(drop);
             }
@@ -150,10 +157,10 @@ impl Promises {
                 "it waits for {waits:?}, and asked for something else"
             );
         }
-        let granted = matches!(answer, Answer::Granted { .. });
+        let granted = matches!(answer, AcquireResponse::Granted { .. });
         let caller = Caller { attempt, kind: one.kind, granted };
         let verdict = lock.settle(Some(caller), seen, &at)?;
-        if let Answer::Misfit { used } = answer {
+        if let AcquireResponse::ModeConflict { current: used } = answer {
             let silent = lock.silent.iter().any(|it| it.attempt == attempt && it.kind == *used);
             let held = lock.holders.iter().any(|held| held.kind.fits(*used));
             let held = held && !used.fits(one.kind);
@@ -177,30 +184,31 @@ impl Promises {
         demand!(!granted || waits.is_none(), "granted, while it waits for {waits:?}");
         demand!(verdict != Verdict::Must || granted, "nobody is before it, and it fits");
         demand!(verdict != Verdict::No || !granted, "granted out of its turn");
-        let Answer::Granted { fence, stored_for } = answer else {
+        let AcquireResponse::Granted { fencing_token: fence, granted_ttl: stored_for } = answer
+        else {
             return self.taken(one, answer);
         };
         demand!(*stored_for >= one.ttl, "stored for less than its ttl");
         lock.forget(attempt);
         let until = at.now + one.ttl + one.grace;
-        lock.reserved(one.kind, *fence, one.wait.map_or(1, |wait| wait.fences))?;
+        lock.reserved(one.kind, *fence, one.wait.map_or(1, |wait| wait.token_count))?;
         lock.begin(attempt, one.kind, *fence, until, false, &at)?;
         lock.settle(None, seen, &at).map(drop)
     }
 
     /// The answer where others hold the lock.
-    fn taken(&mut self, one: &Try, answer: &Answer) -> Judged {
+    fn taken(&mut self, one: &Try, answer: &AcquireResponse) -> Judged {
         let now = self.at.now;
         let lock = &mut self.locks[one.name];
         let ends = lock.holders.iter().map(|tenure| tenure.until);
         let end = match lock.holders.first().map(|tenure| tenure.kind) {
             None => return Err("free with a live waiter, and not handed over".to_owned()),
-            Some(Kind::Permits { .. }) => ends.min(),
+            Some(LockMode::Permits { .. }) => ends.min(),
             Some(_) => ends.max(),
         };
         let left = end.unwrap_or_default().since(now);
         let Some(wait) = one.wait else {
-            let Answer::Busy { holder: Some(shown) } = answer else {
+            let AcquireResponse::Busy { holder: Some(shown) } = answer else {
                 return Err("held by another, so busy".to_owned());
             };
             demand!(shown.expires_in == Some(left), "the holder has {left:?} left");
@@ -210,14 +218,14 @@ impl Promises {
         let silent = lock.silent.iter().any(|waiter| waiter.attempt == one.attempt);
         let full = lock.live.len() >= wait.max_queue as usize;
         match answer {
-            Answer::QueueFull { limit } => {
+            AcquireResponse::QueueFull { limit } => {
                 demand!(*limit == wait.max_queue, "another's limit");
                 demand!(live.is_none(), "a waiter was thrown out of its place");
                 demand!(full, "the queue has only {} live waiters", lock.live.len());
             }
-            Answer::Queued { first, look_again_in } => {
+            AcquireResponse::Queued { is_head: first, retry_after: look_again_in } => {
                 demand!(live.is_some() || silent || !full, "the queue is full");
-                demand!(*look_again_in <= wait.heartbeat, "it would be dead by then");
+                demand!(*look_again_in <= wait.heartbeat_interval, "it would be dead by then");
                 self.arrivals += 1;
                 let lock = &mut self.locks[one.name];
                 lock.queue((one.attempt, one.kind), &wait, self.arrivals, now);
@@ -235,9 +243,10 @@ impl Promises {
         Ok(())
     }
 
-    fn together(&mut self, tries: &[Try], answers: &[Answer], seen: &[Seen]) -> Judged {
+    fn together(&mut self, tries: &[Try], answers: &[AcquireResponse], seen: &[Seen]) -> Judged {
         demand!(tries.len() == answers.len(), "one answer for each ask");
-        let granted = answers.iter().filter(|answer| matches!(answer, Answer::Granted { .. }));
+        let granted =
+            answers.iter().filter(|answer| matches!(answer, AcquireResponse::Granted { .. }));
         let granted = granted.count();
         let twice = (0..NAMES).any(|name| tries.iter().filter(|one| one.name == name).count() > 1);
         if granted == tries.len() {
@@ -256,7 +265,10 @@ impl Promises {
             let one = &Try { kind, ..one.clone() };
             let first = !tries[..index].iter().any(|other| other.name == one.name);
             if let Some(used) = lock.waits(one.attempt).filter(|waits| first && *waits != kind) {
-                demand!(*answer == Answer::Misfit { used }, "it waits for {used:?}");
+                demand!(
+                    *answer == AcquireResponse::ModeConflict { current: used },
+                    "it waits for {used:?}"
+                );
                 lock.forget(one.attempt);
                 lock.settle(None, &seen[one.name], &at)?;
                 reason = true;
@@ -273,9 +285,11 @@ impl Promises {
                 || own.is_some_and(|own| own != one.kind);
             reason |= barred || held || waits || misfit;
             match answer {
-                Answer::Busy { .. } => {}
-                Answer::Cancelled => demand!(barred, "attempt {} is not barred", one.attempt),
-                Answer::Misfit { .. } => demand!(misfit, "{:?} fits", one.kind),
+                AcquireResponse::Busy { .. } => {}
+                AcquireResponse::Cancelled => {
+                    demand!(barred, "attempt {} is not barred", one.attempt)
+                }
+                AcquireResponse::ModeConflict { .. } => demand!(misfit, "{:?} fits", one.kind),
                 _ => return Err("neither granted nor refused".to_owned()),
             }
         }
@@ -286,30 +300,30 @@ impl Promises {
     fn renew(
         &mut self,
         name: usize,
-        (attempt, kind): (usize, Kind),
+        (attempt, kind): (usize, LockMode),
         ttl: Duration,
-        answer: &Renewal,
+        answer: &RenewResponse,
     ) -> Judged {
         let now = self.at.now;
         let lock = &mut self.locks[name];
         let bar = lock.bars[attempt];
         let own = lock.holders.iter_mut().find(|tenure| tenure.attempt == attempt);
         match (own, answer) {
-            (Some(tenure), Renewal::Renewed { stored_for }) => {
+            (Some(tenure), RenewResponse::Renewed { granted_ttl: stored_for }) => {
                 demand!(*stored_for >= ttl, "stored for less than its ttl");
                 tenure.until = tenure.until.max(now + ttl + GRACE);
                 tenure.claimed = false;
             }
-            (_, Renewal::Refused) => return Err("nothing was wrong with it".to_owned()),
-            (Some(_), Renewal::Gone(_)) => {
+            (_, RenewResponse::Failed) => return Err("nothing was wrong with it".to_owned()),
+            (Some(_), RenewResponse::Lost(_)) => {
                 return Err("a live tenure was not renewed".to_owned());
             }
-            (None, Renewal::Renewed { .. }) => {
+            (None, RenewResponse::Renewed { .. }) => {
                 return Err("renewed what it does not hold".to_owned());
             }
-            (None, Renewal::Gone(reason)) => {
-                let written = lock.holders.iter().any(|held| held.kind == Kind::Exclusive);
-                let taken = written || (kind == Kind::Exclusive && !lock.holders.is_empty());
+            (None, RenewResponse::Lost(reason)) => {
+                let written = lock.holders.iter().any(|held| held.kind == LockMode::Exclusive);
+                let taken = written || (kind == LockMode::Exclusive && !lock.holders.is_empty());
                 let fits = match reason {
                     LostReason::Revoked => bar.revoked > BootTime::default(),
                     // Also where the other's tenure has run out since.
@@ -330,7 +344,7 @@ impl Promises {
         name: usize,
         attempt: usize,
         tomb: Option<Duration>,
-        answer: Released,
+        answer: ReleaseResponse,
         seen: &[Seen],
     ) -> Judged {
         let at = self.at;
@@ -343,9 +357,9 @@ impl Promises {
         let live = lock.live.iter().any(|waiter| waiter.attempt == attempt);
         let silent = lock.silent.iter().any(|waiter| waiter.attempt == attempt);
         let fits = match answer {
-            Released::Released => held.is_some(),
-            Released::LeftQueue => held.is_none() && (live || silent),
-            Released::NotHeld => held.is_none() && !live,
+            ReleaseResponse::Released => held.is_some(),
+            ReleaseResponse::Dequeued => held.is_none() && (live || silent),
+            ReleaseResponse::NotHeld => held.is_none() && !live,
         };
         demand!(fits, "held {held:?}, waited {live}, and was answered {answer:?}");
         lock.forget(attempt);
@@ -356,13 +370,22 @@ impl Promises {
         lock.settle(None, &seen[name], &at).map(drop)
     }
 
-    fn evict(&mut self, name: usize, demanded: bool, answer: &Evicted, seen: &[Seen]) -> Judged {
+    fn evict(
+        &mut self,
+        name: usize,
+        demanded: bool,
+        answer: &ForceReleaseResult,
+        seen: &[Seen],
+    ) -> Judged {
         let at = self.at;
         let lock = &mut self.locks[name];
         let picked = |held: &Tenure| !demanded || held.fence == lock.last_fence;
         let (gone, kept) = lock.holders.iter().cloned().partition::<Vec<_>, _>(picked);
         match (gone.last().map(|tenure| tenure.kind), answer) {
-            (Some(kind), Evicted::Evicted { fence, profile }) => {
+            (
+                Some(kind),
+                ForceReleaseResult::Released { fencing_token: fence, client_info: profile },
+            ) => {
                 let named = gone.iter().find(|tenure| tenure.attempt == who(profile));
                 let named = named.ok_or("another's profile")?;
                 demand!(*fence == named.fence, "another fence than the holder's");
@@ -376,9 +399,11 @@ impl Promises {
                 lock.last_fence += 1;
                 lock.settle(None, &seen[name], &at).map(drop)
             }
-            (None, Evicted::NotHeld) => self.maybe_hand_over(name, seen),
-            (Some(_), Evicted::NotHeld) => Err("a held lock was not evicted".to_owned()),
-            (None, Evicted::Evicted { .. }) => Err("evicted what was not to be".to_owned()),
+            (None, ForceReleaseResult::NotHeld) => self.maybe_hand_over(name, seen),
+            (Some(_), ForceReleaseResult::NotHeld) => Err("a held lock was not evicted".to_owned()),
+            (None, ForceReleaseResult::Released { .. }) => {
+                Err("evicted what was not to be".to_owned())
+            }
         }
     }
 
@@ -389,19 +414,21 @@ impl Promises {
         name: usize,
         (from, to): (u32, u32),
         fresh: bool,
-        answer: Resized,
+        answer: ResizeResponse,
         seen: &[Seen],
     ) -> Judged {
         let (at, before) = (self.at, self.change_of(name).unwrap_or_default());
         let lock = &mut self.locks[name];
-        let Resized::Changed { version } = answer else {
+        let ResizeResponse::Changed { version } = answer else {
             lock.settle(None, &seen[name], &at)?;
-            let Resized::Unchanged { used, version } = answer else { return Ok(()) };
+            let ResizeResponse::Unchanged { current: used, version } = answer else {
+                return Ok(());
+            };
             demand!(version == before, "change {version} is not the last one, {before}");
             let now = lock.changed.as_ref().map(|changed| changed.permits);
             let held = lock.holders.first().map(|tenure| tenure.kind);
             let right = match (used, held) {
-                (Some(used), None | Some(Kind::Permits { .. })) if now.is_some() => {
+                (Some(used), None | Some(LockMode::Permits { .. })) if now.is_some() => {
                     is_of(used, now)
                 }
                 (used, held) => {
@@ -438,8 +465,8 @@ impl Promises {
 }
 
 /// Whether `kind` is a semaphore of so many.
-fn is_of(kind: Kind, permits: Option<u32>) -> bool {
-    matches!(kind, Kind::Permits { capacity, .. } if permits == Some(capacity))
+fn is_of(kind: LockMode, permits: Option<u32>) -> bool {
+    matches!(kind, LockMode::Permits { capacity, .. } if permits == Some(capacity))
 }
 
 /// The answer to an attempt that holds the lock already.
@@ -447,39 +474,45 @@ fn again(
     lock: &mut Lock,
     own: &Tenure,
     one: &Try,
-    answer: &Answer,
+    answer: &AcquireResponse,
     seen: &Seen,
-    at: &Moment,
+    at: &Timestamp,
 ) -> Judged {
     let attempt = own.attempt;
     let (asked, alone) = (one.kind, lock.holders.len() == 1);
     let changes = own.kind != asked;
     let fence = match (own.kind, asked, answer) {
-        (Kind::Shared, Kind::Exclusive, Answer::Deadlock { .. }) => {
+        (LockMode::Shared, LockMode::Exclusive, AcquireResponse::Deadlock { .. }) => {
             demand!(!alone, "the only reader may write");
             return Ok(());
         }
-        (used, _, Answer::Misfit { used: said }) => {
-            let kin = used.fits(asked) && !matches!(used, Kind::Permits { .. });
+        (used, _, AcquireResponse::ModeConflict { current: said }) => {
+            let kin = used.fits(asked) && !matches!(used, LockMode::Permits { .. });
             demand!(changes && !kin && *said == used, "holds {used:?}");
             return Ok(());
         }
-        (Kind::Shared, Kind::Exclusive, Answer::Granted { fence, .. }) => {
+        (
+            LockMode::Shared,
+            LockMode::Exclusive,
+            AcquireResponse::Granted { fencing_token: fence, .. },
+        ) => {
             demand!(alone, "a reader writes among others");
-            lock.reserved(asked, *fence, one.wait.map_or(1, |wait| wait.fences))?;
+            lock.reserved(asked, *fence, one.wait.map_or(1, |wait| wait.token_count))?;
             lock.climb(*fence, at.wall_us)?;
             *fence
         }
-        (Kind::Exclusive, Kind::Shared, Answer::Granted { fence, .. }) if *fence == own.fence => {
-            *fence
-        }
-        (_, _, Answer::Granted { fence, .. }) if !changes => {
+        (
+            LockMode::Exclusive,
+            LockMode::Shared,
+            AcquireResponse::Granted { fencing_token: fence, .. },
+        ) if *fence == own.fence => *fence,
+        (_, _, AcquireResponse::Granted { fencing_token: fence, .. }) if !changes => {
             demand!(*fence == own.fence, "one tenure, one fence: {}, now {fence}", own.fence);
             *fence
         }
         _ => return Err(format!("attempt {attempt} holds {own:?} already")),
     };
-    let Answer::Granted { stored_for, .. } = answer else { return Ok(()) };
+    let AcquireResponse::Granted { granted_ttl: stored_for, .. } = answer else { return Ok(()) };
     demand!(*stored_for >= one.ttl, "stored for less than its ttl");
     for tenure in lock.holders.iter_mut().filter(|tenure| tenure.attempt == attempt) {
         tenure.until = tenure.until.max(at.now + one.ttl + one.grace);
@@ -487,12 +520,12 @@ fn again(
         tenure.kind = asked;
         tenure.fence = fence;
     }
-    if (own.kind, asked) == (Kind::Exclusive, Kind::Shared) {
+    if (own.kind, asked) == (LockMode::Exclusive, LockMode::Shared) {
         // The writer's phase has ended: the readers that waited are granted, though writers wait.
         let waiting: Vec<usize> = lock
             .live
             .iter()
-            .filter(|waiter| waiter.kind == Kind::Shared)
+            .filter(|waiter| waiter.kind == LockMode::Shared)
             .map(|waiter| waiter.attempt)
             .collect();
         for reader in waiting {

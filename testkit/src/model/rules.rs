@@ -1,9 +1,9 @@
 //! The rules by themselves: no store, no clock, no thread.
 
-use leasehold::lock::{self, Book, HandOff};
 use leasehold::store::memory::Locks;
-use leasehold::store::{Ask, Cancel, Evict, Hold, Kind, LockView};
-use leasehold::sys::{BootTime, Moment};
+use leasehold::store::queue::rules::{self, HandOff, Transaction};
+use leasehold::store::{AcquireRequest, Cancel, ForceReleaseOptions, LeaseRef, LockInfo, LockMode};
+use leasehold::sys::{BootTime, Timestamp};
 
 use super::subject::{Outcome, Seen, Subject, ask_of, change, name_of, refused, seen, token_of};
 use super::{Op, Try};
@@ -12,14 +12,16 @@ use super::{Op, Try};
 #[derive(Debug)]
 pub struct Rules {
     locks: Locks,
-    at: Moment,
+    at: Timestamp,
     steps: usize,
 }
 
 impl Default for Rules {
     fn default() -> Self {
-        let at =
-            Moment { now: BootTime::from_nanos(1_000_000_000_000), wall_us: 1_767_225_600_000_000 };
+        let at = Timestamp {
+            now: BootTime::from_nanos(1_000_000_000_000),
+            wall_us: 1_767_225_600_000_000,
+        };
         Self { locks: Locks::default(), at, steps: 0 }
     }
 }
@@ -33,37 +35,40 @@ impl Subject for Rules {
         let mut told: Vec<HandOff> = Vec::new();
         match op {
             Op::Ask(tries, how) => {
-                let asks: Vec<Ask> = tries.iter().map(ask_of).collect();
-                match lock::acquire_many(locks, &asks, *how, channel, at, &mut told) {
+                let asks: Vec<AcquireRequest> = tries.iter().map(ask_of).collect();
+                match rules::acquire_many(locks, &asks, *how, channel, at, &mut told) {
                     Ok(answers) => Outcome::Answers(answers),
                     Err(error) => refused(&error),
                 }
             }
             Op::Renew { name, attempt, kind, ttl } => {
                 let hold = hold_of(*name, *attempt, *kind, *ttl);
-                match lock::renew_many(locks, &[hold], at) {
+                match rules::renew_many(locks, &[hold], at) {
                     Ok(answers) => Outcome::Renewal(answers[0]),
                     Err(error) => refused(&error),
                 }
             }
             Op::Release { name, attempt, tomb } => {
-                let hold = hold_of(*name, *attempt, Kind::Exclusive, std::time::Duration::ZERO);
+                let hold = hold_of(*name, *attempt, LockMode::Exclusive, std::time::Duration::ZERO);
                 let cancel = tomb.map_or(Cancel::No, Cancel::Tombstone);
-                match lock::release_many(locks, &[hold], cancel, at, &mut told) {
+                match rules::release_many(locks, &[hold], cancel, at, &mut told) {
                     Ok(answers) => Outcome::Released(answers[0]),
                     Err(error) => refused(&error),
                 }
             }
             Op::Evict { name, .. } => {
-                let why = Evict { fence, ..Evict::because("history") };
-                match lock::evict(&mut locks.rows(&name_of(*name)), &why, at, &mut told) {
+                let why = ForceReleaseOptions {
+                    fencing_token: fence,
+                    ..ForceReleaseOptions::because("history")
+                };
+                match rules::force_release(&mut locks.rows(&name_of(*name)), &why, at, &mut told) {
                     Ok(evicted) => Outcome::Evicted(evicted),
                     Err(error) => refused(&error),
                 }
             }
             Op::Resize { name, from, to, .. } => {
                 let change = change(*from, *to, fence);
-                match lock::resize(&mut locks.rows(&name_of(*name)), &change, at, &mut told) {
+                match rules::resize(&mut locks.rows(&name_of(*name)), &change, at, &mut told) {
                     Ok(resized) => Outcome::Resized(resized),
                     Err(error) => refused(&error),
                 }
@@ -84,18 +89,23 @@ impl Subject for Rules {
         let (name, now) = (name_of(name), self.at.now);
         let (tenures, queue) = self.locks.look(&name, now);
         let (holding, waiting) = (tenures.len() as u64, queue.len() as u64);
-        seen(&LockView::of(&name, now, (tenures, holding), (queue, waiting)))
+        seen(&LockInfo::of(&name, now, (tenures, holding), (queue, waiting)))
     }
 
-    fn moment(&self) -> Moment {
+    fn moment(&self) -> Timestamp {
         self.at
     }
 }
 
-pub(super) fn hold_of(name: usize, attempt: usize, kind: Kind, ttl: std::time::Duration) -> Hold {
+pub(super) fn hold_of(
+    name: usize,
+    attempt: usize,
+    kind: LockMode,
+    ttl: std::time::Duration,
+) -> LeaseRef {
     let ask = ask_of(&Try { name, attempt, kind, ttl, grace: GRACE, wait: None });
-    debug_assert_eq!(ask.token, token_of(name, attempt));
-    Hold::of(&ask)
+    debug_assert_eq!(ask.attempt_id, token_of(name, attempt));
+    LeaseRef::of(&ask)
 }
 
 /// The grace of every renewal in a history.

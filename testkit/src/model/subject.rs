@@ -3,9 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::{Answer, Ask, Evicted, Kind, LockView, Released, Renewal, Resize, Resized};
-use leasehold::sys::{Moment, Token};
-use leasehold::{Error, ErrorKind, Name, Profile};
+use leasehold::store::{
+    AcquireRequest, AcquireResponse, ForceReleaseResult, LockInfo, LockMode, ReleaseResponse,
+    RenewResponse, ResizeRequest, ResizeResponse,
+};
+use leasehold::sys::{AttemptId, Timestamp};
+use leasehold::{ClientInfo, Error, ErrorKind, Name};
 
 use super::op::NAMES;
 use super::{Op, Promises, Try};
@@ -14,15 +17,15 @@ use super::{Op, Promises, Try};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Outcome {
     /// An ask's answers.
-    Answers(Vec<Answer>),
+    Answers(Vec<AcquireResponse>),
     /// A renewal's answer.
-    Renewal(Renewal),
+    Renewal(RenewResponse),
     /// A release's answer.
-    Released(Released),
+    Released(ReleaseResponse),
     /// An eviction's answer.
-    Evicted(Evicted),
+    Evicted(ForceReleaseResult),
     /// A change's answer.
-    Resized(Resized),
+    Resized(ResizeResponse),
     /// Refused with an error.
     Refused(ErrorKind),
     /// Only time passed.
@@ -44,7 +47,7 @@ pub struct SeenHolder {
     /// The attempt.
     pub attempt: usize,
     /// How it holds the lock.
-    pub kind: Kind,
+    pub kind: LockMode,
     /// Its fence.
     pub fence: u64,
     /// What is left of it in the store.
@@ -63,7 +66,7 @@ pub trait Subject {
     fn see(&mut self, name: usize) -> Seen;
 
     /// Both clocks.
-    fn moment(&self) -> Moment;
+    fn moment(&self) -> Timestamp;
 }
 
 /// Plays `history` on `subject` under the eyes of the oracle; what was answered and seen, step by
@@ -110,59 +113,63 @@ pub fn name_of(name: usize) -> Name {
 
 /// The token of an attempt.
 #[must_use]
-pub(super) fn token_of(name: usize, attempt: usize) -> Token {
+pub(super) fn token_of(name: usize, attempt: usize) -> AttemptId {
     let mut bytes = [0x5A; 16];
     bytes[0] = u8::try_from(name).unwrap_or_default();
     bytes[1] = u8::try_from(attempt).unwrap_or_default();
-    Token::from_bytes(bytes)
+    AttemptId::from_bytes(bytes)
 }
 
 /// The ask of a try.
 #[must_use]
-pub fn ask_of(one: &Try) -> Ask {
-    Ask {
+pub fn ask_of(one: &Try) -> AcquireRequest {
+    AcquireRequest {
         name: name_of(one.name),
-        kind: one.kind,
-        token: token_of(one.name, one.attempt),
+        mode: one.kind,
+        attempt_id: token_of(one.name, one.attempt),
         ttl: one.ttl,
-        grace: one.grace,
+        lock_delay: one.grace,
         wait: one.wait,
         owner: None,
-        profile: Arc::new(Profile { pid: one.attempt as u32, ..Profile::default() }),
+        client_info: Arc::new(ClientInfo { pid: one.attempt as u32, ..ClientInfo::default() }),
     }
 }
 
 /// The attempt that a profile names.
 #[must_use]
-pub fn who(profile: &Profile) -> usize {
+pub fn who(profile: &ClientInfo) -> usize {
     profile.pid as usize
 }
 
 /// What a change asks for; one that names no change before it names a wrong one.
-pub(super) fn change(from: u32, to: u32, version: Option<u64>) -> Resize {
-    Resize { from, to, version: version.unwrap_or(1) }
+pub(super) fn change(from: u32, to: u32, version: Option<u64>) -> ResizeRequest {
+    ResizeRequest { from, to, version: version.unwrap_or(1) }
 }
 
 pub(super) fn refused(error: &Error) -> Outcome {
     Outcome::Refused(error.kind())
 }
 
-pub(super) fn seen(view: &LockView) -> Seen {
+pub(super) fn seen(view: &LockInfo) -> Seen {
     let mut holders: Vec<SeenHolder> = view
         .holder
         .iter()
         .chain(&view.others)
         .map(|holder| SeenHolder {
-            attempt: who(&holder.profile),
-            kind: holder.kind,
-            fence: holder.fence,
-            stored: holder.stored,
-            claimed: holder.claimed,
+            attempt: who(&holder.client_info),
+            kind: holder.mode,
+            fence: holder.fencing_token,
+            stored: holder.store_ttl,
+            claimed: holder.provisional,
         })
         .collect();
     holders.sort_by_key(|holder| holder.attempt);
     Seen {
         holders,
-        queue: view.queue.iter().map(|waiter| (who(&waiter.profile), waiter.alive_for)).collect(),
+        queue: view
+            .waiters
+            .iter()
+            .map(|waiter| (who(&waiter.client_info), waiter.waiter_ttl))
+            .collect(),
     }
 }

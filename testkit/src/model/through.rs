@@ -4,8 +4,8 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-use leasehold::store::{Ask, Cancel, Evict, Kind, Query};
-use leasehold::sys::Moment;
+use leasehold::store::{AcquireRequest, Cancel, ForceReleaseOptions, InspectQuery, LockMode};
+use leasehold::sys::Timestamp;
 
 use super::Op;
 use super::rules::hold_of;
@@ -15,13 +15,13 @@ use crate::contract::{Rig, Seat};
 /// A store in a rig with virtual time; requests come from both clients in turn.
 pub struct Through<'r> {
     rig: &'r dyn Rig,
-    at: Moment,
+    at: Timestamp,
     steps: usize,
 }
 
 impl<'r> Through<'r> {
     /// A fresh `rig`, whose clock reads `at`.
-    pub fn new(rig: &'r dyn Rig, at: Moment) -> Self {
+    pub fn new(rig: &'r dyn Rig, at: Timestamp) -> Self {
         Self { rig, at, steps: 0 }
     }
 
@@ -42,7 +42,7 @@ impl Subject for Through<'_> {
             self.rig.store(if self.steps.is_multiple_of(2) { Seat::First } else { Seat::Second });
         match op {
             Op::Ask(tries, how) => {
-                let asks: Vec<Ask> = tries.iter().map(ask_of).collect();
+                let asks: Vec<AcquireRequest> = tries.iter().map(ask_of).collect();
                 match self.drive(store.acquire(&asks, *how)) {
                     Ok(answers) => Outcome::Answers(answers),
                     Err(error) => refused(&error),
@@ -56,15 +56,18 @@ impl Subject for Through<'_> {
             }
             Op::Release { name, attempt, tomb } => {
                 let cancel = tomb.map_or(Cancel::No, Cancel::Tombstone);
-                let hold = hold_of(*name, *attempt, Kind::Exclusive, Duration::ZERO);
+                let hold = hold_of(*name, *attempt, LockMode::Exclusive, Duration::ZERO);
                 match self.drive(store.release(&[hold], cancel)) {
                     Ok(answers) => Outcome::Released(answers[0]),
                     Err(error) => refused(&error),
                 }
             }
             Op::Evict { name, .. } => {
-                let why = Evict { fence, ..Evict::because("history") };
-                match self.drive(store.evict(&name_of(*name), &why)) {
+                let why = ForceReleaseOptions {
+                    fencing_token: fence,
+                    ..ForceReleaseOptions::because("history")
+                };
+                match self.drive(store.force_release(&name_of(*name), &why)) {
                     Ok(evicted) => Outcome::Evicted(evicted),
                     Err(error) => refused(&error),
                 }
@@ -91,12 +94,12 @@ impl Subject for Through<'_> {
     }
 
     fn see(&mut self, name: usize) -> Seen {
-        let query = Query::Name(name_of(name));
+        let query = InspectQuery::Name(name_of(name));
         let views = self.drive(self.rig.store(Seat::First).inspect(&query));
         seen(&views.expect("the store shows its locks")[0])
     }
 
-    fn moment(&self) -> Moment {
+    fn moment(&self) -> Timestamp {
         self.at
     }
 }

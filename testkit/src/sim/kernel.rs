@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-use leasehold::sys::{BootTime, BoxFuture, Clock, Executor, Moment, Randomness, Sys};
+use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Rng, Timestamp};
 
 use super::rate::Rate;
 use crate::SeededRandom;
@@ -171,9 +171,9 @@ impl Kernel {
     }
 
     /// What the library gets of a machine.
-    pub(crate) fn sys(self: &Arc<Self>, life: Life) -> Sys {
+    pub(crate) fn sys(self: &Arc<Self>, life: Life) -> Env {
         let hands = || Hands { kernel: Arc::clone(self), life };
-        Sys::new(Arc::new(hands()), Arc::new(hands()), Arc::new(hands()))
+        Env::new(Arc::new(hands()), Arc::new(hands()), Arc::new(hands()))
     }
 
     /// Completes at true time `at`.
@@ -338,10 +338,10 @@ struct Hands {
 }
 
 impl Clock for Hands {
-    fn moment(&self) -> Moment {
+    fn timestamp(&self) -> Timestamp {
         let now = self.kernel.boot(self.life.machine);
         // Only shown to people.
-        Moment { now, wall_us: 1_767_225_600_000_000 + now.as_nanos() / 1000 }
+        Timestamp { now, wall_us: 1_767_225_600_000_000 + now.as_nanos() / 1000 }
     }
 
     fn now(&self) -> BootTime {
@@ -349,7 +349,7 @@ impl Clock for Hands {
     }
 }
 
-impl Randomness for Hands {
+impl Rng for Hands {
     fn fill(&self, bytes: &mut [u8]) {
         let mut state = self.kernel.state();
         state.machines[self.life.machine].random.fill(bytes);
@@ -359,7 +359,7 @@ impl Randomness for Hands {
         }
     }
 
-    fn token(&self, client: [u8; 4]) -> [u8; 16] {
+    fn attempt_id(&self, client: [u8; 4]) -> [u8; 16] {
         let (mut state, mut token) = (self.kernel.state(), [0; 16]);
         token[..4].copy_from_slice(&client);
         state.machines[self.life.machine].random.fill(&mut token[4..]);
@@ -375,7 +375,7 @@ impl Executor for Hands {
         self.kernel.spawn(self.life, task);
     }
 
-    fn spawn_lease(&self, task: Task) {
+    fn spawn_watchdog(&self, task: Task) {
         self.kernel.spawn(self.life, task);
     }
 

@@ -7,11 +7,11 @@ mod native {
     use std::sync::{Arc, Mutex, PoisonError, Weak};
 
     use crate::store::memory::store::Shared;
-    use crate::sys::fork::PerProcess;
+    use crate::sys::fork::ForkSafeOnce;
 
     type Stores = Mutex<HashMap<String, Weak<Shared>>>;
 
-    static STORES: PerProcess<Stores> = PerProcess::new();
+    static STORES: ForkSafeOnce<Stores> = ForkSafeOnce::new();
 
     /// The store `name` of this process. A forked child starts with none: its memory is its own.
     pub(crate) fn named(name: &str) -> Arc<Shared> {

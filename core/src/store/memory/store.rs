@@ -4,14 +4,16 @@ use std::collections::{HashMap, VecDeque};
 use std::future::ready;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::cells::CellRows;
-use super::rows::Locks;
-use crate::lock::{self, Book, Event, HandOff};
+use super::kv::MemoryKv;
+use super::table::Locks;
+use crate::store::queue::rules::{self, HandOff, Transaction};
 use crate::store::{
-    Answer, Ask, Cancel, Capabilities, Cells, Evict, Evicted, FenceSource, Grant, Hold, How, Kinds,
-    LockView, Pushed, Query, Released, Renewal, Resize, Resized, Store, Survives, TtlScope,
-    WaitsFor, Wanting,
+    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
+    FaultTolerance, ForceReleaseOptions, ForceReleaseResult, HandOffNotice, InspectQuery, KvStore,
+    LeaseRef, LockInfo, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, Store,
+    SupportedModes, TokenSource, TtlScope, WaitEdge, WaitForGraph,
 };
+use crate::sys::Timestamp;
 use crate::sys::{BoxFuture, Clock};
 use crate::{Name, Owner, Result};
 
@@ -20,13 +22,13 @@ use crate::{Name, Owner, Result};
 pub struct Shared {
     state: Mutex<State>,
     /// Cells know nothing of locks.
-    pub(super) cells: Mutex<CellRows>,
+    pub(super) kv: Mutex<MemoryKv>,
 }
 
 #[derive(Default)]
 struct State {
     locks: Locks,
-    listeners: HashMap<u64, Weak<dyn Pushed>>,
+    listeners: HashMap<u64, Weak<dyn BackendListener>>,
     last_channel: u64,
 }
 
@@ -49,15 +51,19 @@ impl MemoryStore {
         };
         let capabilities = Capabilities {
             store: "memory",
-            kinds: Kinds { exclusive: true, shared: true, permits: true },
+            modes: SupportedModes { exclusive: true, shared: true, permits: true },
             ttl: TtlScope::Lock,
-            fence: FenceSource::Clock,
+            token_source: TokenSource::Clock,
             push: true,
             queue: true,
             tombstones: true,
             atomic_multi: true,
             local_clock: true,
-            survives: Survives { holder_crash: true, store_restart: false, clock_step: true },
+            fault_tolerance: FaultTolerance {
+                holder_crash: true,
+                store_restart: false,
+                clock_step: true,
+            },
         };
         Self { clock, shared, channel, capabilities }
     }
@@ -71,9 +77,9 @@ impl MemoryStore {
     /// One step of the rules, and the telling of its grants after the mutex was let go.
     fn step<T>(
         &self,
-        rules: impl FnOnce(&mut Locks, Event, &mut Vec<HandOff>) -> Result<T>,
+        rules: impl FnOnce(&mut Locks, Timestamp, &mut Vec<HandOff>) -> Result<T>,
     ) -> Result<T> {
-        let at = self.clock.moment();
+        let at = self.clock.timestamp();
         let mut hand_offs = Vec::new();
         let mut state = self.shared.state();
         state.locks.sweep(at.now);
@@ -81,7 +87,7 @@ impl MemoryStore {
         let grants = state.deliverable(hand_offs, at)?;
         drop(state);
         for (listener, grant) in grants {
-            listener.granted(grant);
+            listener.on_grant(grant);
         }
         result
     }
@@ -93,8 +99,8 @@ impl State {
     fn deliverable(
         &mut self,
         hand_offs: Vec<HandOff>,
-        at: Event,
-    ) -> Result<Vec<(Arc<dyn Pushed>, Grant)>> {
+        at: Timestamp,
+    ) -> Result<Vec<(Arc<dyn BackendListener>, HandOffNotice)>> {
         let mut grants = Vec::with_capacity(hand_offs.len());
         let mut due = VecDeque::from(hand_offs);
         while let Some(hand_off) = due.pop_front() {
@@ -102,11 +108,11 @@ impl State {
             let Some(listener) = listener else {
                 let mut rows = self.locks.rows(&hand_off.name);
                 let mut next = Vec::new();
-                lock::release(&mut rows, &hand_off.token, Cancel::No, at, &mut next)?;
+                rules::release(&mut rows, &hand_off.attempt_id, Cancel::No, at, &mut next)?;
                 due.extend(next);
                 continue;
             };
-            grants.push((listener, Grant::of(&hand_off)));
+            grants.push((listener, HandOffNotice::of(&hand_off)));
         }
         Ok(grants)
     }
@@ -114,7 +120,7 @@ impl State {
 
 impl Shared {
     /// The clients of these channels, as far as they are there.
-    pub(super) fn listeners(&self, channels: &[u64]) -> Vec<Arc<dyn Pushed>> {
+    pub(super) fn listeners(&self, channels: &[u64]) -> Vec<Arc<dyn BackendListener>> {
         let state = self.state();
         let found = channels.iter().filter_map(|channel| state.listeners.get(channel)?.upgrade());
         found.collect()
@@ -135,32 +141,36 @@ impl Store for MemoryStore {
         &self.capabilities
     }
 
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
-        now(self.capabilities.check(asks).and_then(|()| {
+    fn acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
+        now(self.capabilities.ensure_supported(requests).and_then(|()| {
             self.step(|locks, at, hand_offs| {
-                lock::acquire_many(locks, asks, how, self.channel, at, hand_offs)
+                rules::acquire_many(locks, requests, how, self.channel, at, hand_offs)
             })
         }))
     }
 
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>> {
-        now(self.step(|locks, at, _| lock::renew_many(locks, holds, at)))
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        now(self.step(|locks, at, _| rules::renew_many(locks, holds, at)))
     }
 
     fn release<'a>(
         &'a self,
-        holds: &'a [Hold],
+        holds: &'a [LeaseRef],
         cancel: Cancel,
-    ) -> BoxFuture<'a, Result<Vec<Released>>> {
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         now(self
-            .step(|locks, at, hand_offs| lock::release_many(locks, holds, cancel, at, hand_offs)))
+            .step(|locks, at, hand_offs| rules::release_many(locks, holds, cancel, at, hand_offs)))
     }
 
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         now(self.step(|locks, at, _| {
             Ok(match what {
-                Query::Name(name) => vec![view(locks, name, at)],
-                Query::Prefix { prefix, after, limit } => locks
+                InspectQuery::Name(name) => vec![view(locks, name, at)],
+                InspectQuery::Prefix { prefix, after, limit } => locks
                     .names(prefix, after.as_ref(), at.now)
                     .take(*limit as usize)
                     .map(|name| view(locks, name, at))
@@ -169,28 +179,37 @@ impl Store for MemoryStore {
         }))
     }
 
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
-        now(self
-            .step(|locks, at, hand_offs| lock::evict(&mut locks.rows(name), why, at, hand_offs)))
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        reason: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
+        now(self.step(|locks, at, hand_offs| {
+            rules::force_release(&mut locks.rows(name), reason, at, hand_offs)
+        }))
     }
 
-    fn resize<'a>(&'a self, name: &'a Name, change: &'a Resize) -> BoxFuture<'a, Result<Resized>> {
-        now(self.capabilities.check_resize(name, change).and_then(|()| {
+    fn resize<'a>(
+        &'a self,
+        name: &'a Name,
+        change: &'a ResizeRequest,
+    ) -> BoxFuture<'a, Result<ResizeResponse>> {
+        now(self.capabilities.ensure_resizable(name, change).and_then(|()| {
             self.step(|locks, at, hand_offs| {
-                lock::resize(&mut locks.rows(name), change, at, hand_offs)
+                rules::resize(&mut locks.rows(name), change, at, hand_offs)
             })
         }))
     }
 
-    fn waits_for(&self) -> Option<&dyn WaitsFor> {
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
         Some(self)
     }
 
-    fn cells(&self) -> Option<&dyn Cells> {
+    fn kv(&self) -> Option<&dyn KvStore> {
         Some(self)
     }
 
-    fn subscribe(&self, to: Weak<dyn Pushed>) {
+    fn subscribe(&self, to: Weak<dyn BackendListener>) {
         self.shared.state().listeners.insert(self.channel, to);
     }
 
@@ -199,8 +218,8 @@ impl Store for MemoryStore {
     }
 }
 
-impl WaitsFor for MemoryStore {
-    fn wants(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<Wanting>>> {
+impl WaitForGraph for MemoryStore {
+    fn edges(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<WaitEdge>>> {
         now(self.step(|locks, at, _| Ok(locks.wants(owner, at.now))))
     }
 }
@@ -211,8 +230,8 @@ impl Drop for MemoryStore {
     }
 }
 
-fn view(locks: &Locks, name: &Name, at: Event) -> LockView {
-    let (tenures, queue) = locks.look(name, at.now);
-    let (holding, waiting) = (tenures.len() as u64, queue.len() as u64);
-    LockView::of(name, at.now, (tenures, holding), (queue, waiting))
+fn view(locks: &Locks, name: &Name, at: Timestamp) -> LockInfo {
+    let (leases, queue) = locks.look(name, at.now);
+    let (holding, waiting) = (leases.len() as u64, queue.len() as u64);
+    LockInfo::of(name, at.now, (leases, holding), (queue, waiting))
 }

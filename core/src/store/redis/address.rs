@@ -8,7 +8,7 @@ use percent_encoding::percent_decode_str;
 use url::Url;
 
 use super::{Dialect, Settings};
-use crate::name::shown;
+use crate::name::quote_truncated;
 use crate::url::redacted;
 use crate::{Error, Result};
 
@@ -52,18 +52,20 @@ impl RedisUrl {
             None => String::new(),
         };
         if host.is_empty() {
-            return Err(Error::invalid("the Redis URL has no host"));
+            return Err(Error::invalid_input("the Redis URL has no host"));
         }
         let decoded = |what: &str, text: &str| {
             let text = percent_decode_str(text).decode_utf8();
             text.map(|text| text.into_owned()).map_err(|_| {
-                Error::invalid(format!("the {what} in the Redis URL is not UTF-8 when decoded"))
+                Error::invalid_input(format!(
+                    "the {what} in the Redis URL is not UTF-8 when decoded"
+                ))
             })
         };
         let username = decoded("user", url.username())?;
         let password = url.password().map(|text| decoded("password", text)).transpose()?;
         if password.is_none() && !username.is_empty() {
-            return Err(Error::invalid(
+            return Err(Error::invalid_input(
                 "the Redis URL has a user without a password: write redis://:password@host for a \
                  password alone",
             ));
@@ -82,13 +84,15 @@ impl RedisUrl {
             ca: None,
         };
         if url.fragment().is_some() {
-            return Err(Error::invalid("a Redis URL has no part after a '#'"));
+            return Err(Error::invalid_input("a Redis URL has no part after a '#'"));
         }
         for (key, value) in url.query_pairs() {
             match &*key {
                 "prefix" if value.len() <= 256 => this.prefix = value.into_owned(),
                 "prefix" => {
-                    return Err(Error::invalid("the prefix in the Redis URL is over 256 bytes"));
+                    return Err(Error::invalid_input(
+                        "the prefix in the Redis URL is over 256 bytes",
+                    ));
                 }
                 "dialect" => this.dialect = Dialect::named(&value)?,
                 "dual" => this.dual = Some(Dialect::named(&value)?),
@@ -96,18 +100,20 @@ impl RedisUrl {
                     this.lua = match &*value {
                         "yes" => true,
                         "no" => false,
-                        _ => return Err(Error::invalid("lua in the Redis URL: yes or no")),
+                        _ => return Err(Error::invalid_input("lua in the Redis URL: yes or no")),
                     }
                 }
                 "ca" if this.tls && !value.is_empty() => this.ca = Some(value.into_owned()),
                 "ca" => {
-                    return Err(Error::invalid("ca in the Redis URL: a file, and only for rediss"));
+                    return Err(Error::invalid_input(
+                        "ca in the Redis URL: a file, and only for rediss",
+                    ));
                 }
                 _ => {
-                    return Err(Error::invalid(format!(
+                    return Err(Error::invalid_input(format!(
                         "unknown parameter {} in the Redis URL: there are prefix, dialect, dual, \
                          lua and ca",
-                        shown(&redacted(&key))
+                        quote_truncated(&redacted(&key))
                     )));
                 }
             }
@@ -116,7 +122,7 @@ impl RedisUrl {
             this.dialect.check_second(&this.prefix, second)?;
         }
         if !this.lua && (this.dialect != Dialect::Plain || this.dual.is_some()) {
-            return Err(Error::invalid(
+            return Err(Error::invalid_input(
                 "the Redis URL has lua=no, and a dialect or dual, which needs scripts",
             ));
         }
@@ -144,11 +150,11 @@ fn database(path: &str) -> Result<u32> {
     match path.strip_prefix('/').unwrap_or(path) {
         "" => Ok(0),
         digits => digits.parse().map_err(|cause| {
-            Error::invalid(format!(
+            Error::invalid_input(format!(
                 "the database in the Redis URL is {}: a number is needed",
-                shown(&redacted(digits))
+                quote_truncated(&redacted(digits))
             ))
-            .caused_by(cause)
+            .with_source(cause)
         }),
     }
 }

@@ -15,54 +15,61 @@ use super::resp::Value;
 use super::script::Call;
 use super::store::RedisStore;
 use super::words::{KEEP, hex_bytes, kept_ms, millis, odd, profile_text};
-use crate::store::{Answer, Ask, Hold, Kind, Released};
+use crate::store::{AcquireRequest, AcquireResponse, LeaseRef, LockMode, ReleaseResponse};
 use crate::{Name, Result};
 
 impl RedisStore {
     /// Takes all of `asks`; none where the script for any asks is to decide.
-    pub(super) async fn acquire_alike(&self, asks: &[Ask]) -> Result<Option<Vec<Answer>>> {
+    pub(super) async fn acquire_alike(
+        &self,
+        asks: &[AcquireRequest],
+    ) -> Result<Option<Vec<AcquireResponse>>> {
         let (Some(script), [first, rest @ ..]) = (&self.scripts.acquire_all, asks) else {
             return Ok(None);
         };
-        let alike = |ask: &Ask| {
-            let of_profile = Arc::ptr_eq(&ask.profile, &first.profile);
-            ask.kind == Kind::Exclusive
+        let alike = |ask: &AcquireRequest| {
+            let of_profile = Arc::ptr_eq(&ask.client_info, &first.client_info);
+            ask.mode == LockMode::Exclusive
                 && ask.owner.is_none()
-                && (ask.ttl, ask.grace) == (first.ttl, first.grace)
-                && (of_profile || ask.profile == first.profile)
+                && (ask.ttl, ask.lock_delay) == (first.ttl, first.lock_delay)
+                && (of_profile || ask.client_info == first.client_info)
         };
         if rest.is_empty() || !asks.iter().all(alike) || !differ(asks.iter().map(|ask| &ask.name)) {
             return Ok(None);
         }
-        let span = kept_ms(first.ttl, first.grace);
+        let span = kept_ms(first.ttl, first.lock_delay);
         let mut call = self.about_two(asks.iter().map(|ask| &ask.name), asks.len(), Second::State);
         let mut digits = Digits::default();
         call.number(span - 1).number(span.saturating_add(KEEP)).text(digits.padded(span - 1, 13));
-        let (grace, profile) = (digits.of(millis(first.grace)), profile_text(first));
-        call.joined(&[b" ", grace, b" 0 ", profile.as_bytes()]);
+        let (lock_delay, client_info) = (digits.of(millis(first.lock_delay)), profile_text(first));
+        call.joined(&[b" ", lock_delay, b" 0 ", client_info.as_bytes()]);
         for ask in asks {
-            call.text(&hex_bytes(&ask.token));
+            call.text(&hex_bytes(&ask.attempt_id));
         }
         let value = self.call(&self.requests, script, &call, &mut false).await?;
         if value == Value::Nil {
             return Ok(None);
         }
-        let fence = value.text().and_then(|it| std::str::from_utf8(it).ok()?.parse().ok());
-        let Some(fence) = fence else { return Err(odd("the script", &value)) };
-        let granted = |ask: &Ask| Answer::Granted { fence, stored_for: ask.ttl + ask.grace };
+        let fencing_token = value.text().and_then(|it| std::str::from_utf8(it).ok()?.parse().ok());
+        let Some(fencing_token) = fencing_token else { return Err(odd("the script", &value)) };
+        let granted = |ask: &AcquireRequest| AcquireResponse::Granted {
+            fencing_token,
+            granted_ttl: ask.ttl + ask.lock_delay,
+        };
         Ok(Some(asks.iter().map(granted).collect()))
     }
 
     /// Prolongs those of `holds` that are held alone on the terms of the first, and nothing else has to be
     /// said of. Answers the places of the others, for which the script for any holds is to decide.
-    pub(super) async fn renew_alike(&self, holds: &[Hold]) -> Result<Vec<usize>> {
+    pub(super) async fn renew_alike(&self, holds: &[LeaseRef]) -> Result<Vec<usize>> {
         let all = 0..holds.len();
         let (Some(script), [first, _, ..]) = (&self.scripts.renew_all, holds) else {
             return Ok(all.collect());
         };
         let alike = |at: &usize| {
             let hold = &holds[*at];
-            hold.kind == Kind::Exclusive && (hold.ttl, hold.grace) == (first.ttl, first.grace)
+            hold.mode == LockMode::Exclusive
+                && (hold.ttl, hold.lock_delay) == (first.ttl, first.lock_delay)
         };
         let (alike, mut others): (Vec<_>, Vec<_>) = all.partition(alike);
         if alike.is_empty() {
@@ -70,9 +77,9 @@ impl RedisStore {
         }
         let names = alike.iter().map(|at| &holds[*at].name);
         let mut call = self.about_two(names, alike.len(), Second::State);
-        call.number(millis(first.ttl + first.grace)).number(millis(first.grace));
+        call.number(millis(first.ttl + first.lock_delay)).number(millis(first.lock_delay));
         for at in &alike {
-            call.text(&hex_bytes(&holds[*at].token));
+            call.text(&hex_bytes(&holds[*at].attempt_id));
         }
         let value = self.call(&self.renewals, script, &call, &mut true).await?;
         let place =
@@ -86,13 +93,13 @@ impl RedisStore {
     /// Gives all of `holds` back; none where the script for any holds is to decide.
     pub(super) async fn release_alike(
         &self,
-        holds: &[Hold],
+        holds: &[LeaseRef],
         again: &mut bool,
-    ) -> Result<Option<Vec<Released>>> {
+    ) -> Result<Option<Vec<ReleaseResponse>>> {
         let Some(script) = self.scripts.release_all.as_ref().filter(|_| holds.len() > 1) else {
             return Ok(None);
         };
-        if holds.iter().any(|hold| hold.kind != Kind::Exclusive)
+        if holds.iter().any(|hold| hold.mode != LockMode::Exclusive)
             || !differ(holds.iter().map(|hold| &hold.name))
         {
             return Ok(None);
@@ -100,10 +107,10 @@ impl RedisStore {
         let names = holds.iter().map(|hold| &hold.name);
         let mut call = self.about_two(names, holds.len(), Second::Queue);
         for hold in holds {
-            call.text(&hex_bytes(&hold.token));
+            call.text(&hex_bytes(&hold.attempt_id));
         }
         match self.call(&self.requests, script, &call, again).await? {
-            Value::Int(1) => Ok(Some(vec![Released::Released; holds.len()])),
+            Value::Int(1) => Ok(Some(vec![ReleaseResponse::Released; holds.len()])),
             Value::Nil => Ok(None),
             other => Err(odd("the script", &other)),
         }

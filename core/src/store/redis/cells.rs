@@ -8,7 +8,7 @@ use super::resp::Value;
 use super::script::Call;
 use super::store::RedisStore;
 use super::words::{millis, odd, span};
-use crate::store::{Cell, Cells, Watched};
+use crate::store::{KvEntry, KvStore, WatchResponse};
 use crate::sys::BoxFuture;
 use crate::{Name, Result};
 
@@ -18,14 +18,14 @@ impl RedisStore {
     }
 
     /// The answer of lua/cell_watch.lua.
-    async fn look(&self, call: &Call) -> Result<(bool, Option<Cell>)> {
+    async fn look(&self, call: &Call) -> Result<(bool, Option<KvEntry>)> {
         let value = self.call(&self.requests, &self.scripts.cell_watch, call, &mut true).await?;
         seen(&value).ok_or_else(|| odd("the look at a cell", &value))
     }
 }
 
-impl Cells for RedisStore {
-    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<Cell>>> {
+impl KvStore for RedisStore {
+    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         let call = self.about_cell(name);
         Box::pin(async move { Ok(self.look(&call).await?.1) })
     }
@@ -36,9 +36,9 @@ impl Cells for RedisStore {
         version: u64,
         value: &'a [u8],
         keep: Option<Duration>,
-    ) -> BoxFuture<'a, Result<(bool, Option<Cell>)>> {
+    ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
         Box::pin(async move {
-            Cell::check(name, value)?;
+            KvEntry::check(name, value)?;
             let mut call = self.about_cell(name);
             call.number(version);
             match keep {
@@ -53,7 +53,7 @@ impl Cells for RedisStore {
             let found = match answer.list() {
                 Some([Value::Int(1), version]) => (|| {
                     let version = u64::try_from(version.int()?).ok()?;
-                    let cell = Cell { value: value.to_vec(), version, left: keep };
+                    let cell = KvEntry { value: value.to_vec(), version, remaining_ttl: keep };
                     Some((true, (keep != Some(Duration::ZERO)).then_some(cell)))
                 })(),
                 _ => seen(&answer),
@@ -66,23 +66,23 @@ impl Cells for RedisStore {
         &'a self,
         name: &'a Name,
         version: u64,
-        alive_for: Duration,
-    ) -> BoxFuture<'a, Result<Watched>> {
+        waiter_ttl: Duration,
+    ) -> BoxFuture<'a, Result<WatchResponse>> {
         let mut call = self.about_cell(name);
-        call.number(version).text(self.whole.as_bytes()).number(millis(alive_for));
+        call.number(version).text(self.whole.as_bytes()).number(millis(waiter_ttl));
         Box::pin(async move {
             let (changed, cell) = self.look(&call).await?;
             if changed {
-                return Ok(Watched::Changed(cell));
+                return Ok(WatchResponse::Changed(cell));
             }
-            self.requests.expect_push(alive_for);
-            Ok(Watched::Same { left: cell.and_then(|cell| cell.left) })
+            self.requests.expect_push(waiter_ttl);
+            Ok(WatchResponse::Unchanged { remaining_ttl: cell.and_then(|cell| cell.remaining_ttl) })
         })
     }
 }
 
 /// "first, version, left, value".
-fn seen(value: &Value) -> Option<(bool, Option<Cell>)> {
+fn seen(value: &Value) -> Option<(bool, Option<KvEntry>)> {
     let [first, version, left, value] = value.list()? else { return None };
     let first = first.int()? == 1;
     let version = u64::try_from(version.int()?).ok()?;
@@ -90,5 +90,5 @@ fn seen(value: &Value) -> Option<(bool, Option<Cell>)> {
         return Some((first, None));
     }
     let (value, left) = (value.text()?.to_vec(), span(left.int()?));
-    Some((first, Some(Cell { value, version, left })))
+    Some((first, Some(KvEntry { value, version, remaining_ttl: left })))
 }

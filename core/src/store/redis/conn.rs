@@ -17,12 +17,12 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
 use super::gather::{Asker, Gather, hand_out};
-use super::link::{Link, Purpose};
+use super::link::{ConnectionRole, Link};
 use super::reader::{Near, Reading};
 use super::resp::{self, Value};
 use super::script::{Call, Script};
 use crate::runtime::unless;
-use crate::sys::{BootTime, MaybeSend, MaybeSync, Sys};
+use crate::sys::{BootTime, Env, MaybeSend, MaybeSync};
 use crate::{Error, ErrorKind, Result};
 
 /// A server that has been silent for this long while an answer is due is taken for unreachable: the
@@ -53,7 +53,7 @@ pub(super) trait Ear: MaybeSend + MaybeSync {
 /// One connection.
 pub(super) struct Conn {
     pub(super) link: Arc<dyn Link>,
-    pub(super) sys: Sys,
+    pub(super) env: Env,
     pipe: Mutex<Pipe>,
     inbound: Mutex<Vec<u8>>,
     ear: Option<Arc<dyn Ear>>,
@@ -103,7 +103,7 @@ impl Pipe {
 #[derive(Clone)]
 pub(super) struct End {
     kind: ErrorKind,
-    why: String,
+    reason: String,
 }
 
 pub(super) struct Due {
@@ -127,17 +127,17 @@ enum Event {
 impl Conn {
     pub(super) fn new(
         link: Arc<dyn Link>,
-        purpose: Purpose,
-        sys: Sys,
+        purpose: ConnectionRole,
+        env: Env,
         ear: Option<Arc<dyn Ear>>,
     ) -> Self {
         let (pipe, inbound, nudge) = (Mutex::default(), Mutex::default(), Notify::new());
         let silence = match purpose {
-            Purpose::Requests => SILENCE,
-            Purpose::Renewal => RENEWAL_SILENCE,
+            ConnectionRole::Requests => SILENCE,
+            ConnectionRole::Renewal => RENEWAL_SILENCE,
         };
-        let since = sys.now();
-        Self { link, sys, pipe, inbound, ear, silence, since, nudge, near: Near::default() }
+        let since = env.now();
+        Self { link, env, pipe, inbound, ear, silence, since, nudge, near: Near::default() }
     }
 
     /// Whether it can still be used.
@@ -148,7 +148,7 @@ impl Conn {
     /// Whether the next request may wait for an answer that never comes.
     pub(super) fn is_forgotten(&self) -> bool {
         let pipe = self.pipe();
-        pipe.due.is_empty() && self.sys.now().since(pipe.heard_at) > FORGOTTEN
+        pipe.due.is_empty() && self.env.now().since(pipe.heard_at) > FORGOTTEN
     }
 
     /// Sends `bytes`, which are one request, and awaits its reply. Dropping the future leaves it
@@ -163,11 +163,11 @@ impl Conn {
     /// The same; with those that were `gathered` before it, in one system call.
     fn send(self: &Arc<Self>, bytes: &[u8], gathered: bool) -> Reply {
         let (reply, answer) = oneshot::channel();
-        let sent = self.sys.now();
+        let sent = self.env.now();
         {
             let mut pipe = self.pipe();
-            if let Some(why) = &pipe.dead {
-                let _ = reply.send(Err(lost(why)));
+            if let Some(reason) = &pipe.dead {
+                let _ = reply.send(Err(lost(reason)));
             } else {
                 if gathered {
                     pipe.send_gathered(sent);
@@ -199,8 +199,8 @@ impl Conn {
         let (asker, answer) = oneshot::channel();
         {
             let mut pipe = self.pipe();
-            if let Some(why) = &pipe.dead {
-                let _ = asker.send(Err(lost(why)));
+            if let Some(reason) = &pipe.dead {
+                let _ = asker.send(Err(lost(reason)));
             } else if pipe.gather.full(pipe.reading.alone())
                 || call.patient && pipe.reading.driven()
             {
@@ -216,7 +216,7 @@ impl Conn {
                 }
             } else {
                 pipe.gather.sent();
-                pipe.due.push_back(Due { sent: self.sys.now(), to: To::Call(vec![asker]) });
+                pipe.due.push_back(Due { sent: self.env.now(), to: To::Call(vec![asker]) });
                 pipe.out.extend_from_slice(&script.by_sha(call));
                 if !pipe.writing {
                     self.write(pipe);
@@ -229,7 +229,7 @@ impl Conn {
     /// Sends the calls that waited for an answer, or for the others of a burst.
     pub(super) fn send_gathered(&self) {
         let mut pipe = self.pipe();
-        pipe.send_gathered(self.sys.now());
+        pipe.send_gathered(self.env.now());
         if !pipe.out.is_empty() && !pipe.writing {
             self.write(pipe);
         }
@@ -257,17 +257,17 @@ impl Conn {
     }
 
     /// Gives the connection up.
-    pub(super) fn fail(&self, why: &str) {
-        self.end(End::new(why));
+    pub(super) fn fail(&self, reason: &str) {
+        self.end(End::new(reason));
     }
 
-    pub(super) fn end(&self, why: End) {
+    pub(super) fn end(&self, reason: End) {
         let (due, waiting) = {
             let mut pipe = self.pipe();
             if pipe.dead.is_some() {
                 return;
             }
-            pipe.dead = Some(why.clone());
+            pipe.dead = Some(reason.clone());
             pipe.reading.ended();
             (std::mem::take(&mut pipe.due), pipe.gather.give_up())
         };
@@ -278,7 +278,7 @@ impl Conn {
             To::Call(askers) => askers,
         });
         for asker in askers.chain(waiting) {
-            let _ = asker.send(Err(lost(&why)));
+            let _ = asker.send(Err(lost(&reason)));
         }
     }
 
@@ -294,8 +294,8 @@ impl Conn {
             let mut nudged = pin!(self.nudge.notified());
             let driving = {
                 let pipe = self.pipe();
-                if let Some(why) = &pipe.dead {
-                    return why.why.clone();
+                if let Some(reason) = &pipe.dead {
+                    return reason.reason.clone();
                 }
                 let driving = pipe.reading.driven() || self.link.is_behind();
                 if !pipe.out.is_empty() && !pipe.writing {
@@ -321,8 +321,8 @@ impl Conn {
                 Ok(()) => self.pump(),
                 Err(cause) => Err(End::of(&cause)),
             };
-            if let Err(why) = more {
-                self.end(why);
+            if let Err(reason) = more {
+                self.end(reason);
             }
         }
     }
@@ -360,7 +360,7 @@ impl Conn {
             Err(cause) if cause.kind() == io::ErrorKind::WouldBlock => return Ok(()),
             Err(cause) => return Err(End::of(&cause)),
         }
-        let now = self.sys.now();
+        let now = self.env.now();
         let mut at = 0;
         let mut pipe = self.pipe();
         pipe.heard_at = now;
@@ -397,7 +397,7 @@ impl Conn {
 
     /// A reply is late, or its waiter went away without it: is the server there at all?
     pub(super) fn give_up_if_silent(&self) {
-        let now = self.sys.now();
+        let now = self.env.now();
         let silent = {
             let pipe = self.pipe();
             let silence = self.silence.max(3 * pipe.trip.unwrap_or_default());
@@ -446,8 +446,8 @@ impl Drop for Reply {
 }
 
 impl End {
-    fn new(why: &str) -> Self {
-        Self { kind: ErrorKind::StoreUnavailable, why: why.to_owned() }
+    fn new(reason: &str) -> Self {
+        Self { kind: ErrorKind::StoreUnavailable, reason: reason.to_owned() }
     }
 
     fn of(cause: &io::Error) -> Self {
@@ -456,7 +456,7 @@ impl End {
             io::ErrorKind::PermissionDenied => ErrorKind::StoreFailed,
             _ => ErrorKind::StoreUnavailable,
         };
-        Self { kind, why: cause.to_string() }
+        Self { kind, reason: cause.to_string() }
     }
 }
 
@@ -465,5 +465,5 @@ fn lost(end: &End) -> Error {
         ErrorKind::StoreFailed => "the Redis server is not trusted",
         _ => "the connection to Redis was lost",
     };
-    Error::new(end.kind, format!("{what}: {}", end.why))
+    Error::new(end.kind, format!("{what}: {}", end.reason))
 }

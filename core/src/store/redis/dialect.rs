@@ -57,8 +57,10 @@ impl Dialect {
         let found = Self::ALL.into_iter().find(|dialect| dialect.name() == name);
         found.ok_or_else(|| {
             let all = Self::ALL.map(Self::name).join(", ");
-            let name = crate::name::shown(&crate::url::redacted(name));
-            Error::invalid(format!("unknown dialect {name} in the Redis URL: there are {all}"))
+            let name = crate::name::quote_truncated(&crate::url::redacted(name));
+            Error::invalid_input(format!(
+                "unknown dialect {name} in the Redis URL: there are {all}"
+            ))
         })
     }
 
@@ -93,7 +95,7 @@ impl Dialect {
         if format!("{}{prefix}", self.prefix()) != second.prefix() {
             return Ok(());
         }
-        Err(Error::invalid(format!(
+        Err(Error::invalid_input(format!(
             "dialect={self} and dual={second} in the Redis URL lock the same key: give the new one \
              a prefix that no name of the old one begins with, such as prefix=leasehold:",
         )))

@@ -31,7 +31,7 @@ pub(super) type Asker = oneshot::Sender<Result<Value>>;
 /// Calls that wait to be sent.
 #[derive(Default)]
 pub(super) struct Gather {
-    under_way: usize,
+    in_flight: usize,
     waiting: VecDeque<Bundle>,
     /// How many of the next have all their keys.
     whole: u32,
@@ -50,12 +50,12 @@ impl Gather {
     /// can; beside another under way, a task's waits until all that can run have made theirs.
     pub(super) fn full(&self, alone: bool) -> bool {
         let most = if alone { UNDER_WAY } else { 1 };
-        self.under_way >= most || !self.waiting.is_empty()
+        self.in_flight >= most || !self.waiting.is_empty()
     }
 
     /// Whether those that wait may go now.
     pub(super) fn may_go(&self) -> bool {
-        self.under_way < UNDER_WAY
+        self.in_flight < UNDER_WAY
     }
 
     /// Whether those that wait may go now and are many.
@@ -65,12 +65,12 @@ impl Gather {
 
     /// Notes a call that is sent by itself.
     pub(super) fn sent(&mut self) {
-        self.under_way += 1;
+        self.in_flight += 1;
     }
 
     /// Notes that a call was answered.
     pub(super) fn answered(&mut self, value: &Value) {
-        self.under_way -= 1;
+        self.in_flight -= 1;
         if *value == Value::Nil || value.list().is_some_and(|each| each.contains(&Value::Nil)) {
             self.whole = WHOLE;
         }
@@ -110,7 +110,7 @@ impl Gather {
                 askers.retain(|_| here.next() == Some(true));
             }
             if !askers.is_empty() {
-                self.under_way += 1;
+                self.in_flight += 1;
                 let lean = match self.whole {
                     0 => script.by_sha_with_two(&call, askers.len()),
                     _ => None,
@@ -178,7 +178,7 @@ mod tests {
             let words = words.iter().map(|word| String::from_utf8_lossy(word).trim().to_owned());
             sent.push(format!("{}: {}", askers.len(), words.collect::<Vec<_>>().join(" ").trim()));
         }
-        assert_eq!(gather.under_way, sent.len());
+        assert_eq!(gather.in_flight, sent.len());
         sent
     }
 

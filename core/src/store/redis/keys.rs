@@ -21,7 +21,7 @@ const INTERNAL_PREFIX: &[u8] = b"leasehold:{";
 pub(super) fn check_not_internal(prefix: &[u8], name: &Name) -> Result<()> {
     let key = prefix.iter().chain(name.as_str().as_bytes());
     if key.take(INTERNAL_PREFIX.len()).eq(INTERNAL_PREFIX) {
-        return Err(Error::invalid(format!(
+        return Err(Error::invalid_input(format!(
             "the Redis key of lock {name} would start with \"leasehold:{{\", which is reserved for \
              internal keys; choose another name or prefix"
         )));

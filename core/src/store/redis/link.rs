@@ -48,7 +48,7 @@ pub trait Link: MaybeSend + MaybeSync {
 
 /// Which of a store's connections a link is.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum Purpose {
+pub enum ConnectionRole {
     /// Acquire, release, and what the server pushes.
     Requests,
     /// Renewal alone: no other traffic may delay it.
@@ -58,5 +58,5 @@ pub enum Purpose {
 /// Makes links.
 pub trait Dial: MaybeSend + MaybeSync {
     /// Opens a link. Called on the runtime that will drive it.
-    fn dial(&self, purpose: Purpose) -> BoxFuture<'_, Result<Arc<dyn Link>>>;
+    fn dial(&self, purpose: ConnectionRole) -> BoxFuture<'_, Result<Arc<dyn Link>>>;
 }

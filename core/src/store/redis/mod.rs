@@ -31,7 +31,7 @@ mod words;
 pub use address::RedisUrl;
 pub use dialect::Dialect;
 pub use keys::Keys;
-pub use link::{Dial, Link, Purpose};
+pub use link::{ConnectionRole, Dial, Link};
 pub use nolua::NoLuaStore;
 pub use store::{RedisStore, Settings};
 #[cfg(feature = "redis")]

@@ -15,17 +15,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use super::keys::check_not_internal;
-use super::link::{Dial, Purpose};
+use super::link::{ConnectionRole, Dial};
 use super::resp::{self, Value};
 use super::session::{Listener, Session, refused};
 use super::store::Settings;
 use super::words::{foreign_key, hex_bytes, is_demoted, millis, not_renewed, odd, span};
 use crate::store::{
-    Answer, Ask, Cancel, Capabilities, Evict, Evicted, FenceSource, Hold, HolderView, Holding, How,
-    Kind, Kinds, LockView, Pushed, Query, Released, Renewal, Store, Survives, TtlScope,
+    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
+    CurrentHolder, FaultTolerance, ForceReleaseOptions, ForceReleaseResult, HolderInfo,
+    InspectQuery, LeaseRef, LockInfo, LockMode, ReleaseResponse, RenewResponse, Store,
+    SupportedModes, TokenSource, TtlScope,
 };
-use crate::sys::{BootTime, BoxFuture, Sys, Token};
-use crate::{Error, ErrorKind, LostReason, Name, Profile, Result};
+use crate::sys::{AttemptId, BootTime, BoxFuture, Env};
+use crate::{ClientInfo, Error, ErrorKind, LostReason, Name, Result};
 
 /// How soon a waiter looks again the first time; twice as late each time after.
 const FIRST_LOOK: Duration = Duration::from_millis(25);
@@ -37,7 +39,7 @@ const OVER: Duration = Duration::from_secs(60);
 /// One client's access to the locks of one server without scripts. Nothing is opened before the first
 /// request.
 pub struct NoLuaStore {
-    sys: Sys,
+    env: Env,
     prefix: String,
     shown: String,
     requests: Session,
@@ -46,7 +48,7 @@ pub struct NoLuaStore {
     /// How this server deletes a key that has a value; none until it was asked.
     delete: Mutex<Option<Delete>>,
     /// How often each waiter has looked, and when the last time.
-    looks: Mutex<HashMap<Token, (u32, BootTime)>>,
+    looks: Mutex<HashMap<AttemptId, (u32, BootTime)>>,
 }
 
 /// How a key is deleted that has a value.
@@ -94,31 +96,35 @@ fn kept(span: Duration) -> u64 {
 impl NoLuaStore {
     /// Access through `dial`.
     #[must_use]
-    pub fn new(dial: Arc<dyn Dial>, sys: &Sys, settings: Settings) -> Self {
+    pub fn new(dial: Arc<dyn Dial>, env: &Env, settings: Settings) -> Self {
         let (prefix, shown) = (settings.prefix.clone(), settings.shown.clone());
         let settings = Arc::new(settings);
         let session = |purpose, beside| {
             let (dial, settings) = (Arc::clone(&dial), Arc::clone(&settings));
-            Session::new(dial, purpose, sys.clone(), settings, Vec::new(), Arc::new(Deaf), beside)
+            Session::new(dial, purpose, env.clone(), settings, Vec::new(), Arc::new(Deaf), beside)
         };
-        let renewals = session(Purpose::Renewal, None);
+        let renewals = session(ConnectionRole::Renewal, None);
         let capabilities = Capabilities {
             store: "redis-without-lua",
-            kinds: Kinds { exclusive: true, shared: false, permits: false },
+            modes: SupportedModes { exclusive: true, shared: false, permits: false },
             ttl: TtlScope::Lock,
-            fence: FenceSource::None,
+            token_source: TokenSource::None,
             push: false,
             queue: false,
             tombstones: false,
             atomic_multi: false,
             local_clock: false,
-            survives: Survives { holder_crash: true, store_restart: false, clock_step: false },
+            fault_tolerance: FaultTolerance {
+                holder_crash: true,
+                store_restart: false,
+                clock_step: false,
+            },
         };
         Self {
-            sys: sys.clone(),
+            env: env.clone(),
             prefix,
             shown,
-            requests: session(Purpose::Requests, Some(renewals.clone())),
+            requests: session(ConnectionRole::Requests, Some(renewals.clone())),
             renewals,
             capabilities,
             delete: Mutex::default(),
@@ -171,7 +177,7 @@ impl NoLuaStore {
         if let Some(known) = known {
             return Ok(known);
         }
-        let (key, nobody) = (self.key(name), hex_bytes(&self.sys.token()));
+        let (key, nobody) = (self.key(name), hex_bytes(&self.env.attempt_id()));
         let mut commands = vec![prolong(&key, &nobody, 1000)];
         commands.extend(Delete::ALL.map(|delete| delete.command(&key, &nobody)));
         let answers = self.send_again(&self.requests, commands).await?;
@@ -205,13 +211,13 @@ impl NoLuaStore {
         }
     }
 
-    async fn acquire_all(&self, asks: &[Ask]) -> Result<Vec<Answer>> {
+    async fn acquire_all(&self, asks: &[AcquireRequest]) -> Result<Vec<AcquireResponse>> {
         let Some(first) = asks.first() else { return Ok(Vec::new()) };
         self.delete(&first.name).await?;
-        let set = |ask: &Ask| {
-            let (key, token) = (self.key(&ask.name), hex_bytes(&ask.token));
-            let ms = kept(ask.ttl + ask.grace).to_string();
-            resp::command(&[b"SET", &key, &token, b"NX", b"GET", b"PX", ms.as_bytes()])
+        let set = |ask: &AcquireRequest| {
+            let (key, attempt_id) = (self.key(&ask.name), hex_bytes(&ask.attempt_id));
+            let ms = kept(ask.ttl + ask.lock_delay).to_string();
+            resp::command(&[b"SET", &key, &attempt_id, b"NX", b"GET", b"PX", ms.as_bytes()])
         };
         let found = self.send(&self.requests, asks.iter().map(set).collect()).await?;
         let mut answers = Vec::with_capacity(asks.len());
@@ -220,21 +226,21 @@ impl NoLuaStore {
         for (index, (ask, found)) in asks.iter().zip(&found).enumerate() {
             answers.push(match found {
                 Value::Nil => {
-                    self.looks().remove(&ask.token);
+                    self.looks().remove(&ask.attempt_id);
                     granted(ask)
                 }
-                Value::Text(value) if value[..] == hex_bytes(&ask.token) => {
+                Value::Text(value) if value[..] == hex_bytes(&ask.attempt_id) => {
                     // Asked before, and the answer was lost: prolonged below.
                     taken.push(index);
                     granted(ask)
                 }
                 Value::Text(_) => {
                     taken.push(index);
-                    Answer::Busy { holder: None }
+                    AcquireResponse::Busy { holder: None }
                 }
                 Value::Error(text) if no_text(text) => {
                     taken.push(index);
-                    Answer::Busy { holder: None }
+                    AcquireResponse::Busy { holder: None }
                 }
                 Value::Error(text) => return Err(refused(text)),
                 other => return Err(odd("SET", other)),
@@ -247,8 +253,8 @@ impl NoLuaStore {
             let ask = &asks[*index];
             let key = self.key(&ask.name);
             match answers[*index] {
-                Answer::Granted { .. } => {
-                    prolong(&key, &hex_bytes(&ask.token), kept(ask.ttl + ask.grace))
+                AcquireResponse::Granted { .. } => {
+                    prolong(&key, &hex_bytes(&ask.attempt_id), kept(ask.ttl + ask.lock_delay))
                 }
                 _ => resp::command(&[b"PTTL", &key]),
             }
@@ -258,14 +264,14 @@ impl NoLuaStore {
             let ask = &asks[index];
             answers[index] = match (&answers[index], found) {
                 (_, Value::Error(text)) => return Err(refused(text)),
-                (Answer::Granted { .. }, Value::Text(value))
-                    if value[..] == hex_bytes(&ask.token) =>
+                (AcquireResponse::Granted { .. }, Value::Text(value))
+                    if value[..] == hex_bytes(&ask.attempt_id) =>
                 {
-                    self.looks().remove(&ask.token);
+                    self.looks().remove(&ask.attempt_id);
                     granted(ask)
                 }
                 // It ended in between.
-                (Answer::Granted { .. }, _) => self.taken(ask, None),
+                (AcquireResponse::Granted { .. }, _) => self.taken(ask, None),
                 (_, Value::Int(left)) => self.taken(ask, Some(*left)),
                 (_, other) => return Err(odd("PTTL", other)),
             };
@@ -275,49 +281,49 @@ impl NoLuaStore {
 
     /// The answer to an ask for a lock that is held for `left` more ms; -1: without an end, -2: no
     /// longer.
-    fn taken(&self, ask: &Ask, left: Option<i64>) -> Answer {
+    fn taken(&self, ask: &AcquireRequest, left: Option<i64>) -> AcquireResponse {
         let left = left.filter(|left| *left != -2).unwrap_or(0);
         let expires_in = span(left);
-        let holder = Some(Holding { expires_in, profile: None });
-        let Some(wait) = ask.wait else { return Answer::Busy { holder } };
+        let holder = Some(CurrentHolder { expires_in, client_info: None });
+        let Some(wait) = ask.wait else { return AcquireResponse::Busy { holder } };
         let look = {
-            let (mut looks, now) = (self.looks(), self.sys.now());
+            let (mut looks, now) = (self.looks(), self.env.now());
             if looks.len() == looks.capacity() {
                 // The answer to a wait's last look may have come after its end.
                 looks.retain(|_, (_, last)| now.since(*last) < OVER);
             }
-            let (look, last) = looks.entry(ask.token).or_default();
+            let (look, last) = looks.entry(ask.attempt_id).or_default();
             (*look, *last) = (look.saturating_add(1), now);
             *look - 1
         };
         let later = FIRST_LOOK.saturating_mul(1 << look.min(8)).min(LAST_LOOK);
         // At the lease's end, if that comes first: a key is gone once the clock is past its time.
         let end = expires_in.map_or(later, |left| left + Duration::from_millis(1));
-        let look_again_in = self.sys.jitter(later).min(end).min(wait.heartbeat);
-        Answer::Queued { first: false, look_again_in }
+        let retry_after = self.env.jitter(later).min(end).min(wait.heartbeat_interval);
+        AcquireResponse::Queued { is_head: false, retry_after }
     }
 
-    async fn renew_some(&self, holds: &[Hold]) -> Result<Vec<Renewal>> {
-        let left = |hold: &Hold| resp::command(&[b"PTTL", &self.key(&hold.name)]);
+    async fn renew_some(&self, holds: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
+        let left = |hold: &LeaseRef| resp::command(&[b"PTTL", &self.key(&hold.name)]);
         let left = self.send_again(&self.renewals, holds.iter().map(left).collect()).await?;
         // Never shortened: of a tenure that is ours this is at most what is left of it then.
-        let keep = |(hold, left): (&Hold, &Value)| {
+        let keep = |(hold, left): (&LeaseRef, &Value)| {
             let left = left.int().and_then(|left| u64::try_from(left).ok()).unwrap_or_default();
-            let ms = kept(hold.ttl + hold.grace).max(left);
-            prolong(&self.key(&hold.name), &hex_bytes(&hold.token), ms)
+            let ms = kept(hold.ttl + hold.lock_delay).max(left);
+            prolong(&self.key(&hold.name), &hex_bytes(&hold.attempt_id), ms)
         };
         let commands = holds.iter().zip(&left).map(keep).collect();
         let had = self.send_again(&self.renewals, commands).await?;
         let renewed = holds.iter().zip(&had).map(|(hold, had)| match had {
-            Value::Text(value) if value[..] == hex_bytes(&hold.token) => {
-                Ok(Renewal::Renewed { stored_for: hold.ttl + hold.grace })
+            Value::Text(value) if value[..] == hex_bytes(&hold.attempt_id) => {
+                Ok(RenewResponse::Renewed { granted_ttl: hold.ttl + hold.lock_delay })
             }
-            Value::Nil => Ok(Renewal::Gone(LostReason::Expired)),
-            Value::Text(_) => Ok(Renewal::Gone(LostReason::Superseded)),
-            Value::Error(text) if no_text(text) => Ok(Renewal::Gone(LostReason::Superseded)),
+            Value::Nil => Ok(RenewResponse::Lost(LostReason::Expired)),
+            Value::Text(_) => Ok(RenewResponse::Lost(LostReason::Superseded)),
+            Value::Error(text) if no_text(text) => Ok(RenewResponse::Lost(LostReason::Superseded)),
             // Who asks for one is to hear why not; of several it may be one lock's key that is forbidden.
             Value::Error(text) if holds.len() > 1 => {
-                Ok(not_renewed(&self.sys, hold, refused(text)))
+                Ok(not_renewed(&self.env, hold, refused(text)))
             }
             Value::Error(text) => Err(refused(text)),
             other => Err(odd("SET", other)),
@@ -325,23 +331,24 @@ impl NoLuaStore {
         renewed.collect()
     }
 
-    async fn release_some(&self, holds: &[Hold]) -> Result<Vec<Released>> {
+    async fn release_some(&self, holds: &[LeaseRef]) -> Result<Vec<ReleaseResponse>> {
         let Some(first) = holds.first() else { return Ok(Vec::new()) };
         let waited: Vec<bool> = {
             let mut looks = self.looks();
-            holds.iter().map(|hold| looks.remove(&hold.token).is_some()).collect()
+            holds.iter().map(|hold| looks.remove(&hold.attempt_id).is_some()).collect()
         };
         let delete = self.delete(&first.name).await?;
-        let of = |hold: &Hold| delete.command(&self.key(&hold.name), &hex_bytes(&hold.token));
+        let of =
+            |hold: &LeaseRef| delete.command(&self.key(&hold.name), &hex_bytes(&hold.attempt_id));
         let commands = holds.iter().map(of).collect();
         let (done, twice) = self.send_twice(&self.requests, commands).await?;
         let released = done.iter().zip(waited).map(|(done, waited)| match done {
-            Value::Int(1) => Ok(Released::Released),
-            Value::Int(0) if waited => Ok(Released::LeftQueue),
+            Value::Int(1) => Ok(ReleaseResponse::Released),
+            Value::Int(0) if waited => Ok(ReleaseResponse::Dequeued),
             // The first copy may have been what ended it.
-            Value::Int(0) if twice => Ok(Released::Released),
-            Value::Int(0) => Ok(Released::NotHeld),
-            Value::Error(text) if no_text(text) => Ok(Released::NotHeld),
+            Value::Int(0) if twice => Ok(ReleaseResponse::Released),
+            Value::Int(0) => Ok(ReleaseResponse::NotHeld),
+            Value::Error(text) if no_text(text) => Ok(ReleaseResponse::NotHeld),
             Value::Error(text) => {
                 // Another server may answer at the same address now. (To find out takes a write, for which a
                 // full one has no room.)
@@ -355,30 +362,37 @@ impl NoLuaStore {
         released.collect()
     }
 
-    async fn view(&self, name: &Name) -> Result<LockView> {
+    async fn view(&self, name: &Name) -> Result<LockInfo> {
         let key = self.key(name);
         let command = resp::command(&[b"PTTL", &key]);
         let left = self.send_again(&self.requests, vec![command]).await?;
         let holder = match left.first() {
             Some(Value::Int(-2)) => None,
-            Some(Value::Int(left)) => Some(HolderView {
-                kind: Kind::Exclusive,
-                fence: 0,
-                told: span(*left).unwrap_or(Duration::MAX),
-                stored: span(*left).unwrap_or(Duration::MAX),
-                claimed: false,
+            Some(Value::Int(left)) => Some(HolderInfo {
+                mode: LockMode::Exclusive,
+                fencing_token: 0,
+                remaining_ttl: span(*left).unwrap_or(Duration::MAX),
+                store_ttl: span(*left).unwrap_or(Duration::MAX),
+                provisional: false,
                 owner: None,
-                profile: nobody_known(),
+                client_info: nobody_known(),
             }),
             Some(Value::Error(text)) => return Err(refused(text)),
             other => return Err(odd("PTTL", other.unwrap_or(&Value::Nil))),
         };
         let holding = u64::from(holder.is_some());
         let (name, others, queue) = (name.clone(), Vec::new(), Vec::new());
-        Ok(LockView { name, holder, others, holding, queue, waiting: 0 })
+        Ok(LockInfo {
+            name,
+            holder,
+            others,
+            holder_count: holding,
+            waiters: queue,
+            waiter_count: 0,
+        })
     }
 
-    fn looks(&self) -> MutexGuard<'_, HashMap<Token, (u32, BootTime)>> {
+    fn looks(&self) -> MutexGuard<'_, HashMap<AttemptId, (u32, BootTime)>> {
         self.looks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -408,14 +422,14 @@ fn no_text(error: &str) -> bool {
     error.starts_with("WRONGTYPE") || error.starts_with("ERR Key should be of string type")
 }
 
-fn granted(ask: &Ask) -> Answer {
-    Answer::Granted { fence: 0, stored_for: ask.ttl + ask.grace }
+fn granted(ask: &AcquireRequest) -> AcquireResponse {
+    AcquireResponse::Granted { fencing_token: 0, granted_ttl: ask.ttl + ask.lock_delay }
 }
 
-fn nobody_known() -> Arc<Profile> {
-    Arc::new(Profile {
+fn nobody_known() -> Arc<ClientInfo> {
+    Arc::new(ClientInfo {
         note: "without scripts nothing is kept of a holder".to_owned(),
-        ..Profile::default()
+        ..ClientInfo::default()
     })
 }
 
@@ -424,69 +438,84 @@ impl Store for NoLuaStore {
         &self.capabilities
     }
 
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
+    fn acquire<'a>(
+        &'a self,
+        asks: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         Box::pin(async move {
-            self.capabilities.check(asks)?;
+            self.capabilities.ensure_supported(asks)?;
             asks.iter()
                 .try_for_each(|ask| check_not_internal(self.prefix.as_bytes(), &ask.name))?;
-            if how == How::AllOrNothing {
+            if how == BatchMode::Atomic {
                 if let Some(ask) = asks.iter().find(|ask| ask.wait.is_some()) {
-                    return Err(crate::lock::all_or_nothing_waits(&ask.name));
+                    return Err(crate::store::queue::rules::all_or_nothing_waits(&ask.name));
                 }
                 if asks.len() > 1 {
                     return Err(self.cannot("takes no several locks in one step"));
                 }
             }
-            if how == How::Held {
+            if how == BatchMode::Convert {
                 return Err(self.cannot("changes no tenure"));
             }
             self.acquire_all(asks).await
         })
     }
 
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>> {
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         Box::pin(self.renew_some(holds))
     }
 
-    fn release<'a>(&'a self, holds: &'a [Hold], _: Cancel) -> BoxFuture<'a, Result<Vec<Released>>> {
+    fn release<'a>(
+        &'a self,
+        holds: &'a [LeaseRef],
+        _: Cancel,
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         Box::pin(self.release_some(holds))
     }
 
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         Box::pin(async move {
             match what {
-                Query::Name(name) => Ok(vec![self.view(name).await?]),
-                Query::Prefix { .. } => {
+                InspectQuery::Name(name) => Ok(vec![self.view(name).await?]),
+                InspectQuery::Prefix { .. } => {
                     Err(self.cannot("can't list locks: to the server they are keys like others"))
                 }
             }
         })
     }
 
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        reason: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
         Box::pin(async move {
-            if why.fence.is_some() {
+            if reason.fencing_token.is_some() {
                 return Err(self.cannot("has no fences to evict by"));
             }
             check_not_internal(self.prefix.as_bytes(), name)?;
-            if !why.foreign {
+            if !reason.foreign {
                 return match self.view(name).await?.holder {
                     Some(_) => Err(foreign_key(name, "cannot be identified with lua=no")),
-                    None => Ok(Evicted::NotHeld),
+                    None => Ok(ForceReleaseResult::NotHeld),
                 };
             }
             // Not DEL: what is no string is no lock of ours, but may be somebody's data.
             let command = resp::command(&[b"GETDEL", &self.key(name)]);
             match self.send(&self.requests, vec![command]).await?.first() {
-                Some(Value::Nil) => Ok(Evicted::NotHeld),
-                Some(Value::Text(_)) => Ok(Evicted::Evicted { fence: 0, profile: nobody_known() }),
+                Some(Value::Nil) => Ok(ForceReleaseResult::NotHeld),
+                Some(Value::Text(_)) => Ok(ForceReleaseResult::Released {
+                    fencing_token: 0,
+                    client_info: nobody_known(),
+                }),
                 Some(Value::Error(text)) => Err(refused(text)),
                 other => Err(odd("GETDEL", other.unwrap_or(&Value::Nil))),
             }
         })
     }
 
-    fn subscribe(&self, _: Weak<dyn Pushed>) {}
+    fn subscribe(&self, _: Weak<dyn BackendListener>) {}
 
     fn answered_at(&self) -> BootTime {
         self.requests.answered_at()

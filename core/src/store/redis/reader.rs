@@ -104,7 +104,7 @@ impl Conn {
             runtime::Mode::Blocking => {
                 let minded = std::mem::replace(&mut self.pipe().reading.minded, true);
                 if !minded {
-                    self.sys.spawn(Box::pin(Arc::clone(self).mind()));
+                    self.env.spawn(Box::pin(Arc::clone(self).mind()));
                 }
                 let this: Weak<dyn runtime::Source> = Arc::downgrade(self) as _;
                 return runtime::offer(this);
@@ -117,7 +117,7 @@ impl Conn {
             Reader::Nobody => self.to_driver(&mut pipe),
             Reader::Loop(_) => {
                 // It may be busy with anything, and is not to keep others waiting.
-                pipe.reading.loops_from = self.sys.now() + LOOP_PAUSE;
+                pipe.reading.loops_from = self.env.now() + LOOP_PAUSE;
                 self.to_driver(&mut pipe);
             }
             Reader::Driver | Reader::Leader => {}
@@ -138,7 +138,7 @@ impl Conn {
     pub(super) fn look_on(&self, mut nudged: Pin<&mut Notified<'_>>) -> Option<Result<(), ()>> {
         let socket = self.link.descriptor()?;
         {
-            let (now, pipe) = (self.sys.now(), self.pipe());
+            let (now, pipe) = (self.env.now(), self.pipe());
             // Whom waiters of ours wait for may need this processor.
             if pipe.due.is_empty() || pipe.reading.listening(now) {
                 return None;
@@ -155,7 +155,7 @@ impl Conn {
 
     /// Has this thread read for a moment, where the one answer due is its own; whether it may.
     fn begin_to_look(&self) -> bool {
-        let now = self.sys.now();
+        let now = self.env.now();
         let mut pipe = self.pipe();
         if pipe.due.len() != 1 || pipe.reading.listening(now) || pipe.dead.is_some() {
             return false;
@@ -176,7 +176,7 @@ impl Conn {
     /// Has the event loop of this thread read, if nobody else waits for anything; whether it does.
     fn attend(self: &Arc<Self>) -> bool {
         let Some(here) = runtime::event_loop() else { return false };
-        let now = self.sys.now();
+        let now = self.env.now();
         let socket = self.link.descriptor();
         let mut pipe = self.pipe();
         match &pipe.reading.by {
@@ -196,14 +196,14 @@ impl Conn {
         if driven {
             self.nudge.notify_one();
         }
-        self.sys.spawn(Box::pin(Arc::clone(self).oversee(here, turns)));
+        self.env.spawn(Box::pin(Arc::clone(self).oversee(here, turns)));
         true
     }
 
     /// Has the driver read on as soon as `here` does not any more.
     async fn oversee(self: Arc<Self>, here: Arc<runtime::EventLoop>, mut turns: u64) {
         loop {
-            self.sys.sleep_until(self.sys.now() + PATIENCE).await;
+            self.env.sleep_until(self.env.now() + PATIENCE).await;
             let mut pipe = self.pipe();
             match &pipe.reading.by {
                 Reader::Loop(lead) if lead.is_of(&here) => {}
@@ -220,8 +220,8 @@ impl Conn {
     async fn mind(self: Arc<Self>) {
         let mut heard_at = self.pipe().heard_at;
         loop {
-            self.sys.sleep_until(self.sys.now() + PATIENCE).await;
-            let now = self.sys.now();
+            self.env.sleep_until(self.env.now() + PATIENCE).await;
+            let now = self.env.now();
             let mut pipe = self.pipe();
             let wanted = pipe.is_wanted(now);
             if wanted && pipe.heard_at == heard_at && matches!(pipe.reading.by, Reader::Nobody) {
@@ -241,10 +241,10 @@ impl Conn {
         let idle = {
             let pipe = self.pipe();
             let unread = matches!(pipe.reading.by, Reader::Nobody) && pipe.due.is_empty();
-            unread && self.sys.now().since(pipe.heard_at) > IDLE
+            unread && self.env.now().since(pipe.heard_at) > IDLE
         };
-        if idle && let Err(why) = self.pump() {
-            self.end(why);
+        if idle && let Err(reason) = self.pump() {
+            self.end(reason);
         }
         self.alive()
     }
@@ -255,9 +255,9 @@ impl Conn {
         self.nudge.notify_one();
     }
 
-    /// A waiter was told that it is queued: its grant will come without a request, `within` that.
-    pub(super) fn expect_push(self: &Arc<Self>, within: Duration) {
-        let until = self.sys.now() + within;
+    /// A waiter was told that it is queued: its grant will come without a request, `timeout_at` that.
+    pub(super) fn expect_push(self: &Arc<Self>, timeout_at: Duration) {
+        let until = self.env.now() + timeout_at;
         {
             let Reading { listens_until, listens_elsewhere_until, .. } = &mut self.pipe().reading;
             *listens_until = until.max(*listens_until);
@@ -284,7 +284,7 @@ impl runtime::Source for Conn {
     fn lead(&self, parked: &runtime::Parked, until: BootTime) -> bool {
         let Some(socket) = self.link.descriptor() else { return false };
         {
-            let now = self.sys.now();
+            let now = self.env.now();
             let mut pipe = self.pipe();
             if let Reader::Loop(_) = pipe.reading.by {
                 // It may be busy with anything, also with waiting in this very thread.
@@ -319,8 +319,8 @@ impl runtime::Source for Conn {
                 runtime::Came::End => break,
                 runtime::Came::Nothing => {}
                 runtime::Came::Bytes => {
-                    if let Err(why) = self.pump() {
-                        self.end(why);
+                    if let Err(reason) = self.pump() {
+                        self.end(reason);
                     }
                 }
             }
@@ -328,7 +328,7 @@ impl runtime::Source for Conn {
         let mut pipe = self.pipe();
         pipe.reading.by = Reader::Nobody;
         // Others may have asked while nobody minded it: see `mind`.
-        if !pipe.reading.minded && pipe.is_wanted(self.sys.now()) {
+        if !pipe.reading.minded && pipe.is_wanted(self.env.now()) {
             self.to_driver(&mut pipe);
         }
         true
@@ -345,9 +345,9 @@ impl runtime::Source for Conn {
         }
         let seen = self.near.look(BootTime::NEVER, || {
             if runtime::readable(socket)
-                && let Err(why) = self.pump()
+                && let Err(reason) = self.pump()
             {
-                self.end(why);
+                self.end(reason);
             }
             parked.is_woken()
         });
@@ -364,7 +364,7 @@ impl runtime::Source for Conn {
 
     fn leave(&self) {
         let more = {
-            let now = self.sys.now();
+            let now = self.env.now();
             let mut pipe = self.pipe();
             let more = pipe.is_wanted(now) && matches!(pipe.reading.by, Reader::Nobody);
             if more {
@@ -381,8 +381,8 @@ impl runtime::Source for Conn {
 impl runtime::Attended for Conn {
     fn serve(&self) {
         self.pipe().reading.turns += 1;
-        if let Err(why) = self.pump() {
-            self.end(why);
+        if let Err(reason) = self.pump() {
+            self.end(reason);
         }
     }
 
@@ -404,7 +404,7 @@ mod tests {
     use std::task::{Context, Waker};
 
     use super::*;
-    use crate::store::redis::link::{Link, Purpose};
+    use crate::store::redis::link::{ConnectionRole, Link};
     use crate::store::redis::resp::Value;
     use crate::sys::BoxFuture;
 
@@ -444,8 +444,8 @@ mod tests {
     fn near_server() -> (Arc<Answered>, UnixStream, Arc<Conn>) {
         let (socket, server) = UnixStream::pair().unwrap();
         let link = Arc::new(Answered { socket, meanwhile: Mutex::default() });
-        let sys = runtime::native_sys().unwrap();
-        let conn = Arc::new(Conn::new(Arc::clone(&link) as _, Purpose::Requests, sys, None));
+        let env = runtime::native_env().unwrap();
+        let conn = Arc::new(Conn::new(Arc::clone(&link) as _, ConnectionRole::Requests, env, None));
         (0..10).for_each(|_| conn.near.took(Duration::from_micros(1)));
         (link, server, conn)
     }

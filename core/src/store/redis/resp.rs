@@ -11,7 +11,7 @@ use super::digits::Digits;
 const MAX_STRING: usize = 16 << 20;
 /// The most elements of one aggregate.
 const MAX_ELEMENTS: usize = 1 << 20;
-const MAX_DEPTH: usize = 16;
+const DEFAULT_DEADLOCK_SEARCH_DEPTH: usize = 16;
 
 /// One reply or push.
 #[derive(Clone, PartialEq, Debug)]
@@ -123,7 +123,7 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Option<Value>, Malformed> {
-        if depth > MAX_DEPTH {
+        if depth > DEFAULT_DEADLOCK_SEARCH_DEPTH {
             return Err(Malformed("nested too deeply"));
         }
         let Some(line) = self.line()? else { return Ok(None) };

@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use crate::Name;
-use crate::runtime::within;
-use crate::sys::Sys;
-use crate::sys::fork::Inherited;
+use crate::runtime::timeout_at;
+use crate::sys::Env;
+use crate::sys::fork::ForkLocal;
 
 /// How long an ask waits for the answer at most.
 const PATIENCE: Duration = Duration::from_millis(10);
@@ -23,20 +23,20 @@ const PATIENCE: Duration = Duration::from_millis(10);
 pub(super) struct Returns(Mutex<HashMap<Name, Arc<Notify>>>);
 
 /// A release that is not answered yet.
-pub(super) struct Return(Inherited<(Arc<Returns>, Name)>);
+pub(super) struct Return(ForkLocal<(Arc<Returns>, Name)>);
 
 impl Returns {
     /// The lock is on its way back, until the result is dropped.
     pub(super) fn begin(self: &Arc<Self>, name: &Name) -> Return {
         self.locked().entry(name.clone()).or_default();
-        Return(Inherited::new((Arc::clone(self), name.clone())))
+        Return(ForkLocal::new((Arc::clone(self), name.clone())))
     }
 
     /// Waits while the lock is on its way back.
-    pub(super) async fn over(&self, sys: &Sys, name: &Name) {
+    pub(super) async fn over(&self, env: &Env, name: &Name) {
         let answered = self.locked().get(name).map(|it| Arc::clone(it).notified_owned());
         if let Some(answered) = answered {
-            within(sys, sys.now() + PATIENCE, answered).await;
+            timeout_at(env, env.now() + PATIENCE, answered).await;
         }
     }
 

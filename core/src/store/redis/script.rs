@@ -9,7 +9,7 @@ use sha1::{Digest, Sha1};
 use super::dialect::{Dialect, Layout};
 use super::keys::Places;
 use super::resp;
-use crate::sys::fork::PerProcess;
+use crate::sys::fork::ForkSafeOnce;
 
 /// The line that reads the server's clock. A test may have it read another.
 const CLOCK: &str = "redis.call('TIME')";
@@ -45,7 +45,7 @@ pub(super) struct Scripts {
     pub(super) acquire_all: Option<Arc<Script>>,
     pub(super) renew_all: Option<Arc<Script>>,
     pub(super) release_all: Option<Arc<Script>>,
-    pub(super) evict: Arc<Script>,
+    pub(super) force_release: Arc<Script>,
     pub(super) inspect: Arc<Script>,
     pub(super) resize: Arc<Script>,
     /// Notes what an owner waits for.
@@ -88,13 +88,13 @@ const LOCK: &str = include_str!("lua/lock.lua");
 const KINDS: &str = include_str!("lua/kinds.lua");
 
 /// Scripts of one kind are the same for all clients, and so are made once.
-type Shipped = Mutex<Vec<(Kind, Arc<Scripts>)>>;
+type Shipped = Mutex<Vec<(LockMode, Arc<Scripts>)>>;
 
 /// A child that was forked while others made some makes its own.
-static SHIPPED: PerProcess<Shipped> = PerProcess::new();
+static SHIPPED: ForkSafeOnce<Shipped> = ForkSafeOnce::new();
 
 /// What the scripts' text depends on: the layout, and the dialect of a second lock.
-type Kind = (Layout, Option<Dialect>);
+type LockMode = (Layout, Option<Dialect>);
 
 impl Scripts {
     /// The scripts as they are shipped.
@@ -148,7 +148,7 @@ impl Scripts {
             acquire_all: of_all(include_str!("lua/acquire_all.lua")),
             renew_all: of_all(include_str!("lua/renew_all.lua")),
             release_all: of_all(include_str!("lua/release_all.lua")),
-            evict: of_one(include_str!("lua/evict.lua")),
+            force_release: of_one(include_str!("lua/evict.lua")),
             inspect: of_one(include_str!("lua/inspect.lua")),
             resize: of_one(include_str!("lua/resize.lua")),
             wants: Arc::new(Script::new(&include_str!("lua/wants.lua").replace(CLOCK, clock), 1)),
@@ -449,9 +449,18 @@ mod tests {
         for second in [None, Some(Dialect::Redisson)] {
             let scripts = Scripts::with_clock(Dialect::Pottery, second, "fake()");
             let Scripts {
-                acquire, renew, release, evict, resize, wants, cell_set, cell_watch, ..
+                acquire,
+                renew,
+                release,
+                force_release,
+                resize,
+                wants,
+                cell_set,
+                cell_watch,
+                ..
             } = &scripts;
-            let timed = [acquire, renew, release, evict, resize, wants, cell_set, cell_watch];
+            let timed =
+                [acquire, renew, release, force_release, resize, wants, cell_set, cell_watch];
             let lean = scripts.acquire_all.iter().chain(&scripts.renew_all);
             for script in timed.into_iter().chain(lean) {
                 assert!(!script.body.contains("TIME") && script.body.contains("fake()"));

@@ -10,12 +10,12 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 use super::conn::{Conn, Ear};
-use super::link::{Dial, Purpose};
+use super::link::{ConnectionRole, Dial};
 use super::resp::{self, Value};
 use super::store::Settings;
 use super::words::{DEMOTED, code};
-use crate::runtime::within;
-use crate::sys::{BootTime, MaybeSend, MaybeSync, Sys};
+use crate::runtime::timeout_at;
+use crate::sys::{BootTime, Env, MaybeSend, MaybeSync};
 use crate::{Error, ErrorKind, Result};
 
 /// How long one attempt to connect may take.
@@ -47,8 +47,8 @@ pub(super) struct Session {
 
 struct Inner {
     dial: Arc<dyn Dial>,
-    purpose: Purpose,
-    sys: Sys,
+    purpose: ConnectionRole,
+    env: Env,
     settings: Arc<Settings>,
     /// The channels to listen on.
     channels: Vec<String>,
@@ -67,7 +67,7 @@ struct State {
 }
 
 enum At {
-    Idle { not_before: BootTime, why: Option<Refusal> },
+    Idle { not_before: BootTime, reason: Option<Refusal> },
     Connecting,
     Live(Arc<Conn>),
     Closed,
@@ -77,7 +77,7 @@ enum At {
 struct Refusal {
     kind: ErrorKind,
     text: String,
-    may_pass: bool,
+    is_transient: bool,
 }
 
 impl Refusal {
@@ -85,30 +85,30 @@ impl Refusal {
         let causes = error.causes();
         let causes: String = causes.iter().map(|cause| format!(": {cause}")).collect();
         let text = format!("{}{causes}", error.message());
-        Self { kind: error.kind(), text, may_pass: error.may_pass() }
+        Self { kind: error.kind(), text, is_transient: error.is_transient() }
     }
 
     fn error(&self) -> Error {
         let error = Error::new(self.kind, self.text.clone());
-        if self.may_pass { error.that_may_pass() } else { error }
+        if self.is_transient { error.transient() } else { error }
     }
 }
 
 impl Session {
     pub(super) fn new(
         dial: Arc<dyn Dial>,
-        purpose: Purpose,
-        sys: Sys,
+        purpose: ConnectionRole,
+        env: Env,
         settings: Arc<Settings>,
         channels: Vec<String>,
         listener: Arc<dyn Listener>,
         renewals: Option<Session>,
     ) -> Self {
-        let at = At::Idle { not_before: BootTime::default(), why: None };
+        let at = At::Idle { not_before: BootTime::default(), reason: None };
         let state = Mutex::new(State { at, pause: FIRST_PAUSE, patience: CONNECT_TIMEOUT });
         let changed = Notify::new();
         let inner =
-            Inner { dial, purpose, sys, settings, channels, listener, renewals, state, changed };
+            Inner { dial, purpose, env, settings, channels, listener, renewals, state, changed };
         Self { inner: Arc::new(inner) }
     }
 
@@ -116,7 +116,7 @@ impl Session {
     fn prepare(&self) {
         let mut state = self.inner.state();
         let wanted = match &state.at {
-            At::Idle { not_before, .. } => *not_before <= self.inner.sys.now(),
+            At::Idle { not_before, .. } => *not_before <= self.inner.env.now(),
             At::Live(conn) => !conn.alive(),
             At::Connecting | At::Closed => false,
         };
@@ -146,10 +146,10 @@ impl Session {
                     At::Closed => {
                         return Err(Error::new(ErrorKind::ShutDown, "the store was closed"));
                     }
-                    At::Idle { not_before, why: Some(why) }
-                        if tried || *not_before > self.inner.sys.now() =>
+                    At::Idle { not_before, reason: Some(reason) }
+                        if tried || *not_before > self.inner.env.now() =>
                     {
-                        return Err(why.error());
+                        return Err(reason.error());
                     }
                     At::Idle { .. } | At::Live(_) => {
                         state.at = At::Connecting;
@@ -176,8 +176,8 @@ impl Session {
         if Arc::ptr_eq(&self.inner, &other.inner) {
             return self.conn().await;
         }
-        let sys = &self.inner.sys;
-        let own = within(sys, sys.now() + SOON, self.conn()).await;
+        let env = &self.inner.env;
+        let own = timeout_at(env, env.now() + SOON, self.conn()).await;
         match own {
             Some(Ok(conn)) => Ok(conn),
             Some(Err(error)) => other.answering().await.ok_or(error),
@@ -192,7 +192,7 @@ impl Session {
     /// new one by now, and what the old one says of the locks is old. Not one that is new itself: it leads to where
     /// the name does, and who asked again at once would do so without a pause.
     pub(super) fn leave(&self) {
-        let now = self.inner.sys.now();
+        let now = self.inner.env.now();
         if let Some(conn) = self.live().filter(|conn| now.since(conn.since) > LAST_PAUSE) {
             conn.fail(DEMOTED);
             if !self.inner.channels.is_empty() {
@@ -230,10 +230,10 @@ impl Session {
         }
     }
 
-    /// A waiter was told that it is queued: its grant will come without a request, `within` that.
-    pub(super) fn expect_push(&self, within: Duration) {
+    /// A waiter was told that it is queued: its grant will come without a request, `timeout_at` that.
+    pub(super) fn expect_push(&self, timeout_at: Duration) {
         if let Some(conn) = self.live() {
-            conn.expect_push(within);
+            conn.expect_push(timeout_at);
         }
     }
 
@@ -254,15 +254,16 @@ impl Inner {
 
     fn spawn(&self, task: crate::sys::BoxFuture<'static, ()>) {
         match self.purpose {
-            Purpose::Requests => self.sys.spawn(task),
-            Purpose::Renewal => self.sys.spawn_lease(task),
+            ConnectionRole::Requests => self.env.spawn(task),
+            ConnectionRole::Renewal => self.env.spawn_watchdog(task),
         }
     }
 
     /// Whether the server answers on `conn`, which is given up where it doesn't.
     async fn hears(&self, conn: &Arc<Conn>) -> bool {
         let ping = resp::command(&[b"PING"]);
-        let answer = within(&self.sys, self.sys.now() + QUICK_TIMEOUT, conn.request(&ping).value());
+        let answer =
+            timeout_at(&self.env, self.env.now() + QUICK_TIMEOUT, conn.request(&ping).value());
         let answered = matches!(answer.await, Some(Ok(_)));
         if !answered {
             conn.fail("it was idle for long, and the server did not answer");
@@ -276,9 +277,9 @@ impl Inner {
         let gone = Gone { inner: Arc::clone(&inner), conn: None, armed: true };
         self.spawn(Box::pin(async move {
             let mut gone = gone;
-            let began = inner.sys.now();
+            let began = inner.env.now();
             let limit = began + inner.state().patience;
-            let connected = match within(&inner.sys, limit, inner.connect()).await {
+            let connected = match timeout_at(&inner.env, limit, inner.connect()).await {
                 Some(result) => result,
                 None => Err(Error::new(
                     ErrorKind::StoreUnavailable,
@@ -291,7 +292,7 @@ impl Inner {
     }
 
     fn settle(&self, connected: Result<Arc<Conn>>, begun: BootTime) {
-        let took = self.sys.now().since(begun);
+        let took = self.env.now().since(begun);
         let (mut unwanted, is_live) = (None, connected.is_ok());
         {
             let mut state = self.state();
@@ -301,17 +302,17 @@ impl Inner {
                 Ok(conn) => {
                     state.at = At::Live(conn);
                     state.pause = FIRST_PAUSE;
-                    if self.purpose == Purpose::Renewal {
+                    if self.purpose == ConnectionRole::Renewal {
                         state.patience = (took * 10).clamp(QUICK_TIMEOUT, CONNECT_TIMEOUT);
                     }
                 }
                 Err(_) if closed => {}
                 Err(error) => {
-                    let why = Refusal::of(&error);
-                    let text = why.text.clone();
-                    self.sys.log(move || tracing::debug!(why = text, "no connection to Redis"));
-                    let not_before = self.sys.now() + self.sys.jitter(state.pause);
-                    state.at = At::Idle { not_before, why: Some(why) };
+                    let reason = Refusal::of(&error);
+                    let text = reason.text.clone();
+                    self.env.log(move || tracing::debug!(reason = text, "no connection to Redis"));
+                    let not_before = self.env.now() + self.env.jitter(state.pause);
+                    state.at = At::Idle { not_before, reason: Some(reason) };
                     state.pause = (state.pause * 2).min(LAST_PAUSE);
                     state.patience = (state.patience * 2).min(CONNECT_TIMEOUT);
                 }
@@ -331,16 +332,16 @@ impl Inner {
     async fn connect(self: &Arc<Self>) -> Result<Arc<Conn>> {
         let link = self.dial.dial(self.purpose).await?;
         let ear = if self.channels.is_empty() { None } else { self.listener.ear() };
-        let conn = Arc::new(Conn::new(link, self.purpose, self.sys.clone(), ear));
+        let conn = Arc::new(Conn::new(link, self.purpose, self.env.clone(), ear));
         let (driven, inner) = (Arc::clone(&conn), Arc::clone(self));
         self.spawn(Box::pin(async move {
             let conn = Some(Arc::clone(&driven));
             let mut gone = Gone { inner: Arc::clone(&inner), conn, armed: true };
-            let why = driven.drive().await;
+            let reason = driven.drive().await;
             gone.armed = false;
-            tracing::debug!(why, "connection to Redis lost");
+            tracing::debug!(reason, "connection to Redis lost");
             // Who waits would ask at once, be refused by the same server, and so on without a pause.
-            if why != DEMOTED {
+            if reason != DEMOTED {
                 inner.listener.lost();
             }
         }));
@@ -417,7 +418,7 @@ impl Inner {
              which is not supported"
         };
         Error::new(cause.kind(), format!("{shown} did not answer the greeting{hint}"))
-            .caused_by(cause)
+            .with_source(cause)
     }
 }
 
@@ -447,15 +448,15 @@ impl Drop for Gone {
         if !self.armed {
             return;
         }
-        let why = "the runtime that drives the connection was shut down";
+        let reason = "the runtime that drives the connection was shut down";
         match &self.conn {
             Some(conn) => {
-                conn.fail(why);
+                conn.fail(reason);
                 self.inner.listener.lost();
             }
             None => {
-                let error = Error::new(ErrorKind::StoreUnavailable, why);
-                self.inner.settle(Err(error), self.inner.sys.now());
+                let error = Error::new(ErrorKind::StoreUnavailable, reason);
+                self.inner.settle(Err(error), self.inner.env.now());
             }
         }
     }
@@ -511,5 +512,5 @@ pub(super) fn refused(text: &str) -> Error {
     let text = text.split(", with args").next().unwrap_or_default();
     let shown: String = text.chars().filter(|c| !c.is_control()).take(300).collect();
     let error = Error::new(kind, format!("Redis answered {shown:?}{hint}"));
-    if matches!(code, "OOM" | "MISCONF") { error.that_may_pass() } else { error }
+    if matches!(code, "OOM" | "MISCONF") { error.transient() } else { error }
 }

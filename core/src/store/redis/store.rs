@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::dialect::Dialect;
 use super::digits::Digits;
 use super::keys::Places;
-use super::link::{Dial, Purpose};
+use super::link::{ConnectionRole, Dial};
 use super::pushes::{Heard, Pushes};
 use super::resp::{self, Value};
 use super::returns::Returns;
@@ -19,11 +19,12 @@ use super::words::{
 };
 use crate::runtime::all;
 use crate::store::{
-    Answer, Ask, Cancel, Capabilities, Cells, Company, Evict, Evicted, FenceSource, Hold, How,
-    Kind, Kinds, LockView, Pushed, Query, Released, Renewal, Resize, Resized, SHOWN, Store,
-    Survives, TtlScope, WaitsFor,
+    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities, Company,
+    FaultTolerance, ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvStore, LeaseRef,
+    LockInfo, LockMode, MAX_LISTED, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse,
+    Store, SupportedModes, TokenSource, TtlScope, WaitForGraph,
 };
-use crate::sys::{BootTime, BoxFuture, Sys};
+use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Name, Result};
 
 /// Locks in one script call: a server has one thread, and others wait for it.
@@ -77,7 +78,7 @@ impl Default for Settings {
 
 /// One client's access to the locks of one server. Nothing is opened before the first request.
 pub struct RedisStore {
-    pub(super) sys: Sys,
+    pub(super) env: Env,
     pub(super) places: Arc<Places>,
     pub(super) scripts: Arc<Scripts>,
     /// Where waiters are told.
@@ -97,7 +98,7 @@ impl RedisStore {
     /// # Panics
     /// Where the settings' two locks would be one key; a URL that says so is refused.
     #[must_use]
-    pub fn new(dial: Arc<dyn Dial>, sys: &Sys, settings: Settings) -> Self {
+    pub fn new(dial: Arc<dyn Dial>, env: &Env, settings: Settings) -> Self {
         let (dialect, dual) = (settings.dialect, settings.dual);
         if let Some(Err(refused)) = dual.map(|it| dialect.check_second(&settings.prefix, it)) {
             panic!("{refused}");
@@ -107,42 +108,46 @@ impl RedisStore {
             None => Scripts::shipped(dialect, dual),
         };
         let places = Arc::new(Places::of(&settings.prefix, dialect, dual));
-        let me = hex(&sys.token());
+        let me = hex(&env.attempt_id());
         let whole = format!("leasehold:p:{me}");
         let half = dual.map(|second| waiters_of_both(second) + &me);
         let channel = half.clone().unwrap_or_else(|| whole.clone());
         let channels = std::iter::once(whole.clone()).chain(half.clone()).collect();
         let settings = Arc::new(settings);
         let to = OnceLock::new();
-        let half = half.map(|half| (half, sys.clone()));
+        let half = half.map(|half| (half, env.clone()));
         let ear = Arc::new(Pushes { to, half, places: Arc::clone(&places) });
         let session = |purpose, channels, heard, beside| {
             let (dial, settings, heard) =
                 (Arc::clone(&dial), Arc::clone(&settings), Arc::new(Heard(heard)));
-            Session::new(dial, purpose, sys.clone(), settings, channels, heard, beside)
+            Session::new(dial, purpose, env.clone(), settings, channels, heard, beside)
         };
-        let renewals = session(Purpose::Renewal, Vec::new(), None, None);
+        let renewals = session(ConnectionRole::Renewal, Vec::new(), None, None);
         let (heard, beside) = (Some(Arc::clone(&ear)), Some(renewals.clone()));
-        let requests = session(Purpose::Requests, channels, heard, beside);
+        let requests = session(ConnectionRole::Requests, channels, heard, beside);
         // Other libraries' layouts know one holder: what they would make of several is not known, and
         // a hash has no room for the mark that keeps them out.
         let several = dialect == Dialect::Plain && dual.is_none();
         let capabilities = Capabilities {
             store: "redis",
-            kinds: Kinds { exclusive: true, shared: several, permits: several },
+            modes: SupportedModes { exclusive: true, shared: several, permits: several },
             ttl: TtlScope::Lock,
-            fence: FenceSource::Clock,
+            token_source: TokenSource::Clock,
             push: true,
             queue: true,
             tombstones: true,
             atomic_multi: true,
             local_clock: false,
-            survives: Survives { holder_crash: true, store_restart: false, clock_step: false },
+            fault_tolerance: FaultTolerance {
+                holder_crash: true,
+                store_restart: false,
+                clock_step: false,
+            },
         };
-        let sys = sys.clone();
+        let env = env.clone();
         let returns = Arc::default();
         Self {
-            sys,
+            env,
             places,
             scripts,
             channel,
@@ -198,10 +203,14 @@ impl RedisStore {
         })
     }
 
-    async fn acquire_some(&self, asks: &[Ask], how: How) -> Result<Vec<Answer>> {
-        let exclusive = asks.iter().all(|ask| ask.kind == Kind::Exclusive);
+    async fn acquire_some(
+        &self,
+        asks: &[AcquireRequest],
+        how: BatchMode,
+    ) -> Result<Vec<AcquireResponse>> {
+        let exclusive = asks.iter().all(|ask| ask.mode == LockMode::Exclusive);
         let call = {
-            let alike = how == How::EachAlone
+            let alike = how == BatchMode::Independent
                 && exclusive
                 && asks.iter().all(|ask| same_terms(ask, &asks[0]));
             // The keys of one lock come once.
@@ -222,56 +231,57 @@ impl RedisStore {
             // Who stands behind others finds the lock taken.
             call.whole = call.patient;
             match how {
-                How::AllOrNothing => call.of_all(b"all"),
-                How::Held => call.of_all(b"held"),
-                How::EachAlone => &mut call,
+                BatchMode::Atomic => call.of_all(b"all"),
+                BatchMode::Convert => call.of_all(b"held"),
+                BatchMode::Independent => &mut call,
             };
             call
         };
-        if let [Ask { name, wait: Some(wait), .. }] = asks
+        if let [AcquireRequest { name, wait: Some(wait), .. }] = asks
             && wait.company == Company::Releasing
         {
-            self.returns.over(&self.sys, name).await;
+            self.returns.over(&self.env, name).await;
         }
         let script = if exclusive { &self.scripts.acquire } else { &self.scripts.acquire_any };
         let value = self.call(&self.requests, script, &call, &mut false).await?;
-        let glance = || self.sys.jitter(GLANCE);
+        let glance = || self.env.jitter(GLANCE);
         let answers = each(&value, asks, |ask, value| answer(ask, value, glance))?;
         let waits = asks.iter().zip(&answers).filter_map(|(ask, answer)| match answer {
-            Answer::Queued { .. } => ask.wait,
+            AcquireResponse::Queued { .. } => ask.wait,
             _ => None,
         });
-        if let Some(alive_for) = waits.map(|wait| wait.alive_for).max() {
+        if let Some(waiter_ttl) = waits.map(|wait| wait.waiter_ttl).max() {
             // Each heartbeat notes it anew; without the note the wait is in the queue all the same.
             if let Err(error) = self.note_wants(asks, &answers).await {
                 tracing::warn!(%error, "who waits for what was not noted: a deadlock is found late");
             }
-            self.requests.expect_push(alive_for);
+            self.requests.expect_push(waiter_ttl);
         }
         Ok(answers)
     }
 
-    async fn renew_some(&self, holds: &[Hold], alone: bool) -> Result<Vec<Renewal>> {
+    async fn renew_some(&self, holds: &[LeaseRef], alone: bool) -> Result<Vec<RenewResponse>> {
         let left = self.renew_alike(holds).await?;
-        let renewed = |hold: &Hold| Renewal::Renewed { stored_for: hold.ttl + hold.grace };
-        let mut renewals: Vec<Renewal> = holds.iter().map(renewed).collect();
+        let renewed =
+            |hold: &LeaseRef| RenewResponse::Renewed { granted_ttl: hold.ttl + hold.lock_delay };
+        let mut renewals: Vec<RenewResponse> = holds.iter().map(renewed).collect();
         if left.is_empty() {
             return Ok(renewals);
         }
-        let holds: Vec<&Hold> = left.iter().map(|at| &holds[*at]).collect();
+        let holds: Vec<&LeaseRef> = left.iter().map(|at| &holds[*at]).collect();
         let call = {
             let mut call = self.about(holds.iter().map(|hold| &hold.name), holds.len());
             for hold in &holds {
-                call.text(&hex_bytes(&hold.token)).number(millis(hold.ttl + hold.grace));
-                match hold.kind {
-                    Kind::Exclusive => call.number(millis(hold.grace)),
-                    _ => call.text(format!("+{}", millis(hold.grace)).as_bytes()),
+                call.text(&hex_bytes(&hold.attempt_id)).number(millis(hold.ttl + hold.lock_delay));
+                match hold.mode {
+                    LockMode::Exclusive => call.number(millis(hold.lock_delay)),
+                    _ => call.text(format!("+{}", millis(hold.lock_delay)).as_bytes()),
                 };
             }
             call
         };
         let value = self.call(&self.renewals, &self.scripts.renew, &call, &mut true).await?;
-        let read = |hold: &&Hold, value: &Value| renewal(&self.sys, hold, value);
+        let read = |hold: &&LeaseRef, value: &Value| renewal(&self.env, hold, value);
         let told = match alone {
             true => each(&value, &holds, read)?,
             false => each_apart(&value, &holds, read)?,
@@ -282,7 +292,11 @@ impl RedisStore {
         Ok(renewals)
     }
 
-    async fn release_some(&self, holds: &[Hold], cancel: Cancel) -> Result<Vec<Released>> {
+    async fn release_some(
+        &self,
+        holds: &[LeaseRef],
+        cancel: Cancel,
+    ) -> Result<Vec<ReleaseResponse>> {
         let mut again = true;
         if cancel == Cancel::No
             && let Some(released) = self.release_alike(holds, &mut again).await?
@@ -299,11 +313,11 @@ impl RedisStore {
             call.whole = cancel != Cancel::No;
             let mut digits = Digits::default();
             for hold in holds {
-                let token = hex_bytes(&hold.token);
+                let attempt_id = hex_bytes(&hold.attempt_id);
                 match cancel {
-                    Cancel::No => call.text(&token),
+                    Cancel::No => call.text(&attempt_id),
                     Cancel::Tombstone(span) => {
-                        call.joined(&[digits.of(millis(span)), b" ", &token])
+                        call.joined(&[digits.of(millis(span)), b" ", &attempt_id])
                     }
                 };
             }
@@ -312,23 +326,23 @@ impl RedisStore {
         let _on_its_way = call.apart.then(|| self.returns.begin(&holds[0].name));
         let value = self.call(&self.requests, &self.scripts.release, &call, &mut again).await?;
         if value.text() == Some(b"in turn") {
-            let turns = std::iter::repeat_n(Released::LeftQueue, holds.len() - 1);
-            return Ok(turns.chain([Released::Released]).collect());
+            let turns = std::iter::repeat_n(ReleaseResponse::Dequeued, holds.len() - 1);
+            return Ok(turns.chain([ReleaseResponse::Released]).collect());
         }
         each(&value, holds, |_, value| match released(value)? {
-            Released::NotHeld if !again => Some(Released::Released),
+            ReleaseResponse::NotHeld if !again => Some(ReleaseResponse::Released),
             released => Some(released),
         })
     }
 
     /// Renews `holds` together, or each by itself where the user may not touch the keys of one. Who asks for one
     /// `alone` is to hear why not; an error would be that of all others, too.
-    async fn renew_each(&self, holds: &[Hold], alone: bool) -> Result<Vec<Renewal>> {
+    async fn renew_each(&self, holds: &[LeaseRef], alone: bool) -> Result<Vec<RenewResponse>> {
         match self.renew_some(holds, alone).await {
             Err(error) if !alone && forbids_a_key(&error) => {
                 let each = holds.iter().map(async |hold| {
                     let renewed = self.renew_some(std::slice::from_ref(hold), true).await;
-                    Ok(renewed.unwrap_or_else(|error| vec![not_renewed(&self.sys, hold, error)]))
+                    Ok(renewed.unwrap_or_else(|error| vec![not_renewed(&self.env, hold, error)]))
                 });
                 all(each).await
             }
@@ -337,7 +351,11 @@ impl RedisStore {
     }
 
     /// The same for their release.
-    async fn release_each(&self, holds: &[Hold], cancel: Cancel) -> Result<Vec<Released>> {
+    async fn release_each(
+        &self,
+        holds: &[LeaseRef],
+        cancel: Cancel,
+    ) -> Result<Vec<ReleaseResponse>> {
         match self.release_some(holds, cancel).await {
             Err(error) if holds.len() > 1 && forbids_a_key(&error) => {
                 let each = holds.iter().map(std::slice::from_ref);
@@ -347,11 +365,11 @@ impl RedisStore {
         }
     }
 
-    async fn view(&self, names: &[Name]) -> Result<Vec<LockView>> {
+    async fn view(&self, names: &[Name]) -> Result<Vec<LockInfo>> {
         let mut views = Vec::with_capacity(names.len());
         for names in names.chunks(BATCH) {
             let mut call = self.about(names.iter(), names.len());
-            call.number(SHOWN as u64);
+            call.number(MAX_LISTED as u64);
             let value = self.call(&self.requests, &self.scripts.inspect, &call, &mut true).await?;
             views.extend(each(&value, names, view)?);
         }
@@ -391,13 +409,17 @@ impl Store for RedisStore {
         &self.capabilities
     }
 
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
+    fn acquire<'a>(
+        &'a self,
+        asks: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         Box::pin(async move {
-            self.capabilities.check(asks)?;
+            self.capabilities.ensure_supported(asks)?;
             asks.iter().try_for_each(|ask| self.places.check(&ask.name))?;
-            if how == How::AllOrNothing {
+            if how == BatchMode::Atomic {
                 if let Some(ask) = asks.iter().find(|ask| ask.wait.is_some()) {
-                    return Err(crate::lock::all_or_nothing_waits(&ask.name));
+                    return Err(crate::store::queue::rules::all_or_nothing_waits(&ask.name));
                 }
                 if let Some(answers) = self.acquire_alike(asks).await? {
                     return Ok(answers);
@@ -416,27 +438,27 @@ impl Store for RedisStore {
         })
     }
 
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>> {
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         let alone = holds.len() == 1;
         Box::pin(all(holds.chunks(BATCH).map(move |holds| self.renew_each(holds, alone))))
     }
 
     fn release<'a>(
         &'a self,
-        holds: &'a [Hold],
+        holds: &'a [LeaseRef],
         cancel: Cancel,
-    ) -> BoxFuture<'a, Result<Vec<Released>>> {
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         if (1..=BATCH).contains(&holds.len()) {
             return Box::pin(self.release_each(holds, cancel));
         }
         Box::pin(all(holds.chunks(BATCH).map(move |holds| self.release_each(holds, cancel))))
     }
 
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         Box::pin(async move {
             let (prefix, after, limit) = match what {
-                Query::Name(name) => return self.view(std::slice::from_ref(name)).await,
-                Query::Prefix { prefix, after, limit } => (prefix, after, *limit as usize),
+                InspectQuery::Name(name) => return self.view(std::slice::from_ref(name)).await,
+                InspectQuery::Prefix { prefix, after, limit } => (prefix, after, *limit as usize),
             };
             let names = self.names(prefix).await?;
             let begin = after.as_ref().map_or(0, |after| names.partition_point(|it| it <= after));
@@ -445,7 +467,7 @@ impl Store for RedisStore {
                 if views.len() >= limit {
                     break;
                 }
-                let busy = |view: &LockView| view.holder.is_some() || view.waiting > 0;
+                let busy = |view: &LockInfo| view.holder.is_some() || view.waiter_count > 0;
                 views.extend(self.view(names).await?.into_iter().filter(busy));
             }
             views.truncate(limit);
@@ -453,31 +475,45 @@ impl Store for RedisStore {
         })
     }
 
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        reason: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
         Box::pin(async move {
             self.places.check(name)?;
             let mut call = self.about(std::iter::once(name), 1);
-            match why.fence {
-                Some(fence) => call.number(fence),
+            match reason.fencing_token {
+                Some(fencing_token) => call.number(fencing_token),
                 None => call.text(b""),
             };
-            call.number(u64::from(why.foreign));
-            let value = self.call(&self.requests, &self.scripts.evict, &call, &mut false).await?;
+            call.number(u64::from(reason.foreign));
+            let value =
+                self.call(&self.requests, &self.scripts.force_release, &call, &mut false).await?;
             match value.list() {
-                Some([Value::Int(0)]) => Ok(Evicted::NotHeld),
+                Some([Value::Int(0)]) => Ok(ForceReleaseResult::NotHeld),
                 Some([Value::Int(2)]) => Err(foreign_key(name, "was not written by leasehold")),
-                Some([Value::Int(1), fence, profile]) => Ok(Evicted::Evicted {
-                    fence: fence.int().and_then(|it| u64::try_from(it).ok()).unwrap_or_default(),
-                    profile: read(profile),
-                }),
+                Some([Value::Int(1), fencing_token, client_info]) => {
+                    Ok(ForceReleaseResult::Released {
+                        fencing_token: fencing_token
+                            .int()
+                            .and_then(|it| u64::try_from(it).ok())
+                            .unwrap_or_default(),
+                        client_info: read(client_info),
+                    })
+                }
                 _ => Err(odd("the eviction", &value)),
             }
         })
     }
 
-    fn resize<'a>(&'a self, name: &'a Name, change: &'a Resize) -> BoxFuture<'a, Result<Resized>> {
+    fn resize<'a>(
+        &'a self,
+        name: &'a Name,
+        change: &'a ResizeRequest,
+    ) -> BoxFuture<'a, Result<ResizeResponse>> {
         Box::pin(async move {
-            self.capabilities.check_resize(name, change)?;
+            self.capabilities.ensure_resizable(name, change)?;
             let mut call = self.about(std::iter::once(name), 1);
             call.number(change.from).number(change.to).number(change.version);
             let value = self.call(&self.requests, &self.scripts.resize, &call, &mut false).await?;
@@ -485,15 +521,15 @@ impl Store for RedisStore {
         })
     }
 
-    fn waits_for(&self) -> Option<&dyn WaitsFor> {
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
         Some(self)
     }
 
-    fn cells(&self) -> Option<&dyn Cells> {
+    fn kv(&self) -> Option<&dyn KvStore> {
         Some(self)
     }
 
-    fn subscribe(&self, to: Weak<dyn Pushed>) {
+    fn subscribe(&self, to: Weak<dyn BackendListener>) {
         // Once per store, by the contract.
         let _ = self.ear.to.set(to);
     }

@@ -16,10 +16,10 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 
 use super::RedisUrl;
-use super::link::{Dial, Link, Purpose};
-use crate::runtime::{native_sys, within};
-use crate::sys::fork::ClosedInChild;
-use crate::sys::{BootTime, BoxFuture, Readiness, Sys};
+use super::link::{ConnectionRole, Dial, Link};
+use crate::runtime::{native_env, timeout_at};
+use crate::sys::fork::CloseOnForkGuard;
+use crate::sys::{BootTime, BoxFuture, Env, Readiness};
 use crate::{Error, ErrorKind, Result};
 
 /// What one of several addresses has to answer in: then its first packet would be sent again.
@@ -55,14 +55,14 @@ impl TcpDial {
     async fn connect(&self) -> Result<Arc<dyn Link>> {
         let unreachable = |cause: io::Error| {
             Error::new(ErrorKind::StoreUnavailable, format!("{} can't be reached", self.url))
-                .caused_by(cause)
+                .with_source(cause)
         };
         let tls = if self.url.tls { Some(self.session()?) } else { None };
         let address = (self.url.host.as_str(), self.url.port);
         let addresses: Vec<_> =
             tokio::net::lookup_host(address).await.map_err(unreachable)?.collect();
-        let sys = native_sys()?;
-        let socket = connect_any(&sys, &addresses, &self.first).await.map_err(unreachable)?;
+        let env = native_env()?;
+        let socket = connect_any(&env, &addresses, &self.first).await.map_err(unreachable)?;
         // Non-blocking, and out of the runtime: who watches it changes.
         let socket = socket.into_std().map_err(unreachable)?;
         socket.set_nodelay(true).map_err(unreachable)?;
@@ -72,7 +72,8 @@ impl TcpDial {
 
     fn session(&self) -> Result<ClientConnection> {
         let name = ServerName::try_from(self.url.host.clone()).map_err(|cause| {
-            Error::invalid(format!("the host of {} is no name for TLS", self.url)).caused_by(cause)
+            Error::invalid_input(format!("the host of {} is no name for TLS", self.url))
+                .with_source(cause)
         })?;
         let config = {
             let mut known = self.tls.lock().unwrap_or_else(PoisonError::into_inner);
@@ -82,7 +83,7 @@ impl TcpDial {
             }
         };
         let mut session = ClientConnection::new(config, name).map_err(|cause| {
-            Error::new(ErrorKind::StoreFailed, "TLS can't be set up").caused_by(cause)
+            Error::new(ErrorKind::StoreFailed, "TLS can't be set up").with_source(cause)
         })?;
         // A link takes what it is given. The default, 64 KiB, would refuse a request of many locks.
         session.set_buffer_limit(None);
@@ -94,13 +95,13 @@ impl TcpDial {
         match &self.url.ca {
             Some(path) => {
                 let unusable = |cause: rustls::pki_types::pem::Error| {
-                    Error::invalid(format!("the file of authorities {path:?} can't be used"))
-                        .caused_by(cause)
+                    Error::invalid_input(format!("the file of authorities {path:?} can't be used"))
+                        .with_source(cause)
                 };
                 for authority in CertificateDer::pem_file_iter(path).map_err(unusable)? {
                     roots.add(authority.map_err(unusable)?).map_err(|cause| {
-                        Error::invalid(format!("an authority in {path:?} can't be used"))
-                            .caused_by(cause)
+                        Error::invalid_input(format!("an authority in {path:?} can't be used"))
+                            .with_source(cause)
                     })?;
                 }
             }
@@ -110,7 +111,7 @@ impl TcpDial {
             }
         }
         if roots.is_empty() {
-            return Err(Error::invalid(
+            return Err(Error::invalid_input(
                 "there are no authorities to trust for TLS: name a file with ?ca= in the URL",
             ));
         }
@@ -118,7 +119,7 @@ impl TcpDial {
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|cause| {
-                Error::new(ErrorKind::StoreFailed, "TLS can't be set up").caused_by(cause)
+                Error::new(ErrorKind::StoreFailed, "TLS can't be set up").with_source(cause)
             })?
             .with_root_certificates(roots)
             .with_no_client_auth();
@@ -129,16 +130,16 @@ impl TcpDial {
 /// Connects to one of `addresses`, from the `first` on. A network that swallows what is sent to one of them must not
 /// hide the others: each but the last has [`EACH`], and whoever gives up meanwhile begins with the next one.
 async fn connect_any(
-    sys: &Sys,
+    env: &Env,
     addresses: &[SocketAddr],
     first: &AtomicUsize,
 ) -> io::Result<tokio::net::TcpStream> {
     let mut refused = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     for others in (0..addresses.len()).rev() {
         let mut trying = Trying { first, at: first.load(Ordering::Relaxed), failed: true };
-        let limit = if others > 0 { sys.now() + EACH } else { BootTime::NEVER };
+        let limit = if others > 0 { env.now() + EACH } else { BootTime::NEVER };
         let address = addresses[trying.at % addresses.len()];
-        match within(sys, limit, tokio::net::TcpStream::connect(address)).await {
+        match timeout_at(env, limit, tokio::net::TcpStream::connect(address)).await {
             Some(Ok(socket)) => {
                 trying.failed = false;
                 return Ok(socket);
@@ -168,7 +169,7 @@ impl Drop for Trying<'_> {
 }
 
 impl Dial for TcpDial {
-    fn dial(&self, _: Purpose) -> BoxFuture<'_, Result<Arc<dyn Link>>> {
+    fn dial(&self, _: ConnectionRole) -> BoxFuture<'_, Result<Arc<dyn Link>>> {
         Box::pin(self.connect())
     }
 }
@@ -207,7 +208,7 @@ impl Write for Now<'_> {
 
 struct TcpLink {
     // First, so that the mark goes before the descriptor's number can be another's.
-    _mark: ClosedInChild,
+    _mark: CloseOnForkGuard,
     socket: TcpStream,
     out: Mutex<Out>,
     watch: Mutex<Option<Arc<Readiness>>>,
@@ -223,7 +224,7 @@ impl TcpLink {
     /// `socket` must not block.
     fn new(socket: TcpStream, tls: Option<ClientConnection>) -> Self {
         let out = Mutex::new(Out { tls, backlog: Vec::new() });
-        let (mark, watch) = (ClosedInChild::new(socket.as_fd()), Mutex::default());
+        let (mark, watch) = (CloseOnForkGuard::new(socket.as_fd()), Mutex::default());
         Self { _mark: mark, socket, out, watch }
     }
 
@@ -406,14 +407,15 @@ mod tests {
         }
         let good = TcpListener::bind("127.0.0.1:0").unwrap();
         let addresses = [full, good.local_addr().unwrap()];
-        let (sys, first) = (native_sys().unwrap(), Arc::new(AtomicUsize::new(0)));
+        let (env, first) = (native_env().unwrap(), Arc::new(AtomicUsize::new(0)));
         let try_for = |span| {
             let (done, result) = std::sync::mpsc::channel();
-            let (sys_there, first) = (sys.clone(), Arc::clone(&first));
-            sys.spawn(Box::pin(async move {
+            let (sys_there, first) = (env.clone(), Arc::clone(&first));
+            env.spawn(Box::pin(async move {
                 let until = sys_there.now() + span;
                 let found =
-                    within(&sys_there, until, connect_any(&sys_there, &addresses, &first)).await;
+                    timeout_at(&sys_there, until, connect_any(&sys_there, &addresses, &first))
+                        .await;
                 done.send(found.map(|it| it.unwrap().peer_addr().unwrap())).unwrap();
             }));
             result.recv().unwrap()
@@ -431,7 +433,7 @@ mod tests {
         let url = format!("redis://{}", listener.local_addr().unwrap());
         let crate::StoreUrl::Redis(url) = crate::StoreUrl::parse(&url).unwrap() else { panic!() };
         let (done, result) = std::sync::mpsc::channel();
-        native_sys().unwrap().spawn(Box::pin(async move {
+        native_env().unwrap().spawn(Box::pin(async move {
             done.send(TcpDial::new(url).connect().await).unwrap();
         }));
         let link = result.recv().unwrap().unwrap();
@@ -451,11 +453,11 @@ mod tests {
         let socket = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         socket.set_nonblocking(true).unwrap();
         let (mut server, _) = listener.accept().unwrap();
-        let sys = native_sys().unwrap();
+        let env = native_env().unwrap();
         let link = Arc::new(TcpLink::new(socket, None));
-        let conn = Arc::new(Conn::new(link, Purpose::Requests, sys.clone(), None));
+        let conn = Arc::new(Conn::new(link, ConnectionRole::Requests, env.clone(), None));
         let driver = Arc::clone(&conn);
-        sys.spawn(Box::pin(async move { drop(driver.drive().await) }));
+        env.spawn(Box::pin(async move { drop(driver.drive().await) }));
 
         let (small, large) = (vec![b'x'; 1], vec![b'x'; 32 << 20]);
         for request in [&small, &large, &small, &large] {

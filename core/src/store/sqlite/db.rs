@@ -14,13 +14,13 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 
-use super::boot::Boot;
-use super::file::{Identity, Turnstile, beside, identity, identity_at, prepare, real, unusable};
-use super::index::Index;
-use super::rows::{SqlBook, SqlError};
+use super::boot_id::Boot;
+use super::file::{FileId, WriterLock, beside, identity, identity_at, prepare, real, unusable};
 use super::schema::{LEFT, check_application, configure, explain, is_full, ready, sweep};
-use crate::lock::Event;
+use super::table::{SqlError, SqliteTransaction};
+use super::wal_index::WalIndex;
 use crate::options::REQUEST_TIMEOUT;
+use crate::sys::Timestamp;
 use crate::sys::{BootTime, Clock, boot_id, fork};
 use crate::{Error, Result};
 
@@ -32,7 +32,7 @@ const PEEKS: u32 = 8;
 pub(super) struct Db {
     path: PathBuf,
     clock: Arc<dyn Clock>,
-    turn: Mutex<Option<Turnstile>>,
+    turn: Mutex<Option<WriterLock>>,
     open: Slot,
     boot: Mutex<Option<Boot>>,
     /// Whether the file was ever opened.
@@ -46,10 +46,10 @@ type Slot = Arc<Mutex<Option<Open>>>;
 
 struct Open {
     // First, so that it goes before the connection.
-    index: Arc<Index>,
+    index: Arc<WalIndex>,
     connection: Connection,
     /// A file that was removed or replaced must not be written on unseen.
-    identity: Identity,
+    identity: FileId,
     /// When to look for what is over.
     sweep_at: BootTime,
 }
@@ -66,13 +66,13 @@ impl Drop for Open {
 
 /// Whether a step may wait for the file.
 #[derive(Clone, Copy)]
-pub(super) enum Wait<'a> {
+pub(super) enum Blocking<'a> {
     No,
     /// And takes place only if this is still true when its turn has come.
     While(&'a dyn Fn() -> bool),
 }
 
-impl Wait<'_> {
+impl Blocking<'_> {
     fn is_allowed(self) -> bool {
         matches!(self, Self::While(_))
     }
@@ -98,7 +98,7 @@ impl Db {
             was_open: AtomicBool::new(false),
             closed: AtomicBool::new(false),
         });
-        let _pass = fork::pass();
+        let _pass = fork::block_fork();
         let mut all = lock(&ALL);
         all.retain(|open| open.strong_count() > 0);
         all.push(Arc::downgrade(&db.open));
@@ -127,7 +127,7 @@ impl Db {
     /// Waits for the current transaction and closes the connection. Later requests fail.
     pub(super) fn close(&self) {
         // A fork in the middle of SQLite's close would leave the child with its file locks.
-        let _pass = fork::pass();
+        let _pass = fork::block_fork();
         let mut slot = lock(&self.open);
         self.closed.store(true, Ordering::Release);
         *slot = None;
@@ -144,11 +144,11 @@ impl Db {
     }
 
     /// Runs `rules` in one transaction at one moment. None where others are at it and `wait` is
-    /// [`Wait::No`], or where it was given up meanwhile; nothing was done then.
+    /// [`Blocking::No`], or where it was given up meanwhile; nothing was done then.
     pub(super) fn step<T>(
         &self,
-        wait: Wait<'_>,
-        rules: impl Fn(&mut SqlBook<'_>, Event) -> Result<T, SqlError>,
+        wait: Blocking<'_>,
+        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
     ) -> Result<Option<T>> {
         let mut turn = match self.turn.try_lock() {
             Ok(turn) => turn,
@@ -173,17 +173,17 @@ impl Db {
     /// The turnstile, when it is this client's turn.
     fn entered<'a>(
         &self,
-        turn: &'a mut Option<Turnstile>,
-        wait: Wait<'_>,
-    ) -> Result<Option<&'a Turnstile>> {
+        turn: &'a mut Option<WriterLock>,
+        wait: Blocking<'_>,
+    ) -> Result<Option<&'a WriterLock>> {
         loop {
             let gate = match &mut *turn {
                 Some(gate) => gate,
                 none => {
-                    let _pass = fork::pass();
+                    let _pass = fork::block_fork();
                     let _open = self.lock_unless_closed()?;
                     prepare(&self.path)?;
-                    none.insert(Turnstile::open(&self.path)?)
+                    none.insert(WriterLock::open(&self.path)?)
                 }
             };
             if !enter(gate, wait.is_allowed())? {
@@ -199,10 +199,10 @@ impl Db {
 
     fn transaction<T>(
         &self,
-        wait: Wait<'_>,
-        rules: impl Fn(&mut SqlBook<'_>, Event) -> Result<T, SqlError>,
+        wait: Blocking<'_>,
+        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        let _pass = fork::pass();
+        let _pass = fork::block_fork();
         let mut slot = self.lock_unless_closed()?;
         // Only a program that ignores the turnstile can be in the way here.
         let patience = if wait.is_allowed() { REQUEST_TIMEOUT } else { Duration::ZERO };
@@ -219,7 +219,7 @@ impl Db {
         }
         let step = || {
             in_transaction(&open.connection, |connection| {
-                rules(&mut SqlBook(connection), self.clock.moment())
+                rules(&mut SqliteTransaction(connection), self.clock.timestamp())
             })
         };
         match step() {
@@ -270,10 +270,11 @@ impl Db {
             let read_only = cause.kind() == std::io::ErrorKind::ReadOnlyFilesystem
                 || fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly());
             let what = if read_only { "is read-only" } else { "can't be opened" };
-            unusable(&self.path, what).caused_by(cause)
+            unusable(&self.path, what).with_source(cause)
         })?;
         let boot = boot_id().map_err(|cause| {
-            Error::new(crate::ErrorKind::StoreFailed, "the boot id can't be read").caused_by(cause)
+            Error::new(crate::ErrorKind::StoreFailed, "the boot id can't be read")
+                .with_source(cause)
         })?;
         if file.len() == 0 {
             // Left by a database that was deleted alone, and perhaps open still: SQLite would look in its log for
@@ -281,7 +282,7 @@ impl Db {
             let _ = fs::remove_file(beside(&real(&self.path), "-shm"));
         }
         let identity = identity(&file);
-        if Index::known(identity).is_some_and(|index| index.is_lost()) {
+        if WalIndex::known(identity).is_some_and(|index| index.is_lost()) {
             // Other clients of this process have it open, and SQLite would give it to this one, too.
             close(|open| open.identity == identity);
         }
@@ -293,7 +294,7 @@ impl Db {
         check_application(&connection, &self.path)?;
         log_ahead(&connection, &self.path)?;
         // In a transaction there is an index; nothing may be written before it was looked at.
-        let index = in_transaction(&connection, |_| Ok(Index::of(&self.path, identity)))?;
+        let index = in_transaction(&connection, |_| Ok(WalIndex::of(&self.path, identity)))?;
         let sweep_at = BootTime::default();
         let open = Open { index, connection, identity, sweep_at };
         open.index.check(&self.path)?;
@@ -354,7 +355,7 @@ fn in_transaction<T>(
     done
 }
 
-fn enter(gate: &Turnstile, wait: bool) -> Result<bool> {
+fn enter(gate: &WriterLock, wait: bool) -> Result<bool> {
     for _ in 0..PEEKS {
         if gate.enter(false)? {
             return Ok(true);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FileType, FlockOperation, OFlags, Stat, flock, fstat};
 use rustix::io::Errno;
 
-use crate::sys::fork::NotInherited;
+use crate::sys::fork::CloseOnForkFd;
 use crate::{Error, ErrorKind, Result};
 
 /// File systems without the locks and shared memory that SQLite's log needs, by the magic number
@@ -75,14 +75,14 @@ pub(super) fn real(path: &Path) -> PathBuf {
 }
 
 /// Device and inode of a file.
-pub(super) type Identity = (u64, u64);
+pub(super) type FileId = (u64, u64);
 
-pub(super) fn identity(found: &fs::Metadata) -> Identity {
+pub(super) fn identity(found: &fs::Metadata) -> FileId {
     (found.dev(), found.ino())
 }
 
 /// The identity of the file at `path`, if there is one.
-pub(super) fn identity_at(path: &Path) -> Option<Identity> {
+pub(super) fn identity_at(path: &Path) -> Option<FileId> {
     fs::metadata(path).ok().as_ref().map(identity)
 }
 
@@ -93,7 +93,7 @@ pub(super) fn prepare(path: &Path) -> Result<()> {
     let folder = real.parent().unwrap_or_else(|| Path::new("/"));
     let failed = |cause: std::io::Error| {
         let what = format!("can't be opened: its folder {} is unusable", folder.display());
-        unusable(path, &what).caused_by(cause)
+        unusable(path, &what).with_source(cause)
     };
     match fs::DirBuilder::new().recursive(true).mode(0o700).create(folder) {
         Err(cause) if cause.kind() == Io::AlreadyExists && folder.is_dir() => {}
@@ -103,7 +103,7 @@ pub(super) fn prepare(path: &Path) -> Result<()> {
         Ok(found) if found.is_dir() => return Err(unusable(path, "is a directory")),
         Ok(found) if !found.is_file() => return Err(unusable(path, "is not a regular file")),
         Err(cause) if cause.kind() != Io::NotFound => {
-            return Err(unusable(path, "can't be looked at").caused_by(cause));
+            return Err(unusable(path, "can't be looked at").with_source(cause));
         }
         _ => {}
     }
@@ -133,7 +133,7 @@ fn refuse_mount(_: &Path, _: &Path) -> Result<()> {
 #[cfg(target_os = "linux")]
 fn refuse_network(path: &Path, folder: &Path) -> Result<()> {
     let found = rustix::fs::statfs(folder)
-        .map_err(|cause| unusable(path, "is on an unknown file system").caused_by(cause))?;
+        .map_err(|cause| unusable(path, "is on an unknown file system").with_source(cause))?;
     // The field's width and sign differ between architectures; all magic numbers fit in 32 bits.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "see above")]
     match network(found.f_type as u32) {
@@ -151,7 +151,7 @@ fn refuse_network(path: &Path, folder: &Path) -> Result<()> {
 #[cfg(not(target_os = "linux"))]
 fn refuse_network(path: &Path, folder: &Path) -> Result<()> {
     let found = rustix::fs::statfs(folder)
-        .map_err(|cause| unusable(path, "is on an unknown file system").caused_by(cause))?;
+        .map_err(|cause| unusable(path, "is on an unknown file system").with_source(cause))?;
     // MNT_LOCAL of sys/mount.h.
     if found.f_flags & 0x1000 == 0 {
         return Err(unusable(
@@ -165,7 +165,7 @@ fn refuse_network(path: &Path, folder: &Path) -> Result<()> {
 
 /// Opens, and makes if need be, a file of ours beside the database at `path`. Under a pass: a child that was
 /// forked between the opening and the mark would keep its copy.
-pub(super) fn side_file(path: &Path, suffix: &str) -> Result<NotInherited> {
+pub(super) fn side_file(path: &Path, suffix: &str) -> Result<CloseOnForkFd> {
     let side = beside(&real(path), suffix);
     let file = fs::OpenOptions::new()
         .read(true)
@@ -178,9 +178,9 @@ pub(super) fn side_file(path: &Path, suffix: &str) -> Result<NotInherited> {
         .open(&side)
         .map_err(|cause| {
             let what = format!("can't be opened: its side file {} is unusable", side.display());
-            unusable(path, &what).caused_by(cause)
+            unusable(path, &what).with_source(cause)
         })?;
-    let file = NotInherited::new(OwnedFd::from(file));
+    let file = CloseOnForkFd::new(OwnedFd::from(file));
     give_to_owner(path, file.file());
     Ok(file)
 }
@@ -198,9 +198,9 @@ pub(super) fn give_to_owner(path: &Path, ours: impl AsFd) {
 }
 
 /// The side file.
-pub(super) struct Turnstile(NotInherited);
+pub(super) struct WriterLock(CloseOnForkFd);
 
-impl Turnstile {
+impl WriterLock {
     /// Opens, and makes if need be, the side file of the database at `path`. The caller must block forks.
     pub(super) fn open(path: &Path) -> Result<Self> {
         side_file(path, "-flock").map(Self)
@@ -220,7 +220,7 @@ impl Turnstile {
                 Err(Errno::WOULDBLOCK) => return Ok(false),
                 Err(cause) => {
                     return Err(Error::new(ErrorKind::StoreFailed, "flock failed")
-                        .caused_by(std::io::Error::from(cause)));
+                        .with_source(std::io::Error::from(cause)));
                 }
             }
         }

@@ -4,15 +4,15 @@
 //! of polling SQLite's busy handler. Expiry is counted on the boot clock; a reboot ends all
 //! leases. A grant is told to the waiter's process by one datagram after the commit.
 
-mod boot;
-mod cells;
+mod boot_id;
 mod db;
 mod file;
-mod index;
-mod rows;
+mod kv;
+mod notify;
 mod schema;
 mod store;
-mod wake;
+mod table;
+mod wal_index;
 mod worker;
 
 pub use store::SqliteStore;

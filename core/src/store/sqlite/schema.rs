@@ -5,11 +5,11 @@ use std::path::Path;
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OptionalExtension};
 
-use super::boot::Boot;
+use super::boot_id::Boot;
 use super::file::unusable;
-use super::rows::{SqlError, stamp};
+use super::table::{SqlError, stamp};
 use crate::Error;
-use crate::lock::FOLLOWED;
+use crate::store::queue::rules::RESIZE_RETENTION;
 use crate::sys::BootTime;
 
 /// "lsho": marks the file as ours, for file(1) and for us.
@@ -207,7 +207,7 @@ fn cells_ready(connection: &Connection, boot: &str, now: BootTime) -> rusqlite::
                 "DELETE FROM cell WHERE name > x'' AND name < x'FF'; DELETE FROM watch;",
             )?;
             // Changed numbers of permits, which programs are still to follow: their ends are in the old boot's time.
-            let until = stamp(now + FOLLOWED);
+            let until = stamp(now + RESIZE_RETENTION);
             connection.execute("UPDATE cell SET until = ?1 WHERE name >= x'FF'", [until])?;
             connection.execute("UPDATE cell SET value = ?1 WHERE name = x''", [boot.as_bytes()])?;
         }
@@ -251,7 +251,7 @@ pub(super) fn explain(path: &Path, error: SqlError) -> Error {
                 crate::ErrorKind::StoreUnavailable,
                 format!("the database {} is locked by another program", path.display()),
             )
-            .caused_by(cause);
+            .with_source(cause);
         }
         Some(Code::NotADatabase) => "is not a SQLite database",
         Some(Code::DatabaseCorrupt) => "is damaged",
@@ -262,17 +262,17 @@ pub(super) fn explain(path: &Path, error: SqlError) -> Error {
         Some(Code::SystemIoFailure) => "can't be read or written",
         _ => "failed",
     };
-    unusable(path, what).caused_by(cause)
+    unusable(path, what).with_source(cause)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::rows::SqlBook;
+    use super::super::table::SqliteTransaction;
     use super::*;
     use crate::Name;
-    use crate::lock::{Book, Rows};
-    use crate::store::Kind;
-    use crate::sys::{BootTime, Token};
+    use crate::store::LockMode;
+    use crate::store::queue::rules::{LockTable, Transaction};
+    use crate::sys::{AttemptId, BootTime};
 
     /// A file as the version without kinds left it: one holder, one waiter, one tombstone, a fence.
     const OLD: &str = "
@@ -325,21 +325,27 @@ PRAGMA user_version = 1;";
         for _ in 0..2 {
             ready(&connection, Path::new("old.db"), "this boot", BootTime::default()).unwrap();
         }
-        let mut book = SqlBook(&connection);
+        let mut book = SqliteTransaction(&connection);
         let name = Name::new("a").unwrap();
         let mut rows = book.rows(&name);
-        let tenure = rows.holder().unwrap().unwrap();
-        assert_eq!((tenure.token, tenure.kind), (Token::from_bytes([1; 16]), Kind::Exclusive));
-        assert_eq!((tenure.fence, tenure.until.as_nanos(), tenure.claimed), (76, 500, true));
-        let head = rows.head().unwrap().unwrap();
-        assert_eq!((head.waiter.token, head.readers), (Token::from_bytes([2; 16]), false));
+        let lease = rows.holder().unwrap().unwrap();
         assert_eq!(
-            (head.waiter.kind, head.waiter.priority, head.waiter.seq),
-            (Kind::Exclusive, 3, 9)
+            (lease.attempt_id, lease.mode),
+            (AttemptId::from_bytes([1; 16]), LockMode::Exclusive)
         );
-        let gone = Token::from_bytes([3; 16]);
-        assert!(rows.tomb(&gone, BootTime::from_nanos(1)).unwrap().is_some());
-        assert_eq!(rows.last_fence().unwrap(), 77);
+        assert_eq!(
+            (lease.fencing_token, lease.until.as_nanos(), lease.provisional),
+            (76, 500, true)
+        );
+        let head = rows.head().unwrap().unwrap();
+        assert_eq!((head.waiter.attempt_id, head.readers), (AttemptId::from_bytes([2; 16]), false));
+        assert_eq!(
+            (head.waiter.mode, head.waiter.priority, head.waiter.seq),
+            (LockMode::Exclusive, 3, 9)
+        );
+        let gone = AttemptId::from_bytes([3; 16]);
+        assert!(rows.tombstone(&gone, BootTime::from_nanos(1)).unwrap().is_some());
+        assert_eq!(rows.last_token().unwrap(), 77);
         // Cells end with the boot; their versions go on.
         connection
             .execute_batch(

@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::db::{Db, Wait};
-use super::rows::{SqlBook, SqlError};
-use super::wake::{Told, Wake};
+use super::db::{Blocking, Db};
+use super::notify::{Notifier, SendResult};
+use super::table::{SqlError, SqliteTransaction};
 use super::worker::Worker;
-use crate::lock::{self, Book, Event, HandOff, Rows};
+use crate::store::queue::rules::{self, HandOff, LockTable, Transaction};
 use crate::store::{
-    Answer, Ask, Cancel, Capabilities, Cells, Evict, Evicted, FenceSource, Grant, Hold, How, Kind,
-    Kinds, LockView, Pushed, Query, Released, Renewal, Resize, Resized, SHOWN, Store, Survives,
-    TtlScope, WaitsFor, Wanting,
+    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
+    FaultTolerance, ForceReleaseOptions, ForceReleaseResult, HandOffNotice, InspectQuery, KvStore,
+    LeaseRef, LockInfo, LockMode, MAX_LISTED, ReleaseResponse, RenewResponse, ResizeRequest,
+    ResizeResponse, Store, SupportedModes, TokenSource, TtlScope, WaitEdge, WaitForGraph,
 };
-use crate::sys::{BootTime, BoxFuture, Sys};
+use crate::sys::Timestamp;
+use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, LostReason, Name, Owner, Result};
 
 /// One client's access to the locks of one database file. Nothing is opened before the first
@@ -29,32 +31,36 @@ pub struct SqliteStore {
 
 pub(super) struct Inner {
     pub(super) db: Arc<Db>,
-    pub(super) wake: Wake,
+    pub(super) wake: Notifier,
     worker: Worker,
-    pub(super) listener: OnceLock<Weak<dyn Pushed>>,
+    pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
 }
 
 impl SqliteStore {
-    /// Access to the database at `path`, with expiry counted on the clock of `sys`.
+    /// Access to the database at `path`, with expiry counted on the clock of `env`.
     ///
     /// # Errors
     /// None today: the file is looked at by the first request.
-    pub fn open(path: &Path, sys: &Sys) -> Result<Self> {
+    pub fn open(path: &Path, env: &Env) -> Result<Self> {
         let capabilities = Capabilities {
             store: "sqlite",
-            kinds: Kinds { exclusive: true, shared: true, permits: true },
+            modes: SupportedModes { exclusive: true, shared: true, permits: true },
             ttl: TtlScope::Lock,
-            fence: FenceSource::Clock,
+            token_source: TokenSource::Clock,
             push: true,
             queue: true,
             tombstones: true,
             atomic_multi: true,
             local_clock: true,
-            survives: Survives { holder_crash: true, store_restart: true, clock_step: true },
+            fault_tolerance: FaultTolerance {
+                holder_crash: true,
+                store_restart: true,
+                clock_step: true,
+            },
         };
         let inner = Inner {
-            db: Db::new(path, sys.clock()),
-            wake: Wake::new(path, sys.clone()),
+            db: Db::new(path, env.clock()),
+            wake: Notifier::new(path, env.clone()),
             worker: Worker::default(),
             listener: OnceLock::new(),
         };
@@ -70,7 +76,7 @@ impl SqliteStore {
     /// One step in this thread if the file is free, else on the worker.
     async fn step<T: Send + 'static>(
         &self,
-        rules: impl Fn(&mut SqlBook<'_>, Event, &mut Vec<HandOff>) -> Result<T, SqlError>
+        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp, &mut Vec<HandOff>) -> Result<T, SqlError>
         + Send
         + 'static,
     ) -> Result<T> {
@@ -80,9 +86,9 @@ impl SqliteStore {
     /// `job` in this thread, and on the worker where it must wait.
     pub(super) async fn request<T: Send + 'static>(
         &self,
-        job: impl Fn(&Arc<Inner>, Wait<'_>) -> Result<Option<T>> + Send + 'static,
+        job: impl Fn(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
     ) -> Result<T> {
-        match job(&self.inner, Wait::No)? {
+        match job(&self.inner, Blocking::No)? {
             Some(value) => Ok(value),
             None => self.wait_request(job, None).await,
         }
@@ -91,7 +97,7 @@ impl SqliteStore {
     /// `job` on the worker; `gone` instead, if there is one and the file was deleted.
     async fn wait_request<T: Send + 'static>(
         &self,
-        job: impl Fn(&Arc<Inner>, Wait<'_>) -> Result<Option<T>> + Send + 'static,
+        job: impl Fn(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
         gone: Option<T>,
     ) -> Result<T> {
         let (send, receive) = oneshot::channel();
@@ -109,7 +115,7 @@ impl SqliteStore {
                 let _ = send.send(Ok(gone));
                 return;
             }
-            let done = job(&inner, Wait::While(&wanted)).and_then(|value| {
+            let done = job(&inner, Blocking::While(&wanted)).and_then(|value| {
                 value.ok_or_else(|| Error::new(ErrorKind::Internal, "a step was not waited for"))
             });
             let _ = send.send(done);
@@ -124,8 +130,8 @@ impl Inner {
     /// One transaction, and the telling of its grants after the commit. None where it must wait.
     fn step<T>(
         this: &Arc<Self>,
-        wait: Wait<'_>,
-        rules: impl Fn(&mut SqlBook<'_>, Event, &mut Vec<HandOff>) -> Result<T, SqlError>,
+        wait: Blocking<'_>,
+        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp, &mut Vec<HandOff>) -> Result<T, SqlError>,
     ) -> Result<Option<T>> {
         let done = this.db.step(wait, |book, at| {
             let mut hand_offs = Vec::new();
@@ -143,9 +149,9 @@ impl Inner {
         for hand_off in hand_offs {
             if this.wake.is_own(hand_off.channel) {
                 if let Some(listener) = this.listener.get().and_then(Weak::upgrade) {
-                    listener.granted(Grant::of(hand_off));
+                    listener.on_grant(HandOffNotice::of(hand_off));
                 }
-            } else if this.wake.tell(hand_off) == Told::Dead {
+            } else if this.wake.tell(hand_off) == SendResult::Dead {
                 dead.push(hold_of(hand_off));
             }
         }
@@ -154,13 +160,13 @@ impl Inner {
         }
         let inner = Arc::clone(this);
         let queued = this.worker.submit(move || {
-            let done = Self::step(&inner, Wait::While(&|| true), |book, at, hand_offs| {
+            let done = Self::step(&inner, Blocking::While(&|| true), |book, at, hand_offs| {
                 for hold in &dead {
                     // It may have heard of its grant by an answer, and hold the lock by now.
-                    let unheard = book.rows(&hold.name).tenure(&hold.token)?;
-                    if unheard.is_some_and(|tenure| tenure.claimed) {
+                    let unheard = book.rows(&hold.name).lease(&hold.attempt_id)?;
+                    if unheard.is_some_and(|lease| lease.provisional) {
                         let hold = std::slice::from_ref(hold);
-                        lock::release_many(book, hold, Cancel::No, at, hand_offs)?;
+                        rules::release_many(book, hold, Cancel::No, at, hand_offs)?;
                     }
                 }
                 Ok(())
@@ -175,30 +181,32 @@ impl Inner {
     }
 
     /// The address of this client's waiters; none is needed where nobody waits.
-    fn channel(&self, asks: &[Ask]) -> Result<u64> {
+    fn channel(&self, requests: &[AcquireRequest]) -> Result<u64> {
         match self.listener.get() {
-            Some(listener) if asks.iter().any(|ask| ask.wait.is_some()) => self.ear(listener),
+            Some(listener) if requests.iter().any(|request| request.wait.is_some()) => {
+                self.ear(listener)
+            }
             _ => Ok(0),
         }
     }
 
     /// The address that `listener` is told at.
-    pub(super) fn ear(&self, listener: &Weak<dyn Pushed>) -> Result<u64> {
+    pub(super) fn ear(&self, listener: &Weak<dyn BackendListener>) -> Result<u64> {
         if !self.wake.is_bound() {
             // Opens the database first: what is wrong with it is the better news.
-            self.db.step(Wait::No, |_, _| Ok(()))?;
+            self.db.step(Blocking::No, |_, _| Ok(()))?;
         }
         self.wake.channel(listener)
     }
 }
 
-fn hold_of(hand_off: &HandOff) -> Hold {
-    Hold {
+fn hold_of(hand_off: &HandOff) -> LeaseRef {
+    LeaseRef {
         name: hand_off.name.clone(),
-        kind: Kind::Exclusive,
-        token: hand_off.token,
+        mode: LockMode::Exclusive,
+        attempt_id: hand_off.attempt_id,
         ttl: Duration::ZERO,
-        grace: Duration::ZERO,
+        lock_delay: Duration::ZERO,
     }
 }
 
@@ -207,87 +215,100 @@ impl Store for SqliteStore {
         &self.capabilities
     }
 
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
+    fn acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         Box::pin(async move {
-            self.capabilities.check(asks)?;
-            let channel = self.inner.channel(asks)?;
-            let asks = asks.to_vec();
+            self.capabilities.ensure_supported(requests)?;
+            let channel = self.inner.channel(requests)?;
+            let requests = requests.to_vec();
             self.step(move |book, at, hand_offs| {
-                lock::acquire_many(book, &asks, how, channel, at, hand_offs)
+                rules::acquire_many(book, &requests, how, channel, at, hand_offs)
             })
             .await
         })
     }
 
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>> {
-        let gone = vec![Renewal::Gone(LostReason::Expired); holds.len()];
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        let gone = vec![RenewResponse::Lost(LostReason::Expired); holds.len()];
         let holds = holds.to_vec();
-        let renew = move |inner: &Arc<Inner>, wait: Wait<'_>| {
-            Inner::step(inner, wait, |book, at, _| lock::renew_many(book, &holds, at))
+        let renew = move |inner: &Arc<Inner>, wait: Blocking<'_>| {
+            Inner::step(inner, wait, |book, at, _| rules::renew_many(book, &holds, at))
         };
         Box::pin(self.wait_request(renew, Some(gone)))
     }
 
     fn release<'a>(
         &'a self,
-        holds: &'a [Hold],
+        holds: &'a [LeaseRef],
         cancel: Cancel,
-    ) -> BoxFuture<'a, Result<Vec<Released>>> {
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         if self.inner.db.is_gone() {
-            return Box::pin(std::future::ready(Ok(vec![Released::NotHeld; holds.len()])));
+            return Box::pin(std::future::ready(Ok(vec![ReleaseResponse::NotHeld; holds.len()])));
         }
         let holds = holds.to_vec();
         Box::pin(self.step(move |book, at, hand_offs| {
-            lock::release_many(book, &holds, cancel, at, hand_offs)
+            rules::release_many(book, &holds, cancel, at, hand_offs)
         }))
     }
 
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         if self.inner.db.is_missing() {
-            let free = |name| LockView::of(name, BootTime::default(), ([], 0), ([], 0));
-            let views = if let Query::Name(name) = what { vec![free(name)] } else { Vec::new() };
+            let free = |name| LockInfo::of(name, BootTime::default(), ([], 0), ([], 0));
+            let views =
+                if let InspectQuery::Name(name) = what { vec![free(name)] } else { Vec::new() };
             return Box::pin(std::future::ready(Ok(views)));
         }
         let what = what.clone();
         Box::pin(self.step(move |book, at, _| match &what {
-            Query::Name(name) => Ok(vec![view(book, name, at)?]),
-            Query::Prefix { prefix, after, limit } => {
+            InspectQuery::Name(name) => Ok(vec![view(book, name, at)?]),
+            InspectQuery::Prefix { prefix, after, limit } => {
                 let names = book.names(prefix, after.as_ref(), *limit, at.now)?;
                 names.iter().map(|name| view(book, name, at)).collect()
             }
         }))
     }
 
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        reason: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
         if self.inner.db.is_missing() {
-            return Box::pin(std::future::ready(Ok(Evicted::NotHeld)));
+            return Box::pin(std::future::ready(Ok(ForceReleaseResult::NotHeld)));
         }
-        let (name, why) = (name.clone(), why.clone());
+        let (name, reason) = (name.clone(), reason.clone());
         Box::pin(self.step(move |book, at, hand_offs| {
-            lock::evict(&mut book.rows(&name), &why, at, hand_offs)
+            rules::force_release(&mut book.rows(&name), &reason, at, hand_offs)
         }))
     }
 
-    fn resize<'a>(&'a self, name: &'a Name, change: &'a Resize) -> BoxFuture<'a, Result<Resized>> {
+    fn resize<'a>(
+        &'a self,
+        name: &'a Name,
+        change: &'a ResizeRequest,
+    ) -> BoxFuture<'a, Result<ResizeResponse>> {
         Box::pin(async move {
-            self.capabilities.check_resize(name, change)?;
+            self.capabilities.ensure_resizable(name, change)?;
             let (name, change) = (name.clone(), *change);
             self.step(move |book, at, hand_offs| {
-                lock::resize(&mut book.rows(&name), &change, at, hand_offs)
+                rules::resize(&mut book.rows(&name), &change, at, hand_offs)
             })
             .await
         })
     }
 
-    fn waits_for(&self) -> Option<&dyn WaitsFor> {
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
         Some(self)
     }
 
-    fn cells(&self) -> Option<&dyn Cells> {
+    fn kv(&self) -> Option<&dyn KvStore> {
         Some(self)
     }
 
-    fn subscribe(&self, to: Weak<dyn Pushed>) {
+    fn subscribe(&self, to: Weak<dyn BackendListener>) {
         // Once per store, by the contract.
         let _ = self.inner.listener.set(to);
     }
@@ -302,14 +323,14 @@ impl Store for SqliteStore {
     }
 }
 
-impl WaitsFor for SqliteStore {
-    fn wants(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<Wanting>>> {
+impl WaitForGraph for SqliteStore {
+    fn edges(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<WaitEdge>>> {
         Box::pin(self.step(move |book, at, _| book.wants(owner, at.now)))
     }
 }
 
-fn view(book: &SqlBook<'_>, name: &Name, at: Event) -> Result<LockView, SqlError> {
-    let (tenures, holding) = book.tenures(name, SHOWN, at.now)?;
-    let (queue, waiting) = book.queue(name, SHOWN, at.now)?;
-    Ok(LockView::of(name, at.now, (&tenures, holding), (&queue, waiting)))
+fn view(book: &SqliteTransaction<'_>, name: &Name, at: Timestamp) -> Result<LockInfo, SqlError> {
+    let (leases, holding) = book.leases(name, MAX_LISTED, at.now)?;
+    let (queue, waiting) = book.queue(name, MAX_LISTED, at.now)?;
+    Ok(LockInfo::of(name, at.now, (&leases, holding), (&queue, waiting)))
 }

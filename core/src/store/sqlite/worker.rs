@@ -36,7 +36,7 @@ impl Worker {
         })
         .map_err(|cause| {
             Error::new(ErrorKind::Internal, "the database's thread can't be started")
-                .caused_by(cause)
+                .with_source(cause)
         })?;
         let _ = send.send(job);
         *jobs = Some(send);

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::{ErrorKind, Release, block_on};
+use leasehold::{ErrorKind, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 use leasehold_testkit::server::RedisSetup;
 
@@ -69,8 +69,8 @@ fn acquire(scene: &Scene<'_>) {
             Ok(lease) => {
                 assert_ne!(lost, 2);
                 let view = block_on(scene.other.inspect(&name)).expect("a view");
-                assert_eq!(view.holder.expect("held").fence, lease.fence());
-                assert_eq!(block_on(lease.release()), Release::Released);
+                assert_eq!(view.holder.expect("held").fencing_token, lease.fencing_token());
+                assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
             }
             Err(error) => {
                 assert_eq!((lost, error.kind()), (2, ErrorKind::StoreUnavailable), "{error}");
@@ -94,10 +94,14 @@ fn grant(scene: &Scene<'_>) {
         let lease = waiter.join().expect("no panic").expect("a lease");
         let lost = scene.proxy.wait_for(|stats| stats.sprung(trap) > 0).sprung(trap);
         let view = block_on(scene.other.inspect("granted")).expect("a view");
-        assert_eq!(view.holder.expect("held").fence, lease.fence(), "one tenure, one fence");
-        assert_eq!(view.waiting, 0);
+        assert_eq!(
+            view.holder.expect("held").fencing_token,
+            lease.fencing_token(),
+            "one tenure, one fence"
+        );
+        assert_eq!(view.waiter_count, 0);
         scene.proxy.heal();
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         report(&format!("granted although {lost} answers were lost"));
     });
     // A copy of the ask may still be under way, and must not take the lock for nobody.
@@ -111,15 +115,15 @@ fn confirmation(scene: &Scene<'_>) {
         let name = format!("confirmed-{round}");
         let old = scene.other.lock(&name).ttl(LONG).acquire_blocking().expect("free");
         std::thread::scope(|scope| {
-            let lock = scene.client.lock(&name).ttl(LONG).fixed_term();
+            let lock = scene.client.lock(&name).ttl(LONG).non_renewing();
             let waiter = scope.spawn(|| lock.acquire_blocking());
             scene.await_waiting(&name, 1);
             let trap = scene.proxy.trap(Direction::ToServer, &name, Action::DropReply, 2);
             block_on(old.release());
             let lease = waiter.join().expect("no panic").expect("a lease");
             assert_eq!(scene.proxy.wait_for(|stats| stats.sprung(trap) == 2).sprung(trap), 2);
-            assert!(lease.is_held() && lease.fence() > old.fence());
-            assert_eq!(block_on(lease.release()), Release::Released);
+            assert!(lease.is_held() && lease.fencing_token() > old.fencing_token());
+            assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         });
         scene.await_free(&name);
     }
@@ -141,10 +145,10 @@ fn renewals(scene: &Scene<'_>) {
         });
     }
     let view = block_on(scene.other.inspect("renewed")).expect("a view");
-    assert_eq!(view.holder.expect("held").fence, lease.fence());
+    assert_eq!(view.holder.expect("held").fencing_token, lease.fencing_token());
     let took = now().since(began);
     report(&format!("held for {took:.1?}, ttl {ttl:?}, without {LOST} answers to its renewals"));
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     scene.assert_free("renewed");
 }
 
@@ -155,7 +159,7 @@ fn release(scene: &Scene<'_>) {
         let lease = scene.client.lock(&name).ttl(LONG).acquire_blocking().expect("free");
         let trap = scene.proxy.trap(Direction::ToServer, &name, Action::DropReply, 1);
         let began = now();
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         assert_eq!(scene.proxy.stats().sprung(trap), 1);
         assert_eq!(scene.token(&name), "", "free as soon as it is said");
         if round == 0 {
@@ -173,14 +177,14 @@ fn hand_off(scene: &Scene<'_>) {
             let next = scope.spawn(|| scene.other.lock("passed").ttl(LONG).acquire_blocking());
             scene.await_waiting("passed", 1);
             let trap = scene.proxy.trap(Direction::ToServer, "passed", Action::DropReply, 1);
-            assert_eq!(block_on(lease.release()), Release::Released);
+            assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
             assert_eq!(scene.proxy.stats().sprung(trap), 1);
             let next = next.join().expect("no panic").expect("a lease");
             let view = block_on(scene.other.inspect("passed")).expect("a view");
-            assert_eq!(view.holder.expect("held").fence, next.fence());
-            assert!(next.is_held() && next.fence() > lease.fence());
+            assert_eq!(view.holder.expect("held").fencing_token, next.fencing_token());
+            assert!(next.is_held() && next.fencing_token() > lease.fencing_token());
             block_on(next.extend(LONG + Duration::from_secs(1))).expect("it is still ours");
-            assert_eq!(block_on(next.release()), Release::Released);
+            assert_eq!(block_on(next.release()), ReleaseStatus::Released);
         });
     }
 }

@@ -8,9 +8,12 @@ use std::time::Duration;
 
 use leasehold::options::REQUEST_TIMEOUT;
 use leasehold::store::redis::{Keys, RedisStore, TcpDial};
-use leasehold::store::{Answer, Ask, Cancel, Company, Hold, How, Kind, Released, Store, Wait};
-use leasehold::sys::{BootTime, Sys, Token};
-use leasehold::{Batcher, Lease, Lock, Name, Release, Result, StoreUrl, block_on};
+use leasehold::store::{
+    AcquireRequest, AcquireResponse, BatchMode, Cancel, Company, LeaseRef, LockMode, QueueOptions,
+    ReleaseResponse, Store,
+};
+use leasehold::sys::{AttemptId, BootTime, Env};
+use leasehold::{Batcher, Lease, Lock, Name, ReleaseStatus, Result, StoreUrl, block_on};
 use leasehold_testkit::proxy::{Direction, Fault, Which};
 use leasehold_testkit::{Process, program};
 
@@ -78,14 +81,15 @@ fn one_process(scene: &Scene<'_>, how: fn(Lock) -> Lock) {
 fn a_thousand_locks(scene: &Scene<'_>) {
     scene.warm();
     let names: Vec<_> = (0..WAITERS).map(|number| format!("many{number}")).collect();
-    let all = || scene.client.lock_all(names.iter().map(|name| scene.client.lock(name).ttl(LONG)));
+    let all =
+        || scene.client.multi_lock(names.iter().map(|name| scene.client.lock(name).ttl(LONG)));
     scene.server.reset_stats();
     let began = now();
     let leases = block_on(all().acquire()).expect("nobody else wants them");
     let taken = now().since(began);
     assert!(leases.is_held() && leases.len() == WAITERS);
     assert_eq!(scene.server.commandstats()["evalsha"].0, 1, "one request");
-    assert!(block_on(leases.release()).iter().all(|found| *found == Release::Released));
+    assert!(block_on(leases.release()).iter().all(|found| *found == ReleaseStatus::Released));
     let (calls, usec) = scene.server.commandstats()["evalsha"];
     report(&format!(
         "{WAITERS} locks taken in {taken:.1?} and given back, with {calls} script calls of {usec:.0} µs"
@@ -105,7 +109,7 @@ fn pairs(scene: &Scene<'_>) {
     scene.server.reset_stats();
     for _ in 0..PAIRS {
         let lease = scene.client.lock("alone").ttl(LONG).acquire_blocking().expect("free");
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     }
     assert_eq!(scene.server.commandstats()["evalsha"].0, 2 * PAIRS);
 }
@@ -150,7 +154,7 @@ fn collected(scene: &Scene<'_>) {
     assert_eq!(calls, WAITERS as u64 / 100);
     assert!(leases.iter().all(Lease::is_held));
     for lease in &leases {
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     }
 }
 
@@ -175,7 +179,7 @@ fn backlog(scene: &Scene<'_>) {
     assert!(took > REQUEST_TIMEOUT, "all were answered within {took:?}, which shows nothing");
     scene.proxy.heal();
     for lease in &leases {
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     }
 }
 
@@ -188,8 +192,8 @@ fn at_once(scene: &Scene<'_>, names: &[String]) -> Vec<Result<u64>> {
             tokio::spawn(async move {
                 let lease = lock.await?;
                 assert!(lease.is_held());
-                assert_eq!(lease.release().await, Release::Released);
-                Ok(lease.fence())
+                assert_eq!(lease.release().await, ReleaseStatus::Released);
+                Ok(lease.fencing_token())
             })
         };
         let tasks: Vec<_> = names.iter().map(take).collect();
@@ -223,7 +227,7 @@ fn fail_apart(scene: &Scene<'_>) {
     let names: Vec<_> = (0..100).map(|number| format!("own{number}")).collect();
     let odd = "own50";
     let lease = scene.other.lock(odd).acquire_blocking().expect("free");
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     let state = Keys::of("", &Name::new(odd).expect("a name")).state;
     let state = String::from_utf8(state).expect("ASCII");
     // The largest fence there is was given out.
@@ -254,14 +258,14 @@ fn wait_apart(scene: &Scene<'_>) {
             let next: Vec<_> = next.collect();
             of_others().for_each(|name| scene.await_waiting(name, 2));
             for lease in &taken {
-                assert_eq!(block_on(lease.release()), Release::Released);
+                assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
             }
             let fences = asked.join().expect("no panic").into_iter().map(|it| it.expect("granted"));
             let fences: Vec<u64> = fences.collect();
             for ((before, own), next) in taken.iter().zip(fences.iter().step_by(7)).zip(next) {
                 let next = next.join().expect("no panic").expect("granted in its turn");
-                assert!(before.fence() < *own && *own < next.fence());
-                assert_eq!(block_on(next.release()), Release::Released);
+                assert!(before.fencing_token() < *own && *own < next.fencing_token());
+                assert_eq!(block_on(next.release()), ReleaseStatus::Released);
             }
         });
     }
@@ -278,20 +282,20 @@ fn pass_on(scene: &Scene<'_>, how: fn(Lock) -> Lock) -> Vec<u64> {
                 let lease = lock.await.expect("granted in the end");
                 assert!(lease.is_held());
                 lease.release().await;
-                lease.fence()
+                lease.fencing_token()
             })
         };
         let mut tasks = Vec::new();
         for number in 1..=WAITERS {
             tasks.push(wait(number));
             // Of those who come within a millisecond, any may be the first.
-            while scene.other.inspect(NAME).await.expect("a view").waiting < number as u64 {
+            while scene.other.inspect(NAME).await.expect("a view").waiter_count < number as u64 {
                 tokio::task::yield_now().await;
             }
         }
         let began = begin(scene);
         holder.release().await;
-        let mut fences = vec![holder.fence()];
+        let mut fences = vec![holder.fencing_token()];
         for task in tasks {
             fences.push(task.await.expect("no panic"));
         }
@@ -311,7 +315,7 @@ fn four_processes(scene: &Scene<'_>) {
     scene.await_waiting(NAME, WAITERS as u64);
     let began = begin(scene);
     block_on(holder.release());
-    let mut all = vec![holder.fence()];
+    let mut all = vec![holder.fencing_token()];
     for crowd in &mut crowds {
         crowd.wait_for("done");
         let grants: Vec<u64> = crowd
@@ -332,56 +336,56 @@ fn four_processes(scene: &Scene<'_>) {
 /// One lock and those who wait for it, without clients that would send heartbeats.
 struct Queue {
     name: Name,
-    tokens: VecDeque<Token>,
+    tokens: VecDeque<AttemptId>,
 }
 
 impl Queue {
-    fn ask(&self, token: Token) -> Ask {
+    fn ask(&self, token: AttemptId) -> AcquireRequest {
         let hours = Duration::from_secs(10 * 3600);
-        let wait = Wait {
-            alive_for: hours,
-            claim: hours,
-            heartbeat: hours,
+        let wait = QueueOptions {
+            waiter_ttl: hours,
+            handoff_ttl: hours,
+            heartbeat_interval: hours,
             max_queue: 100_000,
             priority: 0,
-            fences: 1,
+            token_count: 1,
             company: Company::None,
         };
-        Ask {
+        AcquireRequest {
             name: self.name.clone(),
-            kind: Kind::Exclusive,
-            token,
+            mode: LockMode::Exclusive,
+            attempt_id: token,
             ttl: hours,
-            grace: LONG,
+            lock_delay: LONG,
             wait: Some(wait),
             owner: None,
-            profile: Arc::default(),
+            client_info: Arc::default(),
         }
     }
 
     /// The first of `count + 1` holds it, the others wait.
-    async fn new(store: &RedisStore, sys: &Sys, name: &str, count: usize) -> Result<Self> {
+    async fn new(store: &RedisStore, sys: &Env, name: &str, count: usize) -> Result<Self> {
         let mut queue = Self { name: Name::new(name)?, tokens: VecDeque::new() };
-        let asks: Vec<Ask> = (0..=count).map(|_| queue.ask(sys.token())).collect();
-        queue.tokens = asks.iter().map(|ask| ask.token).collect();
+        let asks: Vec<AcquireRequest> = (0..=count).map(|_| queue.ask(sys.attempt_id())).collect();
+        queue.tokens = asks.iter().map(|ask| ask.attempt_id).collect();
         let (holder, waiters) = asks.split_at(1);
-        let answers = store.acquire(holder, How::EachAlone).await?;
-        assert!(matches!(answers[0], Answer::Granted { .. }));
-        let answers = store.acquire(waiters, How::EachAlone).await?;
-        assert!(answers.iter().all(|answer| matches!(answer, Answer::Queued { .. })));
+        let answers = store.acquire(holder, BatchMode::Independent).await?;
+        assert!(matches!(answers[0], AcquireResponse::Granted { .. }));
+        let answers = store.acquire(waiters, BatchMode::Independent).await?;
+        assert!(answers.iter().all(|answer| matches!(answer, AcquireResponse::Queued { .. })));
         Ok(queue)
     }
 
     /// The holder releases, and another comes to wait; so many times.
-    async fn pass(&mut self, store: &RedisStore, sys: &Sys, times: usize) -> Result<()> {
+    async fn pass(&mut self, store: &RedisStore, sys: &Env, times: usize) -> Result<()> {
         for _ in 0..times {
             let old = self.tokens.pop_front().expect("a holder");
-            let released = store.release(&[Hold::of(&self.ask(old))], Cancel::No).await?;
-            assert_eq!(released, [Released::Released], "the first in line has it");
-            self.tokens.push_back(sys.token());
+            let released = store.release(&[LeaseRef::of(&self.ask(old))], Cancel::No).await?;
+            assert_eq!(released, [ReleaseResponse::Released], "the first in line has it");
+            self.tokens.push_back(sys.attempt_id());
             let last = self.ask(self.tokens[self.tokens.len() - 1]);
-            let answers = store.acquire(&[last], How::EachAlone).await?;
-            assert!(matches!(answers[0], Answer::Queued { .. }), "{answers:?}");
+            let answers = store.acquire(&[last], BatchMode::Independent).await?;
+            assert!(matches!(answers[0], AcquireResponse::Queued { .. }), "{answers:?}");
         }
         Ok(())
     }
@@ -389,7 +393,7 @@ impl Queue {
 
 /// 10,000 waiters against 10, in turns on one server, so that both have the same luck.
 fn script_time(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let StoreUrl::Redis(url) = StoreUrl::parse(&scene.server.url()).expect("a URL") else {
         panic!("a Redis URL")
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::{AskBack, ErrorKind, Lease, Owner, Returned, block_on};
+use leasehold::{ErrorKind, Lease, Owner, RequestReleaseOptions, RequestReleaseResult, block_on};
 use leasehold_testkit::proxy::Fault;
 
 use super::scene::{LONG, Scene, Test, now, report, test};
@@ -24,17 +24,21 @@ fn asked_back(scene: &Scene<'_>) {
         (0..HOLDERS).map(|_| permit().acquire_blocking().expect("free")).collect();
     for holder in holders {
         std::thread::spawn(move || {
-            block_on(holder.asked_back()).expect("an answer").expect("it is held");
+            block_on(holder.release_requests()).expect("an answer").expect("it is held");
             block_on(holder.release());
         });
     }
     scene.proxy.set_all(Fault::Delay(FAR));
     let began = now();
     let grace = Duration::from_secs(4);
-    let ask = AskBack { why: "it is needed".to_owned(), grace, fence: None };
-    let found = block_on(scene.client.ask_back("crowd", &ask)).expect("an answer");
+    let ask = RequestReleaseOptions {
+        reason: "it is needed".to_owned(),
+        grace_period: grace,
+        fencing_token: None,
+    };
+    let found = block_on(scene.client.request_release("crowd", &ask)).expect("an answer");
     report(&format!("{HOLDERS} permits came back within {:.1?}", now().since(began)));
-    assert!(matches!(found, Returned::GivenBack { .. }), "{found:?}");
+    assert!(matches!(found, RequestReleaseResult::Released { .. }), "{found:?}");
 }
 
 /// The one who is to end its wait has to look at what each reader waits for.
@@ -75,7 +79,7 @@ fn of_one_owner(scene: &Scene<'_>) {
     let owner = Owner::from_number(7);
     let all = (0..LOCKS).map(|at| scene.client.lock(format!("owned-{at}")).ttl(LONG).owner(owner));
     let began = now();
-    let each = block_on(scene.client.lock_all(all).try_each()).expect("asked for each");
+    let each = block_on(scene.client.multi_lock(all).try_acquire_each()).expect("asked for each");
     let took = now().since(began);
     scene.proxy.heal();
     let leases = each.into_iter().map(|it| it.expect("an answer").expect("free"));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use leasehold::{Lease, Release, block_on};
+use leasehold::{Lease, ReleaseStatus, block_on};
 
 use super::scene::{LONG, Scene, Test, eventually, now, report, test};
 
@@ -27,9 +27,9 @@ fn before_each(scene: &Scene<'_>) {
         flush();
         block_on(lease.extend(LONG)).expect("renewed");
         flush();
-        assert_eq!(block_on(lease.release()), Release::Released);
-        assert!(lease.fence() > last);
-        last = lease.fence();
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
+        assert!(lease.fencing_token() > last);
+        last = lease.fencing_token();
     }
     let calls = scene.server.commandstats()["evalsha"].0;
     let missed = errors(scene).get("NOSCRIPT").copied().unwrap_or_default();
@@ -80,17 +80,17 @@ fn hold_and_wait(scene: &Scene<'_>) {
     let end = now() + TTL * 2;
     eventually("all wait", || {
         let views = block_on(scene.other.list("flushed-", None, 1000)).expect("views");
-        views.iter().filter(|view| view.waiting == 1).count() == WAITED
+        views.iter().filter(|view| view.waiter_count == 1).count() == WAITED
     });
     eventually("two lengths of a lease have passed", || now() > end);
     for lease in &held {
         assert!(lease.is_held(), "{}: {:?}", lease.name(), lease.lost_reason());
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     }
     for (task, old) in waiting.into_iter().zip(&held) {
         let lease = runtime.block_on(task).expect("no panic");
-        assert!(lease.is_held() && lease.fence() > old.fence());
-        assert_eq!(runtime.block_on(lease.release()), Release::Released);
+        assert!(lease.is_held() && lease.fencing_token() > old.fencing_token());
+        assert_eq!(runtime.block_on(lease.release()), ReleaseStatus::Released);
     }
 }
 

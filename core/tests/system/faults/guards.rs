@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold::block_on;
-use leasehold::guard::redis::{SCRIPT, STALE};
+use leasehold::fencing::redis::{SCRIPT, STALE};
 use leasehold_testkit::server::Reply;
 
 use super::scene::{Scene, Test, test};
@@ -21,23 +21,23 @@ fn late(scene: &Scene<'_>) {
     };
     let sell = |fence: u64| guarded(fence, &["DECRBY", "{stock}:left", "3"]);
     let lock = || scene.client.lock("stock");
-    let first = lock().ttl(Duration::from_millis(100)).fixed_term().acquire_blocking();
+    let first = lock().ttl(Duration::from_millis(100)).non_renewing().acquire_blocking();
     let first = first.expect("free");
     assert_eq!(
-        guarded(first.fence(), &["SET", "{stock}:left", "10"]),
+        guarded(first.fencing_token(), &["SET", "{stock}:left", "10"]),
         Reply::Status("OK".to_owned())
     );
-    assert_eq!(sell(first.fence()), Reply::Integer(7));
+    assert_eq!(sell(first.fencing_token()), Reply::Integer(7));
     let second = lock().acquire_blocking().expect("its lease has ended");
-    assert_eq!(sell(second.fence()), Reply::Integer(4));
-    let refused = sell(first.fence());
+    assert_eq!(sell(second.fencing_token()), Reply::Integer(4));
+    let refused = sell(first.fencing_token());
     assert!(matches!(&refused, Reply::Error(text) if text.starts_with(STALE)), "{refused:?}");
     assert_eq!(scene.server.admin(&["GET", "{stock}:left"]).text(), "4");
-    assert_eq!(sell(second.fence()), Reply::Integer(1), "the holder goes on");
+    assert_eq!(sell(second.fencing_token()), Reply::Integer(1), "the holder goes on");
     // A command that fails is the script's failure, and its fence counts.
-    let wrong = guarded(second.fence() + 1, &["LPUSH", "{stock}:left", "x"]);
+    let wrong = guarded(second.fencing_token() + 1, &["LPUSH", "{stock}:left", "x"]);
     assert!(matches!(&wrong, Reply::Error(text) if text.contains("WRONGTYPE")), "{wrong:?}");
-    for bare in [guarded(second.fence() + 2, &[]), sell(0)] {
+    for bare in [guarded(second.fencing_token() + 2, &[]), sell(0)] {
         assert!(matches!(bare, Reply::Error(_)), "{bare:?}");
     }
     block_on(second.release());

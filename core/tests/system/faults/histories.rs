@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use leasehold::{Client, ErrorKind, Release, block_on};
+use leasehold::{Client, ErrorKind, ReleaseStatus, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::history::History;
 use leasehold_testkit::oracle::boot_nanos;
@@ -95,7 +95,7 @@ fn use_locks(
             Err(error) if error.kind() == ErrorKind::Timeout && wait.is_zero() => Ok(None),
             Err(error) => Err(error),
         };
-        match history.acquire(number, &name, take, |lease| lease.fence()) {
+        match history.acquire(number, &name, take, |lease| lease.fencing_token()) {
             Ok(Some((lease, mut seen))) => {
                 // Some hold for longer than a fault lasts.
                 let most = if random.below(4) == 0 { 150 } else { 25 };
@@ -106,8 +106,8 @@ fn use_locks(
                     pause(random, 1, 20);
                 }
                 match seen.release(|| block_on(lease.release())) {
-                    Release::Released => count(&tallies.released),
-                    Release::Lost(_) => count(&tallies.lost),
+                    ReleaseStatus::Released => count(&tallies.released),
+                    ReleaseStatus::Lost(_) => count(&tallies.lost),
                     _ => count(&tallies.background),
                 }
             }

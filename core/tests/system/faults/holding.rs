@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::options::CLAIM;
+use leasehold::options::HANDOFF_TTL;
 use leasehold::runtime::block_on_for;
-use leasehold::{LostReason, Release, block_on};
+use leasehold::{LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Which};
 
 use super::scene::{LONG, SHORT, SLACK, Scene, Test, hear, now, report, test, told, watch_end};
@@ -55,7 +55,7 @@ fn far_away(scene: &Scene<'_>) {
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| {
             let lease = scene.client.lock(NAME).ttl(LONG).acquire_blocking().expect("a lease");
-            block_on_for(&mut Box::pin(lease.lost()), CLAIM * 2)
+            block_on_for(&mut Box::pin(lease.lost()), HANDOFF_TTL * 2)
         });
         scene.await_waiting(NAME, 1);
         block_on(first.release());
@@ -84,7 +84,7 @@ fn cut_off(scene: &Scene<'_>, cut: fn(&Scene<'_>)) {
         assert!(at <= deadline + SLACK, "told {:?} after its deadline", at.since(deadline));
         assert!(deadline.since(began) <= SHORT, "believed for longer than a lease");
         let (rival, granted) = rival.join().expect("granted");
-        assert!(rival.fence() > lease.fence());
+        assert!(rival.fencing_token() > lease.fencing_token());
         report(&format!(
             "told {:.1?} after the cut, {:.2?} after the deadline, {:.0?} before another was granted",
             at.since(began),
@@ -93,7 +93,7 @@ fn cut_off(scene: &Scene<'_>, cut: fn(&Scene<'_>)) {
         ));
         let token = scene.token(NAME);
         scene.proxy.heal();
-        assert_eq!(block_on(lease.release()), Release::Lost(LostReason::StoreUnreachable));
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Lost(LostReason::StoreUnreachable));
         // What the holder still had under way has passed once its connections answer again.
         block_on(scene.client.ping()).ok();
         assert!(rival.is_held());
@@ -116,7 +116,7 @@ fn cut_off_without_rival(scene: &Scene<'_>, cut: fn(&Scene<'_>), mend: fn(&Scene
     report(&format!("told {:.1?} after the server fell silent", at.since(began)));
     // A renewal that the server got meanwhile may have kept it: it is given back.
     let next = scene.other.lock(NAME).acquire_blocking().expect("in the end");
-    assert!(next.fence() > lease.fence() && !lease.is_held());
+    assert!(next.fencing_token() > lease.fencing_token() && !lease.is_held());
 }
 
 /// Shorter than a lease: renewed as soon as it is over.
@@ -158,5 +158,5 @@ fn short_silence(scene: &Scene<'_>) {
         let (silent, renewed) = (healed.since(silent), now().since(healed));
         report(&format!("renewed {renewed:.2?} after a silence of {silent:.1?}"));
     }
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::store::redis::{RedisStore, TcpDial};
-use leasehold::store::{Cancel, Hold, Kind, Store};
-use leasehold::{Name, Release, StoreUrl, block_on};
+use leasehold::store::{Cancel, LeaseRef, LockMode, Store};
+use leasehold::{Name, ReleaseStatus, StoreUrl, block_on};
 use leasehold_testkit::Stepper;
 use leasehold_testkit::proxy::{Action, Direction, Which};
 
@@ -64,17 +64,17 @@ fn tombstone(scene: &Scene<'_>) {
         Ok(StoreUrl::Redis(url)) => url,
         other => panic!("{other:?}"),
     };
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let settings = url.settings();
     let store = RedisStore::new(Arc::new(TcpDial::new(url)), &sys, settings);
     let name = Name::new("short").expect("a name");
-    let (kind, token, ttl, grace) = (Kind::Exclusive, sys.token(), LONG, Duration::ZERO);
-    let cancelled = Hold { name, kind, token, ttl, grace };
+    let (kind, token, ttl, grace) = (LockMode::Exclusive, sys.attempt_id(), LONG, Duration::ZERO);
+    let cancelled = LeaseRef { name, mode: kind, attempt_id: token, ttl, lock_delay: grace };
     let ends =
         |span| block_on(store.release(std::slice::from_ref(&cancelled), Cancel::Tombstone(span)));
     let pair = || {
         let lease = scene.other.lock("short").acquire_blocking().expect("free");
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     };
 
     ends(LONG).expect("a server");
@@ -110,7 +110,7 @@ fn taken(scene: &Scene<'_>) {
         assert!(answer.is_none(), "{answer:?}");
     });
     eventually("the attempt's end is known to the server", || scene.has_queue("taken"));
-    assert_eq!(block_on(holder.release()), Release::Released);
+    assert_eq!(block_on(holder.release()), ReleaseStatus::Released);
     let answers = replay(scene);
     assert!(answers[0].starts_with("*1\r\n*1\r\n:5\r\n"), "{answers:?}");
     assert_eq!(scene.token("taken"), "", "held, for nobody");
@@ -124,7 +124,7 @@ fn heartbeat(scene: &Scene<'_>) {
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| {
             let lease = scene.client.lock("beaten").ttl(LONG).acquire_blocking().expect("a lease");
-            assert_eq!(block_on(lease.release()), Release::Released);
+            assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         });
         scene.await_waiting("beaten", 1);
         let trap = scene.proxy.trap(Direction::ToServer, "beaten", Action::Hold, 1);
@@ -143,9 +143,9 @@ fn heartbeat(scene: &Scene<'_>) {
 /// A fixed term: nothing but its release is on its way.
 fn held_release(scene: &Scene<'_>, name: &str) {
     scene.warm();
-    let lease = scene.client.lock(name).ttl(SHORT).fixed_term().acquire_blocking().expect("free");
+    let lease = scene.client.lock(name).ttl(SHORT).non_renewing().acquire_blocking().expect("free");
     let trap = scene.proxy.trap(Direction::ToServer, name, Action::Hold, 1);
-    assert_eq!(block_on(lease.release()), Release::Background);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Pending);
     assert_eq!(scene.proxy.stats().sprung(trap), 1);
     // Its client's end: else it would be tried again, and arrive in time.
     scene.proxy.refuse();
@@ -157,8 +157,8 @@ fn release_of_several(scene: &Scene<'_>) {
     scene.warm();
     let round = |number: u32| {
         let lock = |what: &str| scene.client.lock(format!("{what} {number}"));
-        let all = [lock("short").ttl(SHORT).fixed_term(), lock("long").ttl(LONG)];
-        let all = block_on(scene.client.lock_all(all).acquire()).expect("free");
+        let all = [lock("short").ttl(SHORT).non_renewing(), lock("long").ttl(LONG)];
+        let all = block_on(scene.client.multi_lock(all).acquire()).expect("free");
         eventually("it is about to end", || all[0].remaining() < SHORT / 8);
         scene.server.pause();
         std::thread::scope(|scope| {
@@ -171,7 +171,7 @@ fn release_of_several(scene: &Scene<'_>) {
     };
     // On a machine that stands still meanwhile, one is over before it is given back.
     let found: Vec<_> = (0..4).map(round).collect();
-    let lost = |it: &Release| matches!(it, Release::Lost(_));
+    let lost = |it: &ReleaseStatus| matches!(it, ReleaseStatus::Lost(_));
     assert!(found.iter().any(|it| !it.iter().any(lost)), "{found:?}");
 }
 
@@ -195,7 +195,7 @@ fn release_of_anothers(scene: &Scene<'_>) {
     assert!(answers[0].starts_with("*1\r\n:3\r\n"), "{answers:?}");
     assert_eq!(scene.token("anothers"), token);
     assert!(other.is_held());
-    assert_eq!(block_on(other.release()), Release::Released);
+    assert_eq!(block_on(other.release()), ReleaseStatus::Released);
 }
 
 /// Holds the renewal that comes next; then the lock is nobody's.
@@ -225,7 +225,7 @@ fn renewal_of_a_strangers(scene: &Scene<'_>) {
 
 fn renewal_of_nothing(scene: &Scene<'_>) {
     let lease = held_renewal(scene, "gone");
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     let answers = replay(scene);
     assert!(answers[0].starts_with("*1\r\n:4\r\n"), "{answers:?}");
     assert_eq!(scene.token("gone"), "", "a renewal made it anew");

@@ -1,7 +1,7 @@
 //! A server whose memory is full: what is held is kept and given back, what is new is refused, and what
 //! the server throws away its holder is told of (hazard 57).
 
-use leasehold::{ErrorKind, LostReason, Release, block_on};
+use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 
 use super::scene::{LONG, SHORT, Scene, Test, eventually, hear, now, report, test, told};
@@ -38,7 +38,7 @@ fn full(scene: &Scene<'_>) {
     assert_eq!(error.kind(), ErrorKind::StoreFailed, "{error}");
     assert!(error.message().contains("memory is full"), "{error}");
     for lease in others.iter().chain([&lease]) {
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     }
     report(&format!("renewed and given back; what is new: {error}"));
     scene.await_free("held");
@@ -57,9 +57,9 @@ fn waited_out(scene: &Scene<'_>) {
         fill(scene, "noeviction");
         scene.proxy.wait_for(|stats| stats.sprung(refused) == 3);
         empty(scene);
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         let next = waiter.join().expect("no panic").expect("granted in the end");
-        assert!(next.fence() > lease.fence());
+        assert!(next.fencing_token() > lease.fencing_token());
         block_on(next.release());
     });
 }
@@ -78,6 +78,11 @@ fn evicted(scene: &Scene<'_>) {
     assert!(!lease.is_held());
     report(&format!("told {reason} within {:.1?}, ttl {SHORT:?}", at.since(gone)));
     let next = scene.other.lock("held").ttl(LONG).acquire_blocking().expect("free");
-    assert!(next.fence() > lease.fence(), "{} after {}", next.fence(), lease.fence());
+    assert!(
+        next.fencing_token() > lease.fencing_token(),
+        "{} after {}",
+        next.fencing_token(),
+        lease.fencing_token()
+    );
     block_on(next.release());
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use leasehold::store::Evict;
-use leasehold::{Client, ErrorKind, LostReason, Release, block_on};
+use leasehold::store::ForceReleaseOptions;
+use leasehold::{Client, ErrorKind, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 use leasehold_testkit::server::Flavour;
 
@@ -34,8 +34,8 @@ fn one_command_each(scene: &Scene<'_>) {
     let client = without(scene);
     let take = || {
         let lease = client.lock("cheap").acquire_blocking().expect("free");
-        assert!(lease.is_held() && lease.fence() == 0);
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert!(lease.is_held() && lease.fencing_token() == 0);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     };
     take();
     scene.server.reset_stats();
@@ -65,7 +65,11 @@ fn kept_and_lost(scene: &Scene<'_>) {
         };
         let (why, _) = hear(&told);
         assert_eq!((why, lease.is_held()), (reason, false));
-        assert_eq!(block_on(lease.release()), Release::Lost(reason), "another's is not touched");
+        assert_eq!(
+            block_on(lease.release()),
+            ReleaseStatus::Lost(reason),
+            "another's is not touched"
+        );
         assert_eq!(scene.token(name), if taken { "theirs" } else { "" });
     }
     // A longer lease is not cut short by a renewal for less.
@@ -87,9 +91,9 @@ fn beside_scripts(scene: &Scene<'_>) {
             let before = asked("set") + asked("evalsha") + asked("eval");
             eventually("it asks", || asked("set") + asked("evalsha") + asked("eval") > before);
             assert!(held.is_held() && !waits.is_finished());
-            assert_eq!(block_on(held.release()), Release::Released);
+            assert_eq!(block_on(held.release()), ReleaseStatus::Released);
             let lease = waits.join().expect("no panic").expect("a lease");
-            assert_eq!(block_on(lease.release()), Release::Released);
+            assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         });
     }
 }
@@ -132,7 +136,7 @@ fn lost_answers(scene: &Scene<'_>) {
         match asked {
             Ok(lease) => {
                 assert!(lost == 1 && lease.is_held() && scene.left(&name) > LONG / 2);
-                assert_eq!(block_on(lease.release()), Release::Released);
+                assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
             }
             Err(error) => {
                 assert_eq!((lost, error.kind()), (2, ErrorKind::StoreUnavailable), "{error}");
@@ -152,8 +156,11 @@ fn another_layout(scene: &Scene<'_>) {
     scene.server.admin(&["HSET", "hash", "theirs", "1"]);
     let client = without(scene);
     assert!(block_on(client.lock("hash").try_acquire()).expect("an answer").is_none());
-    let why = Evict { foreign: true, ..Evict::because("it is held for ever") };
-    let refused = block_on(client.evict("hash", &why)).expect_err("it may be data");
+    let why = ForceReleaseOptions {
+        foreign: true,
+        ..ForceReleaseOptions::because("it is held for ever")
+    };
+    let refused = block_on(client.force_release("hash", &why)).expect_err("it may be data");
     assert_eq!(refused.kind(), ErrorKind::StoreFailed, "{refused}");
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| client.lock("hash").ttl(LONG).acquire_blocking());
@@ -176,10 +183,10 @@ fn not_there(scene: &Scene<'_>) {
     refused(permits.acquire_blocking().expect_err("no permits"), "permits");
     refused(block_on(client.semaphore("a", 2).resize(3)).expect_err("no permits"), "permits");
     refused(block_on(client.list("", None, 10)).expect_err("not told apart"), "keys like others");
-    let latch = client.latch("a", 1);
+    let latch = client.count_down_latch("a", 1);
     refused(block_on(latch.count_down(1)).expect_err("no cells"), "cells");
     // Several locks go one after the other.
-    let all = client.lock_all(["b", "a"].map(|name| client.lock(name)));
+    let all = client.multi_lock(["b", "a"].map(|name| client.lock(name)));
     let leases = block_on(all.acquire()).expect("free");
     assert!(leases.is_held() && leases.len() == 2);
     block_on(leases.release());

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use leasehold::store::redis::Keys;
-use leasehold::store::{Evict, Evicted};
-use leasehold::{Client, ClientOptions, ErrorKind, Lease, LostReason, Name, Release, block_on};
+use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
+use leasehold::{
+    Client, ClientOptions, ErrorKind, Lease, LostReason, Name, ReleaseStatus, block_on,
+};
 use leasehold_testkit::server::Reply;
 use tokio::runtime::Builder;
 
@@ -37,12 +39,18 @@ fn readers(scene: &Scene<'_>) {
         let queue = String::from_utf8(queue).expect("text");
         let left = scene.server.admin(&["PTTL", &queue]).integer();
         assert!(left > 0, "the queue is kept for ever");
-        let why = Evict { foreign: true, ..Evict::because("it is in the way") };
-        let evicted = block_on(scene.client.evict("read", &why)).expect("an answer");
-        assert!(matches!(evicted, Evicted::Evicted { fence: 0, .. }), "{evicted:?}");
+        let why = ForceReleaseOptions {
+            foreign: true,
+            ..ForceReleaseOptions::because("it is in the way")
+        };
+        let evicted = block_on(scene.client.force_release("read", &why)).expect("an answer");
+        assert!(
+            matches!(evicted, ForceReleaseResult::Released { fencing_token: 0, .. }),
+            "{evicted:?}"
+        );
         drop(waits.join().expect("no panic").expect("granted"));
     });
-    assert!(matches!(block_on(reader.release()), Release::Lost(_)));
+    assert!(matches!(block_on(reader.release()), ReleaseStatus::Lost(_)));
 }
 
 /// Puts a list where the lock has its state.
@@ -59,7 +67,7 @@ fn gathered(scene: &Scene<'_>) {
     spoil(scene, "odd");
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let options = ClientOptions { io: Some(runtime.handle().clone()), ..ClientOptions::default() };
-    let client = Client::with(&scene.server.url(), options).expect("a client");
+    let client = Client::with_options(&scene.server.url(), options).expect("a client");
     runtime.block_on(client.ping()).expect("it answers");
     let ask = |name| client.lock(name).ttl(LONG).acquire();
     let (first, odd, well) =
@@ -71,8 +79,8 @@ fn gathered(scene: &Scene<'_>) {
 /// Whoever waits for a lock at the key of a hash finds it held for ever, and may want to end that.
 fn data(scene: &Scene<'_>) {
     scene.server.admin(&["HSET", "invoice", "total", "42"]);
-    let why = Evict::because("it is held for ever");
-    let refused = block_on(scene.client.evict("invoice", &why)).expect_err("it is no lock");
+    let why = ForceReleaseOptions::because("it is held for ever");
+    let refused = block_on(scene.client.force_release("invoice", &why)).expect_err("it is no lock");
     assert_eq!(refused.kind(), ErrorKind::StoreFailed, "{refused}");
     assert!(refused.message().contains("no lock of this layout"), "{refused}");
     assert_eq!(scene.server.admin(&["HLEN", "invoice"]), Reply::Integer(1));
@@ -90,12 +98,14 @@ fn foreign(scene: &Scene<'_>) {
             drop(reader);
         }
         scene.server.admin(&["SET", name, "data"]);
-        let refused = block_on(client.evict(name, &Evict::because("stuck"))).expect_err(name);
+        let refused = block_on(client.force_release(name, &ForceReleaseOptions::because("stuck")))
+            .expect_err(name);
         assert_eq!(refused.kind(), ErrorKind::InvalidInput, "{refused}");
         assert!(refused.message().contains("`foreign`"), "{refused}");
         assert_eq!(scene.server.admin(&["GET", name]).text(), "data");
-        let confirmed = Evict { foreign: true, ..Evict::because("stuck") };
-        block_on(client.evict(name, &confirmed)).expect(name);
+        let confirmed =
+            ForceReleaseOptions { foreign: true, ..ForceReleaseOptions::because("stuck") };
+        block_on(client.force_release(name, &confirmed)).expect(name);
         assert_eq!(scene.server.admin(&["EXISTS", name]), Reply::Integer(0), "{name}");
     }
 }
@@ -134,7 +144,7 @@ fn replaced(scene: &Scene<'_>) {
     let lease = scene.client.lock("replaced").ttl(LONG).acquire_blocking().expect("free");
     scene.server.admin(&["DEL", "replaced"]);
     scene.server.admin(&["HSET", "replaced", "theirs", "1"]);
-    assert_eq!(block_on(lease.release()), Release::Lost(LostReason::Superseded));
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Lost(LostReason::Superseded));
     assert_eq!(scene.server.admin(&["HLEN", "replaced"]), Reply::Integer(1));
 }
 
@@ -144,7 +154,7 @@ fn outlived(scene: &Scene<'_>) {
     const HOURS: Duration = Duration::from_secs(7200);
     let lease = scene.client.lock("long").ttl(LONG).acquire_blocking().expect("free");
     scene.server.admin(&["DEL", "long"]);
-    assert_eq!(block_on(lease.release()), Release::Lost(LostReason::Expired));
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Lost(LostReason::Expired));
     let lease = scene.client.lock("long").ttl(HOURS).acquire_blocking().expect("free");
     let state = Keys::of("", &Name::new("long").expect("a name")).state;
     let state = String::from_utf8(state).expect("text");
@@ -163,7 +173,8 @@ fn used_up(scene: &Scene<'_>) {
     // Alike, and each with a description of its own.
     for note in ["", "other"] {
         let all = [lock("first").note(note), lock("zero")];
-        let refused = block_on(scene.client.lock_all(all).acquire()).expect_err("no fence is left");
+        let refused =
+            block_on(scene.client.multi_lock(all).acquire()).expect_err("no fence is left");
         assert!(refused.message().contains("2^53"), "{refused}");
         scene.await_free("first");
     }
@@ -171,7 +182,8 @@ fn used_up(scene: &Scene<'_>) {
 
 /// Two readers, and the server forgets who they are: the lock is not free before the last of them has ended.
 fn forgotten(scene: &Scene<'_>) {
-    let read = |ttl| scene.client.rwlock("forgot").read().ttl(ttl).fixed_term().acquire_blocking();
+    let read =
+        |ttl| scene.client.rwlock("forgot").read().ttl(ttl).non_renewing().acquire_blocking();
     let (short, long) = (read(SHORT).expect("free"), read(LONG).expect("they share it"));
     let holders = Keys::of("", &Name::new("forgot").expect("a name")).waiters;
     let holders = String::from_utf8(holders).expect("text");
@@ -192,11 +204,12 @@ fn beside(scene: &Scene<'_>) {
     spoil(scene, "odd");
 
     let all = ["first", "odd", "last"].map(lock);
-    let refused = block_on(scene.client.lock_all(all).acquire()).expect_err("one has no state");
+    let refused = block_on(scene.client.multi_lock(all).acquire()).expect_err("one has no state");
     assert_eq!(refused.kind(), ErrorKind::StoreFailed, "{refused}");
     let refused = lock("odd").acquire_blocking().expect_err("it has no state");
     assert_eq!(refused.kind(), ErrorKind::StoreFailed, "{refused}");
-    let each = block_on(scene.client.lock_all(["first", "odd", "last"].map(lock)).try_each());
+    let each =
+        block_on(scene.client.multi_lock(["first", "odd", "last"].map(lock)).try_acquire_each());
     let mut each = each.expect("asked for each");
     assert!(each.remove(2).expect("well").is_some() && each.remove(0).expect("well").is_some());
     assert_eq!(each.remove(0).expect_err("no state").kind(), ErrorKind::StoreFailed);

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use leasehold::options::{HEARTBEAT, REQUEST_TIMEOUT};
-use leasehold::{Release, block_on};
+use leasehold::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
+use leasehold::{ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 
 use super::scene::{LONG, SLACK, Scene, Test, eventually, now, report, test};
@@ -35,8 +35,8 @@ fn counts(scene: &Scene<'_>) {
     scene.warm();
     for lost in 1..=2 {
         let name = format!("counted-{lost}");
-        let mine = scene.client.latch(&name, 2 * CALLS + 1);
-        let theirs = scene.other.latch(&name, 2 * CALLS + 1);
+        let mine = scene.client.count_down_latch(&name, 2 * CALLS + 1);
+        let theirs = scene.other.count_down_latch(&name, 2 * CALLS + 1);
         let sprung: u64 = std::thread::scope(|scope| {
             let others = scope.spawn(|| {
                 for _ in 0..CALLS {
@@ -68,10 +68,13 @@ fn counts(scene: &Scene<'_>) {
 
 /// The server loses its data, as after a restart without persistence.
 fn lost(scene: &Scene<'_>) {
-    assert_eq!(block_on(scene.other.latch("lost", 3).count_down(1)).expect("an answer"), 2);
+    assert_eq!(
+        block_on(scene.other.count_down_latch("lost", 3).count_down(1)).expect("an answer"),
+        2
+    );
     let watched = || !scene.server.admin(&["KEYS", "*}:w:lost"]).list().is_empty();
     std::thread::scope(|scope| {
-        let waits = scope.spawn(|| block_on(scene.client.latch("lost", 3).wait(None)));
+        let waits = scope.spawn(|| block_on(scene.client.count_down_latch("lost", 3).wait(None)));
         eventually("it watches", watched);
         scene.server.admin(&["FLUSHALL"]);
         let error = waits.join().expect("no panic").expect_err("the outcome is unknown");
@@ -93,10 +96,13 @@ fn proclamations(scene: &Scene<'_>) {
             scene.proxy.heal();
         }
         let leader = block_on(theirs.leader()).expect("an answer").expect("one leads");
-        assert_eq!((leader.fence, &leader.value[..]), (leadership.fence(), value.as_bytes()));
+        assert_eq!(
+            (leader.fencing_token, &leader.value[..]),
+            (leadership.fencing_token(), value.as_bytes())
+        );
     }
     let trap = scene.proxy.trap(Direction::ToServer, ELECTION, Action::DropReply, 1);
-    assert_eq!(block_on(leadership.resign()), Release::Released);
+    assert_eq!(block_on(leadership.resign()), ReleaseStatus::Released);
     assert_eq!(scene.proxy.stats().sprung(trap), 1);
     assert_eq!(block_on(theirs.leader()).expect("an answer"), None);
     scene.proxy.heal();
@@ -106,7 +112,8 @@ fn proclamations(scene: &Scene<'_>) {
 fn members(scene: &Scene<'_>) {
     scene.warm();
     for round in 0..6 {
-        let (mine, theirs) = (scene.client.barrier("met", 2), scene.other.barrier("met", 2));
+        let (mine, theirs) =
+            (scene.client.double_barrier("met", 2), scene.other.double_barrier("met", 2));
         std::thread::scope(|scope| {
             let trap = scene.proxy.trap(Direction::ToServer, BARRIER, Action::DropReply, 1);
             let other = scope.spawn(|| {
@@ -139,8 +146,8 @@ fn told(scene: &Scene<'_>, lost: Lost) {
     block_on(observer.next()).expect("an answer").expect("one leads");
     let rounds: u8 = if lost == Lost::Push { 10 } else { 1 };
     let bound = match lost {
-        Lost::Push => HEARTBEAT + SLACK,
-        Lost::Connection => HEARTBEAT + REQUEST_TIMEOUT + Duration::from_secs(1) + SLACK,
+        Lost::Push => HEARTBEAT_INTERVAL + SLACK,
+        Lost::Connection => HEARTBEAT_INTERVAL + REQUEST_TIMEOUT + Duration::from_secs(1) + SLACK,
     };
     let (mut most, mut cut) = (Duration::ZERO, 0);
     for round in 1..=rounds {

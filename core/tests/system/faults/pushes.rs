@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::options::{HEARTBEAT, REQUEST_TIMEOUT};
+use leasehold::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
 use leasehold::sys::BootTime;
 use leasehold::{Client, Lease, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
@@ -46,13 +46,13 @@ fn lost_pushes(scene: &Scene<'_>, clients: usize) {
                 let (held, granted) = (lease.is_held(), now());
                 lease.release().await;
                 assert!(held, "round {round}: granted what was lost");
-                (lease.fence(), granted)
+                (lease.fencing_token(), granted)
             })
         });
         let waiting: Vec<_> = waiting.collect();
         eventually("all wait", || {
             let views = block_on(scene.other.list("push-", None, 100)).expect("views");
-            views.iter().filter(|view| view.waiting == 1).count() == LOCKS
+            views.iter().filter(|view| view.waiter_count == 1).count() == LOCKS
         });
         let each_alone = clients.len() == LOCKS;
         let times = if each_alone { LOCKS as u64 } else { 1 };
@@ -67,7 +67,7 @@ fn lost_pushes(scene: &Scene<'_>, clients: usize) {
         });
         for ((task, released), old) in waiting.into_iter().zip(released).zip(holders) {
             let (fence, granted) = runtime.block_on(task).expect("no panic");
-            assert!(fence > old.fence());
+            assert!(fence > old.fencing_token());
             spans.push(granted.since(released));
         }
         let sprung = scene.proxy.stats().sprung(trap);
@@ -81,8 +81,8 @@ fn lost_pushes(scene: &Scene<'_>, clients: usize) {
         "{} grants, {cuts} connections cut: p50 {p50:.1?}, p99 {p99:.1?}, most {most:.1?}",
         spans.len()
     ));
-    assert!(p50 <= HEARTBEAT, "a lost push cost {p50:?}");
-    assert!(most <= HEARTBEAT + SLACK, "a lost push cost {most:?}");
+    assert!(p50 <= HEARTBEAT_INTERVAL, "a lost push cost {p50:?}");
+    assert!(most <= HEARTBEAT_INTERVAL + SLACK, "a lost push cost {most:?}");
 }
 
 /// Nobody is told that the connection is dead: neither side of it hears of the other any more.
@@ -102,9 +102,9 @@ fn forgotten(scene: &Scene<'_>) {
         block_on(lease.release());
         let (next, granted) = waiter.join().expect("no panic");
         let took = granted.since(released);
-        assert!(next.is_held() && next.fence() > lease.fence());
+        assert!(next.is_held() && next.fencing_token() > lease.fencing_token());
         report(&format!("granted {took:.1?} after the release"));
-        let bound = HEARTBEAT + REQUEST_TIMEOUT + Duration::from_secs(1) + SLACK;
+        let bound = HEARTBEAT_INTERVAL + REQUEST_TIMEOUT + Duration::from_secs(1) + SLACK;
         assert!(took <= bound, "{took:?}");
     });
 }

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use leasehold::runtime::Runtime;
-use leasehold::{Client, ClientOptions, ErrorKind, Lease, Release, block_on};
+use leasehold::{Client, ClientOptions, ErrorKind, Lease, ReleaseStatus, block_on};
 use leasehold_testkit::World;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Which};
 use leasehold_testkit::server::{RedisSetup, Reply, on_redis};
@@ -64,7 +64,7 @@ fn writes(scene: &Scene<'_>) {
         scene.await_waiting(name, 1);
         let connections = scene.proxy.stats().accepted;
         demote(scene);
-        assert_eq!(block_on(lease.release()), Release::Background, "it was refused");
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Pending, "it was refused");
         // It is told of a grant at once, or asks in a second.
         scene.proxy.wait_for(|stats| stats.accepted > connections);
         let back = now();
@@ -138,7 +138,7 @@ fn promoted(scene: &Scene<'_>) {
         scene.proxy.set_target(next.address());
         let lock = || scene.client.lock("a").ttl(KEPT).acquire_blocking();
         eventually("the new one grants", || {
-            lock().is_ok_and(|lease| block_on(lease.release()) == Release::Released)
+            lock().is_ok_and(|lease| block_on(lease.release()) == ReleaseStatus::Released)
         });
         outlasts(&lock().expect("free"));
     })
@@ -169,7 +169,7 @@ fn moved(scene: &Scene<'_>) {
     let lease = scene.client.lock("a").ttl(KEPT).acquire_blocking().expect("free");
     // The requests', and the renewals'.
     scene.proxy.wait_for(|stats| stats.accepted == 2);
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     let next = RedisSetup::new(scene.server.flavour());
     on_redis(&next, |next| {
         scene.proxy.set_target(next.address());
@@ -185,7 +185,7 @@ fn outlasts(lease: &Lease) {
     let since = now();
     eventually("its ttl is over three times", || now().since(since) > KEPT * 3);
     assert!(lease.is_held(), "{:?}", lease.lost_reason());
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
 }
 
 fn connections(scene: &Scene<'_>) {
@@ -196,7 +196,7 @@ fn connections(scene: &Scene<'_>) {
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error}");
     assert_eq!(limit("100"), Reply::Status("OK".to_owned()));
     eventually("it is there again", || match scene.client.lock("a").acquire_blocking() {
-        Ok(lease) => block_on(lease.release()) == Release::Released,
+        Ok(lease) => block_on(lease.release()) == ReleaseStatus::Released,
         Err(_) => false,
     });
 }
@@ -219,7 +219,7 @@ fn in_a_world(scene: &Scene<'_>) -> (World, Client) {
     let runtime = Some(Arc::new(Runtime::new(world.sys())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
     let url = scene.proxy.url(&scene.server.url());
-    (world, Client::with(&url, options).expect("a client"))
+    (world, Client::with_options(&url, options).expect("a client"))
 }
 
 /// A leader asks for nothing else while it leads.
@@ -240,7 +240,7 @@ fn idle_for_long(scene: &Scene<'_>) {
         }),
     );
     assert!(renewed, "{:?} left", lease.remaining());
-    assert_eq!(in_step(&world, lease.release()), Release::Released);
+    assert_eq!(in_step(&world, lease.release()), ReleaseStatus::Released);
 }
 
 /// Runs `future` in a world whose clock goes with the real one.
@@ -264,7 +264,7 @@ fn slept(scene: &Scene<'_>) {
     let (world, client) = in_a_world(scene);
     for name in ["before", "after"] {
         let lease = in_step(&world, client.lock(name).acquire()).expect("an answer");
-        assert_eq!(in_step(&world, lease.release()), Release::Released);
+        assert_eq!(in_step(&world, lease.release()), ReleaseStatus::Released);
         scene.forget_connections();
         world.pause(Duration::from_secs(3600));
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::options::HEARTBEAT;
+use leasehold::options::HEARTBEAT_INTERVAL;
 use leasehold::sys::BootTime;
-use leasehold::{ErrorKind, Lease, LostReason, Release, block_on};
+use leasehold::{ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::server::RedisSetup;
 use tokio::task::JoinHandle;
 
@@ -45,13 +45,13 @@ impl Crowd {
                     let (held, at) = (lease.is_held(), now());
                     lease.release().await;
                     assert!(held, "granted what was lost");
-                    (lease.fence(), at)
+                    (lease.fencing_token(), at)
                 })
             })
             .collect();
         eventually("all wait", || {
             let views = block_on(scene.other.list("kept-", None, 100)).expect("views");
-            views.iter().filter(|view| view.waiting == 1).count() == LOCKS
+            views.iter().filter(|view| view.waiter_count == 1).count() == LOCKS
         });
         Self { runtime, held, waiting }
     }
@@ -61,7 +61,7 @@ impl Crowd {
         let mut last = since;
         for (task, old) in self.waiting.into_iter().zip(&self.held) {
             let (fence, at) = self.runtime.block_on(task).expect("no panic");
-            assert!(fence > old.fence());
+            assert!(fence > old.fencing_token());
             last = last.max(at);
         }
         last.since(since)
@@ -83,11 +83,11 @@ fn with_data(scene: &Scene<'_>) {
     assert!(crowd.waiting.iter().all(|task| !task.is_finished()), "granted while it was held");
     let released = now();
     for lease in &crowd.held {
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     }
     let took = crowd.all_granted(released);
     report(&format!("all {LOCKS} waiters granted {took:.1?} after the release"));
-    assert!(took <= HEARTBEAT + SLACK, "{took:?}");
+    assert!(took <= HEARTBEAT_INTERVAL + SLACK, "{took:?}");
 }
 
 /// What the server forgot, another may hold: that is said of this store. The old holders learn of
@@ -107,7 +107,7 @@ fn without_data(scene: &Scene<'_>) {
     let took = crowd.all_granted(back);
     report(&format!("all holders told after {known:.1?}, all waiters granted after {took:.1?}"));
     assert!(known <= TTL, "{known:?}");
-    assert!(took <= HEARTBEAT * 2 + SLACK, "{took:?}");
+    assert!(took <= HEARTBEAT_INTERVAL * 2 + SLACK, "{took:?}");
 }
 
 /// A reader that the server forgot does not become its writer, nor the reverse: another may have written
@@ -121,7 +121,7 @@ fn forgotten_tenures_are_not_changed(scene: &Scene<'_>) {
         assert_eq!(scene.server.admin(&["FLUSHALL"]).text(), "OK");
         let other = scene.other.rwlock("prices").write().ttl(LONG);
         let other = other.acquire_blocking().expect("it was forgotten");
-        assert_eq!(block_on(other.release()), Release::Released);
+        assert_eq!(block_on(other.release()), ReleaseStatus::Released);
         let changed =
             block_on(async { if reads { lease.upgrade().await } else { lease.downgrade().await } });
         let error = changed.expect_err("it is not held any more");

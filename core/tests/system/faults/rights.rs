@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use leasehold::store::redis::{RedisStore, TcpDial};
 use leasehold::store::{
-    Answer, Ask, Cancel, Company, Evict, Hold, How, Kind, Query, Renewal, Store, Wait,
+    AcquireRequest, AcquireResponse, BatchMode, Cancel, Company, ForceReleaseOptions, InspectQuery,
+    LeaseRef, LockMode, QueueOptions, RenewResponse, Store,
 };
-use leasehold::sys::Sys;
+use leasehold::sys::Env;
 use leasehold::{ErrorKind, Name, Result, StoreUrl, block_on};
 use leasehold_testkit::contract::MINIMAL_ACL;
 
@@ -31,7 +32,7 @@ const LASTING: &str = "
     return ''";
 
 fn each(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let commands: Vec<&str> = MINIMAL_ACL.split(' ').filter(|rule| rule.starts_with('+')).collect();
     assert!(commands.len() > 20, "{commands:?}");
     everything(scene, &sys, MINIMAL_ACL).expect("they are enough");
@@ -74,67 +75,67 @@ fn for_a_while(scene: &Scene<'_>) {
 
 /// Somebody forbids to publish while others wait: a release that is refused leaves them their places.
 fn to_tell(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let store = store(scene, &sys, MINIMAL_ACL).expect("a store");
-    let ask = |ask: &Ask| {
-        let answers = block_on(store.acquire(std::slice::from_ref(ask), How::EachAlone));
+    let ask = |ask: &AcquireRequest| {
+        let answers = block_on(store.acquire(std::slice::from_ref(ask), BatchMode::Independent));
         answers.expect("an answer").remove(0)
     };
     let [holder, next, last] = [(); 3].map(|()| waiting(&sys, 10));
-    assert!(matches!(ask(&holder), Answer::Granted { .. }));
-    assert!(matches!(ask(&next), Answer::Queued { first: true, .. }));
-    assert!(matches!(ask(&last), Answer::Queued { first: false, .. }));
+    assert!(matches!(ask(&holder), AcquireResponse::Granted { .. }));
+    assert!(matches!(ask(&next), AcquireResponse::Queued { is_head: true, .. }));
+    assert!(matches!(ask(&last), AcquireResponse::Queued { is_head: false, .. }));
     scene.server.admin(&["ACL", "SETUSER", "locks", "-publish"]);
-    block_on(store.release(&[Hold::of(&holder)], Cancel::No)).expect_err("it is forbidden");
+    block_on(store.release(&[LeaseRef::of(&holder)], Cancel::No)).expect_err("it is forbidden");
     scene.server.admin(&["ACL", "SETUSER", "locks", "+publish"]);
-    block_on(store.release(&[Hold::of(&holder)], Cancel::No)).expect("allowed again");
-    assert!(matches!(ask(&last), Answer::Queued { .. }));
-    assert!(matches!(ask(&next), Answer::Granted { .. }));
+    block_on(store.release(&[LeaseRef::of(&holder)], Cancel::No)).expect("allowed again");
+    assert!(matches!(ask(&last), AcquireResponse::Queued { .. }));
+    assert!(matches!(ask(&next), AcquireResponse::Granted { .. }));
 }
 
 /// Somebody narrows the user's keys while leases are renewed, and given back, in one request.
 fn of_one(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let store = store(scene, &sys, MINIMAL_ACL).expect("a store");
-    let other_ttl = Ask { ttl: LONG * 2, ..ask_for(&sys, "ours 2") };
+    let other_ttl = AcquireRequest { ttl: LONG * 2, ..ask_for(&sys, "ours 2") };
     let asks = [ask_for(&sys, "ours 1"), ask_for(&sys, "theirs"), other_ttl];
-    let holds = asks.each_ref().map(Hold::of);
-    block_on(store.acquire(&asks, How::AllOrNothing)).expect("free");
+    let holds = asks.each_ref().map(LeaseRef::of);
+    block_on(store.acquire(&asks, BatchMode::Atomic)).expect("free");
     let rules = ["ACL", "SETUSER", "locks", "resetkeys", "~ours*", "~leasehold:*"];
     assert!(!scene.server.admin(&rules).is_error());
     let renewed = block_on(store.renew(&holds)).expect("two are well");
-    let well = renewed.iter().map(|one| matches!(one, Renewal::Renewed { .. }));
+    let well = renewed.iter().map(|one| matches!(one, RenewResponse::Renewed { .. }));
     assert_eq!(well.collect::<Vec<_>>(), [true, false, true]);
-    assert_eq!(renewed[1], Renewal::Refused);
+    assert_eq!(renewed[1], RenewResponse::Failed);
     let refused = block_on(store.release(&holds, Cancel::No)).expect_err("one is forbidden");
     assert!(refused.message().contains("docs/redis.md"), "{refused}");
     let free = ["ours 1", "ours 2"].map(|name| ask_for(&sys, name));
-    let again = block_on(store.acquire(&free, How::EachAlone)).expect("an answer");
-    assert!(again.iter().all(|one| matches!(one, Answer::Granted { .. })), "{again:?}");
+    let again = block_on(store.acquire(&free, BatchMode::Independent)).expect("an answer");
+    assert!(again.iter().all(|one| matches!(one, AcquireResponse::Granted { .. })), "{again:?}");
 }
 
 /// The same of one that is left over where many are renewed in several requests.
 fn of_the_last(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_sys().expect("threads");
+    let sys = leasehold::runtime::native_env().expect("threads");
     let store = store(scene, &sys, MINIMAL_ACL).expect("a store");
     let names = (0..100).map(|index| format!("ours {index}")).chain(["theirs".to_owned()]);
-    let asks: Vec<Ask> = names.map(|name| ask_for(&sys, &name)).collect();
-    let holds: Vec<Hold> = asks.iter().map(Hold::of).collect();
-    block_on(store.acquire(&asks, How::EachAlone)).expect("free");
+    let asks: Vec<AcquireRequest> = names.map(|name| ask_for(&sys, &name)).collect();
+    let holds: Vec<LeaseRef> = asks.iter().map(LeaseRef::of).collect();
+    block_on(store.acquire(&asks, BatchMode::Independent)).expect("free");
     let rules = ["ACL", "SETUSER", "locks", "resetkeys", "~ours*", "~leasehold:*"];
     assert!(!scene.server.admin(&rules).is_error());
     let renewed = block_on(store.renew(&holds)).expect("all others are well");
-    let well = renewed.iter().filter(|one| matches!(one, Renewal::Renewed { .. })).count();
-    assert_eq!((well, renewed.last()), (100, Some(&Renewal::Refused)));
+    let well = renewed.iter().filter(|one| matches!(one, RenewResponse::Renewed { .. })).count();
+    assert_eq!((well, renewed.last()), (100, Some(&RenewResponse::Failed)));
 }
 
 /// All that a client does, as a user with these rights, on a server that has seen no script.
-fn everything(scene: &Scene<'_>, sys: &Sys, rules: &str) -> Result<()> {
+fn everything(scene: &Scene<'_>, sys: &Env, rules: &str) -> Result<()> {
     block_on(steps(&store(scene, sys, rules)?, sys))
 }
 
 /// What a user with these rights has on a server that has seen no script.
-fn store(scene: &Scene<'_>, sys: &Sys, rules: &str) -> Result<RedisStore> {
+fn store(scene: &Scene<'_>, sys: &Env, rules: &str) -> Result<RedisStore> {
     let ask = |command: &[&str]| {
         let reply = scene.server.admin(command);
         assert!(!reply.is_error(), "{command:?}: {reply:?}");
@@ -150,33 +151,33 @@ fn store(scene: &Scene<'_>, sys: &Sys, rules: &str) -> Result<RedisStore> {
     Ok(RedisStore::new(Arc::new(TcpDial::new(url)), sys, settings))
 }
 
-fn ask_for(sys: &Sys, name: &str) -> Ask {
-    Ask {
+fn ask_for(sys: &Env, name: &str) -> AcquireRequest {
+    AcquireRequest {
         name: Name::new(name).expect("a name"),
-        kind: Kind::Exclusive,
-        token: sys.token(),
+        mode: LockMode::Exclusive,
+        attempt_id: sys.attempt_id(),
         ttl: LONG,
-        grace: Duration::from_secs(6),
+        lock_delay: Duration::from_secs(6),
         wait: None,
         owner: None,
-        profile: Arc::default(),
+        client_info: Arc::default(),
     }
 }
 
-fn waiting(sys: &Sys, max_queue: u32) -> Ask {
-    let wait = Wait {
-        alive_for: LONG,
-        claim: LONG,
-        heartbeat: LONG,
+fn waiting(sys: &Env, max_queue: u32) -> AcquireRequest {
+    let wait = QueueOptions {
+        waiter_ttl: LONG,
+        handoff_ttl: LONG,
+        heartbeat_interval: LONG,
         max_queue,
         priority: 0,
-        fences: 1,
+        token_count: 1,
         company: Company::None,
     };
-    Ask { wait: Some(wait), ..ask_for(sys, "rights") }
+    AcquireRequest { wait: Some(wait), ..ask_for(sys, "rights") }
 }
 
-async fn steps(store: &RedisStore, sys: &Sys) -> Result<()> {
+async fn steps(store: &RedisStore, sys: &Env) -> Result<()> {
     let name = Name::new("rights").expect("a name");
     let ask = |max_queue: Option<u32>| match max_queue {
         Some(max_queue) => waiting(sys, max_queue),
@@ -185,39 +186,39 @@ async fn steps(store: &RedisStore, sys: &Sys) -> Result<()> {
     store.ping().await?;
     // Alone: the shortest way through the scripts.
     let alone = ask(None);
-    store.acquire(std::slice::from_ref(&alone), How::EachAlone).await?;
-    store.release(&[Hold::of(&alone)], Cancel::No).await?;
+    store.acquire(std::slice::from_ref(&alone), BatchMode::Independent).await?;
+    store.release(&[LeaseRef::of(&alone)], Cancel::No).await?;
     // Two, which are renewed together.
     let two = [ask(None), ask_for(sys, "rights beside")];
-    store.acquire(&two, How::AllOrNothing).await?;
-    store.renew(&two.each_ref().map(Hold::of)).await?;
-    store.release(&two.each_ref().map(Hold::of), Cancel::No).await?;
+    store.acquire(&two, BatchMode::Atomic).await?;
+    store.renew(&two.each_ref().map(LeaseRef::of)).await?;
+    store.release(&two.each_ref().map(LeaseRef::of), Cancel::No).await?;
 
     let (first, second, third) = (ask(Some(10)), ask(Some(10)), ask(Some(1)));
     for ask in [&first, &second, &third, &second] {
-        store.acquire(std::slice::from_ref(ask), How::EachAlone).await?;
+        store.acquire(std::slice::from_ref(ask), BatchMode::Independent).await?;
     }
-    store.renew(&[Hold::of(&first)]).await?;
-    store.inspect(&Query::Name(name.clone())).await?;
-    let all = Query::Prefix { prefix: String::new(), after: None, limit: 10 };
+    store.renew(&[LeaseRef::of(&first)]).await?;
+    store.inspect(&InspectQuery::Name(name.clone())).await?;
+    let all = InspectQuery::Prefix { prefix: String::new(), after: None, limit: 10 };
     store.inspect(&all).await?;
-    store.release(&[Hold::of(&first)], Cancel::Tombstone(LONG)).await?;
-    let handed = store.acquire(std::slice::from_ref(&second), How::EachAlone).await?;
-    assert!(matches!(handed[0], Answer::Granted { .. }), "{handed:?}");
-    store.evict(&name, &Evict::because("a test")).await?;
-    store.renew(&[Hold::of(&second)]).await?;
+    store.release(&[LeaseRef::of(&first)], Cancel::Tombstone(LONG)).await?;
+    let handed = store.acquire(std::slice::from_ref(&second), BatchMode::Independent).await?;
+    assert!(matches!(handed[0], AcquireResponse::Granted { .. }), "{handed:?}");
+    store.force_release(&name, &ForceReleaseOptions::because("a test")).await?;
+    store.renew(&[LeaseRef::of(&second)]).await?;
     // From one to the next, the short way.
     let (fourth, fifth) = (ask(Some(10)), ask(Some(10)));
     for ask in [&fourth, &fifth] {
-        store.acquire(std::slice::from_ref(ask), How::EachAlone).await?;
+        store.acquire(std::slice::from_ref(ask), BatchMode::Independent).await?;
     }
-    store.release(&[Hold::of(&fourth)], Cancel::No).await?;
+    store.release(&[LeaseRef::of(&fourth)], Cancel::No).await?;
     // A reader's place is given the long way.
-    let reader = Ask { kind: Kind::Shared, ..ask(Some(10)) };
-    store.acquire(std::slice::from_ref(&reader), How::EachAlone).await?;
-    store.release(&[fifth, reader].each_ref().map(Hold::of), Cancel::No).await?;
+    let reader = AcquireRequest { mode: LockMode::Shared, ..ask(Some(10)) };
+    store.acquire(std::slice::from_ref(&reader), BatchMode::Independent).await?;
+    store.release(&[fifth, reader].each_ref().map(LeaseRef::of), Cancel::No).await?;
     let last = ask(None);
-    store.acquire(std::slice::from_ref(&last), How::AllOrNothing).await?;
-    store.release(&[Hold::of(&last)], Cancel::No).await?;
+    store.acquire(std::slice::from_ref(&last), BatchMode::Atomic).await?;
+    store.release(&[LeaseRef::of(&last)], Cancel::No).await?;
     Ok(())
 }

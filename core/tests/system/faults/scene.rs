@@ -112,19 +112,19 @@ impl<'s> Scene<'s> {
 
     /// Waits until so many wait for the lock.
     pub(super) fn await_waiting(&self, name: &str, count: u64) {
-        self.await_view(name, &format!("has {count} waiters"), |view| view.waiting == count);
+        self.await_view(name, &format!("has {count} waiters"), |view| view.waiter_count == count);
     }
 
     /// Waits until nobody holds it or waits for it.
     pub(super) fn await_free(&self, name: &str) {
-        self.await_view(name, "free", |view| view.holder.is_none() && view.waiting == 0);
+        self.await_view(name, "free", |view| view.holder.is_none() && view.waiter_count == 0);
     }
 
     fn await_view(
         &self,
         name: &str,
         what: &str,
-        done: impl Fn(&leasehold::store::LockView) -> bool,
+        done: impl Fn(&leasehold::store::LockInfo) -> bool,
     ) {
         eventually(&format!("lock {name} is {what}"), || {
             done(&block_on(self.other.inspect(name)).expect("a view"))

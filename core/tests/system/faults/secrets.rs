@@ -205,7 +205,7 @@ fn talk(client: &Client) -> String {
     std::thread::scope(|scope| {
         let next = scope.spawn(|| client.lock("wiretapped").acquire_blocking().expect("a lease"));
         eventually("one waits", || {
-            block_on(client.inspect("wiretapped")).expect("a view").waiting == 1
+            block_on(client.inspect("wiretapped")).expect("a view").waiter_count == 1
         });
         block_on(lease.release());
         block_on(next.join().expect("granted").release());

@@ -4,7 +4,7 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-use leasehold::{Client, ClientOptions, LostReason, Release, block_on};
+use leasehold::{Client, ClientOptions, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault};
 use tokio::runtime::{Builder, Runtime};
 
@@ -34,16 +34,16 @@ pub(super) const TESTS: &[Test] = &[
         let client = hosted(scene, &runtime);
         let lease = client.lock("kept").ttl(LONG).acquire_blocking().expect("free");
         drop(runtime);
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         let again = client.lock("kept").ttl(LONG).acquire_blocking().expect("free");
-        assert_eq!(block_on(again.release()), Release::Released);
+        assert_eq!(block_on(again.release()), ReleaseStatus::Released);
     }),
 ];
 
 /// A client whose requests are driven by the user's runtime.
 fn hosted(scene: &Scene<'_>, runtime: &Runtime) -> Client {
     let options = ClientOptions { io: Some(runtime.handle().clone()), ..ClientOptions::default() };
-    Client::with(&scene.proxy.url(&scene.server.url()), options).expect("a client")
+    Client::with_options(&scene.proxy.url(&scene.server.url()), options).expect("a client")
 }
 
 const WORKERS: usize = 2;
@@ -81,7 +81,7 @@ fn keeps(scene: &Scene<'_>, runtime: &Runtime, client: &Client) {
     let ttl = Duration::from_secs(4);
     let lock = client.lock("starved").ttl(ttl);
     let lease = runtime.block_on(runtime.spawn(lock.acquire())).expect("no panic").expect("free");
-    let fence = lease.fence();
+    let fence = lease.fencing_token();
     saturated(runtime, || {
         let renewals = scene.proxy.trap(Direction::ToServer, "starved", Action::Note, 5);
         let began = now();
@@ -93,9 +93,9 @@ fn keeps(scene: &Scene<'_>, runtime: &Runtime, client: &Client) {
         report(&format!("held for {:.1?}, ttl {ttl:?}", now().since(began)));
     });
     let view = leasehold::block_on(scene.other.inspect("starved")).expect("a view");
-    assert_eq!(view.holder.expect("held").fence, fence);
+    assert_eq!(view.holder.expect("held").fencing_token, fence);
     let released = runtime.spawn(async move { lease.release().await });
-    assert_eq!(runtime.block_on(released).expect("no panic"), Release::Released);
+    assert_eq!(runtime.block_on(released).expect("no panic"), ReleaseStatus::Released);
 }
 
 /// At the same time the network is gone: who asks knows at once, and who was blocked is told as

@@ -4,7 +4,7 @@ use std::sync::Barrier;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use leasehold::Name;
-use leasehold::guard::sql::{Column, Dialect, Table};
+use leasehold::fencing::sql::{Dialect, FencingColumn, FencingTable};
 
 use super::session::{Failure, Place, Session, Value};
 
@@ -26,15 +26,18 @@ pub(crate) const CASES: &[(&str, Case)] = &[
 /// One table of fences and a log of the writes that it guards.
 struct Data<'a> {
     place: &'a Place,
-    fences: Table,
+    fences: FencingTable,
     log: String,
 }
 
 impl<'a> Data<'a> {
     fn new(place: &'a Place) -> Self {
         let (fences, log) = (name("fences"), name("log"));
-        let data =
-            Self { place, fences: Table::new(place.dialect(), &fences).expect("a name"), log };
+        let data = Self {
+            place,
+            fences: FencingTable::new(place.dialect(), &fences).expect("a name"),
+            log,
+        };
         let mut session = place.open();
         for _ in 0..2 {
             session.must(&data.fences.create());
@@ -50,7 +53,7 @@ impl<'a> Data<'a> {
 
     fn admit(&self, on: &mut dyn Session, resource: &str, fence: u64) -> Result<bool, Failure> {
         let mut changed = 0;
-        for statement in self.fences.admit() {
+        for statement in self.fences.validate() {
             changed = on.run(&statement, &[Value::Text(resource), Value::Fence(fence)])?;
         }
         Ok(changed > 0)
@@ -106,7 +109,7 @@ fn admits(place: &Place) {
         [true, true, true, false, true, true, false, false, true, true, false, true, true, false];
     assert_eq!(written, wanted);
     let forget = |session: &mut dyn Session, resource| {
-        session.run(&data.fences.forget(), &[Value::Text(resource)]).expect("a statement")
+        session.run(&data.fences.remove(), &[Value::Text(resource)]).expect("a statement")
     };
     let mut other = place.open();
     assert_eq!(forget(&mut *other, "account:4"), 0);
@@ -122,7 +125,7 @@ fn admits(place: &Place) {
         careless.must("COMMIT");
     }
     assert!(write(1), "the holder writes on");
-    if let [_, second] = &data.fences.admit()[..] {
+    if let [_, second] = &data.fences.validate()[..] {
         let alone = careless.run(second, &[Value::Text("account:42"), Value::Fence(5)]);
         assert_eq!(alone.expect("a statement"), 0, "one without the other admits nothing");
     }
@@ -157,7 +160,7 @@ fn rolled_back(place: &Place) {
         assert!(data.write(&mut *on, "a", 7).expect("a write"));
         assert!(data.write(&mut *on, "a", 8).expect("a write"));
         assert!(!data.write(&mut *on, "a", 7).expect("a write"));
-        on.run(&data.fences.forget(), &[Value::Text("a")]).expect("a statement");
+        on.run(&data.fences.remove(), &[Value::Text("a")]).expect("a statement");
     }
 }
 
@@ -290,11 +293,12 @@ fn first_writers(place: &Place) {
 fn bounds(place: &Place) {
     let (data, mut on) = (Data::new(place), place.open());
     let mut column = place.open();
-    let (rows, fence) = (name("account"), Column::new(place.dialect(), "fence", marker(place)));
+    let (rows, fence) =
+        (name("account"), FencingColumn::new(place.dialect(), "fence", marker(place)));
     let fence = fence.expect("a name");
-    column.must(&format!("CREATE TABLE {rows} (id BIGINT, {})", fence.define));
+    column.must(&format!("CREATE TABLE {rows} (id BIGINT, {})", fence.definition_sql));
     column.must(&format!("INSERT INTO {rows} (id) VALUES (42)"));
-    let update = format!("UPDATE {rows} SET {} WHERE id = 42", fence.set);
+    let update = format!("UPDATE {rows} SET {} WHERE id = 42", fence.set_sql);
     for known in [false, true] {
         for wrong in [1 << 53, (1 << 53) + 1, i64::MAX as u64, 1 << 63, u64::MAX] {
             let error = data.write(&mut *on, "a", wrong).expect_err("no lock has it");
@@ -309,16 +313,16 @@ fn bounds(place: &Place) {
 fn column(place: &Place) {
     let mut on = place.open();
     let rows = name("account");
-    let fence = Column::new(place.dialect(), "fence", marker(place)).expect("a name");
+    let fence = FencingColumn::new(place.dialect(), "fence", marker(place)).expect("a name");
     on.must(&format!("CREATE TABLE {rows} (id BIGINT, balance BIGINT)"));
     on.must(&format!("INSERT INTO {rows} VALUES (42, 100)"));
     // As somebody does who has the rows already.
-    let columns = fence.define.split(", ").map(|it| format!("ADD COLUMN {it}"));
+    let columns = fence.definition_sql.split(", ").map(|it| format!("ADD COLUMN {it}"));
     for added in columns {
         on.must(&format!("ALTER TABLE {rows} {added}"));
     }
     let set = |id: u32, balance: u32| {
-        let Column { set, and_where, .. } = &fence;
+        let FencingColumn { set_sql: set, where_sql: and_where, .. } = &fence;
         format!("UPDATE {rows} SET balance = {balance}, {set} WHERE id = {id} AND {and_where}")
     };
     let values = |fence| match place.dialect() {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold::guard::sql::Dialect;
+use leasehold::fencing::sql::Dialect;
 use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
 use postgres::error::SqlState;

@@ -1,6 +1,6 @@
 //! Who holds, who waits, who dies and who sleeps. Each says what it saw, for the table.
 
-use leasehold::{Release, block_on};
+use leasehold::{ReleaseStatus, block_on};
 use leasehold_testkit::oracle::boot_nanos;
 use leasehold_testkit::peer::{Layout, Library, Outcome, Peer, Released, Want};
 use leasehold_testkit::server::Reply;
@@ -73,10 +73,10 @@ fn wait_out(scene: &Scene<'_>, want: Want<'_>) -> String {
     let asked = calls(&scene.server.commandstats()) - calls(&before);
     assert!(asked < 200, "{asked} requests: we don't wait, we spin");
     assert!(took <= our_bound(), "we saw it after {took:.1?}");
-    assert!(lease.is_held() && lease.fence() > 0);
+    assert!(lease.is_held() && lease.fencing_token() > 0);
     assert_ne!(scene.token(), theirs);
     assert_eq!(peer.acquire(Want::now(NAME, LONG)), Outcome::Busy);
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     scene.check_new(false);
     assert_eq!(peer.acquire(Want::now(NAME, LONG)), Outcome::Held, "we left nothing in the way");
     format!("after {:.2} s", took.as_secs_f64())
@@ -91,7 +91,7 @@ fn we_hold(scene: &Scene<'_>) -> String {
     scene.have_wait(&mut peer, LONG);
     assert_eq!(scene.token(), ours);
     let released = boot_nanos();
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     assert_eq!(peer.outcome(), Outcome::Held);
     let took = between(released, boot_nanos());
     assert!(took <= scene.bell_bound(), "they saw it after {took:.1?}");
@@ -176,7 +176,7 @@ fn stay_ours(scene: &Scene<'_>, peer: &mut Peer, lease: &leasehold::Lease) {
     assert!(lease.is_held());
     let left = scene.server.admin(&["PTTL", &scene.key]).integer();
     assert!(left > 0 && left <= 2 * LONG.as_millis() as i64, "{left}");
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
 }
 
 fn we_sleep(scene: &Scene<'_>) -> String {
@@ -213,7 +213,7 @@ fn other_layout(scene: &Scene<'_>) -> String {
     let outcome = peer.acquire(Want::now(NAME, SHORT));
     let refused = matches!(&outcome, Outcome::Failed(why) if why.contains("WRONGTYPE"));
     assert!(refused && lease.is_held(), "{outcome:?}");
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     format!("we wait, {seen}; they fail with WRONGTYPE")
 }
 
@@ -229,7 +229,7 @@ fn wait_out_layout(scene: &Scene<'_>) -> String {
         let (lease, at) = ours.join().expect("we are granted");
         let took = between(released, at);
         assert!(took <= our_bound(), "we saw it after {took:.1?}");
-        assert_eq!(block_on(lease.release()), Release::Released);
+        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         format!("after {:.2} s", took.as_secs_f64())
     })
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold::store::redis::Dialect;
-use leasehold::store::{Answer, Ask};
+use leasehold::store::{AcquireRequest, AcquireResponse};
 use leasehold_testkit::contract::{HEARTBEAT, RedisRig, Scene, Way};
 use leasehold_testkit::server::{Flavour, Resp};
 
@@ -15,8 +15,10 @@ pub(super) fn looks() -> Result<String, String> {
     let mut other = other(&rig);
     let mut scene = Scene::new(&mut rig);
     let (first, second) = (scene.patient("foreign"), scene.patient("foreign"));
-    let look = |scene: &Scene<'_>, ask: &Ask| match scene.acquire(ask) {
-        Answer::Queued { first, look_again_in, .. } => (first, look_again_in),
+    let look = |scene: &Scene<'_>, ask: &AcquireRequest| match scene.acquire(ask) {
+        AcquireResponse::Queued { is_head: first, retry_after: look_again_in, .. } => {
+            (first, look_again_in)
+        }
         other => panic!("should wait, not {other:?}"),
     };
     let hold = |other: &mut Resp, ttl: Duration| {

@@ -5,10 +5,12 @@ use std::sync::mpsc;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-use leasehold::options::HEARTBEAT;
+use leasehold::options::HEARTBEAT_INTERVAL;
 use leasehold::store::redis::Dialect;
-use leasehold::store::{Answer, Evict, Evicted, How, Renewal};
-use leasehold::{Client, Lease, LostReason, Release, block_on};
+use leasehold::store::{
+    AcquireResponse, BatchMode, ForceReleaseOptions, ForceReleaseResult, RenewResponse,
+};
+use leasehold::{Client, Lease, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::contract::{RedisRig, Scene, Way};
 use leasehold_testkit::oracle::boot_nanos;
 use leasehold_testkit::server::{Flavour, RedisServer, Reply};
@@ -90,7 +92,7 @@ impl<'s> Pair<'s> {
 /// Until that many wait. Polls: nobody is told when another queues.
 fn await_waiters(watcher: &Client, waiting: u64) {
     let patience = boot_nanos() + LONG.as_nanos() as u64;
-    while block_on(watcher.inspect(NAME)).expect("a view").waiting < waiting {
+    while block_on(watcher.inspect(NAME)).expect("a view").waiter_count < waiting {
         assert!(boot_nanos() < patience, "they never waited");
         std::thread::sleep(Duration::from_millis(2));
     }
@@ -101,7 +103,7 @@ fn next(granted: &mpsc::Receiver<(&'static str, Lease)>) -> (&'static str, Lease
 }
 
 fn release(lease: &Lease) {
-    assert_eq!(block_on(lease.release()), Release::Released);
+    assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
 }
 
 /// First come, first served, whoever waits and whoever releases, with growing fences; the old lock
@@ -122,7 +124,7 @@ pub(super) fn one_queue(server: &RedisServer) -> String {
                 release(&last);
                 let (who, lease) = next(&granted);
                 assert_eq!(who, expected, "{dialect}");
-                assert!(lease.fence() > last.fence(), "{dialect}: {who}");
+                assert!(lease.fencing_token() > last.fencing_token(), "{dialect}: {who}");
                 assert_eq!(pair.held(), (both, true), "{dialect}: {who}");
                 last = lease;
             }
@@ -164,14 +166,14 @@ pub(super) fn never_half(server: &RedisServer) -> String {
             for _ in 0..2 {
                 let (_, both) = next(&granted);
                 slowest = slowest.max(between(freed, boot_nanos()));
-                assert!(both.fence() > last.fence(), "{dialect}");
+                assert!(both.fencing_token() > last.fencing_token(), "{dialect}");
                 assert_eq!(pair.held(), (true, true), "{dialect}");
                 release(&both);
                 last = both;
             }
         });
     }
-    assert!(slowest <= HEARTBEAT + SLACK, "{slowest:?}");
+    assert!(slowest <= HEARTBEAT_INTERVAL + SLACK, "{slowest:?}");
     format!("waits for the old one too, and sees it free after {:.2} s", slowest.as_secs_f64())
 }
 
@@ -204,29 +206,32 @@ pub(super) fn lost_with_either(server: &RedisServer) -> String {
 
         // From outside, by a client that knows of the new one only.
         let lease = hold(&pair);
-        let why = Evict { fence: Some(lease.fence()), ..Evict::because("a test") };
-        let evicted = block_on(pair.client(false).evict(NAME, &why)).expect("an answer");
-        assert!(matches!(evicted, Evicted::Evicted { .. }), "{evicted:?}");
+        let why = ForceReleaseOptions {
+            fencing_token: Some(lease.fencing_token()),
+            ..ForceReleaseOptions::because("a test")
+        };
+        let evicted = block_on(pair.client(false).force_release(NAME, &why)).expect("an answer");
+        assert!(matches!(evicted, ForceReleaseResult::Released { .. }), "{evicted:?}");
         assert_eq!(block_on(lease.lost()), LostReason::Revoked, "{dialect}");
         assert_eq!(pair.held(), (false, false), "{dialect}: evicted");
 
         // A release that comes first leaves nothing either, and says what a renewal would have.
         let lease = hold(&pair);
         pair.delete(&pair.new);
-        let expired = Release::Lost(LostReason::Expired);
+        let expired = ReleaseStatus::Lost(LostReason::Expired);
         assert_eq!(block_on(lease.release()), expired, "{dialect}: new");
         assert_eq!(pair.held(), (false, false), "{dialect}: released");
         let lease = hold(&pair);
         pair.delete(&pair.old);
         pair.take_old();
-        assert!(matches!(block_on(lease.release()), Release::Lost(_)), "{dialect}: taken");
+        assert!(matches!(block_on(lease.release()), ReleaseStatus::Lost(_)), "{dialect}: taken");
         assert_eq!(pair.held(), (true, false), "{dialect}: the other's is left alone");
         pair.delete(&pair.old);
 
         // With `foreign`, the holder of the old lock is force-released too.
         pair.take_old();
-        let why = Evict { foreign: true, ..Evict::because("a test") };
-        block_on(client.evict(NAME, &why)).expect("an answer");
+        let why = ForceReleaseOptions { foreign: true, ..ForceReleaseOptions::because("a test") };
+        block_on(client.force_release(NAME, &why)).expect("an answer");
         assert_eq!(pair.held(), (false, false), "{dialect}: both are evicted");
     }
     "either half lost: told, and the other given up".to_owned()
@@ -261,8 +266,8 @@ pub(super) fn shared_keys() -> Result<String, String> {
     let mut scene = Scene::new(&mut rig);
     let (one, other) = (scene.ask("name"), scene.ask(&format!("{NEW}name")));
     for asks in [[one.clone(), other.clone()], [other, one]] {
-        let answers = scene.acquire_many(&asks, How::AllOrNothing);
-        let busy = |answer: &Answer| matches!(answer, Answer::Busy { .. });
+        let answers = scene.acquire_many(&asks, BatchMode::Atomic);
+        let busy = |answer: &AcquireResponse| matches!(answer, AcquireResponse::Busy { .. });
         assert!(answers.iter().all(busy), "{answers:?}");
         assert_eq!(scene.rig().kept(), Some(0), "nothing is held");
         scene.grant(&asks[0]);
@@ -281,7 +286,7 @@ pub(super) fn one_half_shortened() -> Result<String, String> {
     for key in ["short".to_owned(), format!("{NEW}short")] {
         scene.grant(&ask);
         assert_eq!(other.ask(&["PEXPIRE", &key, "9000"]).expect("an answer").integer(), 1);
-        assert!(matches!(scene.renew(&ask), Renewal::Renewed { .. }), "{key}");
+        assert!(matches!(scene.renew(&ask), RenewResponse::Renewed { .. }), "{key}");
         let left = other.ask(&["PTTL", &key]).expect("an answer").integer();
         assert!(left > 20_000, "{key}: {left}");
     }

@@ -7,7 +7,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold::{Client, Release};
+use leasehold::{Client, ReleaseStatus};
 use leasehold_testkit::folder;
 use leasehold_testkit::oracle::{Log, boot_nanos, judge};
 use leasehold_testkit::peer::{ALL, Layout, Library, Outcome, Peer, Want};
@@ -182,9 +182,9 @@ fn ours(
     for _ in 0..SECTIONS {
         let lock = client.lock(&ours.name).ttl(LONG).wait(LONG * 2);
         let lease = lock.acquire_blocking().expect("a lease");
-        fences.push((boot_nanos(), lease.fence()));
+        fences.push((boot_nanos(), lease.fencing_token()));
         section(server, &mut log, crowd);
-        assert_eq!(leasehold::block_on(lease.release()), Release::Released);
+        assert_eq!(leasehold::block_on(lease.release()), ReleaseStatus::Released);
     }
     fences
 }

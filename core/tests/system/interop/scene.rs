@@ -99,7 +99,7 @@ impl<'s> Scene<'s> {
         });
         // Polls: nobody is told when another queues.
         let patience = boot_nanos() + LONG.as_nanos() as u64;
-        while block_on(self.client.inspect(&self.name)).expect("a view").waiting != 1 {
+        while block_on(self.client.inspect(&self.name)).expect("a view").waiter_count != 1 {
             assert!(boot_nanos() < patience, "we never waited");
             std::thread::sleep(Duration::from_millis(5));
         }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use leasehold::manager::{Config, LockKind, Manager, Permissions, Settings};
-use leasehold::{ErrorKind, Order, Patience};
+use leasehold::manager::{Config, LockConfig, LockType, Manager, Permissions};
+use leasehold::{ErrorKind, Order, WaitTimeout};
 use leasehold_testkit::{folder, property};
 
 pub(super) const PLAIN: &[super::Plain] = super::plain![
@@ -52,7 +52,7 @@ fn everything_can_be_said_in_toml() {
         wait = 0
 
         [permissions]
-        evict = true
+        force_release = true
         "#,
     );
     let made = Config::new()
@@ -60,20 +60,20 @@ fn everything_can_be_said_in_toml() {
         .and_then(|config| config.store("local", "sqlite:///tmp/locks.db"))
         .map(|config| {
             config
-                .defaults(Settings {
+                .defaults(LockConfig {
                     store: Some("main".to_owned()),
                     ttl: Some(Duration::from_secs(20)),
-                    wait: Some(Patience::Forever),
-                    ..Settings::default()
+                    wait: Some(WaitTimeout::Unbounded),
+                    ..LockConfig::default()
                 })
-                .permissions(Permissions { evict: true })
+                .permissions(Permissions { force_release: true })
         })
         .and_then(|config| {
             config.name(
                 "nightly report",
-                Settings {
+                LockConfig {
                     ttl: Some(Duration::from_secs(3900)),
-                    wait: Some(Patience::None),
+                    wait: Some(WaitTimeout::NoWait),
                     renew: Some(false),
                     max_hold: Some(Duration::from_secs(7200)),
                     priority: Some(-3),
@@ -81,29 +81,29 @@ fn everything_can_be_said_in_toml() {
                     order: Some(Order::Throughput),
                     deadlock_priority: Some(2),
                     note: Some("the report".to_owned()),
-                    ..Settings::default()
+                    ..LockConfig::default()
                 },
             )
         })
         .and_then(|config| {
             config.prefix(
                 "slots:",
-                Settings {
+                LockConfig {
                     store: Some("local".to_owned()),
-                    kind: Some(LockKind::Semaphore),
+                    kind: Some(LockType::Semaphore),
                     capacity: Some(10),
-                    wait: Some(Patience::AtMost(Duration::from_millis(2500))),
-                    ..Settings::default()
+                    wait: Some(WaitTimeout::After(Duration::from_millis(2500))),
+                    ..LockConfig::default()
                 },
             )
         })
         .and_then(|config| {
             config.prefix(
                 "prices:",
-                Settings {
-                    kind: Some(LockKind::RwLock),
-                    wait: Some(Patience::None),
-                    ..Settings::default()
+                LockConfig {
+                    kind: Some(LockType::RwLock),
+                    wait: Some(WaitTimeout::NoWait),
+                    ..LockConfig::default()
                 },
             )
         });
@@ -163,7 +163,12 @@ fn what_is_wrong_is_named_with_its_place() {
         (STORE, "[name.x]\ncapacity = -1", InvalidInput, &["line 3", "-1"]),
         (STORE, "[name.x]\ncapacity = 3", InvalidInput, &["name \"x\"", "exclusive"]),
         (STORE, "[name.x]\nmax_hold = 0", InvalidInput, &["name \"x\": max_hold is 0ns"]),
-        (STORE, "[permissions]\nevict = \"yes\"", InvalidInput, &["line 3", "expected a boolean"]),
+        (
+            STORE,
+            "[permissions]\nforce_release = \"yes\"",
+            InvalidInput,
+            &["line 3", "expected a boolean"],
+        ),
         (STORE, "[name.x]\norder = \"random\"", InvalidInput, &["line 3", "throughput"]),
         (
             STORE,
@@ -171,7 +176,12 @@ fn what_is_wrong_is_named_with_its_place() {
             InvalidInput,
             &["name \"x\"", "throughput", "rwlock"],
         ),
-        (STORE, "[permissions]\nexvict = true", InvalidInput, &["line 3", "`exvict`", "`evict`"]),
+        (
+            STORE,
+            "[permissions]\nexvict = true",
+            InvalidInput,
+            &["line 3", "`exvict`", "`force_release`"],
+        ),
     ];
     for (before, text, kind, words) in table {
         let text = format!("{before}{text}");
@@ -208,14 +218,14 @@ fn the_same_can_be_said_in_json() {
         defaults = { ttl = 2.5, wait = "forever", order = "throughput" }
         prefix."slots:" = { kind = "semaphore", capacity = 10, wait = 0, renew = false }
         name."a\"b" = { ttl = "1h 5m" }
-        permissions.evict = true
+        permissions.force_release = true
     "#;
     let json = r#"{
         "stores": {"main": {"url": "redis://localhost"}},
         "defaults": {"ttl": 2.5, "wait": "forever", "order": "throughput"},
         "prefix": {"slots:": {"kind": "semaphore", "capacity": 10, "wait": 0, "renew": false}},
         "name": {"a\"b": {"ttl": "1h 5m"}},
-        "permissions": {"evict": true}
+        "permissions": {"force_release": true}
     }"#;
     let read = Config::from_json(json).expect("it is right");
     assert_eq!(read, Config::from_toml(toml).expect("it is right"));
@@ -250,17 +260,17 @@ fn what_is_wrong_in_code_is_named_too() {
         assert_eq!((error.kind(), error.message()), (ErrorKind::InvalidInput, words));
     };
     wrong(config().store("main", "memory://"), "store \"main\" is there twice");
-    let named = config().name("x", Settings::default()).expect("the first");
-    wrong(named.name("x", Settings::default()), "name \"x\" is there twice");
-    let prefixed = config().prefix("x", Settings::default()).expect("the first");
-    wrong(prefixed.prefix("x", Settings::default()), "prefix \"x\" is there twice");
+    let named = config().name("x", LockConfig::default()).expect("the first");
+    wrong(named.name("x", LockConfig::default()), "name \"x\" is there twice");
+    let prefixed = config().prefix("x", LockConfig::default()).expect("the first");
+    wrong(prefixed.prefix("x", LockConfig::default()), "prefix \"x\" is there twice");
 
     let manager = Manager::new(
         config()
             .store("other", "memory://")
             .and_then(|config| {
                 let store = Some("other".to_owned());
-                config.name("x", Settings { store, ..Settings::default() })
+                config.name("x", LockConfig { store, ..LockConfig::default() })
             })
             .expect("it is right"),
     )
@@ -332,9 +342,9 @@ fn the_longest_prefix_counts() {
         proptest::collection::vec(text(), 1..20),
     );
     property(300, &inputs, |(prefixes, names, asked)| {
-        let settings = |ttl: &u32| Settings {
+        let settings = |ttl: &u32| LockConfig {
             ttl: Some(Duration::from_secs(u64::from(*ttl))),
-            ..Settings::default()
+            ..LockConfig::default()
         };
         let all = |rules: &BTreeMap<String, u32>| {
             rules.iter().map(|(rule, ttl)| (rule.clone(), settings(ttl))).collect()

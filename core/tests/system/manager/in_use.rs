@@ -52,7 +52,7 @@ fn ten_thousand_names_held_by_one_task_are_ten_thousand_locks() {
             let lease = manager.lock(name).expect("a name").try_acquire().await.expect("an answer");
             leases.push(lease.unwrap_or_else(|| panic!("{name:?} is another's")));
         }
-        let usages = manager.usages();
+        let usages = manager.list_usage();
         assert_eq!(usages.len(), HELD);
         assert!(usages.iter().all(|it| (it.held, it.waiting, it.idle) == (1, 0, 0)));
         // Half of them go: the others stay as they are.
@@ -61,7 +61,7 @@ fn ten_thousand_names_held_by_one_task_are_ten_thousand_locks() {
             lease.release().await;
         }
         drop(leases);
-        assert_eq!(manager.usages().len(), HELD - HELD / 2);
+        assert_eq!(manager.list_usage().len(), HELD - HELD / 2);
         for (name, lease) in names[HELD / 2..].iter().zip(&stay) {
             assert!(lease.is_held());
             assert_eq!(manager.usage(name).map(|it| it.held), Some(1), "{name:?}");
@@ -72,7 +72,7 @@ fn ten_thousand_names_held_by_one_task_are_ten_thousand_locks() {
             assert_eq!(manager.usage(name), None, "{name:?}");
         }
         stay.clear();
-        assert_eq!(manager.usages(), []);
+        assert_eq!(manager.list_usage(), []);
     });
 }
 
@@ -90,7 +90,7 @@ fn a_million_names_used_once_leave_nothing() {
                 block_on(async { lock.acquire().await.expect("granted").release().await });
             }
         }
-        assert_eq!(manager.usages(), []);
+        assert_eq!(manager.list_usage(), []);
         resident_then.push(resident());
     }
     let (first, last) = (resident_then[0], resident_then[PARTS - 1]);
@@ -146,7 +146,7 @@ fn one_that_is_lost_is_not_held() {
     let manager = manager();
     block_on(async {
         let lock = manager.lock("lost").expect("a name").ttl(Duration::from_millis(50));
-        let lease = lock.fixed_term().acquire().await.expect("granted");
+        let lease = lock.non_renewing().acquire().await.expect("granted");
         lease.lost().await;
         // The listener of the count was called before or is called now, by the same thread.
         let patience = std::time::Instant::now() + Duration::from_secs(30);
@@ -168,7 +168,7 @@ fn resident() -> usize {
 
 fn one_that_was_dropped_is_not_held_though_its_tenure_goes_on() {
     let manager = manager();
-    let owner = Client::connect("memory://").expect("a client").owner().expect("an owner");
+    let owner = Client::connect("memory://").expect("a client").new_owner().expect("an owner");
     let lock = || manager.lock("days").expect("a name").owner(owner);
     let outer = lock().acquire_blocking().expect("free");
     for _ in 0..100 {

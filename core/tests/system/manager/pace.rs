@@ -8,11 +8,12 @@ use std::time::Duration;
 use leasehold::runtime::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
 use leasehold::store::{
-    Answer, Ask, Cancel, Capabilities, Cell, Cells, Evict, Evicted, Hold, How, LockView, Pushed,
-    Query, Released, Renewal, Store, WaitsFor, Watched,
+    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
+    ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvEntry, KvStore, LeaseRef, LockInfo,
+    ReleaseResponse, RenewResponse, Store, WaitForGraph, WatchResponse,
 };
 use leasehold::sys::BoxFuture;
-use leasehold::{AskBack, Client, ClientOptions, Name, Result, Returned};
+use leasehold::{Client, ClientOptions, Name, RequestReleaseOptions, RequestReleaseResult, Result};
 use leasehold_testkit::World;
 
 pub(super) const PLAIN: &[super::Plain] = super::plain![
@@ -36,33 +37,41 @@ impl Store for Counted {
     fn capabilities(&self) -> &Capabilities {
         self.store.capabilities()
     }
-    fn acquire<'a>(&'a self, asks: &'a [Ask], how: How) -> BoxFuture<'a, Result<Vec<Answer>>> {
+    fn acquire<'a>(
+        &'a self,
+        asks: &'a [AcquireRequest],
+        how: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         self.store.acquire(asks, how)
     }
-    fn renew<'a>(&'a self, holds: &'a [Hold]) -> BoxFuture<'a, Result<Vec<Renewal>>> {
+    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         self.renewals.fetch_add(1, Ordering::Relaxed);
         self.store.renew(holds)
     }
     fn release<'a>(
         &'a self,
-        holds: &'a [Hold],
+        holds: &'a [LeaseRef],
         cancel: Cancel,
-    ) -> BoxFuture<'a, Result<Vec<Released>>> {
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         self.store.release(holds, cancel)
     }
-    fn inspect<'a>(&'a self, what: &'a Query) -> BoxFuture<'a, Result<Vec<LockView>>> {
+    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         self.store.inspect(what)
     }
-    fn evict<'a>(&'a self, name: &'a Name, why: &'a Evict) -> BoxFuture<'a, Result<Evicted>> {
-        self.store.evict(name, why)
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        why: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
+        self.store.force_release(name, why)
     }
-    fn waits_for(&self) -> Option<&dyn WaitsFor> {
-        self.store.waits_for()
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
+        self.store.wait_graph()
     }
-    fn cells(&self) -> Option<&dyn Cells> {
+    fn kv(&self) -> Option<&dyn KvStore> {
         Some(self)
     }
-    fn subscribe(&self, to: Weak<dyn Pushed>) {
+    fn subscribe(&self, to: Weak<dyn BackendListener>) {
         if self.pushes {
             self.store.subscribe(to);
         }
@@ -72,8 +81,8 @@ impl Store for Counted {
     }
 }
 
-impl Cells for Counted {
-    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<Cell>>> {
+impl KvStore for Counted {
+    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         self.looks.fetch_add(1, Ordering::Relaxed);
         self.store.get(name)
     }
@@ -83,7 +92,7 @@ impl Cells for Counted {
         version: u64,
         value: &'a [u8],
         keep: Option<Duration>,
-    ) -> BoxFuture<'a, Result<(bool, Option<Cell>)>> {
+    ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
         self.store.compare_and_set(name, version, value, keep)
     }
     fn watch<'a>(
@@ -91,7 +100,7 @@ impl Cells for Counted {
         name: &'a Name,
         version: u64,
         alive_for: Duration,
-    ) -> BoxFuture<'a, Result<Watched>> {
+    ) -> BoxFuture<'a, Result<WatchResponse>> {
         self.looks.fetch_add(1, Ordering::Relaxed);
         self.store.watch(name, version, alive_for)
     }
@@ -115,7 +124,7 @@ fn stage(pushes: bool) -> Stage {
     let client = |store: &Arc<Counted>| {
         let runtime = Some(Arc::new(Runtime::new(world.sys())));
         let options = ClientOptions { runtime, ..ClientOptions::default() };
-        Client::over(Arc::clone(store) as _, options).expect("a client")
+        Client::from_store(Arc::clone(store) as _, options).expect("a client")
     };
     let (mine, theirs) = (store(pushes), store(true));
     let (client, other) = (client(&mine), client(&theirs));
@@ -127,7 +136,7 @@ fn a_listener_looks_no_more_often_than_it_renews() {
         let Stage { world, store, client, .. } = stage(true);
         let lease = world.run(client.lock("kept").ttl(Duration::from_secs(ttl)).acquire());
         let lease = lease.expect("granted");
-        lease.on_asked_back(|request| panic!("{request:?}"));
+        lease.on_release_requested(|request| panic!("{request:?}"));
         world.advance(HOUR);
         assert!(lease.is_held());
         let looks = store.looks.load(Ordering::Relaxed);
@@ -167,13 +176,17 @@ fn heard_after(pushes: bool) -> Duration {
     let heard = Arc::new(AtomicU64::new(0));
     {
         let (heard, world) = (Arc::clone(&heard), world.clone());
-        lease.on_asked_back(move |_| heard.store(world.now().as_nanos(), Ordering::Relaxed));
+        lease.on_release_requested(move |_| heard.store(world.now().as_nanos(), Ordering::Relaxed));
     }
     world.advance(Duration::from_millis(1500));
     let (asked, why) = (world.now(), "it is needed".to_owned());
-    let request = AskBack { why, grace: Duration::from_secs(20), fence: None };
-    let found = world.run(other.ask_back("asked", &request)).expect("an answer");
-    assert!(matches!(found, Returned::StillHeld { .. }), "{found:?}");
+    let request = RequestReleaseOptions {
+        reason: why,
+        grace_period: Duration::from_secs(20),
+        fencing_token: None,
+    };
+    let found = world.run(other.request_release("asked", &request)).expect("an answer");
+    assert!(matches!(found, RequestReleaseResult::StillHeld { .. }), "{found:?}");
     let heard = heard.load(Ordering::Relaxed);
     assert!(heard > 0, "it was never heard");
     Duration::from_nanos(heard - asked.as_nanos())

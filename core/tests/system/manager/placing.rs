@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::manager::{Config, Manager, Permissions, Revoked, Settings};
+use leasehold::manager::{Config, LockConfig, Manager, Permissions, RevokeResult};
 use leasehold::options::REQUEST_TIMEOUT;
-use leasehold::store::{Evict, Evicted, Kind};
+use leasehold::store::{ForceReleaseOptions, ForceReleaseResult, LockMode};
 use leasehold::{Client, ClientOptions, ErrorKind, LostReason, Result, block_on};
 use leasehold_testkit::folder;
 use leasehold_testkit::proxy::{Fault, Proxy};
@@ -57,7 +57,7 @@ kind = "rwlock"
 
 fn manager(scene: &Scene, evict: bool) -> Manager {
     let config = Config::new().store("main", &scene.url).expect("the first");
-    Manager::new(config.permissions(Permissions { evict })).expect("it is right")
+    Manager::new(config.permissions(Permissions { force_release: evict })).expect("it is right")
 }
 
 async fn a_manager_and_a_client_exclude_each_other(scene: &Scene) {
@@ -67,8 +67,8 @@ async fn a_manager_and_a_client_exclude_each_other(scene: &Scene) {
     let lease = lock.acquire().await.expect("granted");
     assert!(manager.is_locked("both").await.expect("an answer"));
     let holder = manager.holder("both").await.expect("an answer").expect("it is held");
-    assert_eq!((holder.fence, holder.kind), (lease.fence(), Kind::Exclusive));
-    let profile = &holder.profile;
+    assert_eq!((holder.fencing_token, holder.mode), (lease.fencing_token(), LockMode::Exclusive));
+    let profile = &holder.client_info;
     assert_eq!((profile.pid, profile.note.as_str()), (std::process::id(), "a client's"));
     assert!(!profile.host.is_empty() && profile.since_us > 0 && profile.language == "rust");
     let refused = manager.lock("both").expect("a name").try_acquire().await;
@@ -77,11 +77,14 @@ async fn a_manager_and_a_client_exclude_each_other(scene: &Scene) {
     assert_eq!(listed.len(), 1);
     assert_eq!((listed[0].store.as_str(), listed[0].view.name.as_str()), ("main", "both"));
 
-    let why = Evict { fence: Some(lease.fence()), ..Evict::because("it is in the way") };
-    let evicted = manager.evict("both", &why).await.expect("an answer");
-    assert!(matches!(evicted, Evicted::Evicted { .. }), "{evicted:?}");
+    let why = ForceReleaseOptions {
+        fencing_token: Some(lease.fencing_token()),
+        ..ForceReleaseOptions::because("it is in the way")
+    };
+    let evicted = manager.force_release("both", &why).await.expect("an answer");
+    assert!(matches!(evicted, ForceReleaseResult::Released { .. }), "{evicted:?}");
     let next = manager.lock("both").expect("a name").await.expect("granted");
-    assert!(next.fence() > lease.fence());
+    assert!(next.fencing_token() > lease.fencing_token());
     assert!(lease.extend(LONG).await.is_err());
     assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
     let [health] = &manager.health().await[..] else { panic!("one store") };
@@ -91,7 +94,7 @@ async fn a_manager_and_a_client_exclude_each_other(scene: &Scene) {
 
 async fn a_lock_is_taken_away_from_whoever_holds_on(scene: &Scene) {
     let manager = manager(scene, true);
-    assert_eq!(manager.revoke("mine", &ask(LONG)).await.expect("an answer"), Revoked::NotHeld);
+    assert_eq!(manager.revoke("mine", &ask(LONG)).await.expect("an answer"), RevokeResult::NotHeld);
     let polite = scene.held("mine").await;
     let giving = async {
         heard(&polite).await;
@@ -100,12 +103,17 @@ async fn a_lock_is_taken_away_from_whoever_holds_on(scene: &Scene) {
     let request = ask(LONG);
     let (found, _) = tokio::join!(manager.revoke("mine", &request), giving);
     let found = found.expect("an answer");
-    assert!(matches!(found, Revoked::GivenBack { fence, .. } if fence == polite.fence()));
+    assert!(
+        matches!(found, RevokeResult::Released { fencing_token: fence, .. } if fence == polite.fencing_token())
+    );
     assert_eq!(polite.lost_reason(), None);
 
     let deaf = scene.held("mine").await;
     let found = manager.revoke("mine", &ask(SHORT)).await.expect("an answer");
-    assert!(matches!(found, Revoked::Evicted { fence, .. } if fence == deaf.fence()), "{found:?}");
+    assert!(
+        matches!(found, RevokeResult::ForceReleased { fencing_token: fence, .. } if fence == deaf.fencing_token()),
+        "{found:?}"
+    );
     assert_eq!(deaf.lost().await, LostReason::Revoked);
     assert!(!manager.is_locked("mine").await.expect("an answer"));
     scene.nothing_left().await;
@@ -116,8 +124,8 @@ async fn several_permits_are_taken_away_together(scene: &Scene) {
     let permit = |client: usize| scene.clients[client].semaphore("slots", 4).permits(1);
     let (one, other) = (permit(0).await.expect("granted"), permit(1).await.expect("granted"));
     let found = manager.revoke("slots", &ask(SHORT)).await.expect("an answer");
-    assert!(matches!(found, Revoked::Evicted { .. }), "{found:?}");
-    assert_eq!(manager.inspect("slots").await.expect("an answer").holding, 0);
+    assert!(matches!(found, RevokeResult::ForceReleased { .. }), "{found:?}");
+    assert_eq!(manager.inspect("slots").await.expect("an answer").holder_count, 0);
     for lease in [one, other] {
         assert!(lease.extend(LONG).await.is_err());
         assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
@@ -127,7 +135,7 @@ async fn several_permits_are_taken_away_together(scene: &Scene) {
 fn a_name_goes_to_its_store() {
     let folder = folder("placing").expect("a folder");
     let urls = ["a", "b"].map(|name| format!("sqlite://{}", folder.path().join(name).display()));
-    let store = |store: &str| Settings { store: Some(store.to_owned()), ..Settings::default() };
+    let store = |store: &str| LockConfig { store: Some(store.to_owned()), ..LockConfig::default() };
     let config = Config::new()
         .store("a", &urls[0])
         .and_then(|config| config.store("b", &urls[1]))
@@ -140,7 +148,7 @@ fn a_name_goes_to_its_store() {
         for (name, place) in [("x", 0), ("b", 0), ("b:x", 1)] {
             let lease = manager.lock(name).expect("a name").await.expect("granted");
             for (index, client) in clients.iter().enumerate() {
-                let holding = client.inspect(name).await.expect("a view").holding;
+                let holding = client.inspect(name).await.expect("a view").holder_count;
                 assert_eq!(holding, u64::from(index == place), "{name} in store {index}");
             }
             lease.release().await;
@@ -298,7 +306,7 @@ pub(super) fn a_silent_store_keeps_no_health_check(server: &RedisServer) {
 fn a_shut_down_manager_gives_back_in_all_stores() {
     let options = ClientOptions { runtime: Some(runtime()), ..ClientOptions::default() };
     let config = Config::from_toml(TOML).expect("it is right");
-    let manager = Manager::with(config, options).expect("it is right");
+    let manager = Manager::with_options(config, options).expect("it is right");
     block_on(async {
         let (a, b) = (manager.lock("x"), manager.lock("b:x"));
         let leases = [a.expect("a name").await, b.expect("a name").await];

@@ -7,7 +7,10 @@ use std::time::{Duration, Instant};
 
 use leasehold::runtime::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::{AskBack, AskedBack, Client, ClientOptions, Lease, Result, Returned};
+use leasehold::{
+    Client, ClientOptions, Lease, ReleaseRequest, RequestReleaseOptions, RequestReleaseResult,
+    Result,
+};
 use leasehold_testkit::server::RedisServer;
 use leasehold_testkit::{Process, program};
 use rusqlite::Connection;
@@ -38,8 +41,9 @@ enum Store {
 impl Scene {
     pub(crate) fn on_memory() -> Self {
         let shared = Arc::<Shared>::default();
-        let clients = [(); 3]
-            .map(|()| Client::over(memory(&shared), ClientOptions::default()).expect("a client"));
+        let clients = [(); 3].map(|()| {
+            Client::from_store(memory(&shared), ClientOptions::default()).expect("a client")
+        });
         Self { clients, url: String::new(), store: Store::Memory(shared) }
     }
 
@@ -70,8 +74,8 @@ impl Scene {
     /// A client of the same store with options of its own.
     pub(crate) fn with(&self, options: ClientOptions) -> Client {
         match &self.store {
-            Store::Memory(shared) => Client::over(memory(shared), options),
-            _ => Client::with(&self.url, options),
+            Store::Memory(shared) => Client::from_store(memory(shared), options),
+            _ => Client::with_options(&self.url, options),
         }
         .expect("a client")
     }
@@ -100,7 +104,7 @@ impl Scene {
         loop {
             if let Store::Sqlite(_) = &self.store {
                 // Any write of a cell sweeps what ended.
-                let nudge = self.clients[2].latch("nudge", u64::MAX);
+                let nudge = self.clients[2].count_down_latch("nudge", u64::MAX);
                 nudge.count_down(1).await.expect("an answer");
             }
             let left = self.left();
@@ -149,33 +153,41 @@ impl Scene {
 
 /// A runtime that nobody else uses.
 pub(crate) fn runtime() -> Arc<Runtime> {
-    Arc::new(Runtime::new(leasehold::runtime::native_sys().expect("a system")))
+    Arc::new(Runtime::new(leasehold::runtime::native_env().expect("a system")))
 }
 
 fn memory(shared: &Arc<Shared>) -> Arc<MemoryStore> {
-    let sys = leasehold::runtime::native_sys().expect("a system");
+    let sys = leasehold::runtime::native_env().expect("a system");
     Arc::new(MemoryStore::new(Arc::clone(shared), sys.clock()))
 }
 
 /// A request with this grace.
-pub(crate) fn ask(grace: Duration) -> AskBack {
-    AskBack { why: "it is needed".to_owned(), grace, fence: None }
+pub(crate) fn ask(grace: Duration) -> RequestReleaseOptions {
+    RequestReleaseOptions {
+        reason: "it is needed".to_owned(),
+        grace_period: grace,
+        fencing_token: None,
+    }
 }
 
 /// The request of `client`, on its way.
-pub(crate) fn asking(client: &Client, name: &str, grace: Duration) -> JoinHandle<Result<Returned>> {
+pub(crate) fn asking(
+    client: &Client,
+    name: &str,
+    grace: Duration,
+) -> JoinHandle<Result<RequestReleaseResult>> {
     let (client, name) = (client.clone(), name.to_owned());
-    tokio::spawn(async move { client.ask_back(&name, &ask(grace)).await })
+    tokio::spawn(async move { client.request_release(&name, &ask(grace)).await })
 }
 
 /// The next request that `lease` hears of.
-pub(crate) async fn heard(lease: &Lease) -> AskedBack {
-    lease.asked_back().await.expect("an answer").expect("it is held")
+pub(crate) async fn heard(lease: &Lease) -> ReleaseRequest {
+    lease.release_requests().await.expect("an answer").expect("it is held")
 }
 
 /// That `lease` hears of none for longer than the look of a holder takes whose push was lost.
 pub(crate) async fn hears_nothing(lease: &Lease) {
-    let heard = tokio::time::timeout(TTL / 2, lease.asked_back()).await;
+    let heard = tokio::time::timeout(TTL / 2, lease.release_requests()).await;
     assert!(heard.is_err(), "{heard:?}");
 }
 

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use leasehold::options::HEARTBEAT;
-use leasehold::store::Evict;
-use leasehold::{Barrier, ErrorKind, Inside, LostReason, Release};
+use leasehold::options::HEARTBEAT_INTERVAL;
+use leasehold::store::ForceReleaseOptions;
+use leasehold::{BarrierGuard, DoubleBarrier, ErrorKind, LostReason, ReleaseStatus};
 use tokio::time::timeout;
 
 use super::scene::{LONG, SHORT, SHORT_IS_OVER, Scene, after_polls, line};
@@ -33,11 +33,11 @@ pub(crate) const CASES: &[Case] = cases![
 
 const NAME: &str = "barrier";
 
-fn barrier(scene: &Scene, client: usize, parties: u32) -> Barrier {
-    scene.clients[client % 3].barrier(NAME, parties).ttl(LONG)
+fn barrier(scene: &Scene, client: usize, parties: u32) -> DoubleBarrier {
+    scene.clients[client % 3].double_barrier(NAME, parties).ttl(LONG)
 }
 
-async fn enter(barrier: Barrier) -> Inside {
+async fn enter(barrier: DoubleBarrier) -> BarrierGuard {
     barrier.enter(None).await.expect("all came")
 }
 
@@ -119,8 +119,8 @@ async fn one_that_was_evicted_gathers_nobody(scene: Scene) {
     let waits = barrier(&scene, 0, 2);
     let evicted = tokio::spawn(async move { waits.enter(None).await });
     scene.counts(NAME, 1, 0).await;
-    let why = Evict::because("a test");
-    scene.clients[1].evict(NAME, &why).await.expect("an answer");
+    let why = ForceReleaseOptions::because("a test");
+    scene.clients[1].force_release(NAME, &why).await.expect("an answer");
     let first = tokio::spawn(enter(barrier(&scene, 1, 2)));
     let error = evicted.await.expect("no panic").expect_err("it is out");
     assert_eq!(error.lost_reason(), Some(LostReason::Revoked), "{error:?}");
@@ -150,7 +150,7 @@ async fn those_who_wait_are_told_without_polling(scene: Scene) {
         leaving.await.expect("no panic").expect("all left");
     }
     println!("told after {quickest:.2?} at best");
-    assert!(quickest < HEARTBEAT / 4, "{quickest:?}: that is a heartbeat's, not a push's");
+    assert!(quickest < HEARTBEAT_INTERVAL / 4, "{quickest:?}: that is a heartbeat's, not a push's");
 }
 
 async fn a_wait_that_runs_out_is_a_timeout_and_leaves_nothing(scene: Scene) {
@@ -175,7 +175,7 @@ async fn who_waited_too_long_is_gone_when_it_is_told(scene: Scene) {
         let late = barrier(&scene, 0, 2).enter(Some(Duration::from_millis(5))).await;
         assert_eq!(late.expect_err("one is missing").kind(), ErrorKind::Timeout);
         let view = scene.clients[1].inspect(NAME).await.expect("a view");
-        assert_eq!((view.holding, view.waiting), (0, 0));
+        assert_eq!((view.holder_count, view.waiter_count), (0, 0));
     }
 }
 
@@ -192,8 +192,8 @@ async fn one_that_leaves_late_holds_the_others_up(scene: Scene) {
 async fn one_may_leave_without_waiting_and_wait_later(scene: Scene) {
     let other = tokio::spawn(enter(barrier(&scene, 1, 2)));
     let (first, second) = (enter(barrier(&scene, 0, 2)).await, other.await.expect("no panic"));
-    assert_eq!(first.release().await, Release::Released);
-    assert_eq!(first.release().await, Release::Repeated);
+    assert_eq!(first.release().await, ReleaseStatus::Released);
+    assert_eq!(first.release().await, ReleaseStatus::AlreadyReleased);
     let error = first.leave(Some(Duration::from_millis(100))).await.expect_err("one is still in");
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
     let leaving = tokio::spawn(async move { first.leave(None).await });
@@ -213,16 +213,16 @@ async fn one_that_is_dropped_has_left(scene: Scene) {
 }
 
 async fn what_does_not_fit_is_refused(scene: Scene) {
-    for parties in [0, Barrier::MOST + 1, u32::MAX] {
+    for parties in [0, DoubleBarrier::MAX_PARTIES + 1, u32::MAX] {
         let error = barrier(&scene, 0, parties).enter(None).await.expect_err("so many can't be");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     }
     let inside = enter(barrier(&scene, 0, 1)).await;
-    for other in [barrier(&scene, 1, 2), scene.clients[1].barrier("", 1)] {
+    for other in [barrier(&scene, 1, 2), scene.clients[1].double_barrier("", 1)] {
         let error = other.enter(Some(LONG)).await.expect_err("it does not fit");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     }
-    let latch = scene.clients[1].latch(NAME, 1);
+    let latch = scene.clients[1].count_down_latch(NAME, 1);
     let error = latch.count_down(1).await.expect_err("it is a barrier");
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     inside.leave(None).await.expect("alone");
@@ -239,7 +239,7 @@ async fn an_entry_that_is_dropped_leaves_nothing(scene: Scene) {
         let entered = timeout(Duration::from_millis(150), entering).await;
         assert!(!matches!(entered, Ok(Some(_))), "the other never came");
         scene.free(NAME).await;
-        assert_eq!(scene.clients[1].inspect(NAME).await.expect("a view").waiting, 0);
+        assert_eq!(scene.clients[1].inspect(NAME).await.expect("a view").waiter_count, 0);
         if entered.is_err() {
             println!("dropped after each of {polls} polls, and while it waited");
             break;

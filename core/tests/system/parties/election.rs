@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::options::HEARTBEAT;
-use leasehold::store::Evict;
-use leasehold::{Client, Election, ErrorKind, Leader, LostReason, Observer, Release};
+use leasehold::options::HEARTBEAT_INTERVAL;
+use leasehold::store::ForceReleaseOptions;
+use leasehold::{Client, Election, ErrorKind, Leader, LeaderObserver, LostReason, ReleaseStatus};
 use tokio::time::timeout;
 
 use super::scene::{LONG, SHORT, SHORT_IS_OVER, Scene, after_polls, line};
@@ -33,12 +33,15 @@ pub(crate) const CASES: &[Case] = cases![
 
 const NAME: &str = "primary";
 
-async fn next(observer: &mut Observer) -> Option<Leader> {
+async fn next(observer: &mut LeaderObserver) -> Option<Leader> {
     observer.next().await.expect("the store answers")
 }
 
 /// Waits until the observer shows what is wanted.
-async fn shows(observer: &mut Observer, what: impl Fn(&Option<Leader>) -> bool) -> Option<Leader> {
+async fn shows(
+    observer: &mut LeaderObserver,
+    what: impl Fn(&Option<Leader>) -> bool,
+) -> Option<Leader> {
     loop {
         let found = next(observer).await;
         if what(&found) {
@@ -61,24 +64,27 @@ async fn one_leads_and_all_are_told(scene: Scene) {
     assert!(first.is_leader());
     for observer in &mut observers {
         let leader = next(observer).await.expect("one leads");
-        assert_eq!((leader.fence, &leader.value[..]), (first.fence(), &b"one"[..]));
+        assert_eq!((leader.fencing_token, &leader.value[..]), (first.fencing_token(), &b"one"[..]));
         assert_eq!(
-            (leader.profile.note.as_str(), leader.profile.pid),
+            (leader.client_info.note.as_str(), leader.client_info.pid),
             ("first", std::process::id())
         );
     }
     let second = election(&scene.clients[1]).campaign().value("two").acquire();
     let second = tokio::spawn(second);
-    assert_eq!(first.resign().await, Release::Released);
+    assert_eq!(first.resign().await, ReleaseStatus::Released);
     let second = second.await.expect("no panic").expect("won");
     for observer in &mut observers {
         let leader = shows(observer, Option::is_some).await.expect("the second leads");
-        assert_eq!((leader.fence, &leader.value[..]), (second.fence(), &b"two"[..]));
-        assert!(leader.profile.note.is_empty());
+        assert_eq!(
+            (leader.fencing_token, &leader.value[..]),
+            (second.fencing_token(), &b"two"[..])
+        );
+        assert!(leader.client_info.note.is_empty());
     }
     assert_eq!(
-        election(&scene.clients[2]).leader().await.expect("an answer").map(|it| it.fence),
-        Some(second.fence())
+        election(&scene.clients[2]).leader().await.expect("an answer").map(|it| it.fencing_token),
+        Some(second.fencing_token())
     );
 }
 
@@ -102,15 +108,15 @@ async fn what_the_leader_says_is_told_without_polling(scene: Scene) {
         quickest = quickest.min(at.saturating_duration_since(begin));
     }
     println!("told after {quickest:.2?} at best");
-    assert!(quickest < HEARTBEAT / 4, "{quickest:?}: that is a heartbeat's, not a push's");
+    assert!(quickest < HEARTBEAT_INTERVAL / 4, "{quickest:?}: that is a heartbeat's, not a push's");
 }
 
 async fn a_leader_that_resigned_leads_no_more(scene: Scene) {
     let leadership = election(&scene.clients[0]).campaign().ttl(LONG).await.expect("won");
     let mut observer = election(&scene.clients[1]).observe();
     assert_eq!(next(&mut observer).await.expect("one leads").value, b"");
-    assert_eq!(leadership.resign().await, Release::Released);
-    assert_eq!(leadership.resign().await, Release::Repeated);
+    assert_eq!(leadership.resign().await, ReleaseStatus::Released);
+    assert_eq!(leadership.resign().await, ReleaseStatus::AlreadyReleased);
     let error = leadership.proclaim("late").await.expect_err("it leads no more");
     assert_eq!(error.kind(), ErrorKind::Lost, "{error:?}");
     // Far before the lease's end.
@@ -131,8 +137,8 @@ async fn a_leader_that_is_dropped_is_gone_before_its_lease(scene: Scene) {
 
 async fn a_deposed_leader_says_nothing_more(scene: Scene) {
     let old = election(&scene.clients[0]).campaign().value("old").ttl(LONG).await.expect("won");
-    let evict = Evict::because("a test");
-    scene.clients[2].evict(NAME, &evict).await.expect("an answer");
+    let evict = ForceReleaseOptions::because("a test");
+    scene.clients[2].force_release(NAME, &evict).await.expect("an answer");
     let new = election(&scene.clients[1]).campaign().value("new").await.expect("won");
     assert!(old.is_leader(), "it could not know yet");
     let error = old.proclaim("late").await.expect_err("it is none any more");
@@ -140,7 +146,7 @@ async fn a_deposed_leader_says_nothing_more(scene: Scene) {
     assert_eq!(error.lost_reason(), Some(LostReason::Superseded));
     assert!(!old.is_leader(), "it knows now");
     let leader = election(&scene.clients[2]).leader().await.expect("an answer").expect("one leads");
-    assert_eq!((leader.fence, &leader.value[..]), (new.fence(), &b"new"[..]));
+    assert_eq!((leader.fencing_token, &leader.value[..]), (new.fencing_token(), &b"new"[..]));
     // It tells nobody that the other's lead is over.
     drop(old);
     new.proclaim("still").await.expect("it leads");
@@ -152,11 +158,11 @@ async fn a_deposed_leader_says_nothing_more(scene: Scene) {
 async fn a_deposed_leader_is_not_shown_for_its_successor(scene: Scene) {
     let old = election(&scene.clients[0]).campaign().value("old").ttl(LONG).await.expect("won");
     let mut observer = election(&scene.clients[2]).observe();
-    assert_eq!(next(&mut observer).await.map(|it| it.fence), Some(old.fence()));
-    let evict = Evict::because("a test");
-    scene.clients[2].evict(NAME, &evict).await.expect("an answer");
+    assert_eq!(next(&mut observer).await.map(|it| it.fencing_token), Some(old.fencing_token()));
+    let evict = ForceReleaseOptions::because("a test");
+    scene.clients[2].force_release(NAME, &evict).await.expect("an answer");
     let successor = scene.clients[1].lock(NAME).ttl(LONG).await.expect("free");
-    assert!(successor.fence() > old.fence());
+    assert!(successor.fencing_token() > old.fencing_token());
     assert_eq!(election(&scene.clients[2]).leader().await.expect("an answer"), None);
     // The same for one that saw the old one lead, once it looks.
     drop(old);
@@ -169,7 +175,7 @@ async fn fences_that_are_shown_only_grow(scene: Scene) {
         let mut seen = Vec::new();
         loop {
             let Some(leader) = next(&mut observer).await else { continue };
-            seen.push(leader.fence);
+            seen.push(leader.fencing_token);
             if leader.value == b"last" {
                 return seen;
             }
@@ -180,8 +186,8 @@ async fn fences_that_are_shown_only_grow(scene: Scene) {
         let value = if round == 19 { "last" } else { "" };
         let client = &scene.clients[round % 2];
         let leadership = election(client).campaign().value(value).await.expect("won");
-        assert!(leadership.fence() > last);
-        last = leadership.fence();
+        assert!(leadership.fencing_token() > last);
+        last = leadership.fencing_token();
         match round {
             19 => {
                 let seen = watching.await.expect("no panic");
@@ -201,7 +207,7 @@ async fn of_many_candidates_each_leads_once(scene: Scene) {
             let campaign = election(&scene.clients[index % 3]).campaign().value([index as u8]);
             tokio::spawn(async move {
                 let leadership = campaign.await.expect("won in the end");
-                let fence = leadership.fence();
+                let fence = leadership.fencing_token();
                 leadership.proclaim("mine").await.expect("it leads");
                 leadership.resign().await;
                 fence
@@ -255,7 +261,10 @@ async fn a_lease_that_was_not_proclaimed_is_no_leader(scene: Scene) {
     assert_eq!(election(&scene.clients[1]).leader().await.expect("an answer"), None);
     lease.release().await;
     let leadership = election(&scene.clients[0]).campaign().await.expect("won");
-    assert_eq!(next(&mut observer).await.map(|it| it.fence), Some(leadership.fence()));
+    assert_eq!(
+        next(&mut observer).await.map(|it| it.fencing_token),
+        Some(leadership.fencing_token())
+    );
 }
 
 async fn a_campaign_that_is_dropped_leaves_nothing(scene: Scene) {
@@ -265,7 +274,7 @@ async fn a_campaign_that_is_dropped_leaves_nothing(scene: Scene) {
         let whole = won.is_some();
         drop(won);
         scene.free(NAME).await;
-        let waiting = scene.clients[1].inspect(NAME).await.expect("a view").waiting;
+        let waiting = scene.clients[1].inspect(NAME).await.expect("a view").waiter_count;
         assert_eq!(waiting, 0, "after {polls} polls");
         let leader = election(&scene.clients[1]).leader().await.expect("an answer");
         assert_eq!(leader, None, "after {polls} polls");
@@ -283,7 +292,10 @@ async fn an_observer_that_is_dropped_goes_on_where_it_was(scene: Scene) {
         timeout(Duration::from_millis(span), observer.next()).await.expect_err("nothing changed");
     }
     let leadership = election(&scene.clients[0]).campaign().value("x").await.expect("won");
-    assert_eq!(next(&mut observer).await.map(|it| it.fence), Some(leadership.fence()));
+    assert_eq!(
+        next(&mut observer).await.map(|it| it.fencing_token),
+        Some(leadership.fencing_token())
+    );
 }
 
 async fn a_client_that_is_shut_down_ends_its_observers(scene: Scene) {
@@ -304,8 +316,8 @@ async fn a_killed_leader_is_followed_and_all_are_told(scene: Scene) {
     let mut observers = [1, 2].map(|index: usize| election(&scene.clients[index]).observe());
     for observer in &mut observers {
         let leader = next(observer).await.expect("one leads");
-        assert_eq!((leader.fence, &leader.value[..]), (fence, &b"theirs"[..]));
-        assert_eq!(leader.profile.pid, process.id());
+        assert_eq!((leader.fencing_token, &leader.value[..]), (fence, &b"theirs"[..]));
+        assert_eq!(leader.client_info.pid, process.id());
     }
     process.kill();
     // Nobody follows: that is told by nobody, and must be seen.
@@ -315,10 +327,13 @@ async fn a_killed_leader_is_followed_and_all_are_told(scene: Scene) {
     assert_eq!(found, None);
     let campaign = election(&scene.clients[0]).campaign().value("mine").acquire();
     let leadership = timeout(SHORT_IS_OVER, campaign).await.expect("soon").expect("won");
-    assert!(leadership.fence() > fence);
+    assert!(leadership.fencing_token() > fence);
     for observer in &mut observers {
         let leader = shows(observer, Option::is_some).await.expect("one leads");
-        assert_eq!((leader.fence, &leader.value[..]), (leadership.fence(), &b"mine"[..]));
+        assert_eq!(
+            (leader.fencing_token, &leader.value[..]),
+            (leadership.fencing_token(), &b"mine"[..])
+        );
     }
 }
 
@@ -334,5 +349,8 @@ async fn a_stopped_leader_is_deposed(scene: Scene) {
     let (_process, answer) = line(process, "proclaimed ").await;
     assert_eq!(answer, "LOCK_LOST");
     let leader = election(&scene.clients[1]).leader().await.expect("an answer").expect("one leads");
-    assert_eq!((leader.fence, &leader.value[..]), (leadership.fence(), &b"mine"[..]));
+    assert_eq!(
+        (leader.fencing_token, &leader.value[..]),
+        (leadership.fencing_token(), &b"mine"[..])
+    );
 }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::options::HEARTBEAT;
-use leasehold::{ErrorKind, Latch};
+use leasehold::options::HEARTBEAT_INTERVAL;
+use leasehold::{CountDownLatch, ErrorKind};
 use tokio::time::timeout;
 
 use super::scene::{Scene, after_polls, line};
@@ -23,11 +23,11 @@ pub(crate) const CASES: &[Case] = cases![
         processes_count_together;
 ];
 
-fn latch(scene: &Scene, client: usize, count: u64) -> Latch {
-    scene.clients[client].latch("latch", count)
+fn latch(scene: &Scene, client: usize, count: u64) -> CountDownLatch {
+    scene.clients[client].count_down_latch("latch", count)
 }
 
-async fn down(latch: &Latch, count: u64) -> u64 {
+async fn down(latch: &CountDownLatch, count: u64) -> u64 {
     latch.count_down(count).await.expect("the store answers")
 }
 
@@ -63,7 +63,7 @@ async fn it_stays_open_and_never_goes_below_zero(scene: Scene) {
 async fn each_of_many_calls_counts_once(scene: Scene) {
     const CALLS: u64 = 20;
     // Two tasks share each object, and two objects each client.
-    let objects: Vec<Latch> =
+    let objects: Vec<CountDownLatch> =
         (0..6).map(|index| latch(&scene, index % 3, 12 * CALLS + 1)).collect();
     let tasks: Vec<_> = (0..12)
         .map(|index| {
@@ -85,7 +85,10 @@ async fn those_who_wait_are_told_without_polling(scene: Scene) {
     let mut quickest = Duration::MAX;
     for round in 0..6 {
         let name = format!("quick {round}");
-        let (waits, counts) = (scene.clients[0].latch(&name, 1), scene.clients[1].latch(&name, 1));
+        let (waits, counts) = (
+            scene.clients[0].count_down_latch(&name, 1),
+            scene.clients[1].count_down_latch(&name, 1),
+        );
         let waiting = tokio::spawn(async move {
             waits.wait(None).await.expect("it opened");
             Instant::now()
@@ -97,7 +100,7 @@ async fn those_who_wait_are_told_without_polling(scene: Scene) {
         quickest = quickest.min(at.saturating_duration_since(begin));
     }
     println!("told after {quickest:.2?} at best");
-    assert!(quickest < HEARTBEAT / 4, "{quickest:?}: that is a heartbeat's, not a push's");
+    assert!(quickest < HEARTBEAT_INTERVAL / 4, "{quickest:?}: that is a heartbeat's, not a push's");
 }
 
 async fn a_wait_that_runs_out_is_a_timeout(scene: Scene) {
@@ -130,17 +133,17 @@ async fn what_does_not_fit_is_refused(scene: Scene) {
     refused("another count", other.wait(None).await.expect_err("it has 3"));
     refused("by none", three.count_down(0).await.expect_err("zero"));
     refused("of none", latch(&scene, 0, 0).wait(None).await.expect_err("zero"));
-    let brief = latch(&scene, 0, 3).keep(Duration::from_secs(59));
+    let brief = latch(&scene, 0, 3).retention(Duration::from_secs(59));
     refused("too brief", brief.count().await.expect_err("less than a minute"));
-    let endless = latch(&scene, 0, 3).keep(Duration::MAX);
+    let endless = latch(&scene, 0, 3).retention(Duration::MAX);
     refused("kept too long", endless.count().await.expect_err("more than a year"));
     refused("too long", three.wait(Some(Duration::MAX)).await.expect_err("no such wait"));
-    refused("no name", scene.clients[0].latch("", 1).count().await.expect_err("empty"));
+    refused("no name", scene.clients[0].count_down_latch("", 1).count().await.expect_err("empty"));
     // One name, several kinds.
     let campaign = scene.clients[0].election("latch").campaign().acquire();
     let said = refused("an election", campaign.await.expect_err("it is a latch"));
     assert!(said.contains("latch") && said.contains("election"), "{said}");
-    let barrier = scene.clients[0].barrier("latch", 2).enter(None).await;
+    let barrier = scene.clients[0].double_barrier("latch", 2).enter(None).await;
     refused("a barrier", barrier.expect_err("it is a latch"));
     scene.free("latch").await;
     assert_eq!(three.count().await.expect("an answer"), 2, "it is as it was");
@@ -149,13 +152,13 @@ async fn what_does_not_fit_is_refused(scene: Scene) {
 async fn a_call_that_is_dropped_counts_once_or_not_at_all(scene: Scene) {
     for polls in 1.. {
         let name = format!("dropped {polls}");
-        let latch = scene.clients[0].latch(&name, 3);
+        let latch = scene.clients[0].count_down_latch(&name, 3);
         let done = after_polls(latch.count_down(1), polls).await;
         // The same object goes on, and its next call counts.
         let left = down(&latch, 1).await;
         assert!(left == 1 || (left == 2 && done.is_none()), "{left} left after {polls} polls");
         // The dropped one may still be on its way, and is then late.
-        let other = scene.clients[1].latch(&name, 3).count().await.expect("an answer");
+        let other = scene.clients[1].count_down_latch(&name, 3).count().await.expect("an answer");
         assert!(other == left, "{left} left, then {other}");
         if done.is_some() {
             println!("dropped after each of {polls} polls");

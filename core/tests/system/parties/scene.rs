@@ -42,7 +42,7 @@ impl Scene {
         let patience = Instant::now() + Duration::from_secs(30);
         loop {
             let view = self.clients[0].inspect(name).await.expect("a view");
-            if view.holding == holding && view.waiting >= waiting {
+            if view.holder_count == holding && view.waiter_count >= waiting {
                 return;
             }
             assert!(Instant::now() < patience, "{name} is never held by {holding}: {view:?}");

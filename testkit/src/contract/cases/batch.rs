@@ -1,7 +1,7 @@
 //! Several locks in one request: together or each for itself.
 
 use leasehold::ErrorKind;
-use leasehold::store::{Answer, Ask, How, Kind};
+use leasehold::store::{AcquireRequest, AcquireResponse, BatchMode, LockMode};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, GRACE, Scene, Seat, TTL};
@@ -22,7 +22,7 @@ pub(super) const CASES: &[Case] = cases![
         all_or_nothing_does_not_overtake;
 ];
 
-fn asks(scene: &mut Scene<'_>, names: &[&str]) -> Vec<Ask> {
+fn asks(scene: &mut Scene<'_>, names: &[&str]) -> Vec<AcquireRequest> {
     names.iter().map(|name| scene.ask(name)).collect()
 }
 
@@ -33,7 +33,7 @@ fn atomic(scene: &mut Scene<'_>) -> bool {
     }
     let pair = asks(scene, &["a", "b"]);
     let error = scene
-        .try_acquire_many(Seat::First, &pair, How::AllOrNothing)
+        .try_acquire_many(Seat::First, &pair, BatchMode::Atomic)
         .expect_err("not declared, so refused");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
     false
@@ -44,8 +44,10 @@ fn all_or_nothing_grants_all(scene: &mut Scene<'_>) {
         return;
     }
     let all = asks(scene, &["c", "a", "b"]);
-    for (answer, ask) in scene.acquire_many(&all, How::AllOrNothing).iter().zip(&all) {
-        let Answer::Granted { fence, .. } = answer else { panic!("{}: {answer:?}", ask.name) };
+    for (answer, ask) in scene.acquire_many(&all, BatchMode::Atomic).iter().zip(&all) {
+        let AcquireResponse::Granted { fencing_token: fence, .. } = answer else {
+            panic!("{}: {answer:?}", ask.name)
+        };
         assert_eq!(scene.holder(ask.name.as_str()), Some(*fence), "answers are in the asks' order");
     }
 }
@@ -57,10 +59,10 @@ fn all_or_nothing_changes_nothing_when_one_is_busy(scene: &mut Scene<'_>) {
     let holder = scene.ask("b");
     let fence = scene.grant(&holder);
     let all = asks(scene, &["a", "b", "c"]);
-    let answers = scene.acquire_many(&all, How::AllOrNothing);
-    assert_eq!(answers[0], Answer::Busy { holder: None }, "free, but left alone");
-    assert!(matches!(answers[1], Answer::Busy { holder: Some(_) }), "{:?}", answers[1]);
-    assert_eq!(answers[2], Answer::Busy { holder: None });
+    let answers = scene.acquire_many(&all, BatchMode::Atomic);
+    assert_eq!(answers[0], AcquireResponse::Busy { holder: None }, "free, but left alone");
+    assert!(matches!(answers[1], AcquireResponse::Busy { holder: Some(_) }), "{:?}", answers[1]);
+    assert_eq!(answers[2], AcquireResponse::Busy { holder: None });
     assert_eq!(scene.list("", None, 10), ["b"]);
     assert_eq!(scene.holder("b"), Some(fence));
 }
@@ -71,10 +73,12 @@ fn all_or_nothing_counts_what_the_attempt_holds(scene: &mut Scene<'_>) {
     }
     let all = asks(scene, &["a", "b"]);
     let fence = scene.grant(&all[0]);
-    let answers = scene.acquire_many(&all, How::AllOrNothing);
-    assert!(matches!(answers[0], Answer::Granted { fence: same, .. } if same == fence));
-    assert!(matches!(answers[1], Answer::Granted { .. }));
-    let again = scene.acquire_many(&all, How::AllOrNothing);
+    let answers = scene.acquire_many(&all, BatchMode::Atomic);
+    assert!(
+        matches!(answers[0], AcquireResponse::Granted { fencing_token: same, .. } if same == fence)
+    );
+    assert!(matches!(answers[1], AcquireResponse::Granted { .. }));
+    let again = scene.acquire_many(&all, BatchMode::Atomic);
     assert_eq!(again, answers, "asking again confirms");
 }
 
@@ -83,8 +87,11 @@ fn all_or_nothing_refuses_a_name_twice(scene: &mut Scene<'_>) {
         return;
     }
     let all = asks(scene, &["a", "b", "a"]);
-    let answers = scene.acquire_many(&all, How::AllOrNothing);
-    assert!(answers.iter().all(|answer| matches!(answer, Answer::Busy { .. })), "{answers:?}");
+    let answers = scene.acquire_many(&all, BatchMode::Atomic);
+    assert!(
+        answers.iter().all(|answer| matches!(answer, AcquireResponse::Busy { .. })),
+        "{answers:?}"
+    );
     assert!(scene.list("", None, 10).is_empty(), "and grants nothing");
 }
 
@@ -94,7 +101,7 @@ fn all_or_nothing_refuses_to_wait(scene: &mut Scene<'_>) {
     }
     let all = [scene.ask("a"), scene.patient("b")];
     let error = scene
-        .try_acquire_many(Seat::First, &all, How::AllOrNothing)
+        .try_acquire_many(Seat::First, &all, BatchMode::Atomic)
         .expect_err("waiting for all while holding none needs a place in each queue");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
     assert!(error.message().contains("\"b\""), "{error} should name the lock");
@@ -107,8 +114,8 @@ fn all_or_nothing_refuses_a_cancelled_attempt(scene: &mut Scene<'_>) {
     }
     let all = asks(scene, &["a", "b"]);
     scene.cancel(&all[1], TTL);
-    let answers = scene.acquire_many(&all, How::AllOrNothing);
-    assert_eq!(answers, [Answer::Busy { holder: None }, Answer::Cancelled]);
+    let answers = scene.acquire_many(&all, BatchMode::Atomic);
+    assert_eq!(answers, [AcquireResponse::Busy { holder: None }, AcquireResponse::Cancelled]);
     assert!(scene.list("", None, 10).is_empty());
 }
 
@@ -120,8 +127,8 @@ fn all_or_nothing_refuses_an_expired_attempt(scene: &mut Scene<'_>) {
     let all = asks(scene, &["a", "b"]);
     scene.grant(&all[1]);
     scene.pass(TTL + GRACE);
-    let answers = scene.acquire_many(&all, How::AllOrNothing);
-    assert_eq!(answers, [Answer::Busy { holder: None }, Answer::Cancelled]);
+    let answers = scene.acquire_many(&all, BatchMode::Atomic);
+    assert_eq!(answers, [AcquireResponse::Busy { holder: None }, AcquireResponse::Cancelled]);
     assert!(scene.list("", None, 10).is_empty());
 }
 
@@ -138,13 +145,21 @@ fn each_alone_answers_each(scene: &mut Scene<'_>) {
         holder.clone(),
         scene.ask("free"),
     ];
-    let answers = scene.acquire_many(&all, How::EachAlone);
-    assert!(matches!(answers[0], Answer::Busy { .. }), "{:?}", answers[0]);
-    assert!(matches!(answers[1], Answer::Granted { .. }), "{:?}", answers[1]);
-    assert!(matches!(answers[2], Answer::Queued { first: true, .. }), "{:?}", answers[2]);
-    assert_eq!(answers[3], Answer::Cancelled);
-    assert!(matches!(answers[4], Answer::Granted { .. }), "{:?}", answers[4]);
-    assert!(matches!(answers[5], Answer::Busy { .. }), "taken by the second: {:?}", answers[5]);
+    let answers = scene.acquire_many(&all, BatchMode::Independent);
+    assert!(matches!(answers[0], AcquireResponse::Busy { .. }), "{:?}", answers[0]);
+    assert!(matches!(answers[1], AcquireResponse::Granted { .. }), "{:?}", answers[1]);
+    assert!(
+        matches!(answers[2], AcquireResponse::Queued { is_head: true, .. }),
+        "{:?}",
+        answers[2]
+    );
+    assert_eq!(answers[3], AcquireResponse::Cancelled);
+    assert!(matches!(answers[4], AcquireResponse::Granted { .. }), "{:?}", answers[4]);
+    assert!(
+        matches!(answers[5], AcquireResponse::Busy { .. }),
+        "taken by the second: {:?}",
+        answers[5]
+    );
 }
 
 /// A store may send what is asked at once as one, but not what is all or nothing with anything else.
@@ -154,25 +169,25 @@ fn calls_at_once_are_answered_apart(scene: &mut Scene<'_>) {
     }
     let holder = scene.ask("busy");
     scene.grant(&holder);
-    for kind in [Kind::Exclusive, Kind::Shared] {
-        if kind == Kind::Shared && !scene.capabilities().kinds.shared {
+    for kind in [LockMode::Exclusive, LockMode::Shared] {
+        if kind == LockMode::Shared && !scene.capabilities().modes.shared {
             continue;
         }
-        let asks: Vec<Ask> = (0..12)
+        let asks: Vec<AcquireRequest> = (0..12)
             .map(|index| match index % 3 {
-                0 => Ask { kind, ..scene.ask(&format!("free {kind:?} {index}")) },
-                1 => Ask { kind, ..scene.ask("busy") },
-                _ => Ask { kind, ..scene.patient("busy") },
+                0 => AcquireRequest { mode: kind, ..scene.ask(&format!("free {kind:?} {index}")) },
+                1 => AcquireRequest { mode: kind, ..scene.ask("busy") },
+                _ => AcquireRequest { mode: kind, ..scene.patient("busy") },
             })
             .collect();
-        let how = |index| if index % 3 == 2 { How::EachAlone } else { How::AllOrNothing };
+        let how = |index| if index % 3 == 2 { BatchMode::Independent } else { BatchMode::Atomic };
         let calls = asks.chunks(1).enumerate().map(|(index, ask)| (ask, how(index)));
         let answers = scene.acquire_at_once(&calls.collect::<Vec<_>>());
         for (index, answer) in answers.iter().enumerate() {
             let right = match index % 3 {
-                0 => matches!(answer[..], [Answer::Granted { .. }]),
-                1 => matches!(answer[..], [Answer::Busy { holder: Some(_) }]),
-                _ => matches!(answer[..], [Answer::Queued { .. }]),
+                0 => matches!(answer[..], [AcquireResponse::Granted { .. }]),
+                1 => matches!(answer[..], [AcquireResponse::Busy { holder: Some(_) }]),
+                _ => matches!(answer[..], [AcquireResponse::Queued { .. }]),
             };
             assert!(right, "{kind:?}, call {index}: {answer:?}");
         }
@@ -180,9 +195,9 @@ fn calls_at_once_are_answered_apart(scene: &mut Scene<'_>) {
 }
 
 fn no_asks_have_no_answers(scene: &mut Scene<'_>) {
-    assert!(scene.acquire_many(&[], How::EachAlone).is_empty());
+    assert!(scene.acquire_many(&[], BatchMode::Independent).is_empty());
     if scene.capabilities().atomic_multi {
-        assert!(scene.acquire_many(&[], How::AllOrNothing).is_empty());
+        assert!(scene.acquire_many(&[], BatchMode::Atomic).is_empty());
     }
 }
 
@@ -195,7 +210,10 @@ fn all_or_nothing_does_not_overtake(scene: &mut Scene<'_>) {
     scene.queue(&waiter);
     scene.pass(TTL + GRACE);
     let all = asks(scene, &["a", "b"]);
-    let answers = scene.acquire_many(&all, How::AllOrNothing);
-    assert!(answers.iter().all(|answer| matches!(answer, Answer::Busy { .. })), "{answers:?}");
+    let answers = scene.acquire_many(&all, BatchMode::Atomic);
+    assert!(
+        answers.iter().all(|answer| matches!(answer, AcquireResponse::Busy { .. })),
+        "{answers:?}"
+    );
     scene.grant(&waiter);
 }

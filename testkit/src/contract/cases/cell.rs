@@ -6,8 +6,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::ErrorKind;
-use leasehold::lock::MAX_FENCE;
-use leasehold::store::{Cell, Cells, Watched};
+use leasehold::store::queue::rules::MAX_FENCING_TOKEN;
+use leasehold::store::{KvEntry, KvStore, WatchResponse};
 
 use crate::contract::case::cases;
 use crate::contract::scene::named;
@@ -47,8 +47,8 @@ fn write(scene: &Scene<'_>, name: &str, version: u64, value: &[u8]) -> u64 {
     let (written, cell) = scene.set_cell(name, version, value, None).expect("a valid write");
     assert!(written, "{name} is at version {version}");
     let cell = cell.expect("it was written");
-    assert_eq!((&cell.value[..], cell.left), (value, None));
-    assert!(cell.version > version && cell.version <= MAX_FENCE);
+    assert_eq!((&cell.value[..], cell.remaining_ttl), (value, None));
+    assert!(cell.version > version && cell.version <= MAX_FENCING_TOKEN);
     cell.version
 }
 
@@ -61,17 +61,17 @@ fn a_cell_is_absent_until_it_is_written(scene: &mut Scene<'_>) {
     assert_eq!(scene.cell("new"), None);
     let version = write(scene, "new", 0, b"one");
     let cell = scene.cell("new").expect("it was written");
-    assert_eq!(cell, Cell { value: b"one".to_vec(), version, left: None });
+    assert_eq!(cell, KvEntry { value: b"one".to_vec(), version, remaining_ttl: None });
 }
 
 fn a_cell_is_written_at_its_version_only(scene: &mut Scene<'_>) {
-    for version in [1, MAX_FENCE] {
+    for version in [1, MAX_FENCING_TOKEN] {
         let refused = scene.set_cell("compared", version, b"x", None).expect("a valid write");
         assert_eq!(refused, (false, None), "an absent cell is at version 0");
     }
     let first = write(scene, "compared", 0, b"one");
     let second = write(scene, "compared", first, b"two");
-    for version in [0, first, first + 1, second - 1, second + 1, MAX_FENCE] {
+    for version in [0, first, first + 1, second - 1, second + 1, MAX_FENCING_TOKEN] {
         if version == second {
             continue;
         }
@@ -102,7 +102,7 @@ fn versions_grow_across_deletions(scene: &mut Scene<'_>) {
 }
 
 fn versions_grow_across_a_restart_of_the_store(scene: &mut Scene<'_>) {
-    if !scene.capabilities().survives.store_restart {
+    if !scene.capabilities().fault_tolerance.store_restart {
         return;
     }
     let mut last = write(scene, "restart", 0, b"0");
@@ -124,7 +124,7 @@ fn versions_grow_across_a_restart_of_the_store(scene: &mut Scene<'_>) {
 
 fn any_value_up_to_64_kib_is_kept_as_it_is(scene: &mut Scene<'_>) {
     let all: Vec<u8> = (0..=255).collect();
-    let long: Vec<u8> = all.iter().copied().cycle().take(Cell::MAX_VALUE).collect();
+    let long: Vec<u8> = all.iter().copied().cycle().take(KvEntry::MAX_VALUE).collect();
     let mut version = 0;
     for value in [&b""[..], b"\0", b"\r\n", b"\xff\xfe", &all, &long] {
         version = write(scene, "bytes", version, value);
@@ -135,7 +135,7 @@ fn any_value_up_to_64_kib_is_kept_as_it_is(scene: &mut Scene<'_>) {
 
 fn a_longer_value_is_refused(scene: &mut Scene<'_>) {
     let version = write(scene, "long", 0, b"short");
-    let long = vec![b'x'; Cell::MAX_VALUE + 1];
+    let long = vec![b'x'; KvEntry::MAX_VALUE + 1];
     let error = scene.set_cell("long", version, &long, None).expect_err("too long");
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     assert!(error.message().contains("65537") && error.message().contains("65536"), "{error}");
@@ -169,7 +169,7 @@ fn a_watcher_is_told_of_the_next_write(scene: &mut Scene<'_>) {
     let version = write(scene, "watched", 0, b"one");
     for seat in [Seat::First, Seat::Second] {
         let found = scene.watch(seat, "watched", version, HOUR);
-        assert_eq!(found, Watched::Same { left: None });
+        assert_eq!(found, WatchResponse::Unchanged { remaining_ttl: None });
         // Twice is once.
         scene.watch(seat, "watched", version, HOUR);
     }
@@ -190,15 +190,15 @@ fn a_watcher_is_told_of_the_next_write(scene: &mut Scene<'_>) {
 }
 
 fn a_watch_of_another_version_is_answered_at_once(scene: &mut Scene<'_>) {
-    assert_eq!(scene.watch(Seat::First, "other", 7, HOUR), Watched::Changed(None));
+    assert_eq!(scene.watch(Seat::First, "other", 7, HOUR), WatchResponse::Changed(None));
     let first = write(scene, "other", 0, b"one");
     let second = write(scene, "other", first, b"two");
     for version in [0, first, second + 1] {
         let found = scene.watch(Seat::First, "other", version, HOUR);
-        assert_eq!(found, Watched::Changed(scene.cell("other")));
+        assert_eq!(found, WatchResponse::Changed(scene.cell("other")));
     }
     delete(scene, "other", second);
-    assert_eq!(scene.watch(Seat::First, "other", second, HOUR), Watched::Changed(None));
+    assert_eq!(scene.watch(Seat::First, "other", second, HOUR), WatchResponse::Changed(None));
     if let Some(kept) = scene.rig().kept() {
         assert_eq!(kept, 0, "nothing is to be told, so nothing is noted");
     }
@@ -224,7 +224,10 @@ fn a_refused_write_is_told_to_nobody(scene: &mut Scene<'_>) {
 }
 
 fn an_absent_cell_can_be_watched(scene: &mut Scene<'_>) {
-    assert_eq!(scene.watch(Seat::Second, "coming", 0, HOUR), Watched::Same { left: None });
+    assert_eq!(
+        scene.watch(Seat::Second, "coming", 0, HOUR),
+        WatchResponse::Unchanged { remaining_ttl: None }
+    );
     write(scene, "coming", 0, b"one");
     if scene.capabilities().push {
         assert_eq!(scene.inbox(Seat::Second).wait_for_changes(1), [named("coming")]);
@@ -232,7 +235,7 @@ fn an_absent_cell_can_be_watched(scene: &mut Scene<'_>) {
 }
 
 /// Adds one to the number in the cell.
-async fn increment(cells: &dyn Cells) {
+async fn increment(cells: &dyn KvStore) {
     let name = named("counter");
     let mut found = cells.get(&name).await.expect("the store answers");
     loop {
@@ -246,7 +249,7 @@ async fn increment(cells: &dyn Cells) {
     }
 }
 
-fn number(cell: &Cell) -> u32 {
+fn number(cell: &KvEntry) -> u32 {
     std::str::from_utf8(&cell.value).ok().and_then(|text| text.parse().ok()).expect("a number")
 }
 
@@ -269,16 +272,16 @@ fn a_cell_ends_by_the_stores_clock(scene: &mut Scene<'_>) {
     let (written, cell) = scene.set_cell("short", 0, b"x", Some(keep)).expect("a valid write");
     assert!(written);
     let cell = cell.expect("it is kept");
-    scene.assert_about(cell.left.expect("it ends"), keep, "just written");
+    scene.assert_about(cell.remaining_ttl.expect("it ends"), keep, "just written");
     scene.pass_almost(keep);
-    let left = scene.cell("short").expect("not yet").left.expect("it ends");
+    let left = scene.cell("short").expect("not yet").remaining_ttl.expect("it ends");
     assert!(left <= scene.rig().tick() && !left.is_zero(), "{left:?} left");
     let seen = scene.watch(Seat::First, "short", cell.version, HOUR);
-    let Watched::Same { left: Some(left) } = seen else { panic!("{seen:?}") };
+    let WatchResponse::Unchanged { remaining_ttl: Some(left) } = seen else { panic!("{seen:?}") };
     assert!(left <= scene.rig().tick());
     scene.pass_tick();
     assert_eq!(scene.cell("short"), None);
-    assert_eq!(scene.watch(Seat::First, "short", cell.version, HOUR), Watched::Changed(None));
+    assert_eq!(scene.watch(Seat::First, "short", cell.version, HOUR), WatchResponse::Changed(None));
     let refused = scene.set_cell("short", cell.version, b"y", None).expect("a valid write");
     assert_eq!(refused, (false, None));
 }
@@ -310,11 +313,11 @@ fn versions_grow_while_the_wall_clock_steps_back(scene: &mut Scene<'_>) {
 }
 
 fn a_version_beyond_the_largest_is_refused(scene: &mut Scene<'_>) {
-    if !scene.rig().set_wall_us(MAX_FENCE) {
+    if !scene.rig().set_wall_us(MAX_FENCING_TOKEN) {
         return;
     }
     let last = write(scene, "largest", 0, b"x");
-    assert_eq!(last, MAX_FENCE);
+    assert_eq!(last, MAX_FENCING_TOKEN);
     let error = scene.set_cell("largest", last, b"y", None).expect_err("no larger version exists");
     assert_eq!(error.kind(), ErrorKind::StoreFailed, "{error:?}");
     assert_eq!(scene.cell("largest").map(|cell| cell.value), Some(b"x".to_vec()));

@@ -1,7 +1,7 @@
 //! A tenure can be ended from outside; its holder is told, and what it still does is refused.
 
 use leasehold::LostReason;
-use leasehold::store::{Answer, Evicted, Released, Renewal};
+use leasehold::store::{AcquireResponse, ForceReleaseResult, ReleaseResponse, RenewResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{CLAIM, Case, GRACE, Scene, TTL};
@@ -26,8 +26,11 @@ pub(super) const CASES: &[Case] = cases![
 fn an_eviction_ends_the_tenure_and_names_it(scene: &mut Scene<'_>) {
     let (holder, next) = (scene.ask("ended"), scene.ask("ended"));
     let fence = scene.grant(&holder);
-    let profile = holder.profile.clone();
-    assert_eq!(scene.evict("ended", None), Evicted::Evicted { fence, profile });
+    let profile = holder.client_info.clone();
+    assert_eq!(
+        scene.evict("ended", None),
+        ForceReleaseResult::Released { fencing_token: fence, client_info: profile }
+    );
     assert_eq!(scene.holder("ended"), None);
     scene.grant(&next);
 }
@@ -36,16 +39,20 @@ fn an_evicted_holder_is_told(scene: &mut Scene<'_>) {
     let (holder, next) = (scene.ask("told"), scene.ask("told"));
     scene.grant(&holder);
     scene.evict("told", None);
-    assert_eq!(scene.renew(&holder), Renewal::Gone(LostReason::Revoked));
+    assert_eq!(scene.renew(&holder), RenewResponse::Lost(LostReason::Revoked));
     scene.grant(&next);
-    assert_eq!(scene.renew(&holder), Renewal::Gone(LostReason::Revoked), "also when superseded");
+    assert_eq!(
+        scene.renew(&holder),
+        RenewResponse::Lost(LostReason::Revoked),
+        "also when superseded"
+    );
 }
 
 fn an_evicted_attempt_never_holds_again(scene: &mut Scene<'_>) {
     let holder = scene.patient("again");
     scene.grant(&holder);
     scene.evict("again", None);
-    assert_eq!(scene.acquire(&holder), Answer::Cancelled);
+    assert_eq!(scene.acquire(&holder), AcquireResponse::Cancelled);
     assert_eq!(scene.holder("again"), None);
 }
 
@@ -64,14 +71,14 @@ fn an_eviction_hands_over(scene: &mut Scene<'_>) {
     scene.queue(&waiter);
     scene.evict("over", None);
     let view = scene.view("over").holder.expect("handed over");
-    assert_eq!(view.profile, waiter.profile);
-    assert!(view.claimed && view.stored <= CLAIM && view.fence > fence, "{view:?}");
+    assert_eq!(view.client_info, waiter.client_info);
+    assert!(view.provisional && view.store_ttl <= CLAIM && view.fencing_token > fence, "{view:?}");
 }
 
 fn an_eviction_with_the_right_fence_works(scene: &mut Scene<'_>) {
     let holder = scene.ask("right");
     let fence = scene.grant(&holder);
-    assert!(matches!(scene.evict("right", Some(fence)), Evicted::Evicted { .. }));
+    assert!(matches!(scene.evict("right", Some(fence)), ForceReleaseResult::Released { .. }));
     assert_eq!(scene.holder("right"), None);
 }
 
@@ -81,13 +88,13 @@ fn an_eviction_with_a_wrong_fence_does_nothing(scene: &mut Scene<'_>) {
     scene.release(&before);
     let fence = scene.grant(&holder);
     for wrong in [old, fence - 1, fence + 1, 0, u64::MAX] {
-        assert_eq!(scene.evict("wrong", Some(wrong)), Evicted::NotHeld, "fence {wrong}");
+        assert_eq!(scene.evict("wrong", Some(wrong)), ForceReleaseResult::NotHeld, "fence {wrong}");
     }
-    assert!(matches!(scene.renew(&holder), Renewal::Renewed { .. }));
+    assert!(matches!(scene.renew(&holder), RenewResponse::Renewed { .. }));
 }
 
 fn an_eviction_of_a_free_lock_does_nothing(scene: &mut Scene<'_>) {
-    assert_eq!(scene.evict("free", None), Evicted::NotHeld);
+    assert_eq!(scene.evict("free", None), ForceReleaseResult::NotHeld);
     let ask = scene.ask("free");
     scene.grant(&ask);
 }
@@ -97,7 +104,7 @@ fn an_evicted_holders_release_leaves_its_successor_alone(scene: &mut Scene<'_>) 
     scene.grant(&holder);
     scene.evict("late", None);
     let fence = scene.grant(&next);
-    assert_eq!(scene.release(&holder), Released::NotHeld);
+    assert_eq!(scene.release(&holder), ReleaseResponse::NotHeld);
     assert_eq!(scene.holder("late"), Some(fence));
 }
 
@@ -105,7 +112,7 @@ fn an_eviction_of_an_expired_tenure_does_nothing(scene: &mut Scene<'_>) {
     let (holder, next) = (scene.ask("past"), scene.ask("past"));
     scene.grant(&holder);
     scene.pass(TTL + GRACE);
-    assert_eq!(scene.evict("past", None), Evicted::NotHeld);
+    assert_eq!(scene.evict("past", None), ForceReleaseResult::NotHeld);
     scene.grant(&next);
 }
 
@@ -117,7 +124,7 @@ fn an_evicted_holder_is_told_after_its_successor_left(scene: &mut Scene<'_>) {
     scene.release(&next);
     // Its next renewal is due within a ttl; it must not take the lock's being free for an expiry.
     scene.pass(TTL);
-    assert_eq!(scene.renew(&holder), Renewal::Gone(LostReason::Revoked));
+    assert_eq!(scene.renew(&holder), RenewResponse::Lost(LostReason::Revoked));
 }
 
 /// What is known of a lock must last as long as the longest of its parts, whoever queues meanwhile.
@@ -132,5 +139,5 @@ fn an_evicted_holder_of_a_long_lease_is_told_after_others_queued(scene: &mut Sce
     scene.release(&next);
     scene.release(&last);
     scene.pass(300 * TTL);
-    assert_eq!(scene.renew(&holder), Renewal::Gone(LostReason::Revoked));
+    assert_eq!(scene.renew(&holder), RenewResponse::Lost(LostReason::Revoked));
 }

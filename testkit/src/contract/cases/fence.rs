@@ -1,8 +1,8 @@
 //! Fences of one lock only grow, whatever ended the tenure before.
 
 use leasehold::ErrorKind;
-use leasehold::lock::MAX_FENCE;
-use leasehold::store::{Ask, FenceSource, How};
+use leasehold::store::queue::rules::MAX_FENCING_TOKEN;
+use leasehold::store::{AcquireRequest, BatchMode, TokenSource};
 
 use crate::contract::case::cases;
 use crate::contract::{CLAIM, Case, GRACE, Scene, Seat, TTL};
@@ -32,7 +32,7 @@ struct Ladder(u64);
 impl Ladder {
     fn climb(&mut self, fence: u64) {
         assert!(fence > self.0, "fence {fence} after {}", self.0);
-        assert!(fence <= MAX_FENCE, "fence {fence} is beyond 2^53-1");
+        assert!(fence <= MAX_FENCING_TOKEN, "fence {fence} is beyond 2^53-1");
         self.0 = fence;
     }
 
@@ -96,7 +96,7 @@ fn fences_grow_after_all_rows_are_gone(scene: &mut Scene<'_>) {
 }
 
 fn fences_grow_across_a_restart_of_the_store(scene: &mut Scene<'_>) {
-    if !scene.capabilities().survives.store_restart {
+    if !scene.capabilities().fault_tolerance.store_restart {
         return;
     }
     let mut ladder = Ladder::default();
@@ -113,7 +113,7 @@ fn fences_grow_across_a_restart_of_the_store(scene: &mut Scene<'_>) {
 /// What makes a fence outlive the deletion of everything (and comparable with a fence of a guard
 /// that outlived it).
 fn fences_are_not_below_the_wall_clock(scene: &mut Scene<'_>) {
-    if scene.capabilities().fence != FenceSource::Clock {
+    if scene.capabilities().token_source != TokenSource::Clock {
         return;
     }
     // 2026-01-01 in microseconds: no clock of a test's machine is older.
@@ -134,7 +134,7 @@ fn fences_grow_across_lapsed_claims(scene: &mut Scene<'_>) {
     let mut ladder = Ladder::default();
     let holder = scene.ask("lapsed");
     ladder.climb(scene.grant(&holder));
-    let waiters: Vec<Ask> = (0..6).map(|_| scene.patient("lapsed")).collect();
+    let waiters: Vec<AcquireRequest> = (0..6).map(|_| scene.patient("lapsed")).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }
@@ -163,7 +163,7 @@ fn fences_grow_while_the_wall_clock_steps_back(scene: &mut Scene<'_>) {
 /// Those who hold a tenure in turn have the fences just below the one that it is known by. With the
 /// clock set back only the number that is asked for keeps them apart.
 fn fences_of_a_tenure_are_nobody_elses(scene: &mut Scene<'_>) {
-    if scene.capabilities().fence != FenceSource::Clock {
+    if scene.capabilities().token_source != TokenSource::Clock {
         return;
     }
     let first = scene.ask("several");
@@ -173,7 +173,7 @@ fn fences_of_a_tenure_are_nobody_elses(scene: &mut Scene<'_>) {
     let mut holder = scene.patient("several");
     for (round, count) in [16, 1, 64, 2, 1, 16].into_iter().enumerate() {
         if let Some(wait) = &mut holder.wait {
-            wait.fences = count;
+            wait.token_count = count;
         }
         // Granted at once, or from the queue; and the same when it asks again.
         let fence = if round % 2 == 0 {
@@ -196,7 +196,7 @@ fn fences_of_a_tenure_are_nobody_elses(scene: &mut Scene<'_>) {
 }
 
 fn fences_grow_across_a_restart_with_the_wall_clock_set_back(scene: &mut Scene<'_>) {
-    if !scene.capabilities().survives.store_restart {
+    if !scene.capabilities().fault_tolerance.store_restart {
         return;
     }
     let mut ladder = Ladder::default();
@@ -208,17 +208,19 @@ fn fences_grow_across_a_restart_with_the_wall_clock_set_back(scene: &mut Scene<'
 }
 
 fn a_fence_beyond_the_largest_is_refused(scene: &mut Scene<'_>) {
-    if scene.capabilities().fence != FenceSource::Clock || !scene.rig().set_wall_us(MAX_FENCE) {
+    if scene.capabilities().token_source != TokenSource::Clock
+        || !scene.rig().set_wall_us(MAX_FENCING_TOKEN)
+    {
         return;
     }
     let last = scene.ask("largest");
-    assert_eq!(scene.grant(&last), MAX_FENCE);
+    assert_eq!(scene.grant(&last), MAX_FENCING_TOKEN);
     scene.release(&last);
-    for wall_us in [MAX_FENCE, MAX_FENCE + 1, 1 << 60] {
+    for wall_us in [MAX_FENCING_TOKEN, MAX_FENCING_TOKEN + 1, 1 << 60] {
         scene.rig().set_wall_us(wall_us);
         let ask = scene.ask("largest");
         let error = scene
-            .try_acquire_many(Seat::First, &[ask], How::EachAlone)
+            .try_acquire_many(Seat::First, &[ask], BatchMode::Independent)
             .expect_err("no larger fence exists");
         assert_eq!(error.kind(), ErrorKind::StoreFailed, "{error:?}");
         assert!(error.message().contains("2^53"), "{error}");

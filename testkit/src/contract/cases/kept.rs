@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::{Ask, How};
+use leasehold::store::{AcquireRequest, BatchMode};
 
 use crate::contract::case::cases;
 use crate::contract::{ALIVE, Case, Scene};
@@ -24,8 +24,9 @@ fn assert_kept(scene: &mut Scene<'_>, rows: usize, when: &str) {
 }
 
 fn a_release_leaves_no_row(scene: &mut Scene<'_>) {
-    let asks: Vec<Ask> = (0..50).map(|index| scene.ask(&format!("row {index}"))).collect();
-    scene.acquire_many(&asks, How::EachAlone);
+    let asks: Vec<AcquireRequest> =
+        (0..50).map(|index| scene.ask(&format!("row {index}"))).collect();
+    scene.acquire_many(&asks, BatchMode::Independent);
     assert_kept(scene, 50, "while 50 are held");
     for ask in &asks {
         scene.release(ask);
@@ -47,7 +48,7 @@ fn a_refusal_leaves_no_row(scene: &mut Scene<'_>) {
         scene.acquire(&refused);
         let pair = [scene.ask("free"), scene.ask("held")];
         if scene.capabilities().atomic_multi {
-            scene.acquire_many(&pair, How::AllOrNothing);
+            scene.acquire_many(&pair, BatchMode::Atomic);
         }
     }
     assert_kept(scene, 1, "beside the holder's");
@@ -56,7 +57,7 @@ fn a_refusal_leaves_no_row(scene: &mut Scene<'_>) {
 fn a_drained_queue_leaves_no_row(scene: &mut Scene<'_>) {
     let holder = scene.ask("line");
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..10).map(|_| scene.patient("line")).collect();
+    let waiters: Vec<AcquireRequest> = (0..10).map(|_| scene.patient("line")).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }

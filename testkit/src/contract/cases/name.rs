@@ -1,7 +1,7 @@
 //! Names are bytes: whatever they hold, no two of them are ever one lock (hazards 65, 69 and 76).
 
 use leasehold::Name;
-use leasehold::store::Answer;
+use leasehold::store::AcquireResponse;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Scene};
@@ -25,9 +25,14 @@ fn apart(scene: &mut Scene<'_>, names: &[String]) {
     for (ask, fence) in &held {
         let name = ask.name.as_str();
         let holder = scene.view(name).holder.expect("all are held at once");
-        assert_eq!((holder.fence, &holder.profile), (*fence, &ask.profile), "lock {}", ask.name);
+        assert_eq!(
+            (holder.fencing_token, &holder.client_info),
+            (*fence, &ask.client_info),
+            "lock {}",
+            ask.name
+        );
         let other = scene.ask(name);
-        assert!(matches!(scene.acquire(&other), Answer::Busy { .. }));
+        assert!(matches!(scene.acquire(&other), AcquireResponse::Busy { .. }));
     }
     let mut sorted = names.to_vec();
     sorted.sort();

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use leasehold::store::{Answer, Ask, Evicted, How, Kind, Released, Renewal};
+use leasehold::store::{
+    AcquireRequest, AcquireResponse, BatchMode, ForceReleaseResult, LockMode, ReleaseResponse,
+    RenewResponse,
+};
 use leasehold::{ErrorKind, LostReason};
 
 use crate::contract::case::cases;
@@ -36,43 +39,43 @@ pub(super) const CASES: &[Case] = cases![
 ];
 
 fn declared(scene: &Scene<'_>) -> bool {
-    scene.capabilities().kinds.permits
+    scene.capabilities().modes.permits
 }
 
-fn of(count: u32, capacity: u32, ask: Ask) -> Ask {
-    Ask { kind: Kind::Permits { count, capacity }, ..ask }
+fn of(count: u32, capacity: u32, ask: AcquireRequest) -> AcquireRequest {
+    AcquireRequest { mode: LockMode::Permits { count, capacity }, ..ask }
 }
 
 fn notes(scene: &Scene<'_>, name: &str) -> Vec<String> {
     let view = scene.view(name);
-    let held = view.holder.iter().chain(&view.others).map(|held| held.profile.note.clone());
+    let held = view.holder.iter().chain(&view.others).map(|held| held.client_info.note.clone());
     let mut held: Vec<String> = held.collect();
     held.sort_unstable();
-    assert_eq!(view.holding, held.len() as u64);
+    assert_eq!(view.holder_count, held.len() as u64);
     held
 }
 
 /// Demands that `asks`, and nobody else, hold permits.
-fn assert_held(scene: &Scene<'_>, name: &str, asks: &[&Ask]) {
-    let mut expected: Vec<String> = asks.iter().map(|ask| ask.profile.note.clone()).collect();
+fn assert_held(scene: &Scene<'_>, name: &str, asks: &[&AcquireRequest]) {
+    let mut expected: Vec<String> = asks.iter().map(|ask| ask.client_info.note.clone()).collect();
     expected.sort_unstable();
     assert_eq!(notes(scene, name), expected, "the holders of {name}");
 }
 
-fn busy(answer: &Answer) -> bool {
-    matches!(answer, Answer::Busy { holder: Some(_) })
+fn busy(answer: &AcquireResponse) -> bool {
+    matches!(answer, AcquireResponse::Busy { holder: Some(_) })
 }
 
 fn as_many_as_there_are_are_granted(scene: &mut Scene<'_>) {
     if !declared(scene) {
         return;
     }
-    let asks: Vec<Ask> = (0..4).map(|_| of(1, 3, scene.ask("three"))).collect();
+    let asks: Vec<AcquireRequest> = (0..4).map(|_| of(1, 3, scene.ask("three"))).collect();
     for (index, ask) in asks[..3].iter().enumerate() {
         scene.grant_from(if index % 2 == 0 { Seat::First } else { Seat::Second }, ask);
     }
     assert!(busy(&scene.acquire(&asks[3])));
-    assert_eq!(scene.release(&asks[1]), Released::Released);
+    assert_eq!(scene.release(&asks[1]), ReleaseResponse::Released);
     scene.grant(&asks[3]);
     assert_held(scene, "three", &[&asks[0], &asks[2], &asks[3]]);
 }
@@ -98,7 +101,7 @@ fn a_released_permit_goes_to_the_first_in_line(scene: &mut Scene<'_>) {
     }
     let holder = of(1, 1, scene.ask("line"));
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..5).map(|_| of(1, 1, scene.patient("line"))).collect();
+    let waiters: Vec<AcquireRequest> = (0..5).map(|_| of(1, 1, scene.patient("line"))).collect();
     for (index, waiter) in waiters.iter().enumerate() {
         assert_eq!(scene.queue(waiter), index == 0);
     }
@@ -125,7 +128,10 @@ fn one_release_may_grant_several(scene: &mut Scene<'_>) {
     assert_held(scene, "several", &[&waiters[0], &waiters[1]]);
     if scene.capabilities().push {
         let told: Vec<_> = scene.inbox(Seat::First).wait_for(2);
-        assert_eq!([told[0].token, told[1].token], [waiters[0].token, waiters[1].token]);
+        assert_eq!(
+            [told[0].attempt_id, told[1].attempt_id],
+            [waiters[0].attempt_id, waiters[1].attempt_id]
+        );
     }
     scene.release(&waiters[1]);
     assert_held(scene, "several", &[&waiters[0], &waiters[2], &waiters[3]]);
@@ -160,7 +166,7 @@ fn a_large_ask_that_leaves_lets_the_small_ones_in(scene: &mut Scene<'_>) {
     for ask in [&large, &small[0], &small[1]] {
         scene.queue(ask);
     }
-    assert_eq!(scene.release(&large), Released::LeftQueue);
+    assert_eq!(scene.release(&large), ReleaseResponse::Dequeued);
     assert_held(scene, "leaves", &[&first, &small[0], &small[1]]);
 }
 
@@ -179,7 +185,7 @@ fn each_holder_has_a_number_of_its_own(scene: &mut Scene<'_>) {
     if !declared(scene) {
         return;
     }
-    let asks: Vec<Ask> = (0..10).map(|_| of(1, 10, scene.ask("number"))).collect();
+    let asks: Vec<AcquireRequest> = (0..10).map(|_| of(1, 10, scene.ask("number"))).collect();
     let mut numbers: Vec<u64> = asks.iter().map(|ask| scene.grant(ask)).collect();
     numbers.sort_unstable();
     numbers.dedup();
@@ -194,12 +200,12 @@ fn more_than_there_are_is_refused(scene: &mut Scene<'_>) {
     for (count, capacity) in [(0, 3), (4, 3), (1, 0), (0, 0), (u32::MAX, 1)] {
         let ask = of(count, capacity, scene.ask("never"));
         let error = scene
-            .try_acquire_many(Seat::First, &[ask], How::EachAlone)
+            .try_acquire_many(Seat::First, &[ask], BatchMode::Independent)
             .expect_err("can never be granted");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
         assert!(error.message().contains(&format!("{count} permits of {capacity}")), "{error}");
     }
-    assert_eq!(scene.view("never").holding, 0);
+    assert_eq!(scene.view("never").holder_count, 0);
 }
 
 fn another_capacity_is_refused_and_names_both(scene: &mut Scene<'_>) {
@@ -210,15 +216,17 @@ fn another_capacity_is_refused_and_names_both(scene: &mut Scene<'_>) {
     scene.grant(&holder);
     for wait in [None, scene.patient("capacity").wait] {
         for capacity in [2, 4] {
-            let ask = Ask { wait, ..of(1, capacity, scene.ask("capacity")) };
+            let ask = AcquireRequest { wait, ..of(1, capacity, scene.ask("capacity")) };
             let answer = scene.acquire(&ask);
-            let Answer::Misfit { used: Kind::Permits { capacity: 3, .. } } = answer else {
+            let AcquireResponse::ModeConflict { current: LockMode::Permits { capacity: 3, .. } } =
+                answer
+            else {
                 panic!("there are 3 permits, not {capacity}: {answer:?}");
             };
         }
     }
-    assert_eq!(scene.view("capacity").waiting, 0, "a refusal changes nothing");
-    assert!(matches!(scene.renew(&holder), Renewal::Renewed { .. }));
+    assert_eq!(scene.view("capacity").waiter_count, 0, "a refusal changes nothing");
+    assert!(matches!(scene.renew(&holder), RenewResponse::Renewed { .. }));
 }
 
 fn a_free_semaphore_may_get_another_capacity(scene: &mut Scene<'_>) {
@@ -237,11 +245,16 @@ fn a_semaphore_is_no_lock(scene: &mut Scene<'_>) {
     }
     let permit = of(1, 3, scene.ask("no lock"));
     scene.grant(&permit);
-    let shared = scene.capabilities().kinds.shared;
-    for kind in [Some(Kind::Exclusive), shared.then_some(Kind::Shared)].into_iter().flatten() {
-        let ask = Ask { kind, ..scene.patient("no lock") };
+    let shared = scene.capabilities().modes.shared;
+    for kind in
+        [Some(LockMode::Exclusive), shared.then_some(LockMode::Shared)].into_iter().flatten()
+    {
+        let ask = AcquireRequest { mode: kind, ..scene.patient("no lock") };
         let answer = scene.acquire(&ask);
-        assert!(matches!(answer, Answer::Misfit { used: Kind::Permits { .. } }), "{answer:?}");
+        assert!(
+            matches!(answer, AcquireResponse::ModeConflict { current: LockMode::Permits { .. } }),
+            "{answer:?}"
+        );
     }
     assert_held(scene, "no lock", &[&permit]);
 }
@@ -253,7 +266,10 @@ fn a_lock_is_no_semaphore(scene: &mut Scene<'_>) {
     let lock = scene.ask("no semaphore");
     scene.grant(&lock);
     let permit = of(1, 3, scene.patient("no semaphore"));
-    assert_eq!(scene.acquire(&permit), Answer::Misfit { used: Kind::Exclusive });
+    assert_eq!(
+        scene.acquire(&permit),
+        AcquireResponse::ModeConflict { current: LockMode::Exclusive }
+    );
     scene.release(&lock);
     scene.grant(&permit);
 }
@@ -266,12 +282,12 @@ fn one_attempt_asks_for_one_thing(scene: &mut Scene<'_>) {
     let (first, behind) = (of(3, 3, scene.patient("thing")), of(2, 3, scene.patient("thing")));
     scene.grant(&holder);
     let more = of(2, 3, holder.clone());
-    assert_eq!(scene.acquire(&more), Answer::Misfit { used: holder.kind });
+    assert_eq!(scene.acquire(&more), AcquireResponse::ModeConflict { current: holder.mode });
     scene.queue(&first);
     scene.queue(&behind);
     // It would fit, but its place is one for three.
     let less = of(2, 3, first.clone());
-    assert_eq!(scene.acquire(&less), Answer::Misfit { used: first.kind });
+    assert_eq!(scene.acquire(&less), AcquireResponse::ModeConflict { current: first.mode });
     assert_held(scene, "thing", &[&holder, &behind]);
 }
 
@@ -285,10 +301,16 @@ fn an_eviction_by_number_ends_one_holder(scene: &mut Scene<'_>) {
     scene.grant(&other);
     scene.queue(&waiter);
     let evicted = scene.evict("evict", Some(number));
-    assert_eq!(evicted, Evicted::Evicted { fence: number, profile: one.profile.clone() });
+    assert_eq!(
+        evicted,
+        ForceReleaseResult::Released {
+            fencing_token: number,
+            client_info: one.client_info.clone()
+        }
+    );
     assert_held(scene, "evict", &[&other, &waiter]);
-    assert_eq!(scene.renew(&one), Renewal::Gone(LostReason::Revoked));
-    assert!(matches!(scene.renew(&other), Renewal::Renewed { .. }));
+    assert_eq!(scene.renew(&one), RenewResponse::Lost(LostReason::Revoked));
+    assert!(matches!(scene.renew(&other), RenewResponse::Renewed { .. }));
 }
 
 fn permits_are_shown(scene: &mut Scene<'_>) {
@@ -299,8 +321,8 @@ fn permits_are_shown(scene: &mut Scene<'_>) {
     scene.grant(&one);
     scene.queue(&waiter);
     let view = scene.view("shown");
-    assert_eq!(view.holder.map(|held| held.kind), Some(one.kind));
-    assert_eq!(view.queue[0].kind, waiter.kind);
+    assert_eq!(view.holder.map(|held| held.mode), Some(one.mode));
+    assert_eq!(view.waiters[0].mode, waiter.mode);
     assert_eq!(scene.list("", None, 10), ["shown"]);
 }
 
@@ -309,7 +331,7 @@ fn released_permits_leave_no_row(scene: &mut Scene<'_>) {
         return;
     }
     for _ in 0..3 {
-        let asks: Vec<Ask> = (0..10).map(|_| of(2, 20, scene.ask("row"))).collect();
+        let asks: Vec<AcquireRequest> = (0..10).map(|_| of(2, 20, scene.ask("row"))).collect();
         for ask in &asks {
             scene.grant(ask);
         }
@@ -330,11 +352,11 @@ fn each_permit_ends_at_its_own_expiry(scene: &mut Scene<'_>) {
     scene.grant(&dead);
     scene.grant(&live);
     scene.pass(TTL);
-    assert!(matches!(scene.renew(&live), Renewal::Renewed { .. }));
+    assert!(matches!(scene.renew(&live), RenewResponse::Renewed { .. }));
     scene.pass(GRACE);
     assert_held(scene, "ends", &[&live]);
-    assert_eq!(scene.renew(&dead), Renewal::Gone(LostReason::Expired));
-    assert_eq!(scene.acquire(&dead), Answer::Cancelled);
+    assert_eq!(scene.renew(&dead), RenewResponse::Lost(LostReason::Expired));
+    assert_eq!(scene.acquire(&dead), AcquireResponse::Cancelled);
 }
 
 fn an_expired_permit_is_granted_anew(scene: &mut Scene<'_>) {
@@ -358,11 +380,13 @@ fn the_first_looks_again_when_the_first_permit_ends(scene: &mut Scene<'_>) {
     }
     for millis in [800, 400] {
         let ttl = Duration::from_millis(millis);
-        let ask = Ask { ttl, grace: Duration::ZERO, ..of(1, 2, scene.ask("look")) };
+        let ask = AcquireRequest { ttl, lock_delay: Duration::ZERO, ..of(1, 2, scene.ask("look")) };
         scene.grant(&ask);
     }
     let waiter = of(1, 2, scene.waiter("look"));
-    let Answer::Queued { first: true, look_again_in, .. } = scene.acquire(&waiter) else {
+    let AcquireResponse::Queued { is_head: true, retry_after: look_again_in, .. } =
+        scene.acquire(&waiter)
+    else {
         panic!("should wait, first in line");
     };
     scene.assert_about(look_again_in, Duration::from_millis(400), "the first permit's end");
@@ -376,11 +400,11 @@ fn permits_are_conserved(scene: &mut Scene<'_>) {
         return;
     }
     for round in 0..10 {
-        let asks: Vec<Ask> = (0..5).map(|_| of(1, 5, scene.ask("kept"))).collect();
+        let asks: Vec<AcquireRequest> = (0..5).map(|_| of(1, 5, scene.ask("kept"))).collect();
         for ask in &asks {
             scene.grant(ask);
         }
-        let waiters: Vec<Ask> = (0..3).map(|_| of(1, 5, scene.waiter("kept"))).collect();
+        let waiters: Vec<AcquireRequest> = (0..3).map(|_| of(1, 5, scene.waiter("kept"))).collect();
         for waiter in &waiters {
             scene.queue(waiter);
         }
@@ -409,7 +433,7 @@ fn all_or_nothing_passes_the_dead_over_once(scene: &mut Scene<'_>) {
     scene.rig().end(Seat::Second);
     scene.pass(TTL + GRACE);
     let both = [of(1, 2, scene.ask("over")), scene.ask("beside")];
-    let answers = scene.acquire_many(&both, How::AllOrNothing);
-    let granted = |answer: &Answer| matches!(answer, Answer::Granted { .. });
+    let answers = scene.acquire_many(&both, BatchMode::Atomic);
+    let granted = |answer: &AcquireResponse| matches!(answer, AcquireResponse::Granted { .. });
     assert!(answers.iter().all(granted) || !answers.iter().any(granted), "{answers:?}");
 }

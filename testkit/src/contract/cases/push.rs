@@ -1,7 +1,7 @@
 //! A hand-off is told to the client that waits, and to no other.
 
-use leasehold::store::{Ask, Grant, Hold, Released};
-use leasehold::sys::Token;
+use leasehold::store::{AcquireRequest, HandOffNotice, LeaseRef, ReleaseResponse};
+use leasehold::sys::AttemptId;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, GRACE, Scene, Seat, TTL};
@@ -25,13 +25,13 @@ fn pushes(scene: &Scene<'_>) -> bool {
 }
 
 /// The one grant of `inbox`, which must be of `ask`'s attempt.
-fn told(scene: &Scene<'_>, seat: Seat, ask: &Ask) -> Grant {
+fn told(scene: &Scene<'_>, seat: Seat, ask: &AcquireRequest) -> HandOffNotice {
     let mut grants = scene.inbox(seat).wait_for(1);
     assert_eq!(grants.len(), 1, "one hand-off, one push: {grants:?}");
-    assert_eq!(grants[0].token, ask.token, "the push is of the waiting attempt");
+    assert_eq!(grants[0].attempt_id, ask.attempt_id, "the push is of the waiting attempt");
     let holder = scene.view(ask.name.as_str()).holder.expect("handed over");
-    assert_eq!(grants[0].fence, holder.fence, "and carries its fence");
-    assert_eq!(grants[0].claim_until.is_some(), scene.capabilities().local_clock);
+    assert_eq!(grants[0].fencing_token, holder.fencing_token, "and carries its fence");
+    assert_eq!(grants[0].provisional_until.is_some(), scene.capabilities().local_clock);
     grants.remove(0)
 }
 
@@ -92,7 +92,7 @@ fn each_hand_off_is_told_once(scene: &mut Scene<'_>) {
     }
     let holder = scene.ask("many");
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..20).map(|_| scene.patient("many")).collect();
+    let waiters: Vec<AcquireRequest> = (0..20).map(|_| scene.patient("many")).collect();
     for waiter in &waiters {
         scene.queue_from(Seat::Second, waiter);
     }
@@ -101,7 +101,7 @@ fn each_hand_off_is_told_once(scene: &mut Scene<'_>) {
         scene.release(&last);
         let grants = scene.inbox(Seat::Second).wait_for(index + 1);
         assert_eq!(grants.len(), index + 1, "one push for each hand-off");
-        assert_eq!(grants[index].token, waiter.token);
+        assert_eq!(grants[index].attempt_id, waiter.attempt_id);
         last = waiter.clone();
     }
 }
@@ -117,7 +117,10 @@ fn a_waiter_whose_client_is_gone_is_passed_over(scene: &mut Scene<'_>) {
     scene.rig().end(Seat::Second);
     scene.release(&holder);
     let grants = scene.inbox(Seat::First).wait_for(1);
-    assert_eq!(grants[0].token, live.token, "the live waiter holds, with no claim waited for");
+    assert_eq!(
+        grants[0].attempt_id, live.attempt_id,
+        "the live waiter holds, with no claim waited for"
+    );
     scene.grant(&live);
 }
 
@@ -130,8 +133,8 @@ fn a_grant_names_the_neighbours_and_keeps_their_fences(scene: &mut Scene<'_>) {
     let holder = scene.ask("near");
     scene.grant(&holder);
     let mut of_one = || of_one_client(scene, "near");
-    let near: Vec<Ask> = (0..4).map(|_| of_one()).collect();
-    let late: Vec<Ask> = (0..2).map(|_| of_one()).collect();
+    let near: Vec<AcquireRequest> = (0..4).map(|_| of_one()).collect();
+    let late: Vec<AcquireRequest> = (0..2).map(|_| of_one()).collect();
     let far = scene.patient("near");
     for ask in &near {
         scene.queue_from(Seat::Second, ask);
@@ -142,20 +145,26 @@ fn a_grant_names_the_neighbours_and_keeps_their_fences(scene: &mut Scene<'_>) {
     }
     scene.release(&holder);
     let grant = told(scene, Seat::Second, &near[0]);
-    let behind: Vec<_> = near[1..].iter().map(|ask| ask.token).collect();
+    let behind: Vec<_> = near[1..].iter().map(|ask| ask.attempt_id).collect();
     assert!(grant.behind.is_empty() || grant.behind == behind, "{:?}", grant.behind);
 
     // They keep their places until the tenure is given back, and then all leave together.
-    assert_eq!(scene.view("near").waiting, 6);
+    assert_eq!(scene.view("near").waiter_count, 6);
     let turns = grant.behind.len();
-    let all: Vec<Hold> = near[1..=turns].iter().chain([&near[0]]).map(Hold::of).collect();
+    let all: Vec<LeaseRef> = near[1..=turns].iter().chain([&near[0]]).map(LeaseRef::of).collect();
     let released = scene.release_many(&all);
-    assert_eq!(released, [vec![Released::LeftQueue; turns], vec![Released::Released]].concat());
+    assert_eq!(
+        released,
+        [vec![ReleaseResponse::Dequeued; turns], vec![ReleaseResponse::Released]].concat()
+    );
     if turns > 0 {
         let next = told(scene, Seat::First, &far);
-        assert!(next.fence > grant.fence + turns as u64, "{next:?} after {grant:?}");
+        assert!(
+            next.fencing_token > grant.fencing_token + turns as u64,
+            "{next:?} after {grant:?}"
+        );
         assert!(next.behind.is_empty(), "the next is another client's: {next:?}");
-        assert_eq!(scene.view("near").waiting, 2);
+        assert_eq!(scene.view("near").waiter_count, 2);
     }
 }
 
@@ -167,7 +176,7 @@ fn one_that_holds_for_others_has_no_neighbours(scene: &mut Scene<'_>) {
     let holder = scene.ask("many");
     scene.grant(&holder);
     let [mut first, next] = [(); 2].map(|()| of_one_client(scene, "many"));
-    first.wait.as_mut().expect("it waits").fences = 8;
+    first.wait.as_mut().expect("it waits").token_count = 8;
     for ask in [&first, &next] {
         scene.queue_from(Seat::Second, ask);
     }
@@ -176,11 +185,11 @@ fn one_that_holds_for_others_has_no_neighbours(scene: &mut Scene<'_>) {
 }
 
 /// One that stands beside the others of its client.
-fn of_one_client(scene: &mut Scene<'_>, name: &str) -> Ask {
+fn of_one_client(scene: &mut Scene<'_>, name: &str) -> AcquireRequest {
     let mut ask = scene.patient(name);
-    let mut bytes = *ask.token.as_bytes();
+    let mut bytes = *ask.attempt_id.as_bytes();
     bytes[..4].fill(0xEE);
-    ask.token = Token::from_bytes(bytes);
+    ask.attempt_id = AttemptId::from_bytes(bytes);
     ask
 }
 
@@ -193,6 +202,6 @@ fn an_expiry_seen_by_another_is_told_to_the_waiter(scene: &mut Scene<'_>) {
     scene.queue_from(Seat::Second, &waiter);
     scene.pass(TTL + GRACE);
     let newcomer = scene.ask("seen");
-    assert!(matches!(scene.acquire(&newcomer), leasehold::store::Answer::Busy { .. }));
+    assert!(matches!(scene.acquire(&newcomer), leasehold::store::AcquireResponse::Busy { .. }));
     told(scene, Seat::Second, &waiter);
 }

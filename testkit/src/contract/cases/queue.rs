@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::{Answer, Ask, Cancel, Released, Renewal};
+use leasehold::store::{AcquireRequest, AcquireResponse, Cancel, ReleaseResponse, RenewResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{ALIVE, CLAIM, Case, GRACE, HEARTBEAT, Scene, Seat, TTL};
@@ -30,7 +30,7 @@ pub(super) const CASES: &[Case] = cases![
         the_dead_do_not_fill_the_queue;
 ];
 
-fn with_priority(ask: &Ask, priority: i32) -> Ask {
+fn with_priority(ask: &AcquireRequest, priority: i32) -> AcquireRequest {
     let mut ask = ask.clone();
     if let Some(wait) = &mut ask.wait {
         wait.priority = priority;
@@ -38,7 +38,7 @@ fn with_priority(ask: &Ask, priority: i32) -> Ask {
     ask
 }
 
-fn with_max_queue(ask: &Ask, max_queue: u32) -> Ask {
+fn with_max_queue(ask: &AcquireRequest, max_queue: u32) -> AcquireRequest {
     let mut ask = ask.clone();
     if let Some(wait) = &mut ask.wait {
         wait.max_queue = max_queue;
@@ -47,13 +47,13 @@ fn with_max_queue(ask: &Ask, max_queue: u32) -> Ask {
 }
 
 /// Releases each in turn and demands that the next is the holder.
-fn drain(scene: &mut Scene<'_>, holder: &Ask, order: &[Ask]) {
+fn drain(scene: &mut Scene<'_>, holder: &AcquireRequest, order: &[AcquireRequest]) {
     let mut last = holder.clone();
     for (place, next) in order.iter().enumerate() {
-        assert_eq!(scene.release(&last), Released::Released, "before place {place}");
+        assert_eq!(scene.release(&last), ReleaseResponse::Released, "before place {place}");
         let view = scene.view(next.name.as_str());
-        let profile = view.holder.map(|holder| holder.profile);
-        assert_eq!(profile.as_deref(), Some(&*next.profile), "place {place} of the queue");
+        let profile = view.holder.map(|holder| holder.client_info);
+        assert_eq!(profile.as_deref(), Some(&*next.client_info), "place {place} of the queue");
         scene.grant(next);
         last = next.clone();
     }
@@ -62,7 +62,7 @@ fn drain(scene: &mut Scene<'_>, holder: &Ask, order: &[Ask]) {
 fn waiters_are_granted_in_order_of_arrival(scene: &mut Scene<'_>) {
     let holder = scene.ask("fifo");
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..10).map(|_| scene.patient("fifo")).collect();
+    let waiters: Vec<AcquireRequest> = (0..10).map(|_| scene.patient("fifo")).collect();
     for (index, waiter) in waiters.iter().enumerate() {
         let seat = if index % 2 == 0 { Seat::First } else { Seat::Second };
         assert_eq!(scene.queue_from(seat, waiter), index == 0, "only one is first in line");
@@ -73,7 +73,7 @@ fn waiters_are_granted_in_order_of_arrival(scene: &mut Scene<'_>) {
 fn a_repeated_ask_keeps_its_place(scene: &mut Scene<'_>) {
     let holder = scene.ask("place");
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..4).map(|_| scene.patient("place")).collect();
+    let waiters: Vec<AcquireRequest> = (0..4).map(|_| scene.patient("place")).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }
@@ -82,7 +82,7 @@ fn a_repeated_ask_keeps_its_place(scene: &mut Scene<'_>) {
     }
     // Not even with another priority: it has its place.
     scene.queue(&with_priority(&waiters[3], 9));
-    assert_eq!(scene.view("place").waiting, 4, "asking again adds no entry");
+    assert_eq!(scene.view("place").waiter_count, 4, "asking again adds no entry");
     drain(scene, &holder, &waiters);
 }
 
@@ -95,21 +95,23 @@ fn the_larger_priority_goes_first(scene: &mut Scene<'_>) {
         scene.queue(&waiter);
         waiters.push(waiter);
     }
-    let order: Vec<Ask> = [4, 1, 3, 0, 6, 2, 5].map(|index: usize| waiters[index].clone()).into();
+    let order: Vec<AcquireRequest> =
+        [4, 1, 3, 0, 6, 2, 5].map(|index: usize| waiters[index].clone()).into();
     drain(scene, &holder, &order);
 }
 
 fn a_full_queue_refuses_newcomers_only(scene: &mut Scene<'_>) {
     let holder = scene.ask("full");
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..3).map(|_| with_max_queue(&scene.patient("full"), 3)).collect();
+    let waiters: Vec<AcquireRequest> =
+        (0..3).map(|_| with_max_queue(&scene.patient("full"), 3)).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }
     let late = with_max_queue(&scene.patient("full"), 3);
-    assert_eq!(scene.acquire(&late), Answer::QueueFull { limit: 3 });
+    assert_eq!(scene.acquire(&late), AcquireResponse::QueueFull { limit: 3 });
     scene.queue(&waiters[2]);
-    assert_eq!(scene.release(&waiters[0]), Released::LeftQueue);
+    assert_eq!(scene.release(&waiters[0]), ReleaseResponse::Dequeued);
     scene.queue(&late);
     let roomy = with_max_queue(&scene.patient("full"), 4);
     scene.queue(&roomy);
@@ -123,8 +125,8 @@ fn a_queue_of_none_refuses(scene: &mut Scene<'_>) {
     scene.release(&waiter);
     scene.grant(&holder);
     let late = with_max_queue(&scene.patient("none"), 0);
-    assert_eq!(scene.acquire(&late), Answer::QueueFull { limit: 0 });
-    assert_eq!(scene.view("none").waiting, 0);
+    assert_eq!(scene.acquire(&late), AcquireResponse::QueueFull { limit: 0 });
+    assert_eq!(scene.view("none").waiter_count, 0);
 }
 
 fn a_waiter_that_leaves_is_not_granted(scene: &mut Scene<'_>) {
@@ -132,8 +134,8 @@ fn a_waiter_that_leaves_is_not_granted(scene: &mut Scene<'_>) {
     scene.grant(&holder);
     scene.queue(&gone);
     scene.queue(&next);
-    assert_eq!(scene.release(&gone), Released::LeftQueue);
-    assert_eq!(scene.release(&gone), Released::NotHeld, "it left once");
+    assert_eq!(scene.release(&gone), ReleaseResponse::Dequeued);
+    assert_eq!(scene.release(&gone), ReleaseResponse::NotHeld, "it left once");
     drain(scene, &holder, &[next]);
 }
 
@@ -143,10 +145,10 @@ fn a_hand_off_is_confirmed_by_asking(scene: &mut Scene<'_>) {
     scene.queue(&waiter);
     scene.release(&holder);
     let claimed = scene.view("confirm").holder.expect("handed over");
-    assert!(claimed.claimed && claimed.stored <= CLAIM, "{claimed:?}");
-    assert_eq!(scene.grant(&waiter), claimed.fence, "the hand-off's own fence");
+    assert!(claimed.provisional && claimed.store_ttl <= CLAIM, "{claimed:?}");
+    assert_eq!(scene.grant(&waiter), claimed.fencing_token, "the hand-off's own fence");
     let confirmed = scene.view("confirm").holder.expect("still held");
-    assert!(!confirmed.claimed && confirmed.stored > CLAIM, "{confirmed:?}");
+    assert!(!confirmed.provisional && confirmed.store_ttl > CLAIM, "{confirmed:?}");
 }
 
 fn a_hand_off_is_confirmed_by_renewal(scene: &mut Scene<'_>) {
@@ -154,9 +156,9 @@ fn a_hand_off_is_confirmed_by_renewal(scene: &mut Scene<'_>) {
     scene.grant(&holder);
     scene.queue(&waiter);
     scene.release(&holder);
-    assert!(matches!(scene.renew(&waiter), Renewal::Renewed { .. }));
+    assert!(matches!(scene.renew(&waiter), RenewResponse::Renewed { .. }));
     let confirmed = scene.view("renewed").holder.expect("still held");
-    assert!(!confirmed.claimed && confirmed.stored > CLAIM, "{confirmed:?}");
+    assert!(!confirmed.provisional && confirmed.store_ttl > CLAIM, "{confirmed:?}");
 }
 
 fn a_release_seen_by_another_client_hands_over(scene: &mut Scene<'_>) {
@@ -174,21 +176,24 @@ fn a_newcomer_does_not_overtake(scene: &mut Scene<'_>) {
     scene.queue(&waiter);
     scene.pass(TTL + GRACE);
     let newcomer = scene.ask("barge");
-    assert!(matches!(scene.acquire(&newcomer), Answer::Busy { .. }));
+    assert!(matches!(scene.acquire(&newcomer), AcquireResponse::Busy { .. }));
     let view = scene.view("barge");
-    let profile = view.holder.map(|holder| holder.profile);
-    assert_eq!(profile.as_deref(), Some(&*waiter.profile), "the ask handed the lock over");
+    let profile = view.holder.map(|holder| holder.client_info);
+    assert_eq!(profile.as_deref(), Some(&*waiter.client_info), "the ask handed the lock over");
     scene.release(&waiter);
     scene.grant(&newcomer);
 }
 
 fn the_first_is_told_to_look_at_the_expiry(scene: &mut Scene<'_>) {
-    let holder =
-        Ask { ttl: Duration::from_millis(1200), grace: Duration::ZERO, ..scene.ask("look") };
+    let holder = AcquireRequest {
+        ttl: Duration::from_millis(1200),
+        lock_delay: Duration::ZERO,
+        ..scene.ask("look")
+    };
     let (first, second) = (scene.waiter("look"), scene.waiter("look"));
     scene.grant(&holder);
-    let look = |answer: Answer| match answer {
-        Answer::Queued { look_again_in, .. } => look_again_in,
+    let look = |answer: AcquireResponse| match answer {
+        AcquireResponse::Queued { retry_after: look_again_in, .. } => look_again_in,
         other => panic!("should wait, not {other:?}"),
     };
     assert_eq!(look(scene.acquire(&first)), HEARTBEAT, "the heartbeat comes before the expiry");
@@ -222,9 +227,9 @@ fn a_dead_waiter_is_skipped(scene: &mut Scene<'_>) {
     scene.queue(&live);
     // Alive up to its last nanosecond, dead at the end of its time.
     scene.pass_almost(ALIVE);
-    assert_eq!(scene.view("dead").waiting, 3);
+    assert_eq!(scene.view("dead").waiter_count, 3);
     scene.pass_tick();
-    assert_eq!(scene.view("dead").waiting, 1);
+    assert_eq!(scene.view("dead").waiter_count, 1);
     drain(scene, &holder, &[live]);
 }
 
@@ -237,7 +242,7 @@ fn a_heartbeat_keeps_a_waiter_alive(scene: &mut Scene<'_>) {
     scene.queue(&behind);
     for _ in 0..200 {
         scene.pass(HEARTBEAT);
-        assert!(matches!(scene.renew(&holder), Renewal::Renewed { .. }));
+        assert!(matches!(scene.renew(&holder), RenewResponse::Renewed { .. }));
         assert!(scene.queue(&waiter), "still first in line");
     }
     drain(scene, &holder, &[waiter, behind]);
@@ -253,7 +258,7 @@ fn a_claim_that_is_not_confirmed_passes_on(scene: &mut Scene<'_>) {
     scene.pass_almost(CLAIM);
     assert!(scene.queue(&next), "the claim still stands");
     scene.pass_tick();
-    assert!(matches!(scene.renew(&dead), Renewal::Gone(_)), "its claim is over");
+    assert!(matches!(scene.renew(&dead), RenewResponse::Lost(_)), "its claim is over");
     scene.grant(&next);
 }
 

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::ErrorKind;
-use leasehold::lock::FOLLOWED;
-use leasehold::store::{Answer, Ask, How, Kind, Renewal, Resized};
+use leasehold::store::queue::rules::RESIZE_RETENTION;
+use leasehold::store::{
+    AcquireRequest, AcquireResponse, BatchMode, LockMode, RenewResponse, ResizeResponse,
+};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Scene, Seat};
@@ -28,17 +30,17 @@ pub(super) const CASES: &[Case] = cases![
 ];
 
 fn declared(scene: &Scene<'_>) -> bool {
-    scene.capabilities().kinds.permits
+    scene.capabilities().modes.permits
 }
 
-fn of(count: u32, capacity: u32, ask: Ask) -> Ask {
-    Ask { kind: Kind::Permits { count, capacity }, ..ask }
+fn of(count: u32, capacity: u32, ask: AcquireRequest) -> AcquireRequest {
+    AcquireRequest { mode: LockMode::Permits { count, capacity }, ..ask }
 }
 
 /// Makes the change, from the second client; its number.
 fn change(scene: &Scene<'_>, name: &str, numbers: (u32, u32), version: u64) -> u64 {
     match scene.resize(Seat::Second, name, numbers, version) {
-        Resized::Changed { version } => version,
+        ResizeResponse::Changed { version } => version,
         other => panic!("{name} should be changed, not {other:?}"),
     }
 }
@@ -46,15 +48,15 @@ fn change(scene: &Scene<'_>, name: &str, numbers: (u32, u32), version: u64) -> u
 /// The permits that are held, and how many there are.
 fn held(scene: &Scene<'_>, name: &str) -> (u32, u32) {
     let view = scene.view(name);
-    let kinds = view.holder.iter().chain(&view.others).map(|holder| match holder.kind {
-        Kind::Permits { count, capacity } => (count, capacity),
+    let kinds = view.holder.iter().chain(&view.others).map(|holder| match holder.mode {
+        LockMode::Permits { count, capacity } => (count, capacity),
         other => panic!("{name} is {other}"),
     });
     kinds.fold((0, 0), |(sum, _), (count, capacity)| (sum + count, capacity))
 }
 
-fn misfit(answer: &Answer, permits: u32) -> bool {
-    matches!(answer, Answer::Misfit { used: Kind::Permits { capacity, .. } } if *capacity == permits)
+fn misfit(answer: &AcquireResponse, permits: u32) -> bool {
+    matches!(answer, AcquireResponse::ModeConflict { current: LockMode::Permits { capacity, .. } } if *capacity == permits)
 }
 
 fn growth_grants_those_who_wait(scene: &mut Scene<'_>) {
@@ -73,7 +75,10 @@ fn growth_grants_those_who_wait(scene: &mut Scene<'_>) {
     assert_eq!(held(scene, "growth"), (5, 5));
     if scene.capabilities().push {
         let told = scene.inbox(Seat::First).wait_for(2);
-        assert_eq!([told[0].token, told[1].token], [waiters[0].token, waiters[1].token]);
+        assert_eq!(
+            [told[0].attempt_id, told[1].attempt_id],
+            [waiters[0].attempt_id, waiters[1].attempt_id]
+        );
     }
     // They confirm, as those that know of no change.
     scene.grant(&waiters[0]);
@@ -96,7 +101,7 @@ fn less_room_takes_no_permit_away(scene: &mut Scene<'_>) {
     change(scene, "less", (4, 2), 0);
     assert_eq!(held(scene, "less"), (4, 2));
     for ask in &holders {
-        assert!(matches!(scene.renew(ask), Renewal::Renewed { .. }));
+        assert!(matches!(scene.renew(ask), RenewResponse::Renewed { .. }));
     }
     for (ask, left) in [(&holders[0], 3), (&holders[1], 2)] {
         scene.release(ask);
@@ -122,7 +127,7 @@ fn who_waits_for_more_than_there_are_is_told(scene: &mut Scene<'_>) {
     assert!(misfit(&scene.acquire(&large), 3));
     let again = of(4, 4, scene.ask("more"));
     assert!(misfit(&scene.acquire(&again), 3));
-    let together = scene.acquire_many(&[again], How::AllOrNothing);
+    let together = scene.acquire_many(&[again], BatchMode::Atomic);
     assert!(misfit(&together[0], 3));
 }
 
@@ -140,7 +145,10 @@ fn a_former_number_means_the_present_one(scene: &mut Scene<'_>) {
         assert_eq!(scene.grant(&ask), scene.grant(&ask), "asked again, it is the same tenure");
     }
     let ask = of(1, 2, scene.ask("former"));
-    assert!(matches!(scene.acquire_many(&[ask], How::AllOrNothing)[0], Answer::Granted { .. }));
+    assert!(matches!(
+        scene.acquire_many(&[ask], BatchMode::Atomic)[0],
+        AcquireResponse::Granted { .. }
+    ));
     assert_eq!(held(scene, "former"), (5, 5));
     let other = of(1, 4, scene.ask("former"));
     assert!(misfit(&scene.acquire(&other), 5));
@@ -158,7 +166,7 @@ fn a_change_knows_the_one_before(scene: &mut Scene<'_>) {
     assert!(second > first);
     for late in [0, first] {
         let answer = scene.resize(Seat::First, "known", (2, 3), late);
-        let Resized::Unchanged { used: Some(used), version } = answer else {
+        let ResizeResponse::Unchanged { current: Some(used), version } = answer else {
             panic!("a late request changed the number: {answer:?}");
         };
         assert_eq!((used.to_string().as_str(), version), ("a semaphore of 2", second));
@@ -176,7 +184,10 @@ fn a_change_of_another_number_changes_nothing(scene: &mut Scene<'_>) {
     assert!(
         matches!(
             answer,
-            Resized::Unchanged { used: Some(Kind::Permits { capacity: 2, .. }), version: 0 }
+            ResizeResponse::Unchanged {
+                current: Some(LockMode::Permits { capacity: 2, .. }),
+                version: 0
+            }
         ),
         "{answer:?}"
     );
@@ -189,8 +200,8 @@ fn a_lock_has_no_number_of_permits(scene: &mut Scene<'_>) {
     }
     let holder = scene.ask("lock");
     scene.grant(&holder);
-    let used = Some(Kind::Exclusive);
-    let refusal = Resized::Unchanged { used, version: 0 };
+    let used = Some(LockMode::Exclusive);
+    let refusal = ResizeResponse::Unchanged { current: used, version: 0 };
     assert_eq!(scene.resize(Seat::First, "lock", (2, 3), 0), refusal);
 }
 
@@ -210,12 +221,12 @@ fn a_free_semaphore_keeps_its_change(scene: &mut Scene<'_>) {
         scene.release(ask);
     }
     let late = scene.resize(Seat::First, "free", (1, 9), 0);
-    assert!(matches!(late, Resized::Unchanged { version: last, .. } if last == version));
+    assert!(matches!(late, ResizeResponse::Unchanged { version: last, .. } if last == version));
     assert!(misfit(&scene.acquire(&other), 2));
 }
 
 fn a_change_is_refused_where_there_are_no_permits(scene: &mut Scene<'_>) {
-    let kind = |result: leasehold::Result<Resized>| result.expect_err("refused").kind();
+    let kind = |result: leasehold::Result<ResizeResponse>| result.expect_err("refused").kind();
     if declared(scene) {
         assert_eq!(kind(scene.try_resize("none", (1, 0))), ErrorKind::InvalidInput);
     } else {
@@ -230,7 +241,7 @@ fn a_change_is_remembered_while_it_is_followed(scene: &mut Scene<'_>) {
     }
     change(scene, "followed", (1, 2), 0);
     for _ in 0..3 {
-        scene.pass(FOLLOWED - Duration::from_secs(60));
+        scene.pass(RESIZE_RETENTION - Duration::from_secs(60));
         let ask = of(1, 1, scene.ask("followed"));
         scene.grant(&ask);
         scene.release(&ask);
@@ -248,10 +259,10 @@ fn a_change_outlives_an_ask_for_several_that_was_refused(scene: &mut Scene<'_>) 
     let taken = scene.ask("two");
     scene.grant(&taken);
     let one = scene.ask("one");
-    let two = Ask { profile: Arc::clone(&one.profile), ..scene.ask("two") };
-    let answers = scene.acquire_many(&[one, two], How::AllOrNothing);
-    assert!(!answers.iter().any(|it| matches!(it, Answer::Granted { .. })), "{answers:?}");
-    scene.pass(FOLLOWED / 8);
+    let two = AcquireRequest { client_info: Arc::clone(&one.client_info), ..scene.ask("two") };
+    let answers = scene.acquire_many(&[one, two], BatchMode::Atomic);
+    assert!(!answers.iter().any(|it| matches!(it, AcquireResponse::Granted { .. })), "{answers:?}");
+    scene.pass(RESIZE_RETENTION / 8);
     let other = of(1, 3, scene.ask("one"));
     assert!(misfit(&scene.acquire(&other), 2), "nobody overwrites it");
 }
@@ -261,12 +272,12 @@ fn a_change_that_nobody_follows_is_forgotten(scene: &mut Scene<'_>) {
         return;
     }
     let first = change(scene, "forgotten", (1, 2), 0);
-    scene.pass_almost(FOLLOWED);
+    scene.pass_almost(RESIZE_RETENTION);
     let other = of(2, 3, scene.ask("forgotten"));
     assert!(misfit(&scene.acquire(&other), 2));
     scene.pass_tick();
     scene.grant(&other);
     let answer = scene.resize(Seat::First, "forgotten", (3, 4), first);
-    assert!(matches!(answer, Resized::Unchanged { version: 0, .. }), "{answer:?}");
+    assert!(matches!(answer, ResizeResponse::Unchanged { version: 0, .. }), "{answer:?}");
     assert!(change(scene, "forgotten", (3, 4), 0) > first, "its numbers go on");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::Ask;
+use leasehold::store::AcquireRequest;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Scene};
@@ -15,12 +15,12 @@ pub(super) const CASES: &[Case] = cases![
 fn many_waiters_are_served_in_order(scene: &mut Scene<'_>) {
     let holder = scene.ask("thousand");
     let mut last_fence = scene.grant(&holder);
-    let waiters: Vec<Ask> =
+    let waiters: Vec<AcquireRequest> =
         (0..crate::size(150, 1000)).map(|_| scene.patient("thousand")).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }
-    assert_eq!(scene.view("thousand").waiting, waiters.len() as u64);
+    assert_eq!(scene.view("thousand").waiter_count, waiters.len() as u64);
     let mut last = holder;
     for waiter in waiters {
         scene.release(&last);
@@ -48,10 +48,10 @@ fn a_long_queue_costs_a_request_no_more(scene: &mut Scene<'_>) {
     assert!(long <= bound, "a heartbeat took {long:?} among 2,000 waiters and {short:?} among 20");
 }
 
-fn crowd(scene: &mut Scene<'_>, name: &str, count: usize) -> Vec<Ask> {
+fn crowd(scene: &mut Scene<'_>, name: &str, count: usize) -> Vec<AcquireRequest> {
     let holder = scene.ask(name);
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..count).map(|_| scene.patient(name)).collect();
+    let waiters: Vec<AcquireRequest> = (0..count).map(|_| scene.patient(name)).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }
@@ -59,7 +59,7 @@ fn crowd(scene: &mut Scene<'_>, name: &str, count: usize) -> Vec<Ask> {
 }
 
 #[allow(clippy::disallowed_methods, reason = "measures real time, whatever the rig's clock says")]
-fn heartbeat(scene: &mut Scene<'_>, waiter: &Ask) -> Duration {
+fn heartbeat(scene: &mut Scene<'_>, waiter: &AcquireRequest) -> Duration {
     let start = std::time::Instant::now();
     scene.queue(waiter);
     start.elapsed()

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use leasehold::LostReason;
-use leasehold::store::{Answer, Ask, Evicted, Hold, How, Kind, Released, Renewal};
+use leasehold::store::{
+    AcquireRequest, AcquireResponse, BatchMode, ForceReleaseResult, LeaseRef, LockMode,
+    ReleaseResponse, RenewResponse,
+};
 
 use crate::contract::case::cases;
 use crate::contract::{ALIVE, CLAIM, Case, GRACE, HEARTBEAT, Scene, Seat, TTL};
@@ -42,38 +45,42 @@ pub(super) const CASES: &[Case] = cases![
 ];
 
 fn declared(scene: &Scene<'_>) -> bool {
-    scene.capabilities().kinds.shared
+    scene.capabilities().modes.shared
 }
 
-fn reading(ask: Ask) -> Ask {
-    Ask { kind: Kind::Shared, ..ask }
+fn reading(ask: AcquireRequest) -> AcquireRequest {
+    AcquireRequest { mode: LockMode::Shared, ..ask }
 }
 
-fn reader(scene: &mut Scene<'_>, name: &str) -> Ask {
+fn reader(scene: &mut Scene<'_>, name: &str) -> AcquireRequest {
     reading(scene.ask(name))
 }
 
-fn waiting_reader(scene: &mut Scene<'_>, name: &str) -> Ask {
+fn waiting_reader(scene: &mut Scene<'_>, name: &str) -> AcquireRequest {
     reading(scene.patient(name))
 }
 
 /// Demands that `asks`, and nobody else, hold the lock.
-fn assert_held(scene: &Scene<'_>, name: &str, asks: &[&Ask]) {
+fn assert_held(scene: &Scene<'_>, name: &str, asks: &[&AcquireRequest]) {
     let view = scene.view(name);
-    let mut held: Vec<&str> =
-        view.holder.iter().chain(&view.others).map(|holder| holder.profile.note.as_str()).collect();
+    let mut held: Vec<&str> = view
+        .holder
+        .iter()
+        .chain(&view.others)
+        .map(|holder| holder.client_info.note.as_str())
+        .collect();
     held.sort_unstable();
-    let mut expected: Vec<&str> = asks.iter().map(|ask| ask.profile.note.as_str()).collect();
+    let mut expected: Vec<&str> = asks.iter().map(|ask| ask.client_info.note.as_str()).collect();
     expected.sort_unstable();
     assert_eq!(held, expected, "the holders of {name}");
-    assert_eq!(view.holding, asks.len() as u64);
+    assert_eq!(view.holder_count, asks.len() as u64);
 }
 
 fn readers_hold_together(scene: &mut Scene<'_>) {
     if !declared(scene) {
         return;
     }
-    let readers: Vec<Ask> = (0..5).map(|_| reader(scene, "together")).collect();
+    let readers: Vec<AcquireRequest> = (0..5).map(|_| reader(scene, "together")).collect();
     for (index, ask) in readers.iter().enumerate() {
         scene.grant_from(if index % 2 == 0 { Seat::First } else { Seat::Second }, ask);
     }
@@ -86,10 +93,11 @@ fn a_reader_keeps_a_writer_out(scene: &mut Scene<'_>) {
     }
     let (one, writer) = (reader(scene, "out"), scene.ask("out"));
     scene.grant(&one);
-    let Answer::Busy { holder: Some(shown) } = scene.acquire_from(Seat::Second, &writer) else {
+    let AcquireResponse::Busy { holder: Some(shown) } = scene.acquire_from(Seat::Second, &writer)
+    else {
         panic!("a lock with a reader should be busy, with its holder");
     };
-    assert_eq!(shown.profile.as_deref(), Some(&*one.profile));
+    assert_eq!(shown.client_info.as_deref(), Some(&*one.client_info));
     scene.release(&one);
     scene.grant(&writer);
 }
@@ -100,7 +108,7 @@ fn a_writer_keeps_readers_out(scene: &mut Scene<'_>) {
     }
     let (writer, one) = (scene.ask("in"), reader(scene, "in"));
     scene.grant(&writer);
-    assert!(matches!(scene.acquire(&one), Answer::Busy { holder: Some(_) }));
+    assert!(matches!(scene.acquire(&one), AcquireResponse::Busy { holder: Some(_) }));
     assert_held(scene, "in", &[&writer]);
 }
 
@@ -127,7 +135,7 @@ fn readers_of_one_phase_have_one_epoch(scene: &mut Scene<'_>) {
         return;
     }
     let (writer, one) = (scene.ask("phase"), reader(scene, "phase"));
-    let waiting: Vec<Ask> = (0..3).map(|_| waiting_reader(scene, "phase")).collect();
+    let waiting: Vec<AcquireRequest> = (0..3).map(|_| waiting_reader(scene, "phase")).collect();
     let fence = scene.grant(&writer);
     for ask in &waiting {
         scene.queue(ask);
@@ -153,7 +161,7 @@ fn a_reader_queues_behind_a_writer_that_waits(scene: &mut Scene<'_>) {
     scene.grant(&first);
     assert!(scene.queue(&writer), "the writer is the first in line");
     assert!(!scene.queue(&late), "the reader comes after it");
-    assert!(matches!(scene.acquire(&other), Answer::Busy { .. }), "and nobody slips in");
+    assert!(matches!(scene.acquire(&other), AcquireResponse::Busy { .. }), "and nobody slips in");
     assert_held(scene, "behind", &[&first]);
     scene.release(&first);
     assert_held(scene, "behind", &[&writer]);
@@ -172,7 +180,7 @@ fn a_writers_release_grants_all_waiting_readers(scene: &mut Scene<'_>) {
     }
     scene.release(&writer);
     assert_held(scene, "batch", &[&before, &after, &last]);
-    assert_eq!(scene.view("batch").waiting, 1, "the writer waits for one phase of readers");
+    assert_eq!(scene.view("batch").waiter_count, 1, "the writer waits for one phase of readers");
     let late = waiting_reader(scene, "batch");
     scene.queue(&late);
     assert_held(scene, "batch", &[&before, &after, &last]);
@@ -182,7 +190,7 @@ fn the_last_reader_grants_the_writer(scene: &mut Scene<'_>) {
     if !declared(scene) {
         return;
     }
-    let readers: Vec<Ask> = (0..3).map(|_| reader(scene, "last")).collect();
+    let readers: Vec<AcquireRequest> = (0..3).map(|_| reader(scene, "last")).collect();
     for ask in &readers {
         scene.grant(ask);
     }
@@ -190,7 +198,7 @@ fn the_last_reader_grants_the_writer(scene: &mut Scene<'_>) {
     scene.queue(&writer);
     scene.queue(&late);
     for ask in &readers {
-        assert_eq!(scene.view("last").waiting, 2, "not before the last of them");
+        assert_eq!(scene.view("last").waiter_count, 2, "not before the last of them");
         scene.release(ask);
     }
     assert_held(scene, "last", &[&writer]);
@@ -235,7 +243,7 @@ fn a_writer_that_leaves_lets_the_readers_in(scene: &mut Scene<'_>) {
     scene.grant(&first);
     scene.queue(&writer);
     scene.queue(&late);
-    assert_eq!(scene.release(&writer), Released::LeftQueue);
+    assert_eq!(scene.release(&writer), ReleaseResponse::Dequeued);
     assert_held(scene, "gone", &[&first, &late]);
 }
 
@@ -246,7 +254,7 @@ fn each_reader_of_a_batch_is_told(scene: &mut Scene<'_>) {
     let writer = scene.ask("told");
     scene.grant(&writer);
     // Far more than a system keeps unread for one client, as of SQLite's messages.
-    let waiting: Vec<Ask> = (0..64).map(|_| waiting_reader(scene, "told")).collect();
+    let waiting: Vec<AcquireRequest> = (0..64).map(|_| waiting_reader(scene, "told")).collect();
     for (index, ask) in waiting.iter().enumerate() {
         scene.queue_from(if index < 32 { Seat::First } else { Seat::Second }, ask);
     }
@@ -254,10 +262,13 @@ fn each_reader_of_a_batch_is_told(scene: &mut Scene<'_>) {
     for (seat, own) in [(Seat::First, &waiting[..32]), (Seat::Second, &waiting[32..])] {
         let grants = scene.inbox(seat).wait_for(32);
         for ask in own {
-            let told = grants.iter().filter(|grant| grant.token == ask.token).count();
-            assert_eq!(told, 1, "{} is told once", ask.profile.note);
+            let told = grants.iter().filter(|grant| grant.attempt_id == ask.attempt_id).count();
+            assert_eq!(told, 1, "{} is told once", ask.client_info.note);
         }
-        assert!(grants.iter().all(|grant| grant.fence == grants[0].fence), "one epoch");
+        assert!(
+            grants.iter().all(|grant| grant.fencing_token == grants[0].fencing_token),
+            "one epoch"
+        );
     }
 }
 
@@ -274,7 +285,7 @@ fn a_downgrade_keeps_the_fence_and_lets_readers_in(scene: &mut Scene<'_>) {
     assert_eq!(scene.grant(&down), fence, "no other wrote in between");
     assert_held(scene, "down", &[&writer, &late]);
     assert_eq!(scene.grant(&late), fence, "what it reads is what this writer left");
-    assert!(matches!(scene.renew(&down), Renewal::Renewed { .. }));
+    assert!(matches!(scene.renew(&down), RenewResponse::Renewed { .. }));
     scene.release(&down);
     scene.release(&late);
     assert_held(scene, "down", &[&next]);
@@ -299,10 +310,10 @@ fn the_only_reader_may_write(scene: &mut Scene<'_>) {
     }
     let (only, late) = (reader(scene, "only"), reader(scene, "only"));
     let epoch = scene.grant(&only);
-    let up = Ask { kind: Kind::Exclusive, ..only.clone() };
+    let up = AcquireRequest { mode: LockMode::Exclusive, ..only.clone() };
     let fence = scene.grant(&up);
     assert!(fence > epoch, "a writer's fence of its own: {fence} after {epoch}");
-    assert!(matches!(scene.acquire(&late), Answer::Busy { .. }));
+    assert!(matches!(scene.acquire(&late), AcquireResponse::Busy { .. }));
     assert_eq!(scene.grant(&up), fence, "one tenure has one fence");
 }
 
@@ -313,25 +324,29 @@ fn what_is_not_held_is_not_changed(scene: &mut Scene<'_>) {
     }
     let read = |scene: &mut Scene<'_>| reader(scene, "changed");
     let (never, gone, held) = (read(scene), read(scene), read(scene));
-    let change = |scene: &Scene<'_>, ask: &Ask, kind| {
-        let ask = Ask { kind, ..ask.clone() };
-        scene.acquire_many(&[ask], How::Held).remove(0)
+    let change = |scene: &Scene<'_>, ask: &AcquireRequest, kind| {
+        let ask = AcquireRequest { mode: kind, ..ask.clone() };
+        scene.acquire_many(&[ask], BatchMode::Convert).remove(0)
     };
-    for kind in [Kind::Shared, Kind::Exclusive] {
-        assert_eq!(change(scene, &never, kind), Answer::Cancelled, "free, and not its own");
-        assert_eq!(scene.view("changed").holding, 0, "no tenure begins");
+    for kind in [LockMode::Shared, LockMode::Exclusive] {
+        assert_eq!(
+            change(scene, &never, kind),
+            AcquireResponse::Cancelled,
+            "free, and not its own"
+        );
+        assert_eq!(scene.view("changed").holder_count, 0, "no tenure begins");
     }
     scene.grant(&gone);
     scene.release(&gone);
     scene.grant(&held);
-    for kind in [Kind::Shared, Kind::Exclusive] {
-        assert_eq!(change(scene, &gone, kind), Answer::Cancelled, "given back");
+    for kind in [LockMode::Shared, LockMode::Exclusive] {
+        assert_eq!(change(scene, &gone, kind), AcquireResponse::Cancelled, "given back");
     }
     assert_held(scene, "changed", &[&held]);
-    for kind in [Kind::Shared, Kind::Exclusive, Kind::Exclusive, Kind::Shared] {
+    for kind in [LockMode::Shared, LockMode::Exclusive, LockMode::Exclusive, LockMode::Shared] {
         let answer = change(scene, &held, kind);
-        assert!(matches!(answer, Answer::Granted { .. }), "{kind:?}: {answer:?}");
-        assert_eq!(change(scene, &never, kind), Answer::Cancelled, "beside {kind:?}");
+        assert!(matches!(answer, AcquireResponse::Granted { .. }), "{kind:?}: {answer:?}");
+        assert_eq!(change(scene, &never, kind), AcquireResponse::Cancelled, "beside {kind:?}");
     }
     assert_held(scene, "changed", &[&held]);
 }
@@ -344,9 +359,12 @@ fn a_reader_among_others_may_not_write(scene: &mut Scene<'_>) {
     let epoch = scene.grant(&one);
     scene.grant(&other);
     for wait in [None, scene.patient("up").wait] {
-        let up = Ask { kind: Kind::Exclusive, wait, ..one.clone() };
+        let up = AcquireRequest { mode: LockMode::Exclusive, wait, ..one.clone() };
         let answer = scene.acquire(&up);
-        assert!(matches!(answer, Answer::Deadlock { .. }), "it would wait for itself: {answer:?}");
+        assert!(
+            matches!(answer, AcquireResponse::Deadlock { .. }),
+            "it would wait for itself: {answer:?}"
+        );
     }
     assert_held(scene, "up", &[&one, &other]);
     assert_eq!(scene.grant(&one), epoch, "and it reads on");
@@ -359,9 +377,9 @@ fn a_readers_release_ends_its_own_tenure_only(scene: &mut Scene<'_>) {
     let (one, other, none) = (reader(scene, "own"), reader(scene, "own"), reader(scene, "own"));
     scene.grant(&one);
     scene.grant(&other);
-    assert_eq!(scene.release(&none), Released::NotHeld);
-    assert_eq!(scene.release(&one), Released::Released);
-    assert_eq!(scene.release(&one), Released::NotHeld);
+    assert_eq!(scene.release(&none), ReleaseResponse::NotHeld);
+    assert_eq!(scene.release(&one), ReleaseResponse::Released);
+    assert_eq!(scene.release(&one), ReleaseResponse::NotHeld);
     assert_held(scene, "own", &[&other]);
 }
 
@@ -369,14 +387,14 @@ fn an_eviction_ends_all_readers(scene: &mut Scene<'_>) {
     if !declared(scene) {
         return;
     }
-    let readers: Vec<Ask> = (0..3).map(|_| reader(scene, "evict")).collect();
+    let readers: Vec<AcquireRequest> = (0..3).map(|_| reader(scene, "evict")).collect();
     let epochs: Vec<u64> = readers.iter().map(|ask| scene.grant(ask)).collect();
-    assert_eq!(scene.evict("evict", Some(epochs[0] + 1)), Evicted::NotHeld);
-    assert!(matches!(scene.evict("evict", None), Evicted::Evicted { .. }));
+    assert_eq!(scene.evict("evict", Some(epochs[0] + 1)), ForceReleaseResult::NotHeld);
+    assert!(matches!(scene.evict("evict", None), ForceReleaseResult::Released { .. }));
     assert_held(scene, "evict", &[]);
     for ask in &readers {
-        assert_eq!(scene.renew(ask), Renewal::Gone(LostReason::Revoked));
-        assert_eq!(scene.acquire(ask), Answer::Cancelled);
+        assert_eq!(scene.renew(ask), RenewResponse::Lost(LostReason::Revoked));
+        assert_eq!(scene.acquire(ask), AcquireResponse::Cancelled);
     }
     let writer = scene.ask("evict");
     assert!(scene.grant(&writer) > epochs[0] + 1, "the fence moved on");
@@ -393,10 +411,10 @@ fn readers_are_shown(scene: &mut Scene<'_>) {
     scene.queue(&writer);
     scene.queue(&late);
     let view = scene.view("shown");
-    assert!(view.holder.iter().chain(&view.others).all(|held| held.kind == Kind::Shared));
-    assert_eq!((view.others.len(), view.holding, view.waiting), (1, 2, 2));
-    let queue: Vec<Kind> = view.queue.iter().map(|waiter| waiter.kind).collect();
-    assert_eq!(queue, [Kind::Exclusive, Kind::Shared], "readers are listed after writers");
+    assert!(view.holder.iter().chain(&view.others).all(|held| held.mode == LockMode::Shared));
+    assert_eq!((view.others.len(), view.holder_count, view.waiter_count), (1, 2, 2));
+    let queue: Vec<LockMode> = view.waiters.iter().map(|waiter| waiter.mode).collect();
+    assert_eq!(queue, [LockMode::Exclusive, LockMode::Shared], "readers are listed after writers");
 }
 
 fn all_or_nothing_reads_together(scene: &mut Scene<'_>) {
@@ -407,12 +425,18 @@ fn all_or_nothing_reads_together(scene: &mut Scene<'_>) {
     scene.grant(&held);
     scene.grant(&writer);
     let both = [reader(scene, "a"), reader(scene, "b")];
-    let answers = scene.acquire_many(&both, How::AllOrNothing);
-    assert!(answers.iter().all(|answer| matches!(answer, Answer::Busy { .. })), "{answers:?}");
+    let answers = scene.acquire_many(&both, BatchMode::Atomic);
+    assert!(
+        answers.iter().all(|answer| matches!(answer, AcquireResponse::Busy { .. })),
+        "{answers:?}"
+    );
     assert_held(scene, "a", &[&held]);
     scene.release(&writer);
-    let answers = scene.acquire_many(&both, How::AllOrNothing);
-    assert!(answers.iter().all(|answer| matches!(answer, Answer::Granted { .. })), "{answers:?}");
+    let answers = scene.acquire_many(&both, BatchMode::Atomic);
+    assert!(
+        answers.iter().all(|answer| matches!(answer, AcquireResponse::Granted { .. })),
+        "{answers:?}"
+    );
     assert_held(scene, "a", &[&held, &both[0]]);
 }
 
@@ -420,11 +444,11 @@ fn released_readers_leave_no_row(scene: &mut Scene<'_>) {
     if !declared(scene) {
         return;
     }
-    let readers: Vec<Ask> = (0..20).map(|_| reader(scene, "row")).collect();
+    let readers: Vec<AcquireRequest> = (0..20).map(|_| reader(scene, "row")).collect();
     for ask in &readers {
         scene.grant(ask);
     }
-    let holds: Vec<Hold> = readers.iter().map(Hold::of).collect();
+    let holds: Vec<LeaseRef> = readers.iter().map(LeaseRef::of).collect();
     scene.release_many(&holds);
     if let Some(kept) = scene.rig().kept() {
         assert_eq!(kept, 0, "rows kept after all readers left");
@@ -440,7 +464,7 @@ fn a_dead_reader_leaves_at_its_own_expiry(scene: &mut Scene<'_>) {
     scene.grant(&dead);
     scene.grant(&live);
     scene.pass(TTL);
-    assert!(matches!(scene.renew(&live), Renewal::Renewed { .. }));
+    assert!(matches!(scene.renew(&live), RenewResponse::Renewed { .. }));
     assert_held(scene, "dead", &[&dead, &live]);
     scene.pass(GRACE);
     assert_held(scene, "dead", &[&live]);
@@ -457,8 +481,8 @@ fn one_renewal_renews_one_reader(scene: &mut Scene<'_>) {
     scene.renew(&one);
     let view = scene.view("one");
     for held in view.holder.iter().chain(&view.others) {
-        let own = held.profile == one.profile;
-        assert_eq!(held.stored > GRACE, own, "{held:?}");
+        let own = held.client_info == one.client_info;
+        assert_eq!(held.store_ttl > GRACE, own, "{held:?}");
     }
 }
 
@@ -471,8 +495,8 @@ fn an_expired_reader_is_told_so(scene: &mut Scene<'_>) {
     scene.pass(TTL);
     scene.grant(&other);
     scene.pass(GRACE);
-    assert_eq!(scene.renew(&late), Renewal::Gone(LostReason::Expired), "not superseded");
-    assert_eq!(scene.acquire(&late), Answer::Cancelled, "one tenure per attempt");
+    assert_eq!(scene.renew(&late), RenewResponse::Lost(LostReason::Expired), "not superseded");
+    assert_eq!(scene.acquire(&late), AcquireResponse::Cancelled, "one tenure per attempt");
     assert_held(scene, "late", &[&other]);
 }
 
@@ -498,24 +522,35 @@ fn who_waits_for_one_thing_is_not_granted_another(scene: &mut Scene<'_>) {
     if !declared(scene) || !scene.capabilities().atomic_multi {
         return;
     }
-    for (name, waits, asks) in
-        [("write", Kind::Shared, Kind::Exclusive), ("read", Kind::Exclusive, Kind::Shared)]
-    {
+    for (name, waits, asks) in [
+        ("write", LockMode::Shared, LockMode::Exclusive),
+        ("read", LockMode::Exclusive, LockMode::Shared),
+    ] {
         let (dead, next) = (scene.ask(name), scene.patient(name));
         let (early, own) = (scene.patient(name), scene.patient(name));
-        let (early, own) = (Ask { kind: waits, ..early }, Ask { kind: waits, ..own });
-        let other = |ask: &Ask| [Ask { kind: asks, wait: None, ..ask.clone() }];
+        let (early, own) =
+            (AcquireRequest { mode: waits, ..early }, AcquireRequest { mode: waits, ..own });
+        let other =
+            |ask: &AcquireRequest| [AcquireRequest { mode: asks, wait: None, ..ask.clone() }];
         scene.grant(&dead);
         for ask in [&early, &own, &next] {
             scene.queue(ask);
         }
-        let answers = scene.acquire_many(&other(&early), How::AllOrNothing);
-        assert_eq!(answers, [Answer::Misfit { used: waits }], "it waits for that");
+        let answers = scene.acquire_many(&other(&early), BatchMode::Atomic);
+        assert_eq!(
+            answers,
+            [AcquireResponse::ModeConflict { current: waits }],
+            "it waits for that"
+        );
         scene.pass(TTL + GRACE);
-        let answers = scene.acquire_many(&other(&own), How::AllOrNothing);
-        assert_eq!(answers, [Answer::Misfit { used: waits }], "it waited for that");
+        let answers = scene.acquire_many(&other(&own), BatchMode::Atomic);
+        assert_eq!(
+            answers,
+            [AcquireResponse::ModeConflict { current: waits }],
+            "it waited for that"
+        );
         assert_held(scene, name, &[&next]);
-        assert_eq!(scene.view(name).waiting, 0, "both have lost their places");
+        assert_eq!(scene.view(name).waiter_count, 0, "both have lost their places");
     }
 }
 
@@ -540,14 +575,19 @@ fn a_writer_looks_again_when_the_last_reader_ends(scene: &mut Scene<'_>) {
     if !declared(scene) {
         return;
     }
-    let short =
-        |millis, ask: Ask| Ask { ttl: Duration::from_millis(millis), grace: Duration::ZERO, ..ask };
+    let short = |millis, ask: AcquireRequest| AcquireRequest {
+        ttl: Duration::from_millis(millis),
+        lock_delay: Duration::ZERO,
+        ..ask
+    };
     let first = short(300, reader(scene, "look"));
     let last = short(700, reader(scene, "look"));
     let writer = scene.waiter("look");
     scene.grant(&first);
     scene.grant(&last);
-    let Answer::Queued { first: true, look_again_in } = scene.acquire(&writer) else {
+    let AcquireResponse::Queued { is_head: true, retry_after: look_again_in } =
+        scene.acquire(&writer)
+    else {
         panic!("the writer should wait, first in line");
     };
     assert!(look_again_in < HEARTBEAT);

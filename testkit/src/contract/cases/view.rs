@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::{Ask, SHOWN};
+use leasehold::store::{AcquireRequest, MAX_LISTED};
 
 use crate::contract::case::cases;
 use crate::contract::{ALIVE, Case, GRACE, Scene, TTL};
@@ -23,43 +23,50 @@ pub(super) const CASES: &[Case] = cases![
 
 fn a_free_lock_has_an_empty_view(scene: &mut Scene<'_>) {
     let view = scene.view("empty");
-    assert_eq!((view.holder, view.waiting, view.queue.len()), (None, 0, 0));
+    assert_eq!((view.holder, view.waiter_count, view.waiters.len()), (None, 0, 0));
 }
 
 fn a_view_shows_the_holder(scene: &mut Scene<'_>) {
     let ask = scene.ask("shown");
     let fence = scene.grant(&ask);
     let holder = scene.view("shown").holder.expect("held");
-    assert_eq!((holder.fence, &holder.profile), (fence, &ask.profile));
-    assert!(!holder.claimed);
-    assert!(holder.told <= TTL && holder.told > TTL / 2, "told {:?}", holder.told);
-    assert!(holder.stored <= TTL + GRACE && holder.stored >= holder.told, "{holder:?}");
+    assert_eq!((holder.fencing_token, &holder.client_info), (fence, &ask.client_info));
+    assert!(!holder.provisional);
+    assert!(
+        holder.remaining_ttl <= TTL && holder.remaining_ttl > TTL / 2,
+        "told {:?}",
+        holder.remaining_ttl
+    );
+    assert!(
+        holder.store_ttl <= TTL + GRACE && holder.store_ttl >= holder.remaining_ttl,
+        "{holder:?}"
+    );
 }
 
 fn a_view_shows_the_queue_in_order(scene: &mut Scene<'_>) {
     let holder = scene.ask("line");
     scene.grant(&holder);
-    let waiters: Vec<Ask> = (0..5).map(|_| scene.waiter("line")).collect();
+    let waiters: Vec<AcquireRequest> = (0..5).map(|_| scene.waiter("line")).collect();
     for waiter in &waiters {
         scene.queue(waiter);
     }
     let view = scene.view("line");
-    assert_eq!(view.waiting, 5);
-    for (shown, waiter) in view.queue.iter().zip(&waiters) {
-        assert_eq!(shown.profile, waiter.profile);
-        assert!(shown.alive_for <= ALIVE, "{shown:?}");
+    assert_eq!(view.waiter_count, 5);
+    for (shown, waiter) in view.waiters.iter().zip(&waiters) {
+        assert_eq!(shown.client_info, waiter.client_info);
+        assert!(shown.waiter_ttl <= ALIVE, "{shown:?}");
     }
 }
 
 fn a_view_shows_a_hundred_waiters_and_counts_all(scene: &mut Scene<'_>) {
     let holder = scene.ask("crowd");
     scene.grant(&holder);
-    for _ in 0..SHOWN + 20 {
+    for _ in 0..MAX_LISTED + 20 {
         let waiter = scene.patient("crowd");
         scene.queue(&waiter);
     }
     let view = scene.view("crowd");
-    assert_eq!((view.queue.len(), view.waiting), (SHOWN, SHOWN as u64 + 20));
+    assert_eq!((view.waiters.len(), view.waiter_count), (MAX_LISTED, MAX_LISTED as u64 + 20));
 }
 
 fn a_list_has_what_is_held_or_waited_for(scene: &mut Scene<'_>) {
@@ -114,11 +121,11 @@ fn the_expired_and_the_dead_are_not_shown(scene: &mut Scene<'_>) {
     scene.grant(&holder);
     scene.queue(&waiter);
     scene.pass(ALIVE);
-    assert_eq!(scene.view("past").waiting, 0);
+    assert_eq!(scene.view("past").waiter_count, 0);
     assert_eq!(scene.list("", None, 10), ["past"]);
     scene.pass(TTL + GRACE);
     let view = scene.view("past");
-    assert_eq!((view.holder, view.waiting), (None, 0));
+    assert_eq!((view.holder, view.waiter_count), (None, 0));
     assert!(scene.list("", None, 10).is_empty());
 }
 
@@ -127,6 +134,6 @@ fn a_view_counts_time_down(scene: &mut Scene<'_>) {
     scene.grant(&ask);
     scene.pass(Duration::from_secs(7));
     let holder = scene.view("clock").holder.expect("held");
-    scene.assert_about(holder.told, TTL - Duration::from_secs(7), "told");
-    scene.assert_about(holder.stored, TTL + GRACE - Duration::from_secs(7), "stored");
+    scene.assert_about(holder.remaining_ttl, TTL - Duration::from_secs(7), "told");
+    scene.assert_about(holder.store_ttl, TTL + GRACE - Duration::from_secs(7), "stored");
 }

@@ -1,7 +1,7 @@
 //! Who waits for whom: what the search for deadlocks goes by.
 
 use leasehold::Owner;
-use leasehold::store::{Answer, Ask, Kind};
+use leasehold::store::{AcquireRequest, AcquireResponse, LockMode};
 
 use crate::contract::case::cases;
 use crate::contract::{ALIVE, CLAIM, Case, Scene, Seat};
@@ -21,14 +21,14 @@ fn owner(number: u128) -> Option<Owner> {
     Some(Owner::from_number(number << 64 | 7))
 }
 
-fn hold(scene: &mut Scene<'_>, name: &str, by: Option<Owner>) -> (Ask, u64) {
-    let ask = Ask { owner: by, ..scene.ask(name) };
+fn hold(scene: &mut Scene<'_>, name: &str, by: Option<Owner>) -> (AcquireRequest, u64) {
+    let ask = AcquireRequest { owner: by, ..scene.ask(name) };
     let fence = scene.grant(&ask);
     (ask, fence)
 }
 
-fn wait(scene: &mut Scene<'_>, name: &str, by: Option<Owner>) -> Ask {
-    let ask = Ask { owner: by, ..scene.waiter(name) };
+fn wait(scene: &mut Scene<'_>, name: &str, by: Option<Owner>) -> AcquireRequest {
+    let ask = AcquireRequest { owner: by, ..scene.waiter(name) };
     scene.queue(&ask);
     ask
 }
@@ -49,10 +49,10 @@ fn an_owner_wants_what_it_waits_for(scene: &mut Scene<'_>) {
     for ((want, ask), (fence, by, priority)) in
         wants.iter().zip(&asks).zip([(first, owner(1), 0), (second, None, -5)])
     {
-        assert_eq!((&want.name, want.attempt, want.kind), (&ask.name, ask.token, ask.kind));
-        assert_eq!((&want.profile, want.priority), (&ask.profile, priority));
+        assert_eq!((&want.name, want.attempt, want.mode), (&ask.name, ask.attempt_id, ask.mode));
+        assert_eq!((&want.client_info, want.priority), (&ask.client_info, priority));
         let [holder] = &want.holders[..] else { panic!("one holder: {want:?}") };
-        assert_eq!((holder.fence, holder.owner), (fence, by));
+        assert_eq!((holder.fencing_token, holder.owner), (fence, by));
     }
     assert!(scene.wants(owner(1)).is_empty(), "it holds and waits for nothing");
 }
@@ -68,37 +68,39 @@ fn what_is_held_or_left_is_not_wanted(scene: &mut Scene<'_>) {
     assert!(scene.wants(owner(3)).is_empty(), "it left the queue");
     scene.release(&held);
     assert!(scene.wants(owner(2)).is_empty(), "the lock was handed to it");
-    assert!(matches!(scene.acquire(&second), Answer::Granted { .. }));
+    assert!(matches!(scene.acquire(&second), AcquireResponse::Granted { .. }));
     assert!(scene.wants(owner(2)).is_empty(), "it holds the lock");
 }
 
 fn readers_and_permits_are_wanted_and_shown(scene: &mut Scene<'_>) {
-    let kinds = scene.capabilities().kinds;
+    let kinds = scene.capabilities().modes;
     if kinds.shared {
         for by in [1, 2] {
-            let ask = Ask { kind: Kind::Shared, owner: owner(by), ..scene.ask("read") };
+            let ask =
+                AcquireRequest { mode: LockMode::Shared, owner: owner(by), ..scene.ask("read") };
             scene.grant(&ask);
         }
         wait(scene, "read", owner(3));
-        let reader = Ask { kind: Kind::Shared, owner: owner(4), ..scene.waiter("read") };
+        let reader =
+            AcquireRequest { mode: LockMode::Shared, owner: owner(4), ..scene.waiter("read") };
         scene.queue(&reader);
-        for (by, kind) in [(3, Kind::Exclusive), (4, Kind::Shared)] {
+        for (by, kind) in [(3, LockMode::Exclusive), (4, LockMode::Shared)] {
             let [want] = &scene.wants(owner(by))[..] else { panic!("one wait") };
             let mut owners: Vec<_> = want.holders.iter().map(|holder| holder.owner).collect();
             owners.sort_unstable();
-            assert_eq!((want.kind, owners, want.priority), (kind, vec![owner(1), owner(2)], 0));
+            assert_eq!((want.mode, owners, want.priority), (kind, vec![owner(1), owner(2)], 0));
         }
     }
     if kinds.permits {
-        let kind = |count| Kind::Permits { count, capacity: 5 };
-        let ask = Ask { kind: kind(4), owner: owner(5), ..scene.ask("permits") };
+        let kind = |count| LockMode::Permits { count, capacity: 5 };
+        let ask = AcquireRequest { mode: kind(4), owner: owner(5), ..scene.ask("permits") };
         let fence = scene.grant(&ask);
-        let waiter = Ask { kind: kind(2), owner: owner(6), ..scene.waiter("permits") };
+        let waiter = AcquireRequest { mode: kind(2), owner: owner(6), ..scene.waiter("permits") };
         scene.queue(&waiter);
         let [want] = &scene.wants(owner(6))[..] else { panic!("one wait") };
-        assert_eq!((want.kind, want.holders.len()), (kind(2), 1));
+        assert_eq!((want.mode, want.holders.len()), (kind(2), 1));
         let holder = &want.holders[0];
-        assert_eq!((holder.kind, holder.owner, holder.fence), (kind(4), owner(5), fence));
+        assert_eq!((holder.mode, holder.owner, holder.fencing_token), (kind(4), owner(5), fence));
     }
 }
 
@@ -127,6 +129,6 @@ fn what_was_handed_over_is_held(scene: &mut Scene<'_>) {
     scene.release(&held);
     let [want] = &scene.wants(owner(3))[..] else { panic!("one wait") };
     let [holder] = &want.holders[..] else { panic!("one holder: {want:?}") };
-    assert_eq!((holder.owner, holder.claimed), (owner(2), true));
-    assert!(holder.fence > before);
+    assert_eq!((holder.owner, holder.provisional), (owner(2), true));
+    assert!(holder.fencing_token > before);
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::store::{Pushed, Store};
+use leasehold::store::{BackendListener, Store};
 
 use crate::World;
 use crate::contract::{Inbox, Rig, Seat};
@@ -32,7 +32,7 @@ impl MemoryRig {
         let client = || {
             let inbox = Arc::<Inbox>::default();
             let store = MemoryStore::new(Arc::clone(&shared), world.sys().clock());
-            let pushed: Arc<dyn Pushed> = Arc::clone(&inbox) as _;
+            let pushed: Arc<dyn BackendListener> = Arc::clone(&inbox) as _;
             store.subscribe(Arc::downgrade(&pushed));
             Client { store: Some(store), inbox }
         };

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use leasehold::StoreUrl;
 use leasehold::store::redis::{Dialect, NoLuaStore, RedisStore, TcpDial};
-use leasehold::store::{Pushed, Store};
+use leasehold::store::{BackendListener, Store};
 
 use crate::contract::{Inbox, Rig, Seat};
 use crate::server::{Flavour, RedisServer, RedisSetup, Reply, Resp};
@@ -199,7 +199,7 @@ impl RedisRig {
 }
 
 fn open(url: &str) -> Result<[Client; 2], String> {
-    let sys = leasehold::runtime::native_sys().map_err(|error| format!("{error:?}"))?;
+    let sys = leasehold::runtime::native_env().map_err(|error| format!("{error:?}"))?;
     let client = || {
         let url = StoreUrl::parse(url).map_err(|error| format!("{error:?}"))?;
         let StoreUrl::Redis(url) = url else { return Err("not a Redis URL".to_owned()) };
@@ -211,7 +211,7 @@ fn open(url: &str) -> Result<[Client; 2], String> {
             false => Box::new(NoLuaStore::new(dial, &sys, settings)),
         };
         let inbox = Arc::<Inbox>::default();
-        let pushed: Arc<dyn Pushed> = Arc::clone(&inbox) as _;
+        let pushed: Arc<dyn BackendListener> = Arc::clone(&inbox) as _;
         store.subscribe(Arc::downgrade(&pushed));
         Ok(Client { store: Some(store), inbox })
     };

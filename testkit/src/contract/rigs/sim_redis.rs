@@ -9,9 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use leasehold::store::redis::{Dial, Dialect, Link, NoLuaStore, Purpose, RedisStore, Settings};
-use leasehold::store::{Pushed, Store};
-use leasehold::sys::{BoxFuture, Sys};
+use leasehold::store::redis::{
+    ConnectionRole, Dial, Dialect, Link, NoLuaStore, RedisStore, Settings,
+};
+use leasehold::store::{BackendListener, Store};
+use leasehold::sys::{BoxFuture, Env};
 
 use crate::World;
 use crate::contract::{Inbox, Rig, Seat};
@@ -99,7 +101,7 @@ fn client(world: &World, wires: &Arc<Wires>, how: How) -> Client {
         false => Box::new(NoLuaStore::new(dial, &sys, settings)),
     };
     let inbox = Arc::<Inbox>::default();
-    let pushed: Arc<dyn Pushed> = Arc::clone(&inbox) as _;
+    let pushed: Arc<dyn BackendListener> = Arc::clone(&inbox) as _;
     store.subscribe(Arc::downgrade(&pushed));
     Client { store: Some(store), inbox }
 }
@@ -162,7 +164,7 @@ impl Rig for SimRedisRig {
 }
 
 struct Wires {
-    sys: Sys,
+    sys: Env,
     state: Mutex<State>,
 }
 
@@ -231,7 +233,7 @@ impl Link for SimLink {
         let mut out = Vec::new();
         {
             let mut state = self.wires.state();
-            let wall_us = self.wires.sys.moment().wall_us;
+            let wall_us = self.wires.sys.timestamp().wall_us;
             state.server.engine.now_us = i64::try_from(wall_us).unwrap_or(i64::MAX);
             while let Some(request) = take_request(&mut input).map_err(io::Error::other)? {
                 for (to, bytes) in state.server.request(self.id, &request) {
@@ -281,7 +283,7 @@ impl Drop for SimLink {
 struct SimDial(Arc<Wires>);
 
 impl Dial for SimDial {
-    fn dial(&self, _: Purpose) -> BoxFuture<'_, leasehold::Result<Arc<dyn Link>>> {
+    fn dial(&self, _: ConnectionRole) -> BoxFuture<'_, leasehold::Result<Arc<dyn Link>>> {
         Box::pin(async move {
             let (wires, end) = (Arc::clone(&self.0), Arc::<End>::default());
             let mut state = wires.state();

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::store::sqlite::SqliteStore;
-use leasehold::store::{Pushed, Store};
-use leasehold::sys::Sys;
+use leasehold::store::{BackendListener, Store};
+use leasehold::sys::Env;
 use rusqlite::{Connection, OpenFlags};
 use tempfile::TempDir;
 
@@ -27,7 +27,7 @@ pub struct SqliteRig {
 
 enum Time {
     Virtual(World),
-    Real(Sys),
+    Real(Env),
 }
 
 struct Client {
@@ -49,7 +49,7 @@ impl SqliteRig {
     /// # Errors
     /// Where no file can be made here.
     pub fn real() -> Result<Self, String> {
-        let sys = leasehold::runtime::native_sys().map_err(|error| format!("{error:?}"))?;
+        let sys = leasehold::runtime::native_env().map_err(|error| format!("{error:?}"))?;
         Self::with(Time::Real(sys))
     }
 
@@ -69,7 +69,7 @@ impl SqliteRig {
 }
 
 impl Time {
-    fn sys(&self) -> Sys {
+    fn sys(&self) -> Env {
         match self {
             Self::Virtual(world) => world.sys(),
             Self::Real(sys) => sys.clone(),
@@ -83,7 +83,7 @@ fn open(path: &Path, time: &Time) -> Result<[Client; 2], String> {
         // Creates the file. Without one the store polls instead of notifying.
         leasehold::block_on(store.ping()).map_err(|error| format!("{error:?}"))?;
         let inbox = Arc::<Inbox>::default();
-        let pushed: Arc<dyn Pushed> = Arc::clone(&inbox) as _;
+        let pushed: Arc<dyn BackendListener> = Arc::clone(&inbox) as _;
         store.subscribe(Arc::downgrade(&pushed));
         Ok::<_, String>(Client { store: Some(store), inbox })
     };

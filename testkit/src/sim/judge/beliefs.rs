@@ -1,7 +1,7 @@
 //! What holders believe, held against what the server says and what the clocks allow (O1, O6).
 
-use leasehold::store::Kind;
-use leasehold::{LostReason, Release};
+use leasehold::store::LockMode;
+use leasehold::{LostReason, ReleaseStatus};
 
 use super::bench::Judge;
 use super::ops::{Ending, Handle, Op};
@@ -52,7 +52,7 @@ impl Judge {
                 entry.token().and_then(|token| state.locks[entry.ask.lock].owners.get(token));
             (owned.map(|owned| owned.how), entry.excused)
         };
-        let seen = handle.look(|lease| (lease.remaining(), lease.kind(), lease.fence()));
+        let seen = handle.look(|lease| (lease.remaining(), lease.mode(), lease.fencing_token()));
         let Some((remaining, kind, fence)) = seen else { return };
         if remaining.is_zero() {
             return self.untold(op, machine);
@@ -61,7 +61,7 @@ impl Judge {
         if owned.is_none() && !excused {
             self.accuse(format!("O1: op{op} believes in a lease that the server has ended"));
         }
-        if kind == Kind::Exclusive && owned.is_some_and(|how| how != How::Alone) && !excused {
+        if kind == LockMode::Exclusive && owned.is_some_and(|how| how != How::Alone) && !excused {
             self.accuse(format!("O1: op{op} believes that it is alone, the server does not"));
         }
         let until = local + u64::try_from(remaining.as_nanos()).unwrap_or(u64::MAX / 2);
@@ -115,7 +115,7 @@ impl Judge {
             if deadline.is_none_or(|at| local >= at) {
                 continue;
             }
-            let Some(kind) = handle.look(|lease| lease.is_held().then(|| lease.kind())).flatten()
+            let Some(kind) = handle.look(|lease| lease.is_held().then(|| lease.mode())).flatten()
             else {
                 continue;
             };
@@ -129,8 +129,8 @@ impl Judge {
             }
             tokens.push(token);
             match kind {
-                Kind::Shared => reads += 1,
-                Kind::Permits { count, .. } => permits += count,
+                LockMode::Shared => reads += 1,
+                LockMode::Permits { count, .. } => permits += count,
                 _ => alone += 1,
             }
         }
@@ -184,10 +184,10 @@ impl Judge {
     }
 
     /// O6: a release says `lost` where the tenure was over before, not where it was what ended it.
-    pub(crate) fn released(&self, op: usize, found: Release) {
+    pub(crate) fn released(&self, op: usize, found: ReleaseStatus) {
         let Op { given_back, resent, ended, .. } = self.state().ops[op];
         let believed = ended.is_some_and(|(_, how)| how == Ending::Tidy);
-        if matches!(found, Release::Lost(_)) && believed && given_back.is_some() && !resent {
+        if matches!(found, ReleaseStatus::Lost(_)) && believed && given_back.is_some() && !resent {
             self.accuse(format!(
                 "O6: op{op} gave its lease back and is told that it was {found:?}"
             ));

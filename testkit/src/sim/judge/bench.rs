@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use leasehold::LostReason;
-use leasehold::store::redis::Purpose;
+use leasehold::store::redis::ConnectionRole;
 
 use super::ops::{Ask, Ending, Op};
 use super::tenures::LockLog;
@@ -313,7 +313,7 @@ impl Judge {
     }
 
     /// A client writes `bytes` to its connection.
-    pub(crate) fn sent(&self, life: Life, purpose: Purpose, bytes: &[u8]) {
+    pub(crate) fn sent(&self, life: Life, purpose: ConnectionRole, bytes: &[u8]) {
         self.learn();
         self.state().said.write(bytes);
         let local = self.kernel.boot(life.machine).as_nanos();

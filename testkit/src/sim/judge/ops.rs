@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Weak;
 
-use leasehold::{Lease, Leases, LostReason};
+use leasehold::{Lease, LostReason, MultiLease};
 
 use crate::sim::kernel::Life;
 use crate::sim::mix::How;
@@ -38,7 +38,7 @@ pub(crate) enum Ending {
 /// The lease of an operation, which its user has.
 #[derive(Clone, Default)]
 pub(super) struct Handle {
-    leases: Weak<Leases>,
+    leases: Weak<MultiLease>,
     index: usize,
 }
 
@@ -131,7 +131,7 @@ impl Op {
 }
 
 impl Handle {
-    pub(super) fn new(leases: &std::sync::Arc<Leases>, index: usize) -> Self {
+    pub(super) fn new(leases: &std::sync::Arc<MultiLease>, index: usize) -> Self {
         Self { leases: std::sync::Arc::downgrade(leases), index }
     }
 

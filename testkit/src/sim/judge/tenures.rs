@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use leasehold::Leases;
-use leasehold::store::Kind;
+use leasehold::MultiLease;
+use leasehold::store::LockMode;
 
 use super::bench::{Judge, State};
 use super::cause::{Cause, Refused};
@@ -191,11 +191,11 @@ impl Judge {
     }
 
     /// The library gave these leases to `ops`, one each.
-    pub(crate) fn granted(&self, ops: std::ops::Range<usize>, leases: &Arc<Leases>) {
+    pub(crate) fn granted(&self, ops: std::ops::Range<usize>, leases: &Arc<MultiLease>) {
         self.learn();
         let now = self.kernel.now();
         for (index, op) in ops.clone().enumerate() {
-            let (lease, fence) = (&leases[index], leases[index].fence());
+            let (lease, fence) = (&leases[index], leases[index].fencing_token());
             let (broken, machine) = {
                 let mut state = self.state();
                 let again = state.ops[op].tokens.is_empty();
@@ -222,7 +222,7 @@ impl Judge {
                     overtook.map(|other| format!("O5: op{op} is let in before op{other}"));
                 let late =
                     state.heard_late(op, now, self.latency).filter(|_| self.quiet(&state, now));
-                (state.number(op, fence, lease.kind()).or(overtook).or(late), machine)
+                (state.number(op, fence, lease.mode()).or(overtook).or(late), machine)
             };
             self.note(|| format!("m{machine} op{op} holds, fence {fence}"));
             if let Some(text) = broken {
@@ -234,11 +234,11 @@ impl Judge {
     }
 
     /// The lease of `op` is held otherwise now.
-    pub(crate) fn turned(&self, op: usize, leases: &Arc<Leases>) {
-        let (fence, kind) = (leases[0].fence(), leases[0].kind());
+    pub(crate) fn turned(&self, op: usize, leases: &Arc<MultiLease>) {
+        let (fence, kind) = (leases[0].fencing_token(), leases[0].mode());
         let broken = {
             let mut state = self.state();
-            let reads = kind == Kind::Shared;
+            let reads = kind == LockMode::Shared;
             state.coverage.grant(if reads { "downgraded" } else { "upgraded" });
             state.ops[op].fence = fence;
             state.number(op, fence, kind)
@@ -540,7 +540,7 @@ impl State {
 
     /// The fence of the tenure that `op` was given: in order with all others of its lock. A reader's
     /// lies between the writers before it and those after.
-    fn number(&mut self, op: usize, fence: u64, kind: Kind) -> Option<String> {
+    fn number(&mut self, op: usize, fence: u64, kind: LockMode) -> Option<String> {
         let entry = &self.ops[op];
         let (lock, excused, in_turn) = (entry.ask.lock, entry.excused, entry.in_turn);
         let Some(token) = entry.token().cloned() else {
@@ -550,8 +550,8 @@ impl State {
         };
         let log = &mut self.locks[lock];
         let how = match kind {
-            Kind::Shared => How::Reads,
-            Kind::Permits { count, .. } => How::Permits(count),
+            LockMode::Shared => How::Reads,
+            LockMode::Permits { count, .. } => How::Permits(count),
             _ => How::Alone,
         };
         let of = |tenure: &Tenure| tenure.token == token && tenure.how == how;

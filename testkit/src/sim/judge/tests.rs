@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold::runtime::Runtime;
 use leasehold::store::memory::MemoryStore;
-use leasehold::{Client, ClientOptions, Leases};
+use leasehold::{Client, ClientOptions, MultiLease};
 
 use super::ops::Handle;
 use super::{Ask, Judge};
@@ -46,14 +46,14 @@ fn a_loss_that_nobody_is_told_of_is_noticed() {
     let store = MemoryStore::new(Arc::default(), sys.clock());
     let runtime = Some(Arc::new(Runtime::new(sys)));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    let client = Client::over(Arc::new(store), options).expect("a client");
-    let had = Arc::<OnceLock<Arc<Leases>>>::default();
+    let client = Client::from_store(Arc::new(store), options).expect("a client");
+    let had = Arc::<OnceLock<Arc<MultiLease>>>::default();
     let slot = Arc::clone(&had);
     let take = async move {
-        let lock = client.lock("lock").ttl(Duration::from_millis(200)).fixed_term();
+        let lock = client.lock("lock").ttl(Duration::from_millis(200)).non_renewing();
         let lease = lock.acquire().await.expect("it is free");
         // Nobody listens: as if the watchdog said nothing.
-        let _ = slot.set(Arc::new(Leases::from(lease)));
+        let _ = slot.set(Arc::new(MultiLease::from(lease)));
     };
     kernel.spawn(kernel.life(0), Box::pin(take));
     kernel.run(MS, || false);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use leasehold::runtime::Runtime;
-use leasehold::store::Evict;
+use leasehold::store::ForceReleaseOptions;
 use leasehold::{Client, ErrorKind, Owner};
 
 use super::Stage;
@@ -55,7 +55,7 @@ impl Session {
         random: SeededRandom,
     ) -> Self {
         let (at_work, client) = (AtWork(Arc::clone(&stage)), home.client.clone());
-        let owner = if stage.mix.owners { client.owner().ok() } else { None };
+        let owner = if stage.mix.owners { client.new_owner().ok() } else { None };
         Self { stage, life, home, client, random, owner, _at_work: at_work }
     }
 
@@ -156,7 +156,7 @@ impl Session {
         let judge = &self.stage.judge;
         judge.struck(Fault::Evict, judge.at(self.life.machine));
         judge.note(|| format!("m{} evicts {name}", self.life.machine));
-        let why = Evict::because("for a test");
-        let _ = self.client.evict(name, &why).await;
+        let why = ForceReleaseOptions::because("for a test");
+        let _ = self.client.force_release(name, &why).await;
     }
 }

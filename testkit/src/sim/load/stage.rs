@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use leasehold::runtime::Runtime;
 use leasehold::store::redis::{RedisStore, Settings};
-use leasehold::{Client, ClientOptions, Leases};
+use leasehold::{Client, ClientOptions, MultiLease};
 
 use super::session::{Home, Session};
 use crate::SeededRandom;
@@ -34,7 +34,7 @@ pub(crate) struct Stage {
     sessions: AtomicU64,
     users: u64,
     random: SeededRandom,
-    leaked: Mutex<Vec<Arc<Leases>>>,
+    leaked: Mutex<Vec<Arc<MultiLease>>>,
 }
 
 impl Stage {
@@ -95,7 +95,7 @@ impl Stage {
         let store = RedisStore::new(Arc::new(dial), &sys, Settings::default());
         let options =
             ClientOptions { runtime: Some(Arc::clone(runtime)), ..ClientOptions::default() };
-        Client::over(Arc::new(store), options).expect("a client")
+        Client::from_store(Arc::new(store), options).expect("a client")
     }
 
     /// Takes one operation from what is to be done; false where nothing is left.
@@ -127,7 +127,7 @@ impl Stage {
     }
 
     /// A lease that no user will touch again, nor drop.
-    pub(super) fn leak(&self, lease: Arc<Leases>) {
+    pub(super) fn leak(&self, lease: Arc<MultiLease>) {
         self.leaked.lock().unwrap_or_else(PoisonError::into_inner).push(lease);
     }
 

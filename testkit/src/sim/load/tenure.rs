@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::Kind;
-use leasehold::{ErrorKind, Leases, Result};
+use leasehold::store::LockMode;
+use leasehold::{ErrorKind, MultiLease, Result};
 
 use super::plan::{Limit, Plan, nanos};
 use super::session::Session;
@@ -27,7 +27,7 @@ impl Session {
                 Limit::Within(limit) => Some(lock.wait(limit).acquire().await?),
                 Limit::Never => Some(lock.acquire().await?),
             };
-            Ok(got.map(Leases::from))
+            Ok(got.map(MultiLease::from))
         };
         if let Some(leases) = self.attempt(&op, future).await {
             self.stage.judge.granted(op.clone(), &leases);
@@ -41,7 +41,7 @@ impl Session {
         let plans = self.plan_several(limit);
         let asks: Vec<Ask> = plans.iter().map(|plan| plan.ask).collect();
         let ops = self.stage.judge.begin(self.life, &asks);
-        let all = self.client.lock_all(plans.iter().map(|plan| plan.lock.clone()));
+        let all = self.client.multi_lock(plans.iter().map(|plan| plan.lock.clone()));
         let future = async {
             match limit {
                 Limit::Tries => all.try_acquire().await,
@@ -59,8 +59,8 @@ impl Session {
     async fn attempt(
         &self,
         ops: &Range<usize>,
-        future: impl Future<Output = Result<Option<Leases>>>,
-    ) -> Option<Arc<Leases>> {
+        future: impl Future<Output = Result<Option<MultiLease>>>,
+    ) -> Option<Arc<MultiLease>> {
         let (stage, judge, op) = (&self.stage, &self.stage.judge, ops.start);
         let cancels = stage.net.swarm.has(Fault::Cancel) && self.one_in(4);
         // Before the answer, around it, or after a while in the queue; waits for ever end somehow.
@@ -99,7 +99,7 @@ impl Session {
         None
     }
 
-    async fn hold(&self, ops: Range<usize>, leases: Arc<Leases>, plan: &Plan) {
+    async fn hold(&self, ops: Range<usize>, leases: Arc<MultiLease>, plan: &Plan) {
         let (stage, judge) = (&self.stage, &self.stage.judge);
         let alone = leases.len() == 1;
         let reads = alone && stage.mix.places[plan.ask.lock].family == Family::Reads;
@@ -126,7 +126,7 @@ impl Session {
             }
         }
         for (op, lease) in ops.clone().zip(leases.iter()) {
-            judge.steady(op, lease.fence());
+            judge.steady(op, lease.fencing_token());
         }
         if plan.leak {
             judge.leaked(ops.start);
@@ -158,7 +158,7 @@ impl Session {
         ops.clone().for_each(|op| self.stage.judge.finish(op, ending));
     }
 
-    async fn extend(&self, ops: &Range<usize>, leases: &Leases, ttl: Duration) {
+    async fn extend(&self, ops: &Range<usize>, leases: &MultiLease, ttl: Duration) {
         let longer = ttl.mul_f64(0.5 + self.random.below(20) as f64 / 10.0);
         ops.clone().for_each(|op| self.stage.judge.longer(op, nanos(longer)));
         if self.one_in(3) {
@@ -170,9 +170,9 @@ impl Session {
     }
 
     /// A reader is to write, or a writer to read on.
-    async fn change(&self, op: usize, leases: &Arc<Leases>) {
+    async fn change(&self, op: usize, leases: &Arc<MultiLease>) {
         let (judge, lease) = (&self.stage.judge, &leases[0]);
-        let reads = lease.kind() == Kind::Shared;
+        let reads = lease.mode() == LockMode::Shared;
         let change = async { if reads { lease.upgrade().await } else { lease.downgrade().await } };
         let moment = match self.one_in(3) {
             true => Duration::from_micros(self.random.below(20_000)),
@@ -198,7 +198,7 @@ impl Session {
         let ask = Ask { queues: false, wait: Some(Judge::no_wait()), ..plan.ask };
         let op = judge.begin(self.life, &[ask]);
         let lock = plan.lock.clone();
-        let future = async { lock.try_acquire().await.map(|lease| lease.map(Leases::from)) };
+        let future = async { lock.try_acquire().await.map(|lease| lease.map(MultiLease::from)) };
         let Some(leases) = self.attempt(&op, future).await else { return };
         judge.granted(op.clone(), &leases);
         self.rest(self.stage.hold_ms).await;

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
-use leasehold::store::redis::{Dial, Link, Purpose};
+use leasehold::store::redis::{ConnectionRole, Dial, Link};
 use leasehold::sys::BoxFuture;
 use leasehold::{Error, ErrorKind};
 
@@ -112,7 +112,7 @@ pub(crate) struct SimDial {
 }
 
 impl Dial for SimDial {
-    fn dial(&self, purpose: Purpose) -> BoxFuture<'_, leasehold::Result<Arc<dyn Link>>> {
+    fn dial(&self, purpose: ConnectionRole) -> BoxFuture<'_, leasehold::Result<Arc<dyn Link>>> {
         Box::pin(async move {
             let mut until = self.net.after_trip(|| Step::Connect);
             loop {

@@ -1,7 +1,7 @@
 //! What a request is for, read from the shape of its arguments: the oracles and the table of
 //! coverage must not depend on what the library says about itself.
 
-use leasehold::store::redis::Purpose;
+use leasehold::store::redis::ConnectionRole;
 
 /// A step of the protocol.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -80,7 +80,7 @@ const TERMS: usize = 3;
 const TOKEN: std::ops::Range<usize> = 13..45;
 
 /// What a request is for. A heartbeat looks like an acquire.
-pub(crate) fn meaning(args: &[Vec<u8>], purpose: Purpose) -> Meant {
+pub(crate) fn meaning(args: &[Vec<u8>], purpose: ConnectionRole) -> Meant {
     let script = args.first().is_some_and(|name| name.to_ascii_uppercase().starts_with(b"EVAL"));
     let count = args.get(2).and_then(|text| std::str::from_utf8(text).ok()?.parse::<usize>().ok());
     let (true, Some(count)) = (script, count) else {
@@ -102,7 +102,7 @@ pub(crate) fn meaning(args: &[Vec<u8>], purpose: Purpose) -> Meant {
     let shared = all(argv.get(TERMS..).unwrap_or_default(), &|word| {
         word.get(TOKEN).filter(is_token).map(<[u8]>::to_vec)
     });
-    let renews = purpose == Purpose::Renewal;
+    let renews = purpose == ConnectionRole::Renewal;
     let (is_release, shares) = (!renews && !given.is_empty(), !renews && !shared.is_empty());
     let mut tokens = match (is_release, shares) {
         (true, _) => given,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use leasehold::store::redis::Purpose;
+use leasehold::store::redis::ConnectionRole;
 
 use super::link::End;
 use super::pipe::{Item, Pipe};
@@ -52,7 +52,7 @@ pub(super) struct State {
 /// One connection.
 pub(super) struct Wire {
     pub(super) life: Life,
-    pub(super) purpose: Purpose,
+    pub(super) purpose: ConnectionRole,
     pub(super) up: Pipe,
     pub(super) down: Pipe,
     pub(super) end: Arc<End>,
@@ -126,7 +126,7 @@ impl Net {
     pub(super) fn connect(
         &self,
         life: Life,
-        purpose: Purpose,
+        purpose: ConnectionRole,
     ) -> Result<(u64, Arc<End>), Option<u64>> {
         let mut state = self.state();
         let now = self.kernel.now();

@@ -1,4 +1,4 @@
--- Readers and permits: the rules of core/src/lock where several may hold a lock at once. Entered only
+-- Readers and permits: the rules of core/src/store/queue/rules where several may hold a lock at once. Entered only
 -- for an ask of theirs, and for a lock whose S says "2": from the first such ask until Q is gone.
 --
 -- Each of several holders has a tenure of its own: xt<token> in Q at SEVERAL + its end; in H
@@ -7,7 +7,7 @@
 -- "2/10 " two of ten permits, nothing: alone, which is "x" here. "f" is another library.
 --
 -- A changed number of permits is xr"permits version former,former,…" in Q at CHANGED + until when it is
--- remembered: as core/src/lock/capacity.rs has it. The bands of Q's scores are far from each other.
+-- remembered: as core/src/store/queue/rules/resize.rs has it. The bands of Q's scores are far from each other.
 local SEVERAL = 2251799813685248
 local CHANGED, FOLLOWED, FORMERS = 1125899906842624, 86400000, 8
 local made
@@ -248,7 +248,7 @@ local function make()
   end
 
   -- Grants what can be granted to those who wait, but nothing to `caller`. Answers who holds the lock
-  -- then, and who is first in line; as in core/src/lock/turn.rs. A waiter whose client has no ear
+  -- then, and who is first in line; as in core/src/store/queue/rules/grant_policy.rs. A waiter whose client has no ear
   -- keeps its place and is passed over.
   local function pass(s, holder, caller)
     local deaf, skip = {}, 0

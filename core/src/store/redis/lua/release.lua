@@ -1,5 +1,5 @@
 -- ARGV: each token, with "ms of the tombstone " before it where it is to have one. KEYS for each, or once where
--- all are of one lock: then the last holds it, and the others held the same tenure before (wait/run.rs). Or L and Q
+-- all are of one lock: then the last holds it, and the others held the same tenure before (acquire/run.rs). Or L and Q
 -- alone for each of three or more, as in acquire.lua: answers false where it is not as simple, and nothing was done.
 -- Answers 1, where all were released; "in turn", where the last was and the others left the queue; or for each token:
 -- 1 released, 2 left the queue, 3 neither held nor waited, or an error.

@@ -52,7 +52,7 @@ internal class ManagerTest {
         kind = "rwlock"
 
         [permissions]
-        evict = true
+        force_release = true
     """
 
     private fun test(body: suspend (Manager) -> Unit) = runBlocking {
@@ -119,7 +119,7 @@ internal class ManagerTest {
             assertFailsWith<UnsupportedException> { manager.revoke("a", "now", 20.milliseconds) }
             assertTrue(lease.isHeld)
         }
-        assertEquals(2, audit.readLines().count { "refused" in it })
+        assertEquals(2, audit.readLines().count { "denied" in it })
     }
 
     @Test

@@ -1,0 +1,3 @@
+//! The queue protocol, which memory, SQLite and Redis share.
+
+pub mod rules;
