@@ -25,6 +25,6 @@ fn main() -> ExitCode {
         Ok(cli) => commands::execute(cli).unwrap_or_else(|failure| failure.tell()),
         Err(early) => early,
     };
-    leasehold::runtime::release_all(LAST_RELEASE);
+    leasehold::release_all(LAST_RELEASE);
     exit.finish()
 }

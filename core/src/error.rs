@@ -5,6 +5,7 @@
 
 use std::error::Error as StdError;
 use std::fmt;
+use std::sync::Arc;
 
 use crate::LostReason;
 
@@ -86,6 +87,12 @@ impl ErrorKind {
         }
     }
 
+    /// Returns whether the store rejected the request, so that it had no effect.
+    pub(crate) const fn is_rejection(self) -> bool {
+        use ErrorKind::{Cancelled, InvalidInput, QueueFull, StoreFailed, Unsupported};
+        matches!(self, InvalidInput | Unsupported | QueueFull | Cancelled | StoreFailed)
+    }
+
     /// Whether the same call may succeed later with nothing changed.
     #[must_use]
     pub const fn is_retryable(self) -> bool {
@@ -94,29 +101,47 @@ impl ErrorKind {
 }
 
 /// An error: its kind, one line that names what was wrong, and its causes.
+#[derive(Clone, thiserror::Error)]
+#[error(transparent)]
 pub struct Error(Box<Inner>);
 
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
 struct Inner {
     kind: ErrorKind,
     message: String,
     lost: Option<LostReason>,
     cycle: Vec<String>,
-    cause: Option<Cause>,
-    passes: bool,
+    #[source]
+    cause: Option<SharedCause>,
+    transient: bool,
 }
+
+/// Shared, so that one failure can be reported to several callers.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error(transparent)]
+struct SharedCause(Arc<dyn StdError + Send + Sync>);
 
 impl Error {
     /// An error of `kind`; `message` names the input or the place.
     #[must_use]
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         let (message, lost, cycle, cause) = (message.into(), None, Vec::new(), None);
-        Self(Box::new(Inner { kind, message, lost, cycle, cause, passes: false }))
+        Self(Box::new(Inner { kind, message, lost, cycle, cause, transient: false }))
     }
 
     /// A wrong input.
     #[must_use]
     pub fn invalid_input(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::InvalidInput, message)
+    }
+
+    pub(crate) fn no_response() -> Self {
+        Self::new(ErrorKind::StoreUnavailable, "the store did not respond in time")
+    }
+
+    pub(crate) fn closed() -> Self {
+        Self::new(ErrorKind::ShutDown, "the client was shut down")
     }
 
     /// The lease of `name` is gone.
@@ -150,18 +175,18 @@ impl Error {
     /// The same error, of a store that did nothing and may do it in a moment, though it should be mended: its memory
     /// is full. No wait ends for that.
     pub(crate) fn transient(mut self) -> Self {
-        self.0.passes = true;
+        self.0.transient = true;
         self
     }
 
     pub(crate) fn is_transient(&self) -> bool {
-        self.0.passes
+        self.0.transient
     }
 
     /// The same error, with what caused it.
     #[must_use]
     pub fn with_source(mut self, cause: impl Into<Cause>) -> Self {
-        self.0.cause = Some(cause.into());
+        self.0.cause = Some(SharedCause(cause.into().into()));
         self
     }
 
@@ -203,12 +228,6 @@ impl Error {
     }
 }
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.message)
-    }
-}
-
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.0.kind.code(), self.0.message)?;
@@ -216,12 +235,6 @@ impl fmt::Debug for Error {
             write!(f, "\n  caused by: {cause}")?;
         }
         Ok(())
-    }
-}
-
-impl StdError for Error {
-    fn source(&self) -> Option<&(dyn StdError + 'static)> {
-        self.0.cause.as_deref().map(|cause| cause as &(dyn StdError + 'static))
     }
 }
 

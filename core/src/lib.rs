@@ -31,8 +31,7 @@ mod recipes;
 pub mod runtime;
 pub mod store;
 pub mod sys;
-mod url;
-pub mod watchdog;
+mod watchdog;
 
 pub use acquire::DeadlockStats;
 pub use client::{Client, ClientOptions};
@@ -55,4 +54,7 @@ pub use recipes::{
 };
 #[cfg(feature = "native")]
 pub use runtime::block_on;
-pub use url::StoreUrl;
+pub use store::StoreUrl;
+pub use watchdog::Runtime;
+#[cfg(feature = "native")]
+pub use watchdog::{release_all, shutdown, stop_renewing};

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::store::{Company, QueueOptions};
 use crate::sys::{BootTime, Env};
 use crate::{ClientInfo, Error, Owner, Result};
 
@@ -159,20 +158,6 @@ impl LockOptions {
             )));
         }
         Ok(())
-    }
-
-    /// How the store's queue is joined.
-    #[must_use]
-    pub(crate) fn queueing(&self) -> Option<QueueOptions> {
-        (self.wait != WaitTimeout::NoWait).then_some(QueueOptions {
-            waiter_ttl: WAITER_TTL,
-            handoff_ttl: HANDOFF_TTL,
-            heartbeat_interval: HEARTBEAT_INTERVAL,
-            max_queue: self.max_queue,
-            priority: self.priority,
-            token_count: 1,
-            company: Company::None,
-        })
     }
 }
 

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use leasehold::store::redis::Dialect;
-use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource, TtlScope};
+use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
 use leasehold_testkit::contract::{
     Make, MemoryRig, RedisRig, Rig, Seat, SimRedisRig, SqliteRig, Way, all, of_a_bare_lock, passed,
     trials,
@@ -73,12 +73,14 @@ fn declared() -> Result<(), Failed> {
     let memory = Capabilities {
         store: "memory",
         modes: SupportedModes { exclusive: true, shared: true, permits: true },
-        ttl: TtlScope::Lock,
         token_source: TokenSource::Clock,
         push: true,
         queue: true,
+        priorities: true,
+        upgrade: true,
         tombstones: true,
-        atomic_multi: true,
+        max_atomic_batch: usize::MAX,
+        unrenewed_leases_expire: true,
         local_clock: true,
         fault_tolerance: FaultTolerance {
             holder_crash: true,
@@ -99,7 +101,9 @@ fn declared() -> Result<(), Failed> {
         push: false,
         queue: false,
         tombstones: false,
-        atomic_multi: false,
+        priorities: false,
+        upgrade: false,
+        max_atomic_batch: 1,
         ..dual
     };
     let rigs: [(Box<dyn Rig>, Capabilities); 5] = [

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use common::{eventually, seconds, seed};
-use leasehold::store::redis::Keys;
+use leasehold::store::redis::{Dialect, LockKeys};
 use leasehold::{Client, Lease, Name, ReleaseStatus, Result, block_on};
 use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup, Reply, on_redis};
 use leasehold_testkit::{SeededRandom, folder, size};
@@ -140,7 +140,7 @@ fn assert_forgotten(server: &RedisServer, names: usize) {
           local found = redis.call('SCAN', cursor, 'COUNT', 1000)
           cursor = found[1]
           for _, key in ipairs(found[2]) do
-            if string.find(key, '^leasehold:{[^}]*}:s:') then strings = strings + 1
+            if string.find(key, '^leasehold:{[^}]*}:state:') then strings = strings + 1
             else rest = rest + 1 end
             local left = redis.call('PTTL', key)
             last = left < 0 and math.huge or math.max(last, left)
@@ -166,18 +166,14 @@ fn assert_forgotten(server: &RedisServer, names: usize) {
 /// lock that is handed on faster than a microsecond each, or of a server whose clock was set back (hazard 12).
 fn ahead_of_the_clock(server: &RedisServer) {
     const HOURS: i64 = 3 * 3_600_000;
-    let state = |name: &str| {
-        let keys = Keys::of("", &Name::new(name).expect("a name"));
-        String::from_utf8(keys.state).expect("text")
-    };
+    let state =
+        |name: &str| LockKeys::new("", Dialect::Plain, &Name::new(name).expect("a name")).state;
     // Puts the last fence so far ahead; what it is then.
     let set_ahead = |name: &str| {
         let (key, time) = (state(name), server.admin(&["TIME"]));
         let now: i64 = time.list()[0].text().parse().expect("seconds");
         let fence = (now * 1000 + HOURS) * 1000;
-        let old = server.admin(&["GET", &key]).text();
-        let new = format!("{}{fence:016}{}", &old[..1], &old[17..]);
-        server.admin(&["SET", &key, &new, "KEEPTTL"]);
+        server.admin(&["HSET", &key, "last_token", &fence.to_string()]);
         u64::try_from(fence).expect("a fence")
     };
     let [client, other] = [0; 2].map(|_| Client::connect(&server.url()).expect("a client"));

@@ -1,4 +1,4 @@
-//! The bridge's mailbox as the JVM reads it: by one thread, which reads the server's socket, too.
+//! The bridge's mailbox as the JVM reads it: by one thread.
 //!
 //! A callback from a thread of the library's into the JVM would attach that thread to it, at each
 //! call, and stop it for as long as a garbage collection stops the JVM: renewals would wait for that.
@@ -16,7 +16,7 @@ impl Mailbox {
     /// An empty box.
     #[uniffi::constructor]
     pub fn new() -> Result<Self, Failure> {
-        Ok(Self(Arc::new(leasehold_bridge::Mailbox::new(true)?)))
+        Ok(Self(Arc::new(leasehold_bridge::Mailbox::new()?)))
     }
 
     /// Blocks until there is a number, and takes all that are there: for one thread, which does little

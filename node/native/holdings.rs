@@ -5,9 +5,10 @@
 //! for where the whole process ends, [`exit`](crate::exit) waits for all threads together.
 
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use leasehold_bridge::{Attempt, EventLoop, OwnMap};
+use leasehold_bridge::Attempt;
 
 thread_local! {
     static HERE: RefCell<Holdings> = RefCell::default();
@@ -16,7 +17,7 @@ thread_local! {
 #[derive(Default)]
 struct Holdings {
     next: u64,
-    attempts: OwnMap<u64, Weak<Attempt>>,
+    attempts: HashMap<u64, Weak<Attempt>>,
     /// Attempts whose leases were garbage-collected while they were held.
     unreachable: Vec<Arc<Attempt>>,
 }
@@ -64,8 +65,6 @@ pub(crate) fn release_all() {
 
 /// Returns this thread's attempts. Only for a thread whose event loop has stopped.
 fn attempts() -> Vec<Arc<Attempt>> {
-    // The loop no longer reads responses.
-    EventLoop::disown_thread();
     HERE.with_borrow(|here| {
         let reachable = here.attempts.values().filter_map(Weak::upgrade);
         reachable.chain(here.unreachable.iter().cloned()).collect()

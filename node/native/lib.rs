@@ -17,7 +17,6 @@ mod mailbox;
 mod manager;
 mod observer;
 mod plain;
-mod uv;
 
 use napi_derive::napi;
 

@@ -3,21 +3,20 @@
 //!
 //! One promise of the runtime per call, resolved by a thread-safe function of its own, costs a wake-up
 //! and a queue entry each: at 64 calls at a time that is slower than clients written in JavaScript.
-//! Here a thread takes a mutex for a push, and wakes the loop only when the box was empty. Where it
-//! can, the loop reads the server's socket itself, and nobody has to wake it. A number says what is most
+//! Here a thread takes a mutex for a push, and wakes the loop only when the box was empty. A number says what is most
 //! often asked next: for what is held and given back no further call is needed.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use leasehold_bridge::{ErrorInfo, EventLoop, Release};
+use leasehold_bridge::{ErrorInfo, Release};
 use napi::Either;
-use napi::bindgen_prelude::{Env, Function, JsValue};
+use napi::bindgen_prelude::{Env, Function};
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi_derive::napi;
 
 use crate::plain::Failure;
-use crate::{exit, holdings, uv};
+use crate::{exit, holdings};
 
 /// Weak: an environment with nothing else to do ends, whatever may still be told.
 type Bell = ThreadsafeFunction<(), (), Vec<f64>, napi::Status, false, true>;
@@ -44,7 +43,6 @@ const FORGOTTEN: f64 = 0.0;
 pub(crate) struct Letters {
     keys: Mutex<Vec<f64>>,
     bell: OnceLock<Bell>,
-    here: OnceLock<Arc<EventLoop>>,
     ends: Mutex<Ends>,
 }
 
@@ -60,9 +58,9 @@ struct Ends {
 #[napi]
 impl Mailbox {
     /// A box whose numbers go to `arrived`, an array at a time. One for each environment: its end
-    /// gives back what its thread holds. `has_uv` is whether the host's libuv can be used.
+    /// gives back what its thread holds.
     #[napi(constructor)]
-    pub fn new(env: Env, arrived: Function<'_, Vec<f64>, ()>, has_uv: bool) -> napi::Result<Self> {
+    pub fn new(env: Env, arrived: Function<'_, Vec<f64>, ()>) -> napi::Result<Self> {
         let letters = Arc::new(Letters::default());
         let box_of = Arc::downgrade(&letters);
         let bell = arrived
@@ -74,13 +72,6 @@ impl Mailbox {
             })?;
         // It was empty: nobody else has seen the box.
         let _ = letters.bell.set(bell);
-        if has_uv && let Some(here) = EventLoop::new() {
-            let turn = Box::new(Turn { here: Arc::clone(&here), letters: Arc::clone(&letters) });
-            if uv::watch(env.raw(), here.descriptor(), arrived.raw(), turn) {
-                here.own_thread();
-                let _ = letters.here.set(here);
-            }
-        }
         env.add_env_cleanup_hook((), |()| holdings::release_all())?;
         exit::give_back_at_exit();
         Ok(Self(letters))
@@ -110,23 +101,6 @@ impl Mailbox {
     }
 }
 
-/// What the loop does when there is something to read.
-struct Turn {
-    here: Arc<EventLoop>,
-    letters: Arc<Letters>,
-}
-
-impl uv::Readable for Turn {
-    fn turn(&self) -> Vec<f64> {
-        self.here.turn();
-        self.letters.drain()
-    }
-
-    fn flush(&self) -> bool {
-        self.here.flush() && self.here.glance()
-    }
-}
-
 impl Letters {
     /// Keeps what the release with `key` came to, unless it says it all.
     pub(crate) fn end(&self, key: f64, release: &Result<Release, ErrorInfo>) -> Word {
@@ -150,12 +124,7 @@ impl Letters {
             keys.push(key * 8.0 + f64::from(word as u8));
             keys.len() == 1
         };
-        // In its loop's turn it is looked into next.
-        let serving = self.here.get().is_some_and(|here| here.is_serving());
-        if first
-            && !serving
-            && let Some(bell) = self.bell.get()
-        {
+        if first && let Some(bell) = self.bell.get() {
             // Refused only where the environment has ended, and with it whoever wanted to know.
             bell.call((), ThreadsafeFunctionCallMode::NonBlocking);
         }

@@ -288,7 +288,7 @@ interface Native {
       audit: string | undefined,
     ): Manager | Failure;
   };
-  readonly Mailbox: new (arrived: (numbers: number[]) => void, hasUv: boolean) => Mailbox;
+  readonly Mailbox: new (arrived: (numbers: number[]) => void) => Mailbox;
   errorCodes(): string[];
   lostReasons(): LostReason[];
   realm(): typeof globalThis;

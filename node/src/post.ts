@@ -44,8 +44,7 @@ const mark = Symbol.for("leasehold.post");
 const office: Office = ((native as { [mark]?: Office })[mark] ??= {
   awaited: new Map(),
   listeners: new Map(),
-  // Bun's libuv is there in name only.
-  mailbox: new native.Mailbox(arrived, process.versions["bun"] === undefined),
+  mailbox: new native.Mailbox(arrived),
   alive: setInterval(() => {}, 2 ** 30).unref(),
   lastKey: 0,
 });

@@ -10,23 +10,6 @@ import { connect } from "leasehold";
 
 import { HERE, collect, eventually, folder, nothingLeft, run } from "./help.mjs";
 
-test("libuv is used by Node, and left alone by Bun", async () => {
-  const program = `
-    const bun = process.argv[1] === "Bun" ? { bun: "1.3.0" } : {};
-    Object.defineProperty(process, "versions", { value: { ...process.versions, ...bun } });
-    const { connect } = await import("leasehold");
-    const client = connect("memory://");
-    const first = await client.acquire("a");
-    const second = client.acquire("a");
-    await first.release();
-    globalThis.lease = await second;
-    const { libuv } = process.report.getReport();
-    console.log(lease.isHeld, libuv.filter(({ type }) => type === "poll").length);
-  `;
-  assert.deepEqual(await run(program, ["Node"]), { code: 0, out: "true 1\n", err: "" });
-  assert.deepEqual(await run(program, ["Bun"]), { code: 0, out: "true 0\n", err: "" });
-});
-
 test("the global setInterval is not used: it may be a browser's, or fake", async () => {
   // The wait ends by itself, so the process must be kept alive meanwhile.
   const program = `

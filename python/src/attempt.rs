@@ -24,7 +24,7 @@ pub(crate) struct Attempt(Arc<Bridge>, Store);
 impl Attempt {
     /// The result, if there is one.
     pub(crate) fn poll(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
-        self.plain(py, self.0.peek())
+        self.plain(py, self.0.outcome())
     }
 
     /// Waits for the result, at most `millis`, with the interpreter's lock given up.
@@ -46,9 +46,8 @@ impl Attempt {
 }
 
 impl Awaited for Attempt {
-    fn settle(&self, py: Python<'_>, mailbox: &Mailbox, key: u64) -> bool {
-        let settle = || self.0.unless_done_tell_in(&mailbox.letters, key);
-        if self.0.sleeps() { settle() } else { py.detach(settle) }
+    fn settle(&self, mailbox: &Mailbox, key: u64) -> bool {
+        self.0.unless_done_tell_in(&mailbox.letters, key)
     }
 
     fn attempt(&self) -> Option<Weak<Bridge>> {

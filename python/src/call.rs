@@ -46,9 +46,8 @@ impl Call {
 }
 
 impl Awaited for Call {
-    fn settle(&self, py: Python<'_>, mailbox: &Mailbox, key: u64) -> bool {
-        let settle = || self.0.settle(&mailbox.letters, key);
-        if self.0.sleeps() { settle() } else { py.detach(settle) }
+    fn settle(&self, mailbox: &Mailbox, key: u64) -> bool {
+        self.0.settle(&mailbox.letters, key)
     }
 }
 
@@ -63,13 +62,12 @@ trait Work: Send + Sync {
     fn wait(&self, py: Python<'_>, slice: Duration) -> PyResult<Option<Py<PyAny>>>;
     fn notify(&self, mailbox: &Arc<leasehold_bridge::Mailbox>, key: u64);
     fn settle(&self, mailbox: &Arc<leasehold_bridge::Mailbox>, key: u64) -> bool;
-    fn sleeps(&self) -> bool;
     fn cancel(&self);
 }
 
 impl<T: Plain> Work for Pending<T> {
     fn poll(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
-        self.peek().map(|result| plain(py, result)).transpose()
+        self.result().map(|result| plain(py, result)).transpose()
     }
 
     fn wait(&self, py: Python<'_>, slice: Duration) -> PyResult<Option<Py<PyAny>>> {
@@ -83,10 +81,6 @@ impl<T: Plain> Work for Pending<T> {
 
     fn settle(&self, mailbox: &Arc<leasehold_bridge::Mailbox>, key: u64) -> bool {
         self.unless_done_tell_in(mailbox, key)
-    }
-
-    fn sleeps(&self) -> bool {
-        Pending::sleeps(self)
     }
 
     fn cancel(&self) {

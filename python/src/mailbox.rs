@@ -1,11 +1,12 @@
 //! How completions reach Python: as numbers, behind one file descriptor. In an event loop most of them
 //! are of tasks that wait, which go on from here: nothing of that is Python code.
 
+use std::collections::HashMap;
 use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use leasehold_bridge::{Attempt, OwnMap};
+use leasehold_bridge::Attempt;
 use pyo3::exceptions::PyOSError;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
@@ -24,7 +25,7 @@ pub(crate) struct Mailbox {
 
 /// Who is told by which number, where Python need not see it.
 #[derive(Default)]
-pub(crate) struct Directory(Mutex<OwnMap<u64, Told>>);
+pub(crate) struct Directory(Mutex<HashMap<u64, Told>>);
 
 pub(crate) enum Told {
     /// A task that waits, and for which attempt: that is not kept, for dropping it cancels it.
@@ -35,10 +36,9 @@ pub(crate) enum Told {
 
 #[pymethods]
 impl Mailbox {
-    /// A mailbox for a thread that waits, or for an event loop.
     #[new]
-    fn new(event_loop: bool) -> PyResult<Self> {
-        let letters = leasehold_bridge::Mailbox::new(event_loop);
+    fn new() -> PyResult<Self> {
+        let letters = leasehold_bridge::Mailbox::new();
         let letters = Arc::new(letters.map_err(|error| PyOSError::new_err(error.message))?);
         Ok(Self { letters, last: AtomicU64::new(0), told: Arc::default() })
     }
@@ -59,7 +59,7 @@ impl Mailbox {
     }
 
     /// Has those tasks of the running `event_loop` go on that wait here, and takes the numbers of all
-    /// others. The loop calls `flush` once it has gone on with those whose they are. Where it `nests`, the tasks go on
+    /// others. Where it `nests`, the tasks go on
     /// in callbacks of their own.
     #[pyo3(signature = (event_loop = None, nests = false, /))]
     fn drain(
@@ -75,15 +75,6 @@ impl Mailbox {
                 Here::in_turn(of, slf.clone_ref(py)).during(|| this.tell(py, keys, nests))
             }
             _ => Ok(keys),
-        }
-    }
-
-    /// Sends what was asked for since `drain`, and looks for the answers for a moment where that is likely
-    /// to be enough: then there is something to drain at once.
-    fn flush(&self, py: Python<'_>) {
-        if self.letters.flush() {
-            // Other threads need not wait meanwhile; and to have the lock back costs more than the rest.
-            py.detach(|| self.letters.glance());
         }
     }
 
@@ -151,7 +142,7 @@ impl Directory {
     }
 
     /// The mutex is never held while Python code runs.
-    fn all(&self) -> MutexGuard<'_, OwnMap<u64, Told>> {
+    fn all(&self) -> MutexGuard<'_, HashMap<u64, Told>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -17,7 +17,7 @@ use crate::wait::Wait;
 /// Something that a task waits for.
 pub(crate) trait Awaited {
     /// Has `key` put into `mailbox` when it is done; false where it is already, or is in a moment.
-    fn settle(&self, py: Python<'_>, mailbox: &Mailbox, key: u64) -> bool;
+    fn settle(&self, mailbox: &Mailbox, key: u64) -> bool;
 
     /// What is to be given up where the loop is closed before.
     fn attempt(&self) -> Option<Weak<Attempt>> {
@@ -87,7 +87,7 @@ impl Here {
     pub(crate) fn until(&self, py: Python<'_>, work: &impl Awaited) -> PyResult<Option<Py<Wait>>> {
         let mailbox = self.mailbox.get();
         let key = mailbox.key();
-        if !work.settle(py, mailbox, key) {
+        if !work.settle(mailbox, key) {
             return Ok(None);
         }
         if !self.in_turn && self.task(py)?.is_none() {

@@ -14,6 +14,7 @@ pub use program::program;
 
 // The demo uses only the items above.
 #[cfg(feature = "full")]
+pub mod backend;
 pub mod beliefs;
 #[cfg(feature = "full")]
 pub mod contract;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use leasehold::options::duration_from_secs;
-use leasehold::sys::fork::ForkSafeOnce;
+use leasehold::sys::ForkSafeOnce;
 use leasehold::sys::{BootTime, Env};
 use leasehold::{ErrorKind, Lease, Lock, Result, TtlEstimate as Chosen};
 

@@ -1,16 +1,16 @@
 //! One try to take a lock, as an object that the caller owns from the start.
 
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use leasehold::sys::fork::ForkLocal;
 use leasehold::{Campaign, DoubleBarrier, Error, ErrorKind, Lock, MultiLock, Result};
-use pin_project_lite::pin_project;
 
-use crate::stop::{Before, Stop};
+use crate::pending::unless_cancelled;
 use crate::{AdaptiveTtl, ErrorInfo, Held, Mailbox, Pending};
+
+/// How long a cancellation waits for the future to be dropped, which enqueues its release.
+const CANCEL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What an attempt came to, as plain data. The lease itself is [`Attempt::held`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -67,7 +67,7 @@ pub struct Attempt {
 #[derive(Default)]
 struct Slot {
     state: Mutex<State>,
-    stop: Stop,
+    stop: tokio_util::sync::CancellationToken,
 }
 
 #[derive(Default)]
@@ -76,28 +76,6 @@ struct State {
     delivered: bool,
     held: Option<Held>,
     each: Vec<Outcome>,
-}
-
-pin_project! {
-    /// The work of an attempt, until what it found is in the slot.
-    struct Landing<W> {
-        #[pin]
-        work: Before<W>,
-        slot: Arc<Slot>,
-    }
-}
-
-impl<W: Future<Output = Result<Found>>> Future for Landing<W> {
-    type Output = Result<Outcome, ErrorInfo>;
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        Poll::Ready(Ok(match ready!(this.work.poll(context)) {
-            None => Outcome::Cancelled,
-            Some(Ok(found)) => this.slot.land(found),
-            Some(Err(error)) => Outcome::failed(&error),
-        }))
-    }
 }
 
 /// What the work of an attempt came to.
@@ -178,8 +156,15 @@ impl Attempt {
 
     fn of(work: impl Future<Output = Result<Found>> + Send + 'static) -> Self {
         let slot = Arc::new(Slot::default());
-        let work = slot.stop.clone().before(work);
-        let done = Pending::start(Landing { work, slot: Arc::clone(&slot) });
+        let work = unless_cancelled(slot.stop.clone(), work);
+        let target = Arc::clone(&slot);
+        let done = Pending::start(async move {
+            Ok(match work.await {
+                None => Outcome::Cancelled,
+                Some(Ok(found)) => target.land(found),
+                Some(Err(error)) => Outcome::failed(&error),
+            })
+        });
         Self { done, slot: ForkLocal::new(slot) }
     }
 
@@ -187,12 +172,6 @@ impl Attempt {
     #[must_use]
     pub fn outcome(&self) -> Option<Outcome> {
         self.seen(self.done.result())
-    }
-
-    /// The same, which moves nothing: see [`Pending::peek`].
-    #[must_use]
-    pub fn peek(&self) -> Option<Outcome> {
-        self.seen(self.done.peek())
     }
 
     /// Blocks for the outcome, at most `slice`.
@@ -216,12 +195,6 @@ impl Attempt {
         self.done.unless_done_tell_in(mailbox, key)
     }
 
-    /// See [`Pending::sleeps`].
-    #[must_use]
-    pub fn sleeps(&self) -> bool {
-        self.done.sleeps()
-    }
-
     /// Stops waiting, or gives back what was obtained, even if a handle to it was taken already.
     /// Idempotent. Afterwards the outcome is `Cancelled`, for ever.
     pub fn cancel(&self) {
@@ -238,9 +211,9 @@ impl Attempt {
         if let Some(held) = held {
             held.give_back();
         }
-        self.slot.stop.flip();
+        self.slot.stop.cancel();
         // Dropping the work queues its removal from the store, which the client's next call waits for.
-        self.done.await_stop();
+        let _ = self.done.wait_for(CANCEL_TIMEOUT);
     }
 
     /// Delivers the lease, once the outcome is `Held`. From then on it stays held until it is released

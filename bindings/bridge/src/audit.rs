@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
-use leasehold::sys::fork::ForkSafeOnce;
+use leasehold::sys::ForkSafeOnce;
 use leasehold::{
     AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink, Error, ErrorKind, Result,
 };

@@ -219,7 +219,7 @@ impl Client {
         let client = self.0.clone();
         Pending::start(async move {
             let grace = duration_from_secs("grace", grace)?;
-            Ok(client.shutdown(grace).await)
+            Ok(client.close(grace).await)
         })
     }
 }
@@ -235,10 +235,10 @@ pub fn local_url() -> Result<String, ErrorInfo> {
 /// For a language's exit hook: tells all holders of the process, gives all leases back, and waits
 /// at most `grace` for it.
 pub fn release_all(grace: Duration) -> bool {
-    leasehold::runtime::release_all(grace)
+    leasehold::release_all(grace)
 }
 
 /// The same where other threads run on beside the hook: none of them gets a lock any more.
 pub fn shutdown(grace: Duration) -> bool {
-    leasehold::runtime::shutdown(grace)
+    leasehold::shutdown(grace)
 }

@@ -7,7 +7,6 @@
 //! nothing about locks.
 
 mod adaptive;
-mod allocator;
 mod ask_back;
 mod attempt;
 mod audit;
@@ -22,7 +21,6 @@ mod manager;
 mod observer;
 mod pending;
 mod request;
-mod stop;
 
 pub use adaptive::{AdaptiveTtl, Choice};
 pub use ask_back::{AskedBack, Returned};
@@ -33,9 +31,8 @@ pub use error::{ErrorInfo, error_codes, lost_reasons};
 pub use held::{Held, Release};
 pub use latch::Latch;
 pub use leasehold::DeadlockStats;
-pub use leasehold::runtime::{EventLoop, LOOKS, stop_renewing};
+pub use leasehold::stop_renewing;
 pub use leasehold::store::{ForceReleaseOptions, LockMode};
-pub use leasehold::sys::OwnMap;
 pub use mailbox::Mailbox;
 pub use manager::{HealthInfo, Managed, Manager, PlacedInfo, Source, UsageInfo};
 pub use observer::{LeaderInfo, Observer};

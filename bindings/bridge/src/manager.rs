@@ -245,7 +245,7 @@ impl Manager {
         let manager = self.0.clone();
         Pending::start(async move {
             let grace: Duration = duration_from_secs("grace", grace)?;
-            Ok(manager.shutdown(grace).await)
+            Ok(manager.close(grace).await)
         })
     }
 }

@@ -1,276 +1,142 @@
-//! A piece of work under way, in the two ways a language can wait for it: block in slices, or be
-//! called back.
+//! An asynchronous call, for which a language can block or be notified.
 //!
-//! The work's first step runs in the calling thread: what is known at once (an uncontended local
-//! lock) costs no thread hop, and the callback is then not needed at all. A caller that blocks goes
-//! on with it in its own thread; only one that doesn't has it moved to our runtime, and only when
-//! there is something to do: to wake a thread so that it finds nothing costs more than the rest of a
-//! call. Where the caller runs an event loop, the loop goes on with it as soon as it has read what the
-//! work waits for. The trap: work that nobody polls stands still, so whoever stops blocking without a
-//! result hands it over, and so does a look, unless it is a peek before blocking.
+//! The future is polled once on the calling thread, so that an uncontended local lock costs no
+//! thread switch and calls reach the store in order. It then continues on the shared runtime.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use leasehold::runtime::{EventLoop, Roused};
+use futures_util::future::{Either, select};
 use leasehold::sys::fork::ForkLocal;
+use leasehold::{Error, ErrorKind};
+use tokio_util::sync::CancellationToken;
 
-use crate::stop::Stop;
 use crate::{ErrorInfo, Mailbox};
 
 type Callback<T> = Box<dyn FnOnce(&Result<T, ErrorInfo>) + Send>;
-type Work<T> = Pin<Box<dyn Future<Output = Result<T, ErrorInfo>> + Send>>;
 
-/// Work that yields a `T` or an error.
+/// A call that yields a `T` or an error.
 pub struct Pending<T: Clone + Send + 'static> {
-    inner: ForkLocal<Arc<Inner<T>>>,
-    /// Of work that may be given up.
-    stop: Option<Stop>,
+    shared: ForkLocal<Arc<Shared<T>>>,
+    /// Present if the call may be abandoned.
+    cancel: Option<ForkLocal<CancellationToken>>,
 }
 
-struct Inner<T> {
+struct Shared<T> {
     state: Mutex<State<T>>,
-    bell: Condvar,
+    done: Condvar,
 }
 
 struct State<T> {
     result: Option<Result<T, ErrorInfo>>,
     callbacks: Vec<Callback<T>>,
-    /// While no thread and no runtime has it.
-    work: Option<Work<T>>,
-    /// Someone wants the result and doesn't block for it.
-    hand_over: bool,
-    /// The work was polled for our runtime, which goes on with it once it is woken.
-    asleep: bool,
-    woken: bool,
-    /// How many threads wait for the bell: to ring it for nobody is a system call, too.
-    listening: u32,
+}
+
+/// Runs `work`, or returns `None` and drops it as soon as `cancel` is cancelled.
+pub(crate) fn unless_cancelled<F: Future>(
+    cancel: CancellationToken,
+    work: F,
+) -> impl Future<Output = Option<F::Output>> {
+    let race = select(Box::pin(cancel.cancelled_owned()), Box::pin(work));
+    async {
+        match race.await {
+            Either::Left(_) => None,
+            Either::Right((output, _)) => Some(output),
+        }
+    }
 }
 
 impl<T: Clone + Send + 'static> Pending<T> {
-    /// Starts `work`, which is finished whether or not anyone waits: a release, for one.
+    /// Starts `work`, which runs to completion even if the caller stops waiting.
     pub(crate) fn start(work: impl Future<Output = Result<T, ErrorInfo>> + Send + 'static) -> Self {
-        Self::begin(work, None)
-    }
-
-    /// Starts `work` that does nothing but wait: it ends when it is cancelled, or dropped.
-    pub(crate) fn wait(work: impl Future<Output = Result<T, ErrorInfo>> + Send + 'static) -> Self {
-        let stop = Stop::default();
-        let stopped = stop.clone();
-        let work = async move {
-            stopped.before(work).await.unwrap_or_else(|| Err(ErrorInfo::cancelled()))
-        };
-        Self::begin(work, Some(stop))
-    }
-
-    fn begin(
-        work: impl Future<Output = Result<T, ErrorInfo>> + Send + 'static,
-        stop: Option<Stop>,
-    ) -> Self {
-        let mut work: Work<T> = Box::pin(work);
-        if let Some(here) = EventLoop::of_thread() {
-            let inner = Arc::new(Inner::of(State { hand_over: true, ..State::default() }));
-            here.polling(|| Inner::let_sleep(&inner, work));
-            return Self { inner: ForkLocal::new(inner), stop };
+        let state = Mutex::new(State { result: None, callbacks: Vec::new() });
+        let shared = Arc::new(Shared { state, done: Condvar::new() });
+        let completer = Completer(Arc::clone(&shared));
+        let mut work = Box::pin(work);
+        match work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => shared.complete(|| result),
+            // A failure to spawn drops the completer, which reports it.
+            Poll::Pending => drop(leasehold::runtime::spawn(async move {
+                let result = work.await;
+                completer.0.complete(|| result);
+            })),
         }
-        let (result, work) = match leasehold::runtime::poll_undecided(&mut work) {
-            Poll::Ready(result) => (Some(result), None),
-            Poll::Pending => (None, Some(work)),
-        };
-        let inner = Inner::of(State { result, work, ..State::default() });
-        Self { inner: ForkLocal::new(Arc::new(inner)), stop }
+        Self { shared: ForkLocal::new(shared), cancel: None }
     }
 
-    /// The result, if the work is done. Whoever looks does not block for it: our runtime goes on.
+    /// Starts `work` that only waits. It ends when the call is cancelled or dropped.
+    pub(crate) fn wait(work: impl Future<Output = Result<T, ErrorInfo>> + Send + 'static) -> Self {
+        let cancel = CancellationToken::new();
+        let work = unless_cancelled(cancel.clone(), work);
+        let mut pending =
+            Self::start(async { work.await.unwrap_or_else(|| Err(ErrorInfo::cancelled())) });
+        pending.cancel = Some(ForkLocal::new(cancel));
+        pending
+    }
+
+    /// Returns the result, if the call has finished.
     #[must_use]
     pub fn result(&self) -> Option<Result<T, ErrorInfo>> {
-        self.hand_over();
-        self.peek()
+        self.wait_for(Duration::ZERO)
     }
 
-    /// The same for a caller that may block for it next, or be called back, or drop it at once: a look
-    /// moves nothing.
+    /// Blocks for the result, at most for `timeout`. A binding checks for signals between calls.
     #[must_use]
-    pub fn peek(&self) -> Option<Result<T, ErrorInfo>> {
-        if self.inner.forked() {
+    pub fn wait_for(&self, timeout: Duration) -> Option<Result<T, ErrorInfo>> {
+        if self.shared.forked() {
             return Some(Err(ErrorInfo::forked("the pending call")));
         }
-        self.inner.state().result.clone()
-    }
-
-    /// Blocks for the result, at most `slice`: a binding checks its language's signals between
-    /// slices.
-    #[must_use]
-    pub fn wait_for(&self, slice: Duration) -> Option<Result<T, ErrorInfo>> {
-        if self.inner.forked() {
-            return self.result();
-        }
-        let mut state = self.inner.state();
-        if state.result.is_some() {
+        let state = self.shared.state();
+        if timeout.is_zero() {
             return state.result.clone();
         }
-        if let Some(work) = state.work.take() {
-            (state.asleep, state.woken) = (false, false);
-            drop(state);
-            return self.go_on(work, slice);
-        }
-        state.listening += 1;
-        let waited =
-            self.inner.bell.wait_timeout_while(state, slice, |state| state.result.is_none());
-        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        state.listening -= 1;
-        state.result.clone()
+        let waited = self.shared.done.wait_timeout_while(state, timeout, |it| it.result.is_none());
+        waited.unwrap_or_else(PoisonError::into_inner).0.result.clone()
     }
 
-    /// Calls `callback` with the result once the work is done, on one of our threads: it must not block or
-    /// take a language's lock. False where it is done already: then `callback` is not called.
+    /// Calls `callback` on a library thread when the call finishes. The callback must not block or
+    /// enter an interpreter. Returns false, without calling it, if the call has finished already.
     pub fn unless_done(
         &self,
         callback: impl FnOnce(&Result<T, ErrorInfo>) + Send + 'static,
     ) -> bool {
-        self.called_back(callback, || self.hand_over()).is_none()
+        if self.shared.forked() {
+            return false;
+        }
+        let mut state = self.shared.state();
+        let pending = state.result.is_none();
+        if pending {
+            state.callbacks.push(Box::new(callback));
+        }
+        pending
     }
 
-    /// Has `key` put into `mailbox`, whose reader goes on with the work where it can, once it is done:
-    /// at once, if it is already.
+    /// Posts `key` to `mailbox` when the call finishes, or now if it has finished.
     pub fn tell_in(&self, mailbox: &Arc<Mailbox>, key: u64) {
         if !self.unless_done_tell_in(mailbox, key) {
             mailbox.letter(key)();
         }
     }
 
-    /// The same, but false where it is done already, or is in a moment: then nothing is put. Where that
-    /// happened a few times in a row, the number is put nevertheless: other tasks are to have their turn.
+    /// Like [`tell_in`](Self::tell_in), but usually returns false and posts nothing if the call has
+    /// finished. It occasionally posts anyway, so that a loop of such calls yields to other tasks.
     pub fn unless_done_tell_in(&self, mailbox: &Arc<Mailbox>, key: u64) -> bool {
-        if self.is_done() || (mailbox.alone() && self.glance()) {
-            let goes_on = mailbox.goes_on();
-            if !goes_on {
-                mailbox.promise(key).keep();
-            }
-            return !goes_on;
-        }
-        let promise = mailbox.promise(key);
-        let go_on = || match mailbox.here() {
-            Some(here) => here.polling(|| self.hand_over()),
-            None => self.hand_over(),
-        };
-        self.called_back(move |_| promise.keep(), go_on).is_none()
-    }
-
-    /// Whether the work waits for somebody who goes on with it: then to be told of its end takes no time.
-    #[must_use]
-    pub fn sleeps(&self) -> bool {
-        !self.inner.forked() && self.inner.state().asleep
-    }
-
-    fn is_done(&self) -> bool {
-        self.inner.forked() || self.inner.state().result.is_some()
-    }
-
-    /// Looks for the result for a moment; whether it came.
-    fn glance(&self) -> bool {
-        let mut state = self.inner.state();
-        let work = if state.asleep { None } else { state.work.take() };
-        drop(state);
-        let Some(work) = work else { return false };
-        let mut finish = Finish::new(Arc::clone(&self.inner), work);
-        if let Some(result) = leasehold::runtime::glance(finish.work()) {
-            finish.with(result);
+        let post = mailbox.letter(key);
+        if self.unless_done(move |_| post()) {
             return true;
         }
-        self.put_back(finish.put_down());
-        false
+        let yields = mailbox.should_yield();
+        if yields {
+            mailbox.letter(key)();
+        }
+        yields
     }
 
-    /// Has `callback` called; or hands it back, where the work is done.
-    fn called_back<C: FnOnce(&Result<T, ErrorInfo>) + Send + 'static>(
-        &self,
-        callback: C,
-        go_on: impl FnOnce(),
-    ) -> Option<C> {
-        if self.inner.forked() {
-            return Some(callback);
-        }
-        let mut state = self.inner.state();
-        if state.result.is_some() {
-            return Some(callback);
-        }
-        state.callbacks.push(Box::new(callback));
-        state.hand_over = true;
-        let asleep = state.asleep;
-        drop(state);
-        if !asleep {
-            go_on();
-        }
-        None
-    }
-
-    /// Ends work that only waits: its result is `CANCELLED` unless it has one. All other work is
-    /// finished, whoever stops blocking for it.
+    /// Cancels a call that only waits, which then fails with `CANCELLED`. Other calls continue.
     pub fn cancel(&self) {
-        if self.inner.forked() {
-            return;
-        }
-        if let Some(stop) = &self.stop {
-            stop.flip();
-        }
-        self.hand_over();
-    }
-
-    /// Returns once work that was told to stop has been dropped, or after a short timeout.
-    pub(crate) fn await_stop(&self) {
-        const TIMEOUT: Duration = Duration::from_millis(100);
-        let mut state = self.inner.state();
-        state.hand_over = true;
-        if let Some(work) = state.work.take() {
-            (state.asleep, state.woken) = (false, false);
-            drop(state);
-            return Inner::let_sleep(&self.inner, work);
-        }
-        state.listening += 1;
-        let waited = self.inner.bell.wait_timeout_while(state, TIMEOUT, |it| it.result.is_none());
-        waited.unwrap_or_else(PoisonError::into_inner).0.listening -= 1;
-    }
-
-    /// Has our runtime go on with the work, where a thread doesn't.
-    pub(crate) fn hand_over(&self) {
-        if self.inner.forked() {
-            return;
-        }
-        let work = {
-            let mut state = self.inner.state();
-            state.hand_over = true;
-            if state.asleep { None } else { state.work.take() }
-        };
-        if let Some(work) = work {
-            Inner::let_sleep(&self.inner, work);
-        }
-    }
-
-    /// Goes on with `work` in this thread.
-    fn go_on(&self, work: Work<T>, slice: Duration) -> Option<Result<T, ErrorInfo>> {
-        let mut finish = Finish::new(Arc::clone(&self.inner), work);
-        if let Some(result) = leasehold::runtime::block_on_for(finish.work(), slice) {
-            finish.with(result.clone());
-            return Some(result);
-        }
-        // Whoever blocks comes back for it, but who knows when: others may keep its language's lock for longer than a
-        // grant waits to be claimed.
-        Inner::let_sleep(&self.inner, finish.put_down());
-        None
-    }
-
-    /// Puts `work` back, for the next who has time for it: our runtime, where it was to have it meanwhile.
-    fn put_back(&self, work: Work<T>) {
-        let mut state = self.inner.state();
-        if state.hand_over {
-            drop(state);
-            Inner::spawn(&self.inner, work);
-        } else {
-            state.work = Some(work);
+        if let Some(cancel) = self.cancel.as_ref().filter(|cancel| !cancel.forked()) {
+            cancel.cancel();
         }
     }
 }
@@ -281,150 +147,34 @@ impl<T: Clone + Send + 'static> Drop for Pending<T> {
     }
 }
 
-impl<T> Default for State<T> {
-    fn default() -> Self {
-        let (result, callbacks, work) = (None, Vec::new(), None);
-        let (hand_over, asleep, woken, listening) = (false, false, false, 0);
-        Self { result, callbacks, work, hand_over, asleep, woken, listening }
-    }
-}
-
-impl<T: Clone + Send + 'static> Inner<T> {
-    fn of(state: State<T>) -> Self {
-        Self { state: Mutex::new(state), bell: Condvar::new() }
-    }
-
-    /// Polls `work` in this thread, which has no time for more, and has whoever wakes it go on.
-    fn let_sleep(this: &Arc<Self>, work: Work<T>) {
-        let waker = Waker::from(Arc::clone(this));
-        let mut finish = Finish::new(Arc::clone(this), work);
-        if let Poll::Ready(result) = finish.work().as_mut().poll(&mut Context::from_waker(&waker)) {
-            return finish.with(result);
-        }
-        let work = finish.put_down();
-        let mut state = this.state();
-        state.work = Some(work);
-        let woken = std::mem::take(&mut state.woken);
-        state.asleep = !woken;
-        drop(state);
-        if woken {
-            Self::go_on_soon(this);
-        }
-    }
-
-    /// Has the loop whose turn it is here, or our runtime, go on.
-    fn go_on_soon(this: &Arc<Self>) {
-        if leasehold::runtime::rouse(this) {
-            return;
-        }
-        let work = this.state().work.take();
-        if let Some(work) = work {
-            Self::spawn(this, work);
-        }
-    }
-
-    /// Has our runtime do the rest.
-    fn spawn(this: &Arc<Self>, work: Work<T>) {
-        let mut finish = Finish::new(Arc::clone(this), work);
-        let spawned = leasehold::runtime::spawn(async move {
-            let result = finish.work().await;
-            finish.with(result);
-        });
-        if let Err(error) = spawned {
-            this.finish(Err(error.into()));
-        }
-    }
-}
-
-impl<T: Clone + Send + 'static> Roused for Inner<T> {
-    fn go_on(self: Arc<Self>, here: &Arc<EventLoop>) {
-        let work = {
-            let mut state = self.state();
-            state.woken = false;
-            state.work.take()
-        };
-        if let Some(work) = work {
-            here.polling(|| Self::let_sleep(&self, work));
-        }
-    }
-}
-
-/// Whoever wakes work that sleeps has the event loop go on with it whose turn it is, else our runtime.
-impl<T: Clone + Send + 'static> Wake for Inner<T> {
-    fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        {
-            let mut state = self.state();
-            if !std::mem::take(&mut state.asleep) {
-                state.woken = true;
-                return;
-            }
-        }
-        Self::go_on_soon(self);
-    }
-}
-
-impl<T: Clone> Inner<T> {
+impl<T: Clone> Shared<T> {
     fn state(&self) -> MutexGuard<'_, State<T>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn finish(&self, result: Result<T, ErrorInfo>) {
+    /// Stores the result, unless there is one.
+    fn complete(&self, result: impl FnOnce() -> Result<T, ErrorInfo>) {
         let mut state = self.state();
         if state.result.is_some() {
             return;
         }
         let callbacks = std::mem::take(&mut state.callbacks);
-        let told = (!callbacks.is_empty()).then(|| result.clone());
-        state.result = Some(result);
-        let heard = state.listening > 0;
+        let result = state.result.insert(result());
+        let result = (!callbacks.is_empty()).then(|| result.clone());
         drop(state);
-        if heard {
-            self.bell.notify_all();
-        }
-        if let Some(result) = told {
+        self.done.notify_all();
+        if let Some(result) = result {
             callbacks.into_iter().for_each(|callback| callback(&result));
         }
     }
 }
 
-/// Finishes the work even when it panics or its runtime goes away: nobody may wait for ever.
-struct Finish<T: Clone>(Option<(Arc<Inner<T>>, Work<T>)>);
+/// Completes the call with an error if its task ends without a result, so that no caller hangs.
+struct Completer<T: Clone>(Arc<Shared<T>>);
 
-impl<T: Clone> Finish<T> {
-    fn new(inner: Arc<Inner<T>>, work: Work<T>) -> Self {
-        Self(Some((inner, work)))
-    }
-
-    fn work(&mut self) -> &mut Work<T> {
-        // Taken only by those who consume it.
-        &mut self.0.as_mut().expect("the work is here until it is finished").1
-    }
-
-    fn with(mut self, result: Result<T, ErrorInfo>) {
-        if let Some((inner, work)) = self.0.take() {
-            drop(work);
-            inner.finish(result);
-        }
-    }
-
-    fn put_down(mut self) -> Work<T> {
-        self.0.take().expect("the work is here until it is finished").1
-    }
-}
-
-impl<T: Clone> Drop for Finish<T> {
+impl<T: Clone> Drop for Completer<T> {
     fn drop(&mut self) {
-        if let Some((inner, work)) = self.0.take() {
-            drop(work);
-            let bug = leasehold::Error::new(
-                leasehold::ErrorKind::Internal,
-                "the call ended without a result: it panicked, or the runtime was stopped",
-            );
-            inner.finish(Err(bug.into()));
-        }
+        let message = "internal error: the call panicked, or the runtime could not run it";
+        self.0.complete(|| Err(Error::new(ErrorKind::Internal, message).into()));
     }
 }

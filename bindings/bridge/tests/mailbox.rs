@@ -1,14 +1,13 @@
-//! Calls whose callers go on to other things: each is told, whoever reads the server's answers at the
-//! time; and none goes on at once for ever.
+//! Completions reach the language through the mailbox, each exactly once.
 #![allow(clippy::disallowed_methods, reason = "threads of a user's program, in real time")]
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Barrier, Mutex};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use leasehold_bridge::{Client, ClientRequest, LOOKS, LockRequest, Mailbox, Outcome};
+use leasehold_bridge::{Client, ClientRequest, LockRequest, Mailbox, Outcome};
 use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
 use libtest_mimic::{Arguments, Trial};
 
@@ -18,33 +17,22 @@ const PAIRS: u32 = 300;
 /// The number that ends the reader.
 const END: u64 = 0;
 
-type Test = (&'static str, fn(&Post));
-
-const TESTS: &[Test] = &[
-    ("whoever_reads_all_are_told", whoever_reads_all_are_told),
-    ("two_that_ask_at_once_are_both_told", two_that_ask_at_once_are_both_told),
-    ("after_a_few_that_go_on_at_once_one_is_told", after_a_few_that_go_on_at_once_one_is_told),
-];
-
 fn main() {
-    let mut arguments = Arguments::from_args();
-    // One at a time: the machine is small.
-    arguments.test_threads = Some(1);
-    let mut trials = Vec::new();
-    for reads in [true, false] {
-        for (name, test) in TESTS {
-            let by = if reads { "reader" } else { "driver" };
-            trials.push(Trial::ignorable_test(format!("{by}::{name}"), move || {
-                on_redis(&RedisSetup::new(Flavour::Redis), |server| {
-                    Post::with(&server.url(), reads, test);
-                })
-            }));
-        }
-    }
-    libtest_mimic::run(&arguments, trials).exit();
+    let trials = vec![
+        Trial::ignorable_test("concurrent_calls_all_complete", || {
+            on_redis(&RedisSetup::new(Flavour::Redis), |server| {
+                Post::with(&server.url(), concurrent_calls_all_complete);
+            })
+        }),
+        Trial::test("immediate_calls_yield_regularly", || {
+            Post::with("memory://mailbox", immediate_calls_yield_regularly);
+            Ok(())
+        }),
+    ];
+    libtest_mimic::run(&Arguments::from_args(), trials).exit();
 }
 
-fn whoever_reads_all_are_told(post: &Post) {
+fn concurrent_calls_all_complete(post: &Post) {
     std::thread::scope(|scope| {
         for lane in 0..6 {
             scope.spawn(move || {
@@ -55,7 +43,6 @@ fn whoever_reads_all_are_told(post: &Post) {
                 }
             });
         }
-        // Who blocks reads by itself.
         scope.spawn(|| {
             for _ in 0..PAIRS {
                 let attempt = post.client.attempt(&request("blocks"));
@@ -68,30 +55,12 @@ fn whoever_reads_all_are_told(post: &Post) {
     });
 }
 
-/// Whoever has read its own answer leaves that of the other to someone.
-fn two_that_ask_at_once_are_both_told(post: &Post) {
-    let both = Barrier::new(2);
-    std::thread::scope(|scope| {
-        for lane in ["one", "other"] {
-            let both = &both;
-            scope.spawn(move || {
-                for _ in 0..PAIRS {
-                    // So that none is read for the sake of a later call.
-                    both.wait();
-                    post.ping();
-                }
-                post.pair(lane);
-            });
-        }
-    });
-}
-
-fn after_a_few_that_go_on_at_once_one_is_told(post: &Post) {
+fn immediate_calls_yield_regularly(post: &Post) {
     let mut in_a_row = 0;
     for _ in 0..PAIRS {
         for told in post.pair("alone") {
             in_a_row = if told { 0 } else { in_a_row + 1 };
-            assert!(in_a_row < LOOKS, "other tasks of the thread have no turn");
+            assert!(in_a_row < 16, "other tasks of the thread have no turn");
         }
     }
 }
@@ -105,11 +74,11 @@ struct Post {
 }
 
 impl Post {
-    fn with(url: &str, reads: bool, test: impl FnOnce(&Self)) {
+    fn with(url: &str, test: impl FnOnce(&Self)) {
         let language = "test";
         let url = Some(url.to_owned());
         let client = Client::connect(ClientRequest { url, language, ..ClientRequest::default() });
-        let mailbox = Arc::new(Mailbox::new(reads).expect("a mailbox"));
+        let mailbox = Arc::new(Mailbox::new().expect("a mailbox"));
         let (client, keys) = (client.expect("a client"), AtomicU64::new(END));
         let post = Self { client, mailbox, keys, waiting: Mutex::default() };
         std::thread::scope(|scope| {
@@ -143,12 +112,6 @@ impl Post {
         let state = release.result().expect("it is done").expect("a release").state;
         assert_eq!(state, "released", "{name}");
         [taken, given]
-    }
-
-    fn ping(&self) {
-        let ping = self.client.ping();
-        self.settled(|key| ping.unless_done_tell_in(&self.mailbox, key));
-        ping.result().expect("it is done").expect("a server");
     }
 
     /// Waits for the number that `begin` has put into the box, if it does; whether it does.

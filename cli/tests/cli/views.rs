@@ -167,7 +167,7 @@ fn ls_picks_by_prefix_and_reads_all_pages() {
     assert_eq!(place.run(["ls", "oth"]).text().lines().count(), 2);
     assert_eq!(place.run(["ls"]).text().lines().count(), 1003);
     drop(leases);
-    assert!(leasehold::block_on(client.shutdown(std::time::Duration::from_secs(60))));
+    assert!(leasehold::block_on(client.close(std::time::Duration::from_secs(60))));
     assert_eq!(place.run(["ls", "--json"]).text(), r#"{"locks":[]}"#);
 }
 

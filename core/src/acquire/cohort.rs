@@ -21,17 +21,15 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use super::after::After;
-use super::attempt::{Attempt, LockSpec, Taken};
-use super::desk::shut_down;
-use super::live::ClientContext;
+use super::attempt::{Attempt, LockSpec};
+use crate::lease::{ClientContext, Successors};
 use crate::options::WaitTimeout;
 use crate::runtime::timeout_at;
 use crate::store::queue::rules::MAX_TOKEN_BLOCK;
 use crate::store::{LockMode, TokenSource};
+use crate::sys::BootTime;
 use crate::sys::fork::ForkLocal;
-use crate::sys::{BootTime, OwnMap};
-use crate::watchdog::{EntryId, LeaseState};
+use crate::watchdog::LeaseState;
 use crate::{Error, ErrorKind, Lease, LostReason, Name, Result};
 
 /// How many hold one tenure in turn, at most: by then the round trip is a small part of each. So many that
@@ -54,7 +52,7 @@ struct State {
     last: u64,
     names: HashMap<Name, u64>,
     /// By number: whoever holds the lock knows it, and need not look for the name to hand it on.
-    cohorts: OwnMap<u64, Cohort>,
+    cohorts: HashMap<u64, Cohort>,
 }
 
 /// Those of this client who hold a lock or ask for it.
@@ -74,7 +72,7 @@ type QueueKey = (i64, u64);
 
 /// What the store granted, and how much of it is used.
 struct TokenBlock {
-    id: EntryId,
+    id: u64,
     /// The last fence of it, and how many there are; how many are used.
     last: u64,
     token_count: u32,
@@ -95,8 +93,6 @@ enum Wakeup {
     Passed(Lease),
     /// It is to ask the store.
     Lead(LeaderGuard),
-    /// The client was shut down.
-    Refused,
 }
 
 enum Joined<'a> {
@@ -133,14 +129,14 @@ pub(super) async fn acquire(
     give_up: BootTime,
 ) -> Result<Option<Lease>> {
     check(attempt, spec)?;
-    let (cohorts, env) = (&attempt.desk.cohorts, &attempt.runtime.env);
+    let (cohorts, env) = (&attempt.acquirer.cohorts, &attempt.runtime.env);
     let mut arrival = None;
     loop {
         let leading = match cohorts.join(spec, &mut arrival)? {
             Joined::Busy => return Ok(None),
             Joined::Lead(leading) => leading,
             Joined::Wait(mut seat) => match timeout_at(env, give_up, seat.told()).await {
-                None => return Err(attempt.desk.wait_expired(&spec.name)),
+                None => return Err(attempt.wait_expired(&spec.name)),
                 Some(Ok(Wakeup::Lead(leading))) => leading,
                 Some(Ok(Wakeup::Passed(lease))) if lease.taken(spec.options.max_hold) => {
                     return Ok(Some(lease));
@@ -151,22 +147,17 @@ pub(super) async fn acquire(
                     // It was lost on the way; the place in the queue is still the same.
                     continue;
                 }
-                Some(_) => return Err(shut_down(&spec.name)),
+                Some(_) => return Err(Error::closed()),
             },
         };
-        return match attempt.take(spec, give_up, Some(leading.token_count)).await? {
-            Some(Taken::Granted(held, _)) => {
-                Ok(Some(leading.granted(held, Arc::clone(&attempt.live))))
-            }
-            Some(Taken::Passed(lease)) => Ok(Some(lease)),
-            None => Ok(None),
-        };
+        let state = attempt.acquire_from_store(spec, give_up, leading.token_count).await?;
+        return Ok(state.map(|state| leading.granted(state, attempt)));
     }
 }
 
 /// Refuses what has no cohort.
 fn check(attempt: &Attempt, spec: &LockSpec) -> Result<()> {
-    let capabilities = attempt.desk.store().capabilities();
+    let capabilities = attempt.store.capabilities();
     let reason = if spec.mode != LockMode::Exclusive {
         "is for exclusive locks"
     } else if spec.options.owner.is_some() {
@@ -236,16 +227,16 @@ impl Cohorts {
 
     /// Hands the tenure, whose last lease was left, to the next of its cohort. False where that is over, or
     /// where nobody waits who can go on with it: then it is to be given back, and [`next`](Self::next) told.
-    pub(crate) fn pass(
+    fn pass(
         &self,
-        id: u64,
+        cohort_ref: Arc<CohortRef>,
         held: &Arc<LeaseState>,
         live: &Arc<ClientContext>,
         now: BootTime,
     ) -> bool {
         let (next, fencing_token) = {
             let mut state = self.state();
-            let Some(cohort) = state.cohorts.get_mut(&id) else { return false };
+            let Some(cohort) = state.cohorts.get_mut(&cohort_ref.id) else { return false };
             let Cohort { lease: current, queue, holders, .. } = cohort;
             let Some(lease) = current.as_mut().filter(|lease| lease.id == held.id()) else {
                 return false;
@@ -262,36 +253,21 @@ impl Cohorts {
             let Some((_, next)) = next else {
                 *holders = lease.holders;
                 *current = None;
-                state.tidy(&held.hold().name);
+                state.tidy(&held.lease_ref().name);
                 return false;
             };
             lease.holders += 1;
             (next, lease.fencing_token())
         };
-        let lease =
-            Lease::in_turn(Arc::clone(held), Arc::clone(live), After::Cohort(id), fencing_token);
+        let lease = Lease::with_successors(Arc::clone(held), live, fencing_token, Some(cohort_ref));
         // One that is gone drops the lease, and so passes it on.
         let _ = next.to.send(Wakeup::Passed(lease));
         true
     }
 
     /// Has the first in the queue ask the store, unless the lock is held here or another asks for it.
-    pub(crate) fn next(self: &Arc<Self>, name: &Name) {
+    fn next(self: &Arc<Self>, name: &Name) {
         self.settle(name, |_| ());
-    }
-
-    /// Refuses all who wait. Those who ask the store or hold the lock are told elsewhere.
-    pub(super) fn close(&self) {
-        let mut waiting = VecDeque::new();
-        {
-            let mut state = self.state();
-            for cohort in state.cohorts.values_mut() {
-                waiting.append(&mut cohort.queue);
-            }
-        }
-        for (_, Waiting { to, .. }) in waiting {
-            let _ = to.send(Wakeup::Refused);
-        }
     }
 
     /// Changes the cohort of `name`, and sees to it that somebody asks for those who wait.
@@ -319,6 +295,28 @@ impl Cohorts {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Connects a lease to its cohort.
+struct CohortRef {
+    cohorts: Arc<Cohorts>,
+    id: u64,
+    name: Name,
+}
+
+impl Successors for CohortRef {
+    fn hand_off(
+        self: Arc<Self>,
+        state: &Arc<LeaseState>,
+        context: &Arc<ClientContext>,
+        now: BootTime,
+    ) -> bool {
+        self.cohorts.pass(Arc::clone(&self), state, context, now)
+    }
+
+    fn on_release(&self) {
+        self.cohorts.next(&self.name);
     }
 }
 
@@ -395,7 +393,7 @@ impl Cohort {
 
 impl LeaderGuard {
     /// The lease of the first holder of what the store granted.
-    fn granted(mut self, held: Arc<LeaseState>, live: Arc<ClientContext>) -> Lease {
+    fn granted(mut self, held: Arc<LeaseState>, live: &Arc<ClientContext>) -> Lease {
         let (id, last, token_count) = (held.id(), held.fencing_token(), self.token_count);
         let until = live.runtime.env.now() + SPAN.min(held.ttl() / 2);
         let lease = TokenBlock { id, last, token_count, holders: 1, until };
@@ -417,7 +415,9 @@ impl LeaderGuard {
                 });
             }
         });
-        Lease::in_turn(held, live, After::Cohort(cohort), fencing_token)
+        let cohorts = Arc::clone(&self.cohorts);
+        let cohort = Arc::new(CohortRef { cohorts, id: cohort, name: self.name.clone() });
+        Lease::with_successors(held, live, fencing_token, Some(cohort))
     }
 }
 
@@ -465,7 +465,7 @@ mod tests {
     fn a_name_that_nobody_uses_is_forgotten() {
         let client = Client::connect("memory://").unwrap();
         let live = client.attempt().unwrap();
-        let (cohorts, env) = (&live.desk.cohorts, &live.runtime.env);
+        let (cohorts, env) = (&live.acquirer.cohorts, &live.runtime.env);
         let names = || cohorts.state().cohorts.len();
         block_on(async {
             for index in 0..1000_u32 {

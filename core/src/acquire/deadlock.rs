@@ -21,9 +21,11 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::desk::Desk;
+use futures_util::future::try_join_all;
+
+use super::Acquirer;
 use crate::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
-use crate::runtime::{all, timeout_at};
+use crate::runtime::timeout_at;
 use crate::store::{HolderInfo, InspectQuery, LockMode, MAX_LISTED, WaitEdge, WaitForGraph};
 use crate::sys::AttemptId;
 use crate::{ClientInfo, Owner, Result};
@@ -81,7 +83,7 @@ impl DeadlockCounters {
         }
     }
 
-    pub(super) fn sum(&self) -> DeadlockStats {
+    pub(super) fn snapshot(&self) -> DeadlockStats {
         let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
         DeadlockStats {
             checks: of(&self.checks),
@@ -96,23 +98,25 @@ impl DeadlockCounters {
 }
 
 /// Completes with the cycle that this wait closes, if it is to end for it; else never.
-pub(super) async fn detect(desk: &Desk, owner: Owner, attempt: AttemptId) -> Vec<String> {
-    let Some(graph) = desk.store().wait_graph() else { return std::future::pending().await };
-    let env = desk.env();
+pub(super) async fn detect(acquirer: &Acquirer, owner: Owner, attempt: AttemptId) -> Vec<String> {
+    let Some(graph) = acquirer.context.store.wait_graph() else {
+        return std::future::pending().await;
+    };
+    let env = &acquirer.context.runtime.env;
     let mut pause = FIRST_LOOK;
     loop {
         env.sleep_until(env.now() + pause).await;
         pause = env.jitter(HEARTBEAT_INTERVAL);
-        let look = look(graph, owner, attempt, desk);
+        let look = look(graph, owner, attempt, acquirer);
         match timeout_at(env, env.now() + REQUEST_TIMEOUT, look).await {
             Some(Ok(Some(cycle))) => {
-                severity(desk, &cycle).await;
+                severity(acquirer, &cycle).await;
                 let now = env.timestamp().wall_us;
                 return cycle.iter().map(|link| link.told(now)).collect();
             }
             Some(Err(error)) => tracing::debug!(%error, "the search for a deadlock failed"),
             Some(Ok(None)) => {}
-            None => desk.searches.truncated_checks(),
+            None => acquirer.deadlocks.truncated_checks(),
         }
     }
 }
@@ -178,20 +182,24 @@ async fn look(
     graph: &dyn WaitForGraph,
     owner: Owner,
     attempt: AttemptId,
-    desk: &Desk,
+    acquirer: &Acquirer,
 ) -> Result<Option<Vec<Edge>>> {
-    let searches = &desk.searches;
+    let searches = &acquirer.deadlocks;
     searches.checks.fetch_add(1, Ordering::Relaxed);
     let Some(cycle) = find(graph, owner, attempt, searches).await? else { return Ok(None) };
     // All at once, now that the first reading is over: each link stood before this and stands after.
-    let again = all(cycle.iter().map(|link| again(graph, link))).await?;
-    if again.len() < cycle.len() {
+    let again = try_join_all(cycle.iter().map(|link| again(graph, link))).await?;
+    if again.contains(&false) {
         return Ok(None);
     }
     // A reader's number is the fence of the writer before it, which may have been this owner.
     let over = |link: &Edge| {
         link.holder.mode == LockMode::Exclusive
-            && desk.reentrancy.is_over(&link.want.name, owner, link.holder.fencing_token)
+            && acquirer.context.reentrancy.is_over(
+                &link.want.name,
+                owner,
+                link.holder.fencing_token,
+            )
     };
     if cycle.last().is_some_and(over) {
         return Ok(None);
@@ -207,30 +215,30 @@ async fn look(
 }
 
 /// The link, if it is still found.
-async fn again(graph: &dyn WaitForGraph, link: &Edge) -> Result<Vec<Edge>> {
+async fn again(graph: &dyn WaitForGraph, link: &Edge) -> Result<bool> {
     let wants = graph.edges(link.owner).await?;
     let mut links = wants.iter().flat_map(|want| Edge::of(link.owner, want));
-    Ok(links.find(|it| it.is(link)).into_iter().collect())
+    Ok(links.any(|it| it.is(link)))
 }
 
 /// Counts and logs how many stand still because of `cycle`. The victim must not wait for that: what the
 /// store doesn't say in time is taken for the cycle's own waits.
-async fn severity(desk: &Desk, cycle: &[Edge]) {
-    let env = desk.env();
-    let waits = timeout_at(env, env.now() + FIRST_LOOK, wait_graph(desk, cycle)).await;
+async fn severity(acquirer: &Acquirer, cycle: &[Edge]) {
+    let env = &acquirer.context.runtime.env;
+    let waits = timeout_at(env, env.now() + FIRST_LOOK, wait_graph(acquirer, cycle)).await;
     let waits = waits.and_then(Result::ok).unwrap_or_default().max(cycle.len() as u64);
-    desk.searches.max_blocked_waiters.fetch_max(waits, Ordering::Relaxed);
+    acquirer.deadlocks.max_blocked_waiters.fetch_max(waits, Ordering::Relaxed);
     let name = &cycle[0].want.name;
     tracing::warn!(%name, owners = cycle.len(), waits, "a deadlock: this wait is ended");
 }
 
 /// How many wait for any of the locks that `cycle` waits for.
-async fn wait_graph(desk: &Desk, cycle: &[Edge]) -> Result<u64> {
+async fn wait_graph(acquirer: &Acquirer, cycle: &[Edge]) -> Result<u64> {
     let names: BTreeSet<_> = cycle.iter().map(|link| &link.want.name).collect();
     let names: Vec<InspectQuery> =
         names.into_iter().map(|name| InspectQuery::Name(name.clone())).collect();
-    let views = all(names.iter().map(|name| desk.store().inspect(name))).await?;
-    Ok(views.iter().map(|view| view.waiter_count).sum())
+    let views = try_join_all(names.iter().map(|name| acquirer.context.store.inspect(name))).await?;
+    Ok(views.iter().flatten().map(|view| view.waiter_count).sum())
 }
 
 /// A chain of waits from this one back to its owner: the shortest.
@@ -258,7 +266,12 @@ async fn find(
         while !open.is_empty() {
             // Together: on a far store the owners of a crowd, one after another, would take longer than a look may.
             let some = open.drain(..open.len().min(MAX_LISTED));
-            longer.extend(all(some.map(|(next, chain)| on_from(graph, next, chain))).await?);
+            longer.extend(
+                try_join_all(some.map(|(next, chain)| on_from(graph, next, chain)))
+                    .await?
+                    .into_iter()
+                    .flatten(),
+            );
         }
         if longer.is_empty() {
             return Ok(None);

@@ -1,446 +1,412 @@
-//! Several locks, all or none.
+//! Acquires several locks, all or none.
 //!
-//! Two traps. Who holds one lock while it waits for another can wait in a circle: so locks are waited
-//! for in the order of their names, which is the same for everybody. And who asks for a thousand locks
-//! one by one makes a thousand round trips: so all that are free are taken in one step of the store, and
-//! only those that are not are waited for, each in its queue.
+//! Locks are waited for in name order, so two callers cannot wait for each other. Free locks are
+//! acquired in one atomic operation, so that a thousand locks do not cost a thousand round trips.
 
+use std::slice::from_ref;
 use std::sync::Arc;
-use std::time::Duration;
 
-use super::apart;
-use super::attempt::{
-    Attempt, AttemptGuard, LockSpec, ask_with, is_definite_failure, too_late, unanswered,
-};
+use futures_util::future::join_all;
+
+use super::attempt::{Attempt, LockSpec, expired_grant_error};
 use super::cohort::unsupported;
-use super::desk::{Outcome, settle, shut_down};
-use super::outage::{Retry, response_timeout};
 use crate::lease::release_together;
-use crate::options::{Order, REQUEST_TIMEOUT, TOMBSTONE_TTL, WaitTimeout};
-use crate::runtime::{MAX_FLUSH_WAIT, all, timeout_at};
-use crate::store::{AcquireRequest, AcquireResponse, BatchMode, Cancel, LeaseRef};
+use crate::options::{Order, REQUEST_TIMEOUT, WaitTimeout};
+use crate::runtime::timeout_at;
+use crate::store::{AcquireRequest, BatchMode, Grant, Retry, TryAcquire};
 use crate::sys::BootTime;
-use crate::watchdog::LeaseParams;
-use crate::{ClientInfo, Error, ErrorKind, Lease, LockOptions, LostReason, Result};
+use crate::watchdog::{AttemptGuard, MAX_FLUSH_WAIT};
+use crate::{Error, ErrorKind, Lease, LostReason, Result};
 
-/// What an ask for several came to.
-enum Tried {
+/// The result of an atomic batch.
+enum BatchOutcome {
     Granted(Vec<Lease>),
-    /// All that come before this one are free.
-    Taken(usize),
-    /// One was had and has ended before the answer came: the ask went twice, by a proxy.
-    Ended,
+    /// The lock at this index is busy, and all before it are free.
+    Busy(usize),
+    /// A lease ended before the response arrived, so the batch needs new attempt ids.
+    Expired,
+}
+
+/// A batch and the store's response to it.
+struct BatchResponse {
+    requests: Vec<AcquireRequest>,
+    results: Vec<TryAcquire>,
+    guard: AttemptGuard,
+    /// Whether an earlier copy of the batch got no response and may still arrive.
+    in_doubt: bool,
+}
+
+/// How long a multi-lock may wait in total.
+#[derive(Clone, Copy)]
+struct Budget {
+    wait: WaitTimeout,
+    deadline: BootTime,
+}
+
+impl Budget {
+    fn waits(self) -> bool {
+        self.wait != WaitTimeout::NoWait
+    }
 }
 
 impl Attempt {
-    /// Takes all of `specs`, whose names differ and whose places are in `order` by their names, or
-    /// none; their own waits don't count. None where one is taken and nothing is waited for. The leases
-    /// come in the order of the requests.
+    /// Acquires all of `specs` or none, ignoring their own waits. `order` lists their indices in name
+    /// order. Returns the leases in the order of `specs`, or `None` if a lock is busy and `wait` is
+    /// [`NoWait`](WaitTimeout::NoWait).
     pub(crate) async fn acquire_all(
         &self,
         specs: Vec<LockSpec>,
         order: &[usize],
         wait: WaitTimeout,
     ) -> Result<Option<Vec<Lease>>> {
-        in_order(&specs)?;
-        let mut listed: Vec<_> = specs.into_iter().map(Some).collect();
-        let sorted: Vec<_> = order.iter().filter_map(|place| listed[*place].take()).collect();
-        let env = &self.runtime.env;
-        let give_up = wait.until(env);
-        let mut held = Vec::with_capacity(sorted.len());
+        reject_cohorts(&specs)?;
+        let sorted: Vec<_> = order.iter().map(|index| specs[*index].clone()).collect();
+        let budget = Budget { wait, deadline: wait.until(&self.runtime.env) };
         loop {
-            let done = self.take_in_order(&sorted, wait, give_up, &mut held).await;
+            let mut held = Vec::with_capacity(sorted.len());
+            let complete = self
+                .until_shutdown(Box::pin(self.acquire_in_order(&sorted, budget, &mut held)))
+                .await;
             let lost = held.iter().find(|lease| !lease.is_held()).map(|lease| lease.name().clone());
-            if let (Ok(true), None) = (&done, &lost) {
-                break;
+            if let (Ok(true), None) = (&complete, &lost) {
+                let mut indexed: Vec<_> = order.iter().zip(held).collect();
+                indexed.sort_unstable_by_key(|(index, _)| **index);
+                return Ok(Some(indexed.into_iter().map(|(_, lease)| lease).collect()));
             }
+            // Waiting for a lost lock while holding later ones could deadlock, so start over.
             release_together(&held).await;
-            held.clear();
-            match (done?, lost) {
-                // Its term ran out, or the store was out of reach, while another was waited for. All of
-                // them anew: it comes before those that are had, and must not be waited for after them.
-                (true, Some(name)) if wait == WaitTimeout::NoWait => return Err(too_late(&name)),
-                (true, Some(name)) if env.now() >= give_up => {
-                    return Err(self.desk.wait_expired(&name));
-                }
-                (true, _) => {}
+            match (complete?, lost) {
                 (false, _) => return Ok(None),
+                (true, Some(name)) if !budget.waits() => return Err(expired_grant_error(&name)),
+                (true, Some(name)) if self.is_past(budget) => return Err(self.wait_expired(&name)),
+                (true, _) => {}
             }
         }
-        let mut leases: Vec<_> = held.iter().map(|_| None).collect();
-        for (place, lease) in order.iter().zip(held) {
-            leases[*place] = Some(lease);
-        }
-        Ok(Some(leases.into_iter().flatten().collect()))
     }
 
-    /// What each of `specs` comes to, in one request of the store; nothing is waited for.
+    /// Tries each lock independently, without waiting.
     pub(crate) async fn try_acquire_each(
         &self,
         specs: &[LockSpec],
     ) -> Result<Vec<Result<Option<Lease>>>> {
-        in_order(specs)?;
+        reject_cohorts(specs)?;
         let env = &self.runtime.env;
-        let mut give_up = env.now() + REQUEST_TIMEOUT;
-        // An owner's own lock is no obstacle, which only the way of a single one knows.
-        let owned = |spec: &&LockSpec| spec.options.owner.is_some();
-        let others: Vec<LockSpec> = specs.iter().filter(|it| !owned(it)).cloned().collect();
-        let mut others = self.try_others(&others, give_up).await?.into_iter();
-        let mut each = Vec::with_capacity(specs.len());
+        let mut budget =
+            Budget { wait: WaitTimeout::NoWait, deadline: env.now() + REQUEST_TIMEOUT };
+        // Locks with an owner may be reentrant, which only the single-lock path handles.
+        let unowned: Vec<_> =
+            specs.iter().filter(|it| it.options.owner.is_none()).cloned().collect();
+        let mut unowned = self.try_unowned(&unowned, budget).await?.into_iter();
+        let mut results = Vec::with_capacity(specs.len());
         for spec in specs {
-            if owned(&spec) {
-                let mut spec = spec.clone();
-                Arc::make_mut(&mut spec.options).wait = WaitTimeout::NoWait;
-                // One silence is that of all; but many answers may take their time.
-                let done = timeout_at(env, give_up, self.acquire(&spec)).await;
-                if let Some(Ok(_)) = done {
-                    give_up = env.now() + REQUEST_TIMEOUT;
-                }
-                each.push(done.unwrap_or_else(|| Err(unanswered(&spec.name))));
-            } else {
-                each.extend(others.next());
+            if spec.options.owner.is_none() {
+                results.extend(unowned.next());
+                continue;
             }
+            let spec = with_wait(spec, WaitTimeout::NoWait);
+            let result = timeout_at(env, budget.deadline, self.acquire(&spec)).await;
+            if let Some(Ok(_)) = result {
+                // The timeout applies to a silent store, not to a long list.
+                budget.deadline = env.now() + REQUEST_TIMEOUT;
+            }
+            results.push(result.unwrap_or_else(|| Err(Error::no_response())));
         }
-        Ok(each)
+        Ok(results)
     }
 
-    async fn try_others(
+    async fn try_unowned(
         &self,
         specs: &[LockSpec],
-        give_up: BootTime,
+        budget: Budget,
     ) -> Result<Vec<Result<Option<Lease>>>> {
         if specs.is_empty() {
             return Ok(Vec::new());
         }
-        let mut each = self.ask_each(specs, give_up).await?;
-        for (spec, done) in specs.iter().zip(&mut each) {
-            // It was had and has ended before the answer came, as `Tried::Ended`.
-            while matches!(done, Err(error) if error.kind() == ErrorKind::Cancelled) {
-                let again = self.ask_each(std::slice::from_ref(spec), give_up).await;
-                *done = again.and_then(|mut one| one.remove(0));
+        let mut results = self.try_independent(specs, budget).await?;
+        for (spec, result) in specs.iter().zip(&mut results) {
+            while matches!(result, Err(error) if error.kind() == ErrorKind::Cancelled) {
+                let retried = self.try_independent(from_ref(spec), budget).await;
+                *result = retried.and_then(|mut results| results.remove(0));
             }
         }
-        Ok(each)
+        Ok(results)
     }
 
-    async fn ask_each(
+    async fn try_independent(
         &self,
         specs: &[LockSpec],
-        give_up: BootTime,
+        budget: Budget,
     ) -> Result<Vec<Result<Option<Lease>>>> {
-        let Asked { requests, mut guard, responses, sent, in_doubt } =
-            self.ask_many(specs, BatchMode::Independent, false, give_up).await?;
-        let now = self.runtime.env.now();
-        let each = requests.iter().zip(responses).zip(specs);
-        let each: Vec<Result<Option<Lease>>> = each
-            .map(|((request, response), spec)| match response? {
-                granted @ AcquireResponse::Granted { .. } => {
-                    self.hold(spec, request, granted, (sent, now), in_doubt).map(Some)
-                }
-                AcquireResponse::Busy { .. } => Ok(None),
-                other => Err(refusal(request, sent, other)),
-            })
-            .collect();
-        let leases = each.iter().flatten().flatten();
-        self.hand_over(&mut guard, leases, |place| match &each[place] {
+        let BatchResponse { requests, results, guard, in_doubt } =
+            self.send_batch(specs, BatchMode::Independent, budget).await?;
+        let results = specs.iter().zip(&requests).zip(results);
+        let results = results.map(|((spec, request), result)| match result {
+            TryAcquire::Granted(grant) => self.lease(spec, request, grant, in_doubt).map(Some),
+            TryAcquire::Busy(_) => Ok(None),
+            TryAcquire::Rejected(error) => Err(error),
+        });
+        let results: Vec<_> = results.collect();
+        self.disarm(&guard, results.iter().flatten().flatten(), |index| match &results[index] {
             Ok(lease) => lease.is_some() || !in_doubt,
-            // Of a tenure that was had and has ended, an ask may still be on its way.
             Err(error) => {
-                is_definite_failure(error.kind())
-                    && error.kind() != ErrorKind::Cancelled
-                    && !in_doubt
+                error.kind().is_rejection() && error.kind() != ErrorKind::Cancelled && !in_doubt
             }
         })?;
-        Ok(each)
+        Ok(results)
     }
 
-    /// The watchdog has the leases, and the store knows nothing of the rest of those whose places are
-    /// `these`. An error where the client's end took them.
-    fn hand_over<'l>(
-        &self,
-        guard: &mut AttemptGuard<Vec<LeaseRef>>,
-        leases: impl Iterator<Item = &'l Lease>,
-        these: impl Fn(usize) -> bool,
-    ) -> Result<()> {
-        // Not before: the end of the client must find each in one of the two places.
-        if guard.disarm_those(these) {
-            return Ok(());
-        }
-        let mut ended = Ok(());
-        for lease in leases {
-            self.runtime.watchdog.lose(lease.held(), LostReason::Shutdown);
-            ended = Err(shut_down(lease.name()));
-        }
-        ended
-    }
-
-    /// Puts the leases of `specs` into `held`, in order, until one is lost and can't be had again. False
-    /// where one is taken and nothing is waited for.
-    async fn take_in_order(
+    /// Appends the leases of `specs` to `held`. It stops early if one is lost and cannot be acquired
+    /// again. Returns false if a lock is busy and the call does not wait.
+    async fn acquire_in_order(
         &self,
         specs: &[LockSpec],
-        wait: WaitTimeout,
-        give_up: BootTime,
+        budget: Budget,
         held: &mut Vec<Lease>,
     ) -> Result<bool> {
         let env = &self.runtime.env;
-        // An owner's own lock is no obstacle, which only the way of a single one knows.
-        let atomic = self.desk.store().capabilities().atomic_multi
+        let atomic = specs.len() <= self.store.capabilities().max_atomic_batch
             && specs.iter().all(|spec| spec.options.owner.is_none());
         let mut waited = false;
-        while self.regain(&specs[..held.len()], atomic, (wait, give_up), held).await? {
-            let rest = &specs[held.len()..];
-            let mut free = if atomic { rest.len() } else { 0 };
-            while free > 0 {
-                match self.take_at_once(&rest[..free], wait, give_up).await? {
-                    Tried::Granted(leases) => {
-                        held.extend(leases);
-                        break;
-                    }
-                    Tried::Taken(_) if wait == WaitTimeout::NoWait => return Ok(false),
-                    // What is before it may have been taken meanwhile, by one that has not all.
-                    Tried::Taken(first) => free = first,
-                    Tried::Ended if env.now() >= give_up => {
-                        return Err(self.desk.wait_expired(&rest[0].name));
-                    }
-                    // With new tokens, as an attempt for one that slept through its claim.
-                    Tried::Ended => {}
-                }
+        while self.reacquire_lost(specs, atomic, budget, held).await? {
+            if atomic && !self.acquire_free_prefix(&specs[held.len()..], budget, held).await? {
+                return Ok(false);
             }
-            let Some(mut next) = specs.get(held.len()).cloned() else {
+            let Some(next) = specs.get(held.len()) else {
                 if waited {
-                    timeout_at(env, give_up, self.freshen(held)).await;
+                    timeout_at(env, budget.deadline, self.restart_ttls(held)).await;
                 }
                 break;
             };
-            let rest = match wait {
-                WaitTimeout::After(_) => WaitTimeout::After(give_up.since(env.now())),
+            let wait = match budget.wait {
+                WaitTimeout::After(_) if self.is_past(budget) => {
+                    return Err(self.wait_expired(&next.name));
+                }
+                WaitTimeout::After(_) => WaitTimeout::After(budget.deadline.since(env.now())),
                 other => other,
             };
-            Arc::make_mut(&mut next.options).wait = rest;
-            if rest == WaitTimeout::After(Duration::ZERO) {
-                return Err(self.desk.wait_expired(&next.name));
-            }
-            match self.acquire(&next).await? {
+            match self.acquire(&with_wait(next, wait)).await? {
                 Some(lease) => held.push(lease),
                 None => return Ok(false),
             }
-            waited = wait != WaitTimeout::NoWait;
+            waited = budget.waits();
         }
         Ok(true)
     }
 
-    /// Takes those of `held` again that were lost while others were waited for; whether all are held then. They
-    /// are not waited for, which could close a circle. Without this a list of which one has a fixed term that is
-    /// shorter than another's queue would never be had.
-    async fn regain(
+    /// Acquires the locks up to the first busy one. Returns false if there is one and the call does
+    /// not wait.
+    async fn acquire_free_prefix(
+        &self,
+        mut specs: &[LockSpec],
+        budget: Budget,
+        held: &mut Vec<Lease>,
+    ) -> Result<bool> {
+        while let Some(first) = specs.first() {
+            match self.try_atomic(specs, budget).await? {
+                BatchOutcome::Granted(leases) => {
+                    held.extend(leases);
+                    break;
+                }
+                BatchOutcome::Busy(_) if !budget.waits() => return Ok(false),
+                BatchOutcome::Busy(index) => specs = &specs[..index],
+                BatchOutcome::Expired if self.is_past(budget) => {
+                    return Err(self.wait_expired(&first.name));
+                }
+                BatchOutcome::Expired => {}
+            }
+        }
+        Ok(true)
+    }
+
+    /// Tries to replace the leases that were lost while later locks were waited for, and returns
+    /// whether all are held. Otherwise a short non-renewing lease could starve the whole list.
+    async fn reacquire_lost(
         &self,
         specs: &[LockSpec],
         atomic: bool,
-        (wait, give_up): (WaitTimeout, BootTime),
+        budget: Budget,
         held: &mut [Lease],
     ) -> Result<bool> {
-        let lost: Vec<_> = (0..held.len()).filter(|place| !held[*place].is_held()).collect();
-        if lost.is_empty() || wait == WaitTimeout::NoWait {
+        let lost: Vec<_> = (0..held.len()).filter(|index| !held[*index].is_held()).collect();
+        if lost.is_empty() || !budget.waits() {
             return Ok(lost.is_empty());
         }
-        // The store keeps them for a while after their holder was told of the end.
-        let (env, store) = (&self.runtime.env, self.desk.store());
-        let old: Vec<_> = lost.iter().map(|place| held[*place].held().hold().clone()).collect();
-        let in_doubt = lost.iter().any(|place| held[*place].held().is_in_doubt());
-        let cancel = if in_doubt { Cancel::Tombstone(TOMBSTONE_TTL) } else { Cancel::No };
-        let ended = store.release(&old, cancel);
-        timeout_at(env, give_up.min(env.now() + REQUEST_TIMEOUT), ended).await;
-        let again: Vec<_> = lost.iter().map(|place| specs[*place].clone()).collect();
-        let found = if atomic {
-            match self.take_at_once(&again, wait, give_up).await {
-                Ok(Tried::Granted(leases)) => leases,
-                Err(error) if !error.kind().is_retryable() => return Err(error),
-                Ok(_) | Err(_) => return Ok(false),
-            }
-        } else {
-            let mut found = Vec::with_capacity(again.len());
-            for mut spec in again {
-                Arc::make_mut(&mut spec.options).wait = WaitTimeout::NoWait;
-                match timeout_at(env, give_up, self.acquire(&spec)).await {
-                    Some(Ok(Some(lease))) => found.push(lease),
-                    Some(Err(error)) if !error.kind().is_retryable() => return Err(error),
-                    _ => return Ok(false),
-                }
-            }
-            found
+        // The store keeps them for the lock-delay unless they are released.
+        let env = &self.runtime.env;
+        let old: Vec<_> =
+            lost.iter().map(|index| held[*index].state().lease_ref().clone()).collect();
+        let in_doubt = lost.iter().any(|index| held[*index].state().is_in_doubt());
+        let limit = budget.deadline.min(env.now() + REQUEST_TIMEOUT);
+        timeout_at(env, limit, self.store.release(&old, in_doubt)).await;
+
+        let specs: Vec<_> =
+            lost.iter().map(|i| with_wait(&specs[*i], WaitTimeout::NoWait)).collect();
+        let leases = match self.try_all(&specs, atomic, budget).await {
+            Ok(Some(leases)) => leases,
+            Err(error) if !error.kind().is_retryable() => return Err(error),
+            _ => return Ok(false),
         };
-        for (place, lease) in lost.into_iter().zip(found) {
-            held[place] = lease;
-        }
+        lost.into_iter().zip(leases).for_each(|(index, lease)| held[index] = lease);
         Ok(true)
     }
 
-    /// Nothing was done yet under those that were had first: their terms begin now, and not when the last one
-    /// began to be waited for. An owner may have had them before, and goes on with what it has.
-    async fn freshen(&self, held: &[Lease]) {
-        let fresh = held.iter().filter(|lease| lease.owner().is_none());
-        let each = fresh.map(async |lease| {
-            lease.touch();
-            if !lease.held().renews() {
-                // Where it can't be, what is left of it is its term.
-                let _ = self.runtime.watchdog.renew_now(lease.held()).await;
-            }
-            Ok(Vec::<()>::new())
-        });
-        let _ = all(each).await;
-    }
-
-    async fn take_at_once(
+    async fn try_all(
         &self,
         specs: &[LockSpec],
-        wait: WaitTimeout,
-        give_up: BootTime,
-    ) -> Result<Tried> {
-        let waits = wait != WaitTimeout::NoWait;
-        let Asked { requests, mut guard, responses, sent, in_doubt } =
-            self.ask_many(specs, BatchMode::Atomic, waits, give_up).await?;
-        let responses = responses.into_iter().collect::<Result<Vec<AcquireResponse>>>()?;
-        if responses.iter().all(|response| matches!(response, AcquireResponse::Granted { .. })) {
-            let now = self.runtime.env.now();
-            let each = requests.iter().zip(responses).zip(specs);
-            let leases = each.map(|((request, response), spec)| {
-                self.hold(spec, request, response, (sent, now), in_doubt)
-            });
-            let leases: Vec<Lease> = match leases.collect::<Result<_>>() {
-                // The answer came after the lease: the process stood still.
-                Err(error) if waits && error.kind().is_retryable() => return Ok(Tried::Ended),
+        atomic: bool,
+        budget: Budget,
+    ) -> Result<Option<Vec<Lease>>> {
+        if atomic {
+            return match self.try_atomic(specs, budget).await? {
+                BatchOutcome::Granted(leases) => Ok(Some(leases)),
+                _ => Ok(None),
+            };
+        }
+        let mut leases = Vec::with_capacity(specs.len());
+        for spec in specs {
+            let result = timeout_at(&self.runtime.env, budget.deadline, self.acquire(spec)).await;
+            let Some(lease) = result.transpose()?.flatten() else { return Ok(None) };
+            leases.push(lease);
+        }
+        Ok(Some(leases))
+    }
+
+    /// Restarts the ttl and `max_hold` of leases that were idle during the wait. An owner may have
+    /// held its leases before, so they keep their times.
+    async fn restart_ttls(&self, held: &[Lease]) {
+        let unowned = held.iter().filter(|lease| lease.owner().is_none());
+        join_all(unowned.map(async |lease| {
+            lease.touch();
+            if !lease.state().renews() {
+                // After a failure the lease keeps its remaining time.
+                let _ = self.runtime.watchdog.renew_now(lease.state()).await;
+            }
+        }))
+        .await;
+    }
+
+    async fn try_atomic(&self, specs: &[LockSpec], budget: Budget) -> Result<BatchOutcome> {
+        let BatchResponse { requests, results, guard, in_doubt } =
+            self.send_batch(specs, BatchMode::Atomic, budget).await?;
+        let grants = results.iter().map(|result| match result {
+            TryAcquire::Granted(grant) => Some(*grant),
+            _ => None,
+        });
+        if let Some(grants) = grants.collect::<Option<Vec<_>>>() {
+            let leases = specs.iter().zip(&requests).zip(grants);
+            let leases =
+                leases.map(|((spec, request), grant)| self.lease(spec, request, grant, in_doubt));
+            let leases: Vec<Lease> = match leases.collect() {
+                Err(_) if budget.waits() => return Ok(BatchOutcome::Expired),
                 leases => leases?,
             };
-            self.hand_over(&mut guard, leases.iter(), |_| true)?;
-            return Ok(Tried::Granted(leases));
+            self.disarm(&guard, leases.iter(), |_| true)?;
+            return Ok(BatchOutcome::Granted(leases));
         }
-        if responses.contains(&AcquireResponse::Cancelled) {
-            // The others may be had: their guard ends them.
-            return Ok(Tried::Ended);
+        let errors = results.iter().filter_map(|result| match result {
+            TryAcquire::Rejected(error) => Some(error),
+            _ => None,
+        });
+        if errors.clone().any(|error| error.kind() == ErrorKind::Cancelled) {
+            // An earlier copy of the batch was granted, so the guard must release the others.
+            return Ok(BatchOutcome::Expired);
         }
         if !in_doubt {
             guard.disarm();
         }
-        let mut first = None;
-        for (index, (request, response)) in requests.iter().zip(responses).enumerate() {
-            match response {
-                AcquireResponse::Busy { holder: None } => {}
-                AcquireResponse::Busy { .. } => first = first.or(Some(index)),
-                other => return Err(refusal(request, sent, other)),
-            }
+        if let Some(error) = errors.into_iter().next() {
+            return Err(error.clone());
         }
-        Ok(Tried::Taken(first.unwrap_or(0)))
+        let busy = results.iter().position(|result| matches!(result, TryAcquire::Busy(Some(_))));
+        Ok(BatchOutcome::Busy(busy.unwrap_or(0)))
     }
 
-    /// Sends `specs` as one batch. If the call `waits`, an outage is retried until `give_up`.
-    async fn ask_many(
+    /// Sends one batch. If the call waits, an outage is retried until its deadline.
+    async fn send_batch(
         &self,
         specs: &[LockSpec],
-        how: BatchMode,
-        waits: bool,
-        give_up: BootTime,
-    ) -> Result<Asked> {
-        let env = &self.runtime.env;
-        let cleanup_deadline = give_up.min(env.now() + MAX_FLUSH_WAIT);
+        mode: BatchMode,
+        budget: Budget,
+    ) -> Result<BatchResponse> {
+        let (env, availability) = (&self.runtime.env, self.store.availability());
+        let cleanup_deadline = budget.deadline.min(env.now() + MAX_FLUSH_WAIT);
         for spec in specs {
-            self.desk.await_cleanup(&spec.name, cleanup_deadline).await;
+            self.await_cleanup(&spec.name, cleanup_deadline).await;
         }
-        let mut requests = Vec::with_capacity(specs.len());
-        let mut before: Option<(&LockSpec, Arc<ClientInfo>)> = None;
-        for (spec, attempt_id) in specs.iter().zip(env.attempt_ids(specs.len())) {
-            // Most are shown alike: a thousand need not be described a thousand times.
-            let client_info = match &before {
-                Some((like, client_info)) if like.is_shown_as(spec) => Arc::clone(client_info),
-                _ => Arc::new(self.who.client_info(env.timestamp(), &spec.options)),
-            };
-            before = Some((spec, Arc::clone(&client_info)));
-            let request = AcquireRequest { wait: None, ..ask_with(attempt_id, spec, client_info) };
-            requests.push(request);
-        }
-        let mut guard =
-            AttemptGuard::of(self, requests.iter().map(LeaseRef::of).collect::<Vec<_>>())?;
-        let store = self.desk.store();
-        let request = async || match how {
-            BatchMode::Independent => apart::acquire(store, &requests).await,
-            how => Ok(store.acquire(&requests, how).await?.into_iter().map(Ok).collect()),
-        };
-        let (name, deadline) = (&specs[0].name, waits.then_some(give_up));
-        let (mut retry, mut in_doubt) = (Retry::new(env, deadline), false);
+        let request = |spec| AcquireRequest { wait: None, ..self.new_request(spec, 1) };
+        let requests: Vec<_> = specs.iter().map(request).collect();
+        let guard = self.track(&requests)?;
+        let (name, retry_until) = (&specs[0].name, budget.waits().then_some(budget.deadline));
+        let (mut retry, mut in_doubt) = (Retry::new(env, retry_until), false);
         loop {
-            let sent = env.now();
-            let limit = give_up.min(sent + response_timeout(&self.desk, deadline));
-            let error = match timeout_at(env, limit, self.desk.availability.observe(request()))
-                .await
+            let timeout =
+                retry_until.map_or(REQUEST_TIMEOUT, |it| availability.response_timeout(it));
+            let send = availability.observe(self.store.try_acquire(&requests, mode));
+            let error = match timeout_at(env, budget.deadline.min(env.now() + timeout), send).await
             {
-                Some(Ok(responses)) if responses.len() == requests.len() => {
-                    return Ok(Asked { requests, guard, responses, sent, in_doubt });
+                Some(Ok(results)) => {
+                    return Ok(BatchResponse { requests, results, guard, in_doubt });
                 }
-                Some(Ok(_)) => Error::new(ErrorKind::Internal, "the store left answers out"),
                 Some(Err(error)) => error,
-                None if waits && env.now() >= give_up => return Err(self.desk.wait_expired(name)),
-                None => unanswered(name),
+                None if budget.waits() && self.is_past(budget) => {
+                    return Err(self.wait_expired(name));
+                }
+                None => Error::no_response(),
             };
-            // A failure may have come when some were granted already, and Redis undoes nothing.
-            if !in_doubt
-                && is_definite_failure(error.kind())
-                && error.kind() != ErrorKind::StoreFailed
-            {
+            // A Redis script that fails halfway does not undo its earlier grants.
+            if !in_doubt && error.kind().is_rejection() && error.kind() != ErrorKind::StoreFailed {
                 guard.disarm();
             }
             in_doubt = true;
-            retry.backoff(&self.desk, name, error).await?;
+            retry.backoff(availability, name, error).await?;
         }
     }
 
-    /// The lease of a grant that was `sent` for and came `now`.
-    fn hold(
+    fn lease(
         &self,
         spec: &LockSpec,
         request: &AcquireRequest,
-        response: AcquireResponse,
-        (sent, now): (BootTime, BootTime),
+        grant: Grant,
         in_doubt: bool,
     ) -> Result<Lease> {
-        let Outcome::Granted { fencing_token, deadline, .. } = settle(request, sent, response)
-        else {
-            return Err(Error::new(ErrorKind::Internal, "a grant is one"));
-        };
-        if deadline.since(now).is_zero() {
-            return Err(too_late(&request.name));
+        if grant.valid_until <= self.runtime.env.now() {
+            return Err(expired_grant_error(&spec.name));
         }
-        let &LockOptions { ttl, renew, max_hold, owner, .. } = &*spec.options;
-        let terms = LeaseParams { fencing_token, ttl, deadline, renew, max_hold, owner, in_doubt };
-        let store = Arc::clone(self.desk.store());
-        let held = self.runtime.watchdog.register(now, store, LeaseRef::of(request), terms, None);
-        Ok(Lease::new(held, Arc::clone(&self.live)))
+        let grant = Grant { in_doubt: in_doubt || grant.in_doubt, ..grant };
+        Ok(Lease::new(self.register(spec, request, &grant), self))
+    }
+
+    /// Disarms the `selected` attempts. If a shutdown has released them, `leases` are lost.
+    fn disarm<'l>(
+        &self,
+        guard: &AttemptGuard,
+        leases: impl Iterator<Item = &'l Lease>,
+        selected: impl Fn(usize) -> bool,
+    ) -> Result<()> {
+        if guard.disarm_where(selected) {
+            return Ok(());
+        }
+        for lease in leases {
+            self.runtime.watchdog.lose(lease.state(), LostReason::Shutdown);
+        }
+        Err(Error::closed())
+    }
+
+    fn is_past(&self, budget: Budget) -> bool {
+        self.runtime.env.now() >= budget.deadline
     }
 }
 
-/// Refuses a lock whose waiters have an order of their own: one that comes in the middle of a list would
-/// have to be passed on while the others are held.
-fn in_order(specs: &[LockSpec]) -> Result<()> {
+fn with_wait(spec: &LockSpec, wait: WaitTimeout) -> LockSpec {
+    let mut spec = spec.clone();
+    Arc::make_mut(&mut spec.options).wait = wait;
+    spec
+}
+
+/// A cohort's lease could not be handed on while the other locks are being waited for.
+fn reject_cohorts(specs: &[LockSpec]) -> Result<()> {
     match specs.iter().find(|spec| spec.options.order == Order::Throughput) {
-        Some(spec) => Err(unsupported(&spec.name, "is for locks that are taken alone")),
+        Some(spec) => Err(unsupported(&spec.name, "cannot be part of a multi-lock")),
         None => Ok(()),
-    }
-}
-
-/// Several asks that were answered. What its guard is armed for when it is dropped is ended at the store.
-struct Asked {
-    requests: Vec<AcquireRequest>,
-    guard: AttemptGuard<Vec<LeaseRef>>,
-    responses: Vec<Result<AcquireResponse>>,
-    sent: BootTime,
-    /// Whether an earlier ask was never answered, and may still be on its way.
-    in_doubt: bool,
-}
-
-fn refusal(request: &AcquireRequest, sent: BootTime, response: AcquireResponse) -> Error {
-    match settle(request, sent, response) {
-        Outcome::Refused(error) | Outcome::Failed(error) => error,
-        Outcome::Granted { .. } | Outcome::Passed(_) => {
-            Error::new(ErrorKind::Internal, "a refusal is one")
-        }
     }
 }

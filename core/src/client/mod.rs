@@ -1,23 +1,28 @@
 //! Access to one store.
 
+mod kv;
+
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use crate::acquire::{Attempt, ClientContext, Desk, KvClient};
+use crate::acquire::{Acquirer, Attempt};
+use crate::lease::ClientContext;
 use crate::observability::{Audit, AuditAction, AuditEvent, AuditOutcome, AuditSink, AuditTarget};
 use crate::options::{DEFAULT_DEADLOCK_SEARCH_DEPTH, validate_depth};
-use crate::owner::ProcessInfo;
-use crate::runtime::Runtime;
+use crate::runtime::timeout_at;
+use crate::store::queue::{QueueBackend, QueueStore};
 use crate::store::{
     self, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery, LockInfo, Store,
+    StoreListener, StoreUrl,
 };
-use crate::sys::fork::{ForkLocal, ForkSafeOnce};
-use crate::sys::{BootTime, Env};
-use crate::url::StoreUrl;
+use crate::sys::fork::ForkLocal;
+use crate::sys::{BootTime, ForkSafeOnce};
+use crate::watchdog::Runtime;
 use crate::{ClientInfo, DeadlockStats, Error, ErrorKind, LockOptions, Name, Owner, Result};
-use crate::{CountDownLatch, DoubleBarrier, Election, Lock, MultiLock, RwLock, Semaphore};
+
+pub(crate) use kv::{KvClient, UpdateAction};
 
 /// Access to one store, made from a URL. Cheap to clone, safe to share, lazy: nothing is opened
 /// before the first request ([`ping`](Self::ping) proves the store). After `fork` the child's first
@@ -33,10 +38,9 @@ struct Shared {
     language: &'static str,
     audit: Option<Arc<dyn AuditSink>>,
     runtime: Option<Arc<Runtime>>,
-    #[cfg(feature = "native")]
-    io: Option<tokio::runtime::Handle>,
     deadlock_search_depth: u32,
-    live: ForkSafeOnce<ClientContext>,
+    /// The `Once` subscribes to the store. A thread that loses the race to create this must not.
+    process: ForkSafeOnce<(Arc<Acquirer>, Once)>,
     closed: AtomicBool,
 }
 
@@ -57,14 +61,6 @@ pub struct ClientOptions {
     pub audit: Option<Arc<dyn AuditSink>>,
     /// A runtime of its own. Default: the process's shared one.
     pub runtime: Option<Arc<Runtime>>,
-    /// The tokio runtime that drives the connection for requests: the caller's own saves a thread
-    /// hop with each answer. It must have I/O enabled; while it is blocked, so are acquire and
-    /// release, but never renewal, which stays on leasehold's lease thread. Where a server's answers
-    /// come within 250 µs, one of its threads looks for the next for up to 100 µs at a time, after all
-    /// tasks that can run have had their turn. Default: leasehold's pool. Of no effect for the
-    /// embedded stores.
-    #[cfg(feature = "native")]
-    pub io: Option<tokio::runtime::Handle>,
     /// How many owners the search for deadlocks follows from one that waits to the next: 1 to 10,000.
     /// A longer circle is not found by this client's waits, which is counted and logged; those without a limit
     /// then last for ever. Default 64. Clients that wait for each other should have the same.
@@ -110,6 +106,19 @@ impl Client {
         Self::of(Source::Given(ForkLocal::new(store)), options)
     }
 
+    /// Like [`from_store`](Self::from_store), for a backend of the queue protocol.
+    ///
+    /// # Errors
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for defaults that are out of bounds.
+    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+    pub fn from_queue_backend(
+        backend: Arc<dyn QueueBackend>,
+        options: ClientOptions,
+    ) -> Result<Self> {
+        let runtime = options.runtime.clone().map_or_else(shared_runtime, Ok)?;
+        Self::from_store(Arc::new(QueueStore::new(backend, &runtime.env)), options)
+    }
+
     fn of(source: Source, options: ClientOptions) -> Result<Self> {
         options.defaults.validate()?;
         let deadlock_search_depth =
@@ -121,10 +130,8 @@ impl Client {
                 language: options.language.unwrap_or("rust"),
                 audit: options.audit,
                 runtime: options.runtime,
-                #[cfg(feature = "native")]
-                io: options.io,
                 deadlock_search_depth,
-                live: ForkSafeOnce::new(),
+                process: ForkSafeOnce::new(),
                 closed: AtomicBool::new(false),
             }),
         })
@@ -149,43 +156,6 @@ impl Client {
         Arc::clone(&self.shared.defaults)
     }
 
-    /// Describes a lock; awaiting or acquiring it yields a [`Lease`](crate::Lease). The name is
-    /// checked then.
-    pub fn lock(&self, name: impl AsRef<str>) -> Lock {
-        Lock::new(self.clone(), Name::from_caller(name))
-    }
-
-    /// Describes a read-write lock. The name is checked when it is acquired.
-    pub fn rwlock(&self, name: impl AsRef<str>) -> RwLock {
-        RwLock::new(self.lock(name))
-    }
-
-    /// Describes a semaphore of `capacity` permits. The name is checked when permits are acquired.
-    pub fn semaphore(&self, name: impl AsRef<str>, capacity: u32) -> Semaphore {
-        Semaphore::new(self.lock(name), capacity)
-    }
-
-    /// Describes an election. The name is checked when someone campaigns or observes.
-    pub fn election(&self, name: impl AsRef<str>) -> Election {
-        Election::new(self.clone(), self.lock(&name), Name::from_caller(name))
-    }
-
-    /// Describes a latch that opens once it was counted down by `count`. The name is checked when it is
-    /// used. Who counts down several times should keep the object: the latch remembers each.
-    pub fn count_down_latch(&self, name: impl AsRef<str>, count: u64) -> CountDownLatch {
-        CountDownLatch::new(self.clone(), Name::from_caller(name), count)
-    }
-
-    /// Describes a double barrier for so many parties. The name is checked when it is used.
-    pub fn double_barrier(&self, name: impl AsRef<str>, parties: u32) -> DoubleBarrier {
-        DoubleBarrier::new(self.clone(), Name::from_caller(name), parties)
-    }
-
-    /// Describes several locks of this client, to be taken all or none. Each has its own options.
-    pub fn multi_lock(&self, locks: impl IntoIterator<Item = Lock>) -> MultiLock {
-        MultiLock::new(self.clone(), locks.into_iter().collect())
-    }
-
     /// Whether `other` is this client or a clone of it.
     pub(crate) fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
@@ -207,7 +177,7 @@ impl Client {
     /// As the store can't be opened or doesn't answer.
     pub async fn ping(&self) -> Result<()> {
         let live = self.live()?;
-        live.response("ping", live.store().ping()).await
+        live.request(BootTime::NEVER, live.store.ping()).await
     }
 
     /// What the store can do, survive and promise.
@@ -215,7 +185,7 @@ impl Client {
     /// # Errors
     /// As the store can't be opened.
     pub fn capabilities(&self) -> Result<Capabilities> {
-        Ok(self.live()?.store().capabilities().clone())
+        Ok(self.live()?.store.capabilities().clone())
     }
 
     /// One lock, as people see it.
@@ -224,7 +194,7 @@ impl Client {
     /// For a name out of bounds, and as the store fails.
     pub async fn inspect(&self, name: &str) -> Result<LockInfo> {
         let name = Name::from_caller(name)?;
-        self.live()?.desk.await_cleanup(&name, BootTime::NEVER).await;
+        self.live()?.await_cleanup(&name, BootTime::NEVER).await;
         let views = self.look(&InspectQuery::Name(name.clone())).await?;
         views.into_iter().next().ok_or_else(|| {
             Error::new(ErrorKind::Internal, format!("the store has no view of lock {name}"))
@@ -268,7 +238,7 @@ impl Client {
         let audit = self.audit(matter)?;
         audit.begin()?;
         let live = self.live()?;
-        let evicted = live.response("eviction", live.store().force_release(&name, reason)).await;
+        let evicted = live.request(BootTime::NEVER, live.store.force_release(&name, reason)).await;
         if let Ok(ForceReleaseResult::Released { fencing_token, .. }) = &evicted {
             tracing::warn!(%name, fencing_token, reason = reason.reason, "tenure ended from outside");
         }
@@ -306,40 +276,43 @@ impl Client {
     /// # Errors
     /// As the store can't be opened.
     pub fn deadlock_stats(&self) -> Result<DeadlockStats> {
-        Ok(self.live()?.desk.deadlock_stats())
+        Ok(self.acquirer()?.deadlock_stats())
     }
 
     /// How many leases of this client are held by this process, and how many of its attempts ask or
     /// wait.
     #[cfg(feature = "manager")]
     pub(crate) fn counts(&self) -> (usize, usize) {
-        let Some(live) = self.shared.live.get() else { return (0, 0) };
-        let held = live.runtime.watchdog.held(|held| Arc::ptr_eq(held.store(), live.store()));
-        (held.len(), live.desk.asking())
+        let Some(live) = self.opened() else { return (0, 0) };
+        let held = live.runtime.watchdog.leases(|held| Arc::ptr_eq(held.store(), &live.store));
+        (held.len(), live.attempts.len())
     }
 
     /// The clock of this client.
     #[cfg(feature = "manager")]
-    pub(crate) fn env(&self) -> Result<Env> {
+    pub(crate) fn env(&self) -> Result<crate::sys::Env> {
         Ok(self.live()?.runtime.env.clone())
     }
 
-    /// Ends this client and its clones: its holders are told (`shutdown`), its waiters refused, its
-    /// leases given back. Waits for that at most `timeout`; answers whether it was enough. After it returns true, the
-    /// client no longer touches an embedded store's files.
-    pub async fn shutdown(&self, timeout: Duration) -> bool {
+    /// Closes this client and its clones. Waiters are cancelled, leases are reported as lost
+    /// (`shutdown`) and released, and then the store's connections and files are closed.
+    ///
+    /// Returns whether that finished within `timeout`. Otherwise the releases continue in the
+    /// background, and the connections close when they have finished and the client is dropped.
+    pub async fn close(&self, timeout: Duration) -> bool {
         self.shared.closed.store(true, Ordering::SeqCst);
-        let Some(live) = self.shared.live.get() else { return true };
-        let done = live.runtime.end(timeout, Some(live.store()), true).await;
+        let Some(live) = self.opened() else { return true };
+        let deadline = live.runtime.env.now() + timeout;
+        let done = live.runtime.end(timeout, Some(&live.store), true).await;
         // Otherwise the remaining releases continue in the background, and need the store.
         if done {
-            live.store().close();
+            timeout_at(&live.runtime.env, deadline, live.store.close()).await;
         }
         done
     }
 
     pub(crate) fn attempt(&self) -> Result<Attempt> {
-        self.live().map(Attempt::new)
+        self.acquirer().map(Attempt::new)
     }
 
     /// The store's cells.
@@ -350,71 +323,61 @@ impl Client {
     /// Who it is, now.
     pub(crate) fn client_info(&self) -> Result<ClientInfo> {
         let live = self.live()?;
-        Ok(live.who.client_info(live.runtime.env.timestamp(), &self.shared.defaults))
+        Ok(live.process.client_info(live.runtime.env.timestamp(), &self.shared.defaults))
     }
 
     async fn look(&self, query: &InspectQuery) -> Result<Vec<LockInfo>> {
         let live = self.live()?;
-        live.responses("inspection", live.store().inspect(query)).await
+        live.request(BootTime::NEVER, live.store.inspect(query)).await
     }
 
     fn live(&self) -> Result<Arc<ClientContext>> {
+        Ok(Arc::clone(&self.acquirer()?.context))
+    }
+
+    /// Returns the context if this process has used the client.
+    fn opened(&self) -> Option<Arc<ClientContext>> {
+        self.shared.process.get().map(|process| Arc::clone(&process.0.context))
+    }
+
+    /// Returns this process's state, opening the store on first use.
+    fn acquirer(&self) -> Result<Arc<Acquirer>> {
         if self.shared.closed.load(Ordering::Acquire) {
-            return Err(Error::new(ErrorKind::ShutDown, "the client was shut down"));
+            return Err(Error::closed());
         }
-        let live = self.shared.live.get_or_try_init(|| {
-            let runtime = match &self.shared.runtime {
-                Some(own) => Arc::clone(own),
-                None => shared_runtime()?,
-            };
-            runtime.reaper.start();
-            let store = match &self.shared.source {
-                Source::Url(url) => store::open(url, &self.shared.store_sys(&runtime.env))?,
-                Source::Given(store) if store.forked() => {
-                    return Err(Error::new(
-                        ErrorKind::Forked,
-                        "the client's store was given to it before the fork",
-                    ));
-                }
-                Source::Given(store) => Arc::clone(store),
-            };
-            let desk = Arc::new(Desk::new(&runtime, store, self.shared.deadlock_search_depth));
-            let (host, pid) = runtime.env.process();
-            let who = ProcessInfo { host, pid, language: self.shared.language };
-            Ok(ClientContext::new(runtime, desk, who))
-        })?;
-        // Not where it is made: two threads may each make one, and a store tells one desk only.
-        live.subscribed.call_once(|| {
-            let pushed: Arc<dyn store::BackendListener> = Arc::clone(&live.desk) as _;
-            live.store().subscribe(Arc::downgrade(&pushed));
-            live.runtime.adopt(&live.desk);
-            // A shutdown beside this first use found nothing to end yet.
+        let process =
+            self.shared.process.get_or_try_init(|| self.open().map(|it| (it, Once::new())))?;
+        let (acquirer, subscribed) = &*process;
+        subscribed.call_once(|| {
+            let listener: Arc<dyn StoreListener> = Arc::clone(&acquirer.context) as _;
+            acquirer.context.store.subscribe(Arc::downgrade(&listener));
+            // A concurrent `close` may have found nothing to close yet.
             if self.shared.closed.load(Ordering::SeqCst) {
-                live.desk.close(true);
+                acquirer.context.attempts.cancel_all(true);
             }
         });
-        Ok(live)
-    }
-}
-
-impl Shared {
-    #[cfg(feature = "native")]
-    fn store_sys(&self, env: &Env) -> Env {
-        match &self.io {
-            Some(io) => env.hosted(io.clone()),
-            None => env.clone(),
-        }
+        Ok(Arc::clone(acquirer))
     }
 
-    #[cfg(not(feature = "native"))]
-    fn store_sys(&self, env: &Env) -> Env {
-        env.clone()
+    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+    fn open(&self) -> Result<Arc<Acquirer>> {
+        let runtime = self.shared.runtime.clone().map_or_else(shared_runtime, Ok)?;
+        let store = match &self.shared.source {
+            Source::Url(url) => store::open(url, &runtime.env)?,
+            Source::Given(store) if store.forked() => {
+                let message = "the client's store was created before the fork";
+                return Err(Error::new(ErrorKind::Forked, message));
+            }
+            Source::Given(store) => Arc::clone(store),
+        };
+        let context = Arc::new(ClientContext::new(runtime, store, self.shared.language));
+        Ok(Arc::new(Acquirer::new(context, self.shared.deadlock_search_depth)))
     }
 }
 
 #[cfg(feature = "native")]
 fn shared_runtime() -> Result<Arc<Runtime>> {
-    crate::runtime::shared()
+    crate::watchdog::shared_runtime()
 }
 
 #[cfg(not(feature = "native"))]

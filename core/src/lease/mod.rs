@@ -1,27 +1,54 @@
 //! What a caller gets: one tenure of one lock, and the truth about it.
 
+mod context;
+mod reentrancy;
 mod release;
+#[cfg_attr(
+    not(feature = "manager"),
+    allow(dead_code, unreachable_pub, reason = "used by the manager")
+)]
+mod usage;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use crate::acquire::{After, ClientContext, KvClient, Run, UsageGuard, UsageState};
 use crate::options::validate_ttl;
-use crate::runtime::{Runtime, unless};
+use crate::runtime::run_unless;
 use crate::store::LockMode;
-use crate::sys::MaybeSend;
 use crate::sys::fork::ForkLocal;
-use crate::watchdog::LeaseState;
+use crate::sys::{BootTime, MaybeSend, MaybeSync};
+use crate::watchdog::{LeaseState, Runtime};
 use crate::{Error, LostReason, Name, Owner, Result};
 
+pub(crate) use context::ClientContext;
+pub(crate) use reentrancy::EnterResult;
 pub use release::ReleaseStatus;
 pub(crate) use release::release_together;
-use release::send_to_reaper;
+#[cfg(feature = "manager")]
+pub use usage::LockUsage;
+pub(crate) use usage::UsageGuard;
+#[cfg(feature = "manager")]
+pub(crate) use usage::UsageRegistry;
+use usage::UsageState;
+
+/// The local waiters that may take over a lease without a request to the store.
+pub(crate) trait Successors: MaybeSend + MaybeSync {
+    /// Hands the lease to the next waiter. Returns false if it must be released instead.
+    fn hand_off(
+        self: Arc<Self>,
+        state: &Arc<LeaseState>,
+        context: &Arc<ClientContext>,
+        now: BootTime,
+    ) -> bool;
+
+    /// Called once the release is in flight, so that the next waiter can send its request.
+    fn on_release(&self);
+}
 
 /// One tenure of a lock. Dropping it gives the lock back in the background: before the program ends, await
-/// [`release`](Self::release), or call [`runtime::release_all`](crate::runtime::release_all), or the next one may have to
+/// [`release`](Self::release), or call [`release_all`](crate::release_all), or the next one may have to
 /// wait for the ttl.
 ///
 /// The lease is a belief with a deadline: [`is_held`](Self::is_held) compares it with the boot
@@ -32,9 +59,6 @@ pub struct Lease {
     inner: ForkLocal<Inner>,
     fencing_token: AtomicU64,
 }
-
-// It is moved a dozen times on its way to the caller, and the compiler calls a function to move more.
-const _: () = assert!(size_of::<Result<Option<Lease>>>() <= 128);
 
 /// A forked child reads what never changes of it, and nothing else.
 struct Inner {
@@ -48,42 +72,26 @@ struct Inner {
     heard: OnceLock<Arc<Mutex<SeenRequests>>>,
     in_use: OnceLock<Arc<UsageGuard>>,
     /// Who may have the tenure after it.
-    after: Option<After>,
+    successors: Option<Arc<dyn Successors>>,
 }
 
 impl Lease {
-    pub(crate) fn new(held: Arc<LeaseState>, live: Arc<ClientContext>) -> Self {
-        let fencing_token = held.fencing_token();
-        Self::of(held, live, None, fencing_token)
+    pub(crate) fn new(state: Arc<LeaseState>, context: &Arc<ClientContext>) -> Self {
+        let fencing_token = state.fencing_token();
+        Self::with_successors(state, context, fencing_token, None)
     }
 
-    /// One of several that hold a tenure in turn, with a fence of its own.
-    pub(crate) fn in_turn(
+    /// Creates the lease of one member of a cohort, which has its own fencing token.
+    pub(crate) fn with_successors(
         held: Arc<LeaseState>,
-        live: Arc<ClientContext>,
-        after: After,
+        context: &Arc<ClientContext>,
         fencing_token: u64,
+        successors: Option<Arc<dyn Successors>>,
     ) -> Self {
-        Self::of(held, live, Some(after), fencing_token)
-    }
-
-    #[inline]
-    fn of(
-        held: Arc<LeaseState>,
-        live: Arc<ClientContext>,
-        after: Option<After>,
-        fencing_token: u64,
-    ) -> Self {
-        let inner = ForkLocal::new(Inner {
-            held,
-            live,
-            released: Arc::default(),
-            gone: OnceLock::new(),
-            heard: OnceLock::new(),
-            in_use: OnceLock::new(),
-            after,
-        });
-        Self { inner, fencing_token: AtomicU64::new(fencing_token) }
+        let (released, gone, heard, in_use) = Default::default();
+        let inner =
+            Inner { held, live: Arc::clone(context), released, gone, heard, in_use, successors };
+        Self { inner: ForkLocal::new(inner), fencing_token: AtomicU64::new(fencing_token) }
     }
 
     /// Has it counted as held until it is over, and in use until it is dropped.
@@ -104,7 +112,7 @@ impl Lease {
         let Inner { held, live, released, heard, .. } = &*self.inner;
         (!self.inner.forked()).then(|| ReleaseRequestWatcher {
             held: Arc::clone(held),
-            kv_client: KvClient::new(Arc::clone(live)),
+            context: Arc::clone(live),
             released: Arc::clone(released),
             heard: Arc::clone(heard.get_or_init(Arc::default)),
         })
@@ -113,7 +121,7 @@ impl Lease {
     /// The lock's name.
     #[must_use]
     pub fn name(&self) -> &Name {
-        &self.inner.held.hold().name
+        &self.inner.held.lease_ref().name
     }
 
     /// The fencing token: larger than that of every tenure of this lock before, at most 2^53 − 1.
@@ -233,7 +241,7 @@ impl Lease {
     pub async fn extend(&self, ttl: Duration) -> Result<()> {
         validate_ttl(ttl)?;
         self.check(Duration::ZERO)?;
-        let (held, runtime) = (self.held(), self.runtime());
+        let (held, runtime) = (self.state(), self.runtime());
         let trial = held.try_ttl(ttl);
         runtime.watchdog.renew_now(held).await?;
         trial.succeeded();
@@ -248,7 +256,7 @@ impl Lease {
         }
     }
 
-    /// Makes [`runtime::release_all`](crate::runtime::release_all) skip this lease, so that it expires
+    /// Makes [`release_all`](crate::release_all) skip this lease, so that it expires
     /// after the process exits. Use it if the holder is a thread that may still be working at exit.
     pub fn expire_at_exit(&self) {
         self.inner.held.set_expires_at_exit();
@@ -258,11 +266,11 @@ impl Lease {
         self.inner.released.load(Ordering::Acquire)
     }
 
-    pub(crate) fn held(&self) -> &Arc<LeaseState> {
+    pub(crate) fn state(&self) -> &Arc<LeaseState> {
         &self.inner.held
     }
 
-    pub(crate) fn runtime(&self) -> &Runtime {
+    pub(crate) fn runtime(&self) -> &Arc<Runtime> {
         &self.inner.live.runtime
     }
 
@@ -275,14 +283,6 @@ impl Lease {
         taken
     }
 
-    /// Those whom it holds the tenure with in turn, by their places in the queue.
-    pub(crate) fn run(&self) -> Option<&Run> {
-        match &self.inner.after {
-            Some(After::Run(run)) => Some(run),
-            _ => None,
-        }
-    }
-
     pub(crate) fn set_fencing_token(&self, fencing_token: u64) {
         self.fencing_token.store(fencing_token, Ordering::Release);
         self.inner.held.set_fencing_token(fencing_token);
@@ -290,20 +290,20 @@ impl Lease {
 
     /// It reads no more: it has the lock to itself, with this fence, and its owner may take it again.
     pub(crate) fn writes(&self, fencing_token: u64) {
-        let held = self.held();
+        let held = self.state();
         held.set_kind(LockMode::Exclusive);
         self.set_fencing_token(fencing_token);
         if self.owner().is_some() {
-            self.inner.live.desk.reentrancy.holds(held);
+            self.inner.live.reentrancy.holds(held);
             held.unseal();
         }
     }
 
     /// The store knows nothing of this tenure any more, whatever its holder believes.
     pub(crate) fn lose(&self) -> Error {
-        let (held, runtime) = (self.held(), self.runtime());
+        let (held, runtime) = (self.state(), self.runtime());
         if runtime.watchdog.lose(held, LostReason::Expired) {
-            send_to_reaper(held, runtime);
+            runtime.reaper.release(held);
         }
         Error::lost(self.name(), held.lost_reason().unwrap_or(LostReason::Expired))
     }
@@ -314,14 +314,14 @@ impl Lease {
         &self,
         body: impl Future<Output = T>,
     ) -> impl Future<Output = std::result::Result<T, LostReason>> {
-        unless(self.lost(), body)
+        run_unless(self.lost(), body)
     }
 }
 
 /// A part of a lease that outlives it: what hears of requests to give it back.
 pub(crate) struct ReleaseRequestWatcher {
     pub(crate) held: Arc<LeaseState>,
-    pub(crate) kv_client: KvClient,
+    pub(crate) context: Arc<ClientContext>,
     pub(crate) released: Arc<AtomicBool>,
     pub(crate) heard: Arc<Mutex<SeenRequests>>,
 }
@@ -336,6 +336,11 @@ pub(crate) struct SeenRequests {
 }
 
 impl Inner {
+    fn hand_off(&self) -> bool {
+        let now = self.live.runtime.env.now();
+        self.successors.clone().is_some_and(|next| next.hand_off(&self.held, &self.live, now))
+    }
+
     /// It is not held any more.
     fn idle(&self) {
         if let Some(in_use) = self.in_use.get() {
@@ -353,19 +358,15 @@ impl Drop for Inner {
         self.released.store(self.held.is_held(), Ordering::SeqCst);
         self.idle();
         let runtime = &self.live.runtime;
-        let pass = |after: &After| after.pass(&self.held, &self.live, runtime.env.now());
-        if !self.held.leave() || self.after.as_ref().is_some_and(pass) {
+        if !self.held.leave() || self.hand_off() {
             return self.held.tidy();
         }
         // An exit that finds the belief ended must wait for what follows.
         let _in_flight = runtime.reaper.track_in_flight(self.held.store());
         if self.held.end() {
             runtime.watchdog.unregister(&self.held);
-            drop(self.after.as_ref().map(After::end));
-            send_to_reaper(&self.held, runtime);
-            if let Some(after) = &self.after {
-                after.next(&self.held.hold().name, &self.live);
-            }
+            runtime.reaper.release(&self.held);
+            self.successors.iter().for_each(|successors| successors.on_release());
         }
     }
 }

@@ -9,16 +9,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::{Inner, Lease};
+use futures_util::future::join_all;
+
+use super::{Inner, Lease, Successors};
 use crate::LostReason;
-use crate::acquire::{After, AttemptGuard, ClientContext};
-use crate::runtime::{InFlightGuard, ReleaseJob, Runtime, all, timeout_at};
-use crate::store::{Cancel, LeaseRef, ReleaseResponse, RenewResponse, Store};
-use crate::sys::BootTime;
-use crate::watchdog::LeaseState;
+use crate::runtime::timeout_at;
+use crate::store::{LeaseRef, ReleaseResponse, RenewResponse};
+use crate::watchdog::{InFlightGuard, LeaseState, Runtime};
 
 /// A release that takes longer goes on in the background.
-const RELEASE_PATIENCE: Duration = Duration::from_secs(1);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a release found.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,30 +52,7 @@ impl Lease {
     /// for the store at most one second and not beyond the lease's end, then goes on in the
     /// background; so it does when this future is dropped.
     pub async fn release(&self) -> ReleaseStatus {
-        if self.inner.forked() {
-            return ReleaseStatus::Lost(LostReason::Forked);
-        }
-        let mut ending = match self.begin_release() {
-            Ok(ending) => ending,
-            Err(found) => return found,
-        };
-        let (held, runtime) = (self.held(), self.runtime());
-        let holds: Vec<LeaseRef> = ending.holds().collect();
-        let lease = [(holds.len() - 1, held.deadline())];
-        let done = give_back(runtime, held.store(), (&holds, &lease), held.cancel());
-        let mut done = pin!(done);
-        let found = poll_fn(|context| {
-            let found = done.as_mut().poll(context);
-            // The request is on its way: the next one's comes after it.
-            ending.tell_next();
-            found
-        });
-        let found = ReleaseStatus::combine(&found.await);
-        if found != ReleaseStatus::Pending {
-            ending.disarm();
-        }
-        self.learn(found);
-        found
+        release_together(std::slice::from_ref(self)).await[0]
     }
 
     /// Ends the belief. What is already clear is the error.
@@ -83,7 +60,7 @@ impl Lease {
         if self.inner.forked() {
             return Err(ReleaseStatus::Lost(LostReason::Forked));
         }
-        let Inner { held, live, released, after, .. } = &*self.inner;
+        let Inner { held, live, released, successors, .. } = &*self.inner;
         let runtime = &*live.runtime;
         let now = runtime.env.now();
         if !self.is_released()
@@ -103,7 +80,7 @@ impl Lease {
             held.tidy();
             return Err(ReleaseStatus::Released);
         }
-        if after.as_ref().is_some_and(|after| after.pass(held, live, now)) {
+        if self.inner.hand_off() {
             held.tidy();
             return Err(ReleaseStatus::Released);
         }
@@ -117,9 +94,8 @@ impl Lease {
         }
         runtime.watchdog.unregister(held);
         held.tidy();
-        let turns = after.as_ref().map_or_else(Vec::new, After::end);
-        let after = after.as_ref().map(|after| (after, &**live));
-        Ok(ReleaseGuard { held, runtime, after, turns, armed: true, _in_flight: in_flight })
+        let successors = successors.as_deref();
+        Ok(ReleaseGuard { state: held, runtime, successors, armed: true, _in_flight: in_flight })
     }
 
     /// What the release found, where it knew more than the holder.
@@ -130,146 +106,105 @@ impl Lease {
     }
 }
 
-/// A tenure whose release is not answered yet: if nobody waits for that any more, the reaper does.
+/// Drop guard for a release in flight. Unless it is disarmed, the reaper continues the release.
 struct ReleaseGuard<'a> {
-    held: &'a Arc<LeaseState>,
+    state: &'a Arc<LeaseState>,
     runtime: &'a Runtime,
-    /// Where others wait for the tenure's end.
-    after: Option<(&'a After, &'a ClientContext)>,
-    /// Those who held the tenure besides, and leave the queue with it.
-    turns: Vec<AttemptGuard>,
+    successors: Option<&'a dyn Successors>,
     armed: bool,
-    // Dropped last: an exit must not come between.
+    // Dropped last, so that a shutdown waits for the job that `drop` enqueues.
     _in_flight: InFlightGuard,
 }
 
 impl ReleaseGuard<'_> {
-    /// All that is to be given back; the tenure last, for then the lock is the next one's.
-    fn holds(&self) -> impl Iterator<Item = LeaseRef> {
-        self.turns.iter().flat_map(AttemptGuard::holds).chain([self.held.hold()]).cloned()
-    }
-
-    fn tell_next(&mut self) {
-        if let Some((after, live)) = self.after.take() {
-            after.next(&self.held.hold().name, live);
-        }
-    }
-
-    /// The store has it all.
-    fn disarm(&mut self) {
-        self.armed = false;
-        for mut turn in self.turns.drain(..) {
-            turn.disarm();
-        }
+    fn notify_successors(&mut self) {
+        self.successors.take().into_iter().for_each(Successors::on_release);
     }
 }
 
 impl Drop for ReleaseGuard<'_> {
     fn drop(&mut self) {
-        // Before the tenure: it would be theirs, who had it already.
-        self.turns.clear();
         if self.armed {
-            send_to_reaper(self.held, self.runtime);
+            self.runtime.reaper.release(self.state);
         }
-        self.tell_next();
+        self.notify_successors();
     }
 }
 
-/// Releases `holds` at `store`, and waits for the answer, at most until the last deadline of the tenures. What became
-/// of these, of which `leases` are the places in `holds` and the deadlines: all in the background, or none.
-async fn give_back(
-    runtime: &Runtime,
-    store: &Arc<dyn Store>,
-    (holds, leases): (&[LeaseRef], &[(usize, BootTime)]),
-    cancel: Cancel,
-) -> Vec<ReleaseStatus> {
-    let last = leases.iter().map(|(_, deadline)| *deadline).max().unwrap_or_default();
-    let limit = last.min(runtime.env.now() + RELEASE_PATIENCE);
-    let found = match timeout_at(&runtime.env, limit, store.release(holds, cancel)).await {
-        Some(Ok(found)) => found,
-        unanswered => {
-            if let Some(Err(error)) = unanswered {
-                let name = &holds[0].name;
-                tracing::warn!(%name, locks = holds.len(), %error, "release failed; trying again");
+/// Releases leases in one batch per store, and returns the status of each.
+pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
+    let mut statuses = vec![ReleaseStatus::Pending; leases.len()];
+    let mut guards = Vec::with_capacity(leases.len());
+    for (index, lease) in leases.iter().enumerate() {
+        match lease.begin_release() {
+            Ok(guard) => guards.push((index, guard)),
+            Err(status) => statuses[index] = status,
+        }
+    }
+    let key = |guard: &ReleaseGuard<'_>| {
+        (Arc::as_ptr(guard.state.store()).addr(), guard.state.is_in_doubt())
+    };
+    let mut batches = Vec::new();
+    while let Some(first) = guards.first().map(|(_, guard)| key(guard)) {
+        let (indices, batch): (Vec<usize>, Vec<_>) =
+            guards.extract_if(.., |(_, guard)| key(guard) == first).unzip();
+        batches.push(async move { indices.into_iter().zip(release_batch(batch, first.1).await) });
+    }
+    for (index, status) in join_all(batches).await.into_iter().flatten() {
+        leases[index].learn(status);
+        statuses[index] = status;
+    }
+    statuses
+}
+
+/// Releases leases of one store, waiting at most until the last of their deadlines.
+async fn release_batch(mut guards: Vec<ReleaseGuard<'_>>, in_doubt: bool) -> Vec<ReleaseStatus> {
+    let (env, store) = (&guards[0].runtime.env, guards[0].state.store());
+    let leases: Vec<LeaseRef> =
+        guards.iter().map(|guard| guard.state.lease_ref().clone()).collect();
+    let last = guards.iter().map(|guard| guard.state.deadline()).max().unwrap_or_default();
+    let deadline = last.min(env.now() + RELEASE_TIMEOUT);
+    let mut release = pin!(timeout_at(env, deadline, store.release(&leases, in_doubt)));
+    let response = poll_fn(|context| {
+        let response = release.as_mut().poll(context);
+        // After the first poll, so that a successor's request follows the release.
+        guards.iter_mut().for_each(ReleaseGuard::notify_successors);
+        response
+    });
+    let responses = match response.await {
+        Some(Ok(responses)) => responses,
+        failed => {
+            if let Some(Err(error)) = failed {
+                let (name, locks) = (&leases[0].name, leases.len());
+                tracing::warn!(%name, locks, %error, "release failed; retrying");
             }
             return vec![ReleaseStatus::Pending; leases.len()];
         }
     };
-    let mut became = vec![ReleaseStatus::Released; leases.len()];
-    let now = runtime.env.now();
-    let gone = |at: &usize| {
-        let (place, deadline) = leases[*at];
-        // One that ran out since may have done so while the release was on its way.
-        found.get(place) == Some(&ReleaseResponse::NotHeld) && now < deadline
-    };
-    let gone: Vec<usize> = (0..leases.len()).filter(gone).collect();
-    if !gone.is_empty() {
-        // They were over while their holders believed, and no renewal had told them yet. The store may know why.
-        let lost: Vec<LeaseRef> = gone.iter().map(|at| holds[leases[*at].0].clone()).collect();
-        let reason = timeout_at(&runtime.env, limit, store.renew(&lost)).await;
-        let reason = reason.and_then(Result::ok).unwrap_or_default();
-        for (index, at) in gone.into_iter().enumerate() {
-            let reason = match reason.get(index) {
-                Some(RenewResponse::Lost(reason)) => *reason,
-                _ => LostReason::Expired,
-            };
-            tracing::warn!(name = %lost[index].name, %reason, "lost before it was given back");
-            became[at] = ReleaseStatus::Lost(reason);
-        }
-    }
-    became
-}
+    guards.iter_mut().for_each(|guard| guard.armed = false);
 
-/// Gives back `leases` of one client, in one request, and says what became of each.
-pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
-    let Some(first) = leases.iter().find(|lease| !lease.inner.forked()) else {
-        return vec![ReleaseStatus::Lost(LostReason::Forked); leases.len()];
+    // A lease past its deadline may have expired while the release was in flight.
+    let now = env.now();
+    let was_lost = |index: &usize| {
+        responses.get(*index) == Some(&ReleaseResponse::NotHeld)
+            && now < guards[*index].state.deadline()
     };
-    let mut endings = Vec::with_capacity(leases.len());
-    let mut became = vec![ReleaseStatus::Pending; leases.len()];
-    for (place, lease) in leases.iter().enumerate() {
-        match lease.begin_release() {
-            Ok(ending) => endings.push((place, ending)),
-            Err(found) => became[place] = found,
-        }
+    let lost: Vec<usize> = (0..leases.len()).filter(was_lost).collect();
+    let mut statuses = vec![ReleaseStatus::Released; leases.len()];
+    if lost.is_empty() {
+        return statuses;
     }
-    let mut groups = Vec::new();
-    while let Some((_, last)) = endings.last() {
-        let (store, cancel) = (Arc::clone(last.held.store()), last.held.cancel());
-        let alike = |(_, ending): &mut (usize, ReleaseGuard<'_>)| {
-            ending.held.cancel() == cancel && Arc::ptr_eq(ending.held.store(), &store)
+    // A renewal reports why they ended.
+    let lost_leases: Vec<LeaseRef> = lost.iter().map(|index| leases[*index].clone()).collect();
+    let reasons = timeout_at(env, deadline, store.renew(&lost_leases)).await;
+    let mut reasons = reasons.and_then(Result::ok).unwrap_or_default().into_iter();
+    for index in lost {
+        let reason = match reasons.next() {
+            Some(RenewResponse::Lost(reason)) => reason,
+            _ => LostReason::Expired,
         };
-        let group: Vec<(usize, ReleaseGuard<'_>)> = endings.extract_if(.., alike).collect();
-        groups.push((group, store, cancel));
+        tracing::warn!(name = %leases[index].name, %reason, "lease was lost before its release");
+        statuses[index] = ReleaseStatus::Lost(reason);
     }
-    let runtime = first.runtime();
-    // At the same time: a store that is silent is waited for once.
-    let given = all(groups.into_iter().map(|(mut group, store, cancel)| async move {
-        let (mut holds, mut deadlines) = (Vec::new(), Vec::with_capacity(group.len()));
-        for (_, ending) in &group {
-            holds.extend(ending.holds());
-            deadlines.push((holds.len() - 1, ending.held.deadline()));
-        }
-        let found = give_back(runtime, &store, (&holds, &deadlines), cancel).await;
-        if !found.contains(&ReleaseStatus::Pending) {
-            group.iter_mut().for_each(|(_, ending)| ending.disarm());
-        }
-        Ok(group.iter().map(|(place, _)| *place).zip(found).collect())
-    }));
-    for (place, found) in given.await.unwrap_or_default() {
-        leases[place].learn(found);
-        became[place] = found;
-    }
-    became
-}
-
-pub(super) fn send_to_reaper(held: &Arc<LeaseState>, runtime: &Runtime) {
-    runtime.reaper.enqueue(ReleaseJob {
-        store: Arc::clone(held.store()),
-        hold: held.hold().clone(),
-        cancel: held.cancel(),
-        // A renewal may have been sent just now, and not be answered yet.
-        until: runtime.env.now() + held.max_store_ttl(),
-        desk: None,
-    });
+    statuses
 }

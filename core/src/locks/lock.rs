@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::acquire::{Attempt, LockSpec, UsageGuard};
+use crate::acquire::{Attempt, LockSpec};
+use crate::lease::UsageGuard;
 use crate::options::WaitTimeout;
 use crate::store::LockMode;
 use crate::sys::{BootTime, BoxFuture, Env};
@@ -32,14 +33,13 @@ pub struct Lock {
     /// Those of the client, unless it has its own: a lock is moved often on its way to the store.
     options: Arc<LockOptions>,
     in_use: Option<Arc<UsageGuard>>,
-    apart: bool,
 }
 
 impl Lock {
     pub(crate) fn new(client: Client, name: Result<Name>) -> Self {
         let options = client.shared_defaults();
         let name = name.map_err(|error| error.message().to_owned());
-        Self { client, name, mode: LockMode::Exclusive, options, in_use: None, apart: false }
+        Self { client, name, mode: LockMode::Exclusive, options, in_use: None }
     }
 
     pub(crate) fn mode(mut self, mode: LockMode) -> Self {
@@ -193,7 +193,6 @@ impl Lock {
     /// Has the store know each holder by its fence, which none shares with another. An error for an order in
     /// which it can't, and for an owner, who would have the same one again.
     pub(crate) fn known_to_the_store(&mut self, name: &Name) -> Result<()> {
-        self.apart = true;
         if self.options.owner.is_some() {
             let message = format!("{name} is an election: an owner can't lead once more");
             return Err(Error::new(ErrorKind::Unsupported, message));
@@ -251,7 +250,7 @@ impl Lock {
     fn request(self) -> Result<LockSpec> {
         self.options.validate()?;
         let name = self.name.map_err(Error::invalid_input)?;
-        Ok(LockSpec { name, mode: self.mode, options: self.options, apart: self.apart })
+        Ok(LockSpec { name, mode: self.mode, options: self.options })
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::lease::release_together;
 use crate::options::WaitTimeout;
-use crate::runtime::unless;
+use crate::runtime::run_unless;
 use crate::sys::MaybeSend;
 use crate::{Client, Error, ErrorKind, Lease, Lock, LostReason, ReleaseStatus, Result};
 
@@ -91,7 +91,7 @@ impl MultiLock {
     /// As [`acquire`](Self::acquire); [`Lost`](ErrorKind::Lost) where a lease was lost.
     pub async fn with_lock<T>(self, body: impl AsyncFnOnce(&MultiLease) -> T) -> Result<T> {
         let leases = self.acquire().await?;
-        let done = unless(leases.lost(), body(&leases)).await;
+        let done = run_unless(leases.lost(), body(&leases)).await;
         match done {
             Ok(value) => {
                 for (lease, found) in leases.iter().zip(leases.release().await) {

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use crate::options::{REQUEST_TIMEOUT, lock_delay};
 use crate::runtime::timeout_at;
-use crate::store::{AcquireRequest, AcquireResponse, BatchMode, LockMode, QueueOptions};
-use crate::watchdog::{LeaseState, lease_deadline};
-use crate::{Error, ErrorKind, Lease, Lock, LockOptions, Result};
+use crate::store::{AcquireRequest, BatchMode, LockMode, TryAcquire};
+use crate::watchdog::LeaseState;
+use crate::{Error, ErrorKind, Lease, Lock, Result};
 
 /// A lock that many may hold to read, or one to write.
 ///
@@ -62,7 +62,7 @@ impl Lease {
     /// until it is released or this is called again.
     pub async fn downgrade(&self) -> Result<()> {
         let mut change = self.begin_change(LockMode::Shared, "downgraded")?;
-        let held = self.held();
+        let held = self.state();
         held.set_kind(LockMode::Shared);
         let fencing_token = self.change(&mut change).await?;
         if fencing_token != held.fencing_token().max(self.fencing_token()) && !held.may_write() {
@@ -87,8 +87,12 @@ impl Lease {
             // Its owner may take it again, as before.
             return self.check(std::time::Duration::ZERO);
         }
+        let capabilities = self.state().store().capabilities();
+        if !capabilities.upgrade {
+            return Err(capabilities.unsupported("upgrades", self.name()));
+        }
         let mut change = self.begin_change(LockMode::Exclusive, "upgraded")?;
-        if self.held().is_in_doubt() {
+        if self.state().is_in_doubt() {
             // It could come after the upgrade, and undo it.
             return Err(Error::new(
                 ErrorKind::Unsupported,
@@ -111,7 +115,7 @@ impl Lease {
         }
         let refused =
             |reason| Err(Error::invalid_input(format!("lock {name} can't be {what}: {reason}")));
-        let held = self.held();
+        let held = self.state();
         if !held.begin_change() {
             return refused("another change of it is under way");
         }
@@ -124,7 +128,7 @@ impl Lease {
 
     /// The store refused what is not held any more; why it isn't, a renewal is told.
     pub(crate) async fn gone(&self) -> Error {
-        match self.runtime().watchdog.renew_now(self.held()).await {
+        match self.runtime().watchdog.renew_now(self.state()).await {
             Err(error) if error.kind() == ErrorKind::Lost => error,
             _ => self.lose(),
         }
@@ -132,50 +136,34 @@ impl Lease {
 
     /// Asks the store to hold the lock in another way from now on; the fence it then has.
     async fn change(&self, change: &mut ConversionGuard<'_>) -> Result<u64> {
-        let (held, runtime) = (self.held(), self.runtime());
+        let (held, runtime) = (self.state(), self.runtime());
         let sent = runtime.env.now();
-        let (ttl, hold) = (held.ttl(), held.hold());
-        // The store knows the fence of the first who held the tenure, and is told how many did.
-        let token_count =
-            u32::try_from(self.fencing_token().saturating_sub(held.fencing_token()) + 1)
-                .unwrap_or(1);
-        let wait = LockOptions::default().queueing().filter(|_| token_count > 1);
+        let (ttl, hold) = (held.ttl(), held.lease_ref());
         let request = AcquireRequest {
             name: hold.name.clone(),
             mode: change.mode,
             attempt_id: hold.attempt_id,
             ttl,
             lock_delay: lock_delay(ttl),
-            wait: wait.map(|wait| QueueOptions { token_count, ..wait }),
+            auto_renew: held.renews(),
+            wait: None,
             owner: self.owner(),
             // The store has the tenure's own.
             client_info: Arc::default(),
         };
         let limit = held.deadline().min(sent + REQUEST_TIMEOUT);
         change.unanswered = true;
-        let responses = timeout_at(
-            &runtime.env,
-            limit,
-            held.store().acquire(std::slice::from_ref(&request), BatchMode::Convert),
-        )
-        .await;
-        let response = match responses {
-            Some(Ok(responses)) => responses.into_iter().next(),
-            Some(Err(error)) => return Err(error),
-            None => {
-                let what = format!("the store did not answer for lock {} in time", hold.name);
-                return Err(Error::new(ErrorKind::StoreUnavailable, what));
-            }
-        };
+        let convert = held.store().try_acquire(std::slice::from_ref(&request), BatchMode::Convert);
+        let mut results =
+            timeout_at(&runtime.env, limit, convert).await.ok_or_else(Error::no_response)??;
         change.unanswered = false;
-        match response {
-            Some(AcquireResponse::Granted { fencing_token, .. }) => {
-                held.renewed(lease_deadline(sent, ttl));
-                Ok(fencing_token)
+        match results.pop() {
+            Some(TryAcquire::Granted(grant)) => {
+                held.renewed(grant.valid_until);
+                Ok(grant.fencing_token.unwrap_or(0))
             }
-            Some(AcquireResponse::Deadlock { cycle }) => Err(Error::deadlock(&hold.name, cycle)),
-            Some(_) => Err(self.gone().await),
-            None => Err(Error::new(ErrorKind::Internal, "the store gave no answer")),
+            Some(TryAcquire::Rejected(error)) if error.kind() == ErrorKind::Deadlock => Err(error),
+            _ => Err(self.gone().await),
         }
     }
 }

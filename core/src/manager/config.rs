@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::{LockConfig, LockType};
 use crate::name::quote_truncated;
 use crate::options::{LockOptions, Order};
-use crate::url::redacted;
+use crate::store::redacted;
 use crate::{Error, Name, Result, StoreUrl};
 
 /// Where locks live and what they are, by name. An exact name goes before a prefix, and of several

@@ -10,14 +10,16 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{join_all, try_join_all};
+
 use super::config::Route;
 use super::health::health_of;
 use super::{Config, LockType, StoreHealth};
-use crate::acquire::{LockUsage, UsageRegistry};
+use crate::lease::LockUsage;
+use crate::lease::UsageRegistry;
 use crate::observability::{AuditAction, AuditTarget};
-use crate::runtime::all;
 use crate::store::{ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo};
-use crate::sys::fork::ForkSafeOnce;
+use crate::sys::ForkSafeOnce;
 use crate::{
     Client, ClientInfo, ClientOptions, Error, ErrorKind, Lock, LockOptions, Name, Result, RwLock,
     Semaphore,
@@ -198,7 +200,7 @@ impl Manager {
     ) -> Result<Vec<StoreLockInfo>> {
         let stores = self.shared.config.stores_of(prefix);
         let looks = stores.iter().map(|store| self.list_in(store, prefix, after, limit));
-        let mut found = all(looks).await?;
+        let mut found: Vec<_> = try_join_all(looks).await?.into_iter().flatten().collect();
         found.sort_by(|one, other| one.view.name.cmp(&other.view.name));
         found.truncate(limit as usize);
         Ok(found)
@@ -327,11 +329,7 @@ impl Manager {
 
     /// How each store is, asked all at once: within the 5 s that a request may take, whatever they do.
     pub async fn health(&self) -> Vec<StoreHealth> {
-        let looks = self.shared.clients.iter();
-        let looks =
-            looks.map(|(name, client)| async move { Ok(vec![health_of(name, client).await]) });
-        // None of them fails: what does is in what it says.
-        all(looks).await.unwrap_or_default()
+        join_all(self.shared.clients.iter().map(|(name, client)| health_of(name, client))).await
     }
 
     /// How this process uses `name` through this manager; none where it doesn't at this moment.
@@ -346,11 +344,10 @@ impl Manager {
         self.registry().list_usage()
     }
 
-    /// Ends the clients of all stores, as [`Client::shutdown`] does, at once and within `timeout`.
-    pub async fn shutdown(&self, timeout: Duration) -> bool {
-        let clients = self.shared.clients.values();
-        let ends = clients.map(|client| async move { Ok(vec![client.shutdown(timeout).await]) });
-        all(ends).await.unwrap_or_default().into_iter().all(|done| done)
+    /// Ends the clients of all stores, as [`Client::close`] does, at once and within `timeout`.
+    pub async fn close(&self, timeout: Duration) -> bool {
+        let closes = self.shared.clients.values().map(|client| client.close(timeout));
+        !join_all(closes).await.contains(&false)
     }
 
     fn describe(&self, name: &str, kind: LockType) -> Result<(Lock, u32)> {

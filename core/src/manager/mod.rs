@@ -13,4 +13,4 @@ pub use health::StoreHealth;
 pub use lock_config::{LockConfig, LockType};
 pub use manager::{Manager, RevokeResult, StoreLockInfo};
 
-pub use crate::acquire::LockUsage;
+pub use crate::lease::LockUsage;

@@ -14,11 +14,12 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use crate::acquire::{Attempt, LockSpec};
+use crate::acquire::Attempt;
+use crate::acquire::LockSpec;
 use crate::options::{Order, WaitTimeout};
 use crate::runtime::timeout_at;
 use crate::sys::BootTime;
-use crate::sys::fork::ForkSafeOnce;
+use crate::sys::ForkSafeOnce;
 use crate::{Client, Error, ErrorKind, Lease, Lock, MultiLock, Result};
 
 /// Collects the requests of concurrent callers: as many as its size, or those of its flush interval,
@@ -116,7 +117,7 @@ impl Batcher {
                 WaitTimeout::After(span) => env.now() < began + span,
                 other => other == WaitTimeout::Unbounded,
             };
-            wait_left && attempt.desk.availability.was_reached()
+            wait_left && attempt.store.availability().was_reached()
         };
         let tried = timeout_at(&env, until, self.try_acquire(lock.clone())).await;
         match tried {
@@ -125,7 +126,7 @@ impl Batcher {
             Some(Err(error)) if error.kind() == ErrorKind::StoreUnavailable && may_retry() => {}
             Some(Err(error)) => return Err(error),
             Some(Ok(None)) => {}
-            None => return Err(attempt.desk.wait_expired(&spec.name)),
+            None => return Err(attempt.wait_expired(&spec.name)),
         }
         match patience {
             WaitTimeout::Unbounded => lock.acquire().await,

@@ -14,11 +14,13 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use super::{record, until};
-use crate::acquire::{KvClient, MAX_OUTAGE, UpdateAction};
+use crate::client::KvClient;
+use crate::client::UpdateAction;
 use crate::options::MAX_WAIT;
 use crate::store::KvEntry;
+use crate::store::MAX_OUTAGE;
 use crate::sys::BootTime;
-use crate::sys::fork::ForkSafeOnce;
+use crate::sys::ForkSafeOnce;
 use crate::{Client, Error, ErrorKind, Name, Result};
 
 pub(super) const RECORD_TAG: &str = "latch";

@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{record, until};
 use crate::Semaphore;
-use crate::acquire::{KvClient, UpdateAction};
+use crate::client::KvClient;
+use crate::client::UpdateAction;
 use crate::options::WaitTimeout;
 use crate::runtime::timeout_at;
 use crate::store::MAX_LISTED;
@@ -340,7 +341,7 @@ impl BarrierGuard {
             };
             if found.as_ref() != Some(&next) {
                 let value = record::write(RECORD_TAG, &next, b"")?;
-                let ttl = record::ttl(self.lease.held().ttl(), entry.as_ref());
+                let ttl = record::ttl(self.lease.state().ttl(), entry.as_ref());
                 kv_client.try_set(&mut retry, name, version, &value, ttl).await?;
                 // Whether it was written or not: what there is now shows it.
                 continue;
@@ -386,7 +387,7 @@ async fn living(
 /// release.
 fn go_in_background(kv_client: KvClient, name: Name, me: u64, awaited: bool) {
     let env = kv_client.runtime.env.clone();
-    let in_flight = awaited.then(|| kv_client.runtime.reaper.track_in_flight(kv_client.store()));
+    let in_flight = awaited.then(|| kv_client.runtime.reaper.track_in_flight(&kv_client.store));
     env.spawn(Box::pin(async move {
         if let Err(error) = go(&kv_client, &name, me).await {
             see_it_go(&name, &error);

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::record;
-use crate::acquire::{KvClient, UpdateAction};
+use crate::client::KvClient;
+use crate::client::UpdateAction;
 use crate::runtime::timeout_at;
 use crate::store::{KvEntry, LockMode};
 use crate::sys::{BootTime, BoxFuture};
@@ -289,7 +290,7 @@ impl Leadership {
                     Ok(UpdateAction::Done(()))
                 }
                 _ => {
-                    let ttl = record::ttl(self.lease.held().ttl(), found);
+                    let ttl = record::ttl(self.lease.state().ttl(), found);
                     Ok(UpdateAction::Write(encoded.clone(), Some(ttl), ()))
                 }
             }
@@ -351,7 +352,7 @@ fn say_it_is_over(
 ) -> oneshot::Receiver<()> {
     let (done, told) = oneshot::channel();
     let env = kv_client.runtime.env.clone();
-    let in_flight = awaited.then(|| kv_client.runtime.reaper.track_in_flight(kv_client.store()));
+    let in_flight = awaited.then(|| kv_client.runtime.reaper.track_in_flight(&kv_client.store));
     env.spawn(Box::pin(async move {
         tell_the_end(&kv_client, &name, fencing_token).await;
         let _ = done.send(());

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::options::MAX_WAIT;
 use crate::sys::{BootTime, Env};
-use crate::{Error, Result};
+use crate::{Client, Error, Name, Result};
 
 pub use adaptive_ttl::{AdaptiveTtl, TtlEstimate};
 pub use batcher::Batcher;
@@ -37,5 +37,23 @@ fn until(env: &Env, limit: Option<Duration>) -> Result<BootTime> {
         Some(limit) => {
             Err(Error::invalid_input(format!("wait is {limit:?}: at most 365 days are allowed")))
         }
+    }
+}
+
+impl Client {
+    /// Describes an election. The name is checked when someone campaigns or observes.
+    pub fn election(&self, name: impl AsRef<str>) -> Election {
+        Election::new(self.clone(), self.lock(&name), Name::from_caller(name))
+    }
+
+    /// Describes a latch that opens once it was counted down by `count`. The name is checked when it is
+    /// used. Who counts down several times should keep the object: the latch remembers each.
+    pub fn count_down_latch(&self, name: impl AsRef<str>, count: u64) -> CountDownLatch {
+        CountDownLatch::new(self.clone(), Name::from_caller(name), count)
+    }
+
+    /// Describes a double barrier for so many parties. The name is checked when it is used.
+    pub fn double_barrier(&self, name: impl AsRef<str>, parties: u32) -> DoubleBarrier {
+        DoubleBarrier::new(self.clone(), Name::from_caller(name), parties)
     }
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::acquire::UpdateAction;
+use crate::client::UpdateAction;
 use crate::lease::ReleaseRequestWatcher;
-use crate::runtime::unless;
+use crate::runtime::run_unless;
 use crate::store::KvEntry;
 use crate::sys::{MaybeSend, MaybeSync};
 use crate::{Error, ErrorKind, Lease, Name, Result};
@@ -83,9 +83,10 @@ pub(super) fn keep_alive(
     lease: &Lease,
     value: impl Fn(Option<&KvEntry>) -> Result<Option<Vec<u8>>> + MaybeSend + MaybeSync + 'static,
 ) {
-    let Some(ReleaseRequestWatcher { held, kv_client, released, .. }) = lease.ear() else { return };
+    let Some(ReleaseRequestWatcher { held, context, released, .. }) = lease.ear() else { return };
+    let kv_client = crate::client::KvClient::new(context);
     lease.runtime().env.spawn(Box::pin(async move {
-        let (env, name) = (&kv_client.runtime.env, &held.hold().name);
+        let (env, name) = (&kv_client.runtime.env, &held.lease_ref().name);
         let refresh = |current: Option<&KvEntry>| {
             // Every write wakes the record's watchers, so write only when a third has elapsed.
             let threshold = ttl(held.ttl(), None) * 2 / 3;
@@ -106,6 +107,7 @@ pub(super) fn keep_alive(
                 }
             }
         };
-        let _: std::result::Result<(), ()> = unless(held.over(&released), refresh_forever).await;
+        let _: std::result::Result<(), ()> =
+            run_unless(held.over(&released), refresh_forever).await;
     }));
 }

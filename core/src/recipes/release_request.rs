@@ -15,15 +15,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
-use sha1::{Digest, Sha1};
 
 use super::record;
-use crate::acquire::{KvClient, UpdateAction};
+use crate::client::KvClient;
+use crate::client::UpdateAction;
 use crate::lease::{ReleaseRequestWatcher, SeenRequests};
 use crate::observability::{AuditAction, AuditOutcome, AuditTarget};
 use crate::options::{HEARTBEAT_INTERVAL, MAX_WAIT, MIN_TTL};
-use crate::runtime::{all, unless};
+use crate::runtime::run_unless;
 use crate::store::{KvEntry, LockInfo, LockMode};
 use crate::sys::{BootTime, MaybeSend};
 use crate::{Client, ClientInfo, Error, ErrorKind, Lease, Name, Result};
@@ -174,15 +175,13 @@ impl Client {
                 };
                 let entry = cell_of(name, same[0].fencing_token)?;
                 let alone = put(&kv_client, &entry, &request, options.grace_period).await?;
-                Ok(alone.then_some(entry).into_iter().collect())
+                Ok::<_, Error>(alone.then_some(entry))
             });
-        let ours = all(put).await?;
+        let ours: Vec<_> = try_join_all(put).await?.into_iter().flatten().collect();
         let until = env.now() + options.grace_period;
         let found = until_over(&kv_client, name, &asked, until).await;
-        let taken_away = all(ours.iter().map(async |entry| {
-            take_away(&kv_client, entry, &request).await.map(|()| Vec::<()>::new())
-        }));
-        if let Err(error) = taken_away.await {
+        let removals = join_all(ours.iter().map(|entry| take_away(&kv_client, entry, &request)));
+        if let Some(error) = removals.await.into_iter().find_map(Result::err) {
             // It ends by itself.
             tracing::debug!(%name, %error, "a request to give the lock back is left to its end");
         }
@@ -234,7 +233,7 @@ impl Lease {
                     Ok(Some(request)) => {
                         // One that panics hears of the next request all the same.
                         if catch_unwind(AssertUnwindSafe(|| listener(request))).is_err() {
-                            let name = ear.held.hold().name.clone();
+                            let name = ear.held.lease_ref().name.clone();
                             log.log(move || {
                                 tracing::error!(%name, "a listener for requests panicked");
                             });
@@ -242,7 +241,7 @@ impl Lease {
                     }
                     Ok(None) => return,
                     Err(error) => {
-                        let name = &ear.held.hold().name;
+                        let name = &ear.held.lease_ref().name;
                         tracing::warn!(%name, %error, "requests to give the lock back go unheard");
                         return;
                     }
@@ -255,7 +254,7 @@ impl Lease {
 impl ReleaseRequestWatcher {
     async fn next(&self) -> Result<Option<ReleaseRequest>> {
         let over = self.held.over(&self.released);
-        match unless(over, self.request()).await {
+        match run_unless(over, self.request()).await {
             Ok(Ok(request)) => Ok(Some(request)),
             // The end of the client is the lease's, which is told of it a moment later.
             Ok(Err(error)) if error.kind() != ErrorKind::ShutDown => Err(error),
@@ -264,7 +263,8 @@ impl ReleaseRequestWatcher {
     }
 
     async fn request(&self) -> Result<ReleaseRequest> {
-        let (env, name) = (&self.kv_client.runtime.env, &self.held.hold().name);
+        let kv_client = KvClient::new(Arc::clone(&self.context));
+        let (env, name) = (&self.context.runtime.env, &self.held.lease_ref().name);
         let mut heard = self.heard().version;
         loop {
             let pace = (self.held.ttl() / 3).clamp(HEARTBEAT_INTERVAL, SLOWEST);
@@ -272,8 +272,7 @@ impl ReleaseRequestWatcher {
             let entry = cell_of(name, self.held.fencing_token())?;
             // One look, and then nothing but the push until this is over.
             let until = env.now() + env.jitter(pace);
-            let found = match self.kv_client.changed_by_looks(&entry, heard, until, 2 * pace).await
-            {
+            let found = match kv_client.changed_by_looks(&entry, heard, until, 2 * pace).await {
                 Ok(Some(found)) => found,
                 Ok(None) => continue,
                 // Whether the lease is over is for the watchdog to say.
@@ -289,7 +288,7 @@ impl ReleaseRequestWatcher {
             };
             let left = found.remaining_ttl.unwrap_or_default();
             let reader = LockMode::Shared;
-            let always_read = (self.held.hold().mode, self.held.mode()) == (reader, reader);
+            let always_read = (self.held.lease_ref().mode, self.held.mode()) == (reader, reader);
             let mut asked = asked_in(&entry, Some(&found))?;
             asked.retain(|asked| {
                 let for_it = asked.lock == name.as_str() && (asked.readers || !always_read);
@@ -448,7 +447,6 @@ fn asked_in(entry: &Name, found: Option<&KvEntry>) -> Result<Vec<ReleaseRequestR
 
 /// The cell for requests to the tenure of `name` with `fencing_token`.
 fn cell_of(name: &Name, fencing_token: u64) -> Result<Name> {
-    let digest = Sha1::digest(name.as_str());
-    let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest = sha1_smol::Sha1::from(name.as_str()).digest();
     Name::new(format!("{}{RECORD_TAG}:{fencing_token}:{digest}", Name::RESERVED_PREFIX))
 }

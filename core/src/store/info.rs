@@ -111,6 +111,21 @@ pub enum ForceReleaseResult {
 }
 
 impl LockInfo {
+    /// Creates a snapshot from the listed holders and waiters, each with their total count.
+    pub(super) fn new(
+        name: &Name,
+        (holders, holder_count): (Vec<HolderInfo>, u64),
+        (waiters, waiter_count): (Vec<WaiterInfo>, u64),
+    ) -> Self {
+        let mut holders = holders.into_iter();
+        let (holder, others) = (holders.next(), holders.collect());
+        Self { name: name.clone(), holder, others, holder_count, waiters, waiter_count }
+    }
+
+    pub(super) fn is_in_use(&self) -> bool {
+        self.holder.is_some() || self.waiter_count > 0
+    }
+
     /// The view of a lock with these live tenures and waiters, of which only the first may be shown.
     #[must_use]
     pub fn of<'t>(
@@ -161,6 +176,20 @@ impl WaitEdge {
 }
 
 impl HolderInfo {
+    /// Describes a holder of which only the expiry is known.
+    pub(super) fn foreign(ttl: Option<Duration>, note: &str) -> Self {
+        let ttl = ttl.unwrap_or(Duration::MAX);
+        Self {
+            mode: LockMode::Exclusive,
+            fencing_token: 0,
+            remaining_ttl: ttl,
+            store_ttl: ttl,
+            provisional: false,
+            owner: None,
+            client_info: Arc::new(ClientInfo { note: note.to_owned(), ..ClientInfo::default() }),
+        }
+    }
+
     /// `lease` as seen at `now`.
     #[must_use]
     pub fn of(lease: &LeaseRecord, now: BootTime) -> Self {

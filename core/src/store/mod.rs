@@ -1,11 +1,13 @@
-//! The only code that talks to a store, behind one small contract.
+//! The [`Store`] trait and its implementations.
 //!
-//! To add a store: a folder with the same file names, an implementation of [`Store`], an arm in
-//! `open.rs`, and a line in `testkit` that runs the contract suite over it.
+//! Memory, SQLite and Redis keep an explicit queue of waiters and share the [`queue`] protocol.
+//! etcd orders waiters by revision and keeps locks alive through sessions.
 
-mod contract;
-mod extras;
+mod availability;
+mod capabilities;
+mod deadline;
 mod info;
+mod kv;
 pub mod memory;
 mod open;
 pub mod queue;
@@ -13,20 +15,138 @@ pub mod redis;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
 mod types;
+mod url;
+mod wait_graph;
 
-pub use contract::{
-    BackendListener, Capabilities, FaultTolerance, HandOffNotice, Store, SupportedModes,
-    TokenSource, TtlScope,
-};
-pub use extras::{
-    KvEntry, KvStore, Quota, RateDecision, RateLimitStore, WaitEdge, WaitForGraph, WatchResponse,
-};
+use std::fmt;
+use std::sync::Weak;
+
+pub use availability::Availability;
+pub(crate) use availability::{MAX_OUTAGE, OutageTimer, Retry};
+pub use capabilities::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
+pub(crate) use deadline::{handoff_deadline, lease_deadline};
 pub use info::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, MAX_LISTED,
     WaiterInfo,
 };
-pub(crate) use open::open;
+pub(crate) use kv::KvWatchers;
+pub use kv::{KvEntry, KvStore, WatchResponse};
+pub use open::open;
 pub use types::{
-    AcquireRequest, AcquireResponse, BatchMode, Cancel, Company, CurrentHolder, LeaseRef, LockMode,
-    QueueOptions, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse,
+    AcquireRequest, BatchMode, CurrentHolder, Grant, LeaseRef, LockMode, QueueOptions,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TryAcquire, Wait,
 };
+pub use url::StoreUrl;
+#[cfg(feature = "manager")]
+pub(crate) use url::redacted;
+pub use wait_graph::{WaitEdge, WaitForGraph};
+
+use crate::sys::{AttemptId, BootTime, BoxFuture, MaybeSend, MaybeSync};
+use crate::{LostReason, Name, Result};
+
+/// One client's connection to a backend that holds lock state.
+///
+/// Every implementation guarantees the following, and the contract suite checks it:
+/// * acquiring, renewing and releasing are idempotent per attempt id;
+/// * an attempt holds a lock at most once, for one uninterrupted lease;
+/// * the fencing tokens of a lock strictly increase;
+/// * a lease is kept at least until the deadline that the store reported.
+///
+/// If a returned future is dropped or fails, the request may still take effect. The caller then
+/// releases the attempt with `in_doubt`.
+///
+/// Methods may do a bounded amount of local work on the polling thread. `renew` must never block,
+/// because it runs on the watchdog thread.
+pub trait Store: MaybeSend + MaybeSync {
+    /// Returns what this store supports.
+    fn capabilities(&self) -> &Capabilities;
+
+    /// Acquires locks without waiting, and returns one result per request, in order.
+    fn try_acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        mode: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<TryAcquire>>>;
+
+    /// Waits until the lock is granted. The caller enforces the deadline by dropping the future.
+    ///
+    /// After a transient error, calling it again with the same attempt id keeps the position in the
+    /// queue. [`Cancelled`](crate::ErrorKind::Cancelled) means that the attempt id is used up.
+    fn acquire<'a>(
+        &'a self,
+        request: &'a AcquireRequest,
+        wait: &'a Wait,
+    ) -> BoxFuture<'a, Result<Grant>>;
+
+    /// Extends leases. It never shortens a lease or recreates a lost one.
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>>;
+
+    /// Ends leases and waits. With `in_doubt`, an acquire request of these attempts may still be in
+    /// flight, and must not take effect when it arrives.
+    fn release<'a>(
+        &'a self,
+        leases: &'a [LeaseRef],
+        in_doubt: bool,
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>>;
+
+    /// Returns snapshots of locks.
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>>;
+
+    /// Ends other clients' leases. A holder learns of it at its next renewal.
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        options: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>>;
+
+    /// Changes a semaphore's capacity, and grants the waiters that then fit.
+    fn resize<'a>(
+        &'a self,
+        name: &'a Name,
+        _request: &'a ResizeRequest,
+    ) -> BoxFuture<'a, Result<ResizeResponse>> {
+        Box::pin(std::future::ready(Err(self.capabilities().unsupported("resizing", name))))
+    }
+
+    /// Returns the wait-for graph, without which deadlocks are not detected.
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph>;
+
+    /// Returns the key-value API, which the recipes need.
+    fn kv(&self) -> Option<&dyn KvStore>;
+
+    /// Sets the receiver of notifications. Called once, before the first request.
+    fn subscribe(&self, listener: Weak<dyn StoreListener>);
+
+    /// Returns the record of this store's recent responses and failures.
+    fn availability(&self) -> &Availability;
+
+    /// Returns when the store last responded, if requests queue up on their way to it. A request
+    /// does not time out while earlier ones are still being answered.
+    fn last_response_at(&self) -> BootTime {
+        BootTime::default()
+    }
+
+    /// Checks that the store responds.
+    fn ping(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// Closes all connections and files. Later requests fail.
+    fn close(&self) -> BoxFuture<'_, ()>;
+}
+
+/// Receives a store's notifications. It is called outside the store's own locks.
+pub trait StoreListener: MaybeSend + MaybeSync {
+    /// These leases have ended without a release, for example with their session.
+    fn on_lease_lost(&self, attempts: &[AttemptId], reason: LostReason);
+
+    /// A watched key-value entry has changed.
+    fn on_kv_change(&self, name: &Name);
+
+    /// Notifications may have been lost, so watchers should check again.
+    fn on_disconnect(&self);
+}
+
+impl fmt::Debug for dyn Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Store({})", self.capabilities().store)
+    }
+}

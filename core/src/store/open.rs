@@ -1,20 +1,20 @@
-//! From a URL to a store.
+//! Creates the store for a URL.
 
 use std::sync::Arc;
 
-use super::Store;
 use super::memory::{self, MemoryStore, Shared};
-use crate::Result;
+use super::queue::{QueueBackend, QueueStore};
+use super::{Store, StoreUrl};
 use crate::sys::Env;
-use crate::url::StoreUrl;
+use crate::{Error, ErrorKind, Result};
 
-/// Opens the store of `url`. The embedded stores don't touch a disk before their first request.
+/// Creates the store for `url`. It opens no connection or file before its first request.
 ///
 /// # Errors
-/// As the store refuses.
+/// [`Unsupported`](ErrorKind::Unsupported) if this build lacks the store.
 #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
-pub(crate) fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
-    Ok(match url {
+pub fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
+    let backend: Arc<dyn QueueBackend> = match url {
         StoreUrl::Memory { name } => {
             let shared = name.as_deref().map_or_else(Arc::<Shared>::default, memory::named);
             Arc::new(MemoryStore::new(shared, env.clock()))
@@ -25,25 +25,17 @@ pub(crate) fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
         }
         #[cfg(feature = "redis")]
         StoreUrl::Redis(url) => {
-            let dial = Arc::new(super::redis::TcpDial::new(url.clone()));
-            if !url.lua {
-                return Ok(Arc::new(super::redis::NoLuaStore::new(dial, env, url.settings())));
-            }
-            Arc::new(super::redis::RedisStore::new(dial, env, url.settings()))
+            let connector = Arc::new(super::redis::TcpConnector::new(url.clone()));
+            let transport = super::redis::Standalone::new(connector, env, &url.config());
+            super::redis::open(Arc::new(transport), env, &url.config())
         }
-        #[cfg(not(feature = "redis"))]
-        StoreUrl::Redis(_) => {
-            return Err(crate::Error::new(
-                crate::ErrorKind::Unsupported,
-                "this build has no connection to Redis: build with the feature `redis`",
-            ));
+        #[allow(unreachable_patterns, reason = "reachable if a store's feature is off")]
+        url => {
+            let feature = url.store_name();
+            let message =
+                format!("this build has no {feature} store: enable the feature `{feature}`");
+            return Err(Error::new(ErrorKind::Unsupported, message));
         }
-        #[cfg(not(feature = "sqlite"))]
-        StoreUrl::Sqlite { .. } => {
-            return Err(crate::Error::new(
-                crate::ErrorKind::Unsupported,
-                "this build has no sqlite store: build with the feature `sqlite`",
-            ));
-        }
-    })
+    };
+    Ok(Arc::new(QueueStore::new(backend, env)))
 }

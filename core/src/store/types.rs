@@ -1,42 +1,65 @@
-//! What is asked of a store and what it answers. A new kind of lock is a new [`LockMode`], not a new
-//! protocol, so that one contract suite proves every kind on every store.
+//! The requests and responses of the [`Store`](super::Store) trait.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::sys::{AttemptId, BootTime};
-use crate::{ClientInfo, Name, Owner};
+use tokio::sync::SetOnce;
 
-/// How the lock is to be held.
+use crate::sys::{AttemptId, BootTime};
+use crate::{ClientInfo, Error, ErrorKind, LostReason, Name, Owner};
+
+/// How a lock is held.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum LockMode {
     /// By one holder.
     #[default]
     Exclusive,
-    /// Together with other readers, never with a writer.
+    /// Together with other readers, but no writer.
     Shared,
-    /// `count` of `capacity` permits.
+    /// As `count` of a semaphore's `capacity` permits.
     Permits {
-        /// Permits asked for, at least 1.
+        /// The number of permits, at least 1.
         count: u32,
-        /// Permits there are; must agree with what the holders and waiters of the moment asked with.
+        /// The semaphore's capacity, on which all current holders and waiters must agree.
         capacity: u32,
     },
 }
 
 impl LockMode {
-    /// Whether a lock that is in use as `self` may be asked for as `other`. A name is a read-write
-    /// lock, of which the exclusive lock is the part without readers, or a semaphore of one capacity:
-    /// two programs that disagree on that have a bug, and no order of grants would be right for both.
+    /// Returns whether both modes can be used with the same name at the same time.
+    ///
+    /// A name is either a read-write lock or a semaphore of one capacity. If two programs disagree
+    /// about that, no order of grants is correct for both.
     #[must_use]
-    pub fn fits(self, other: Self) -> bool {
-        match (self, other) {
-            (Self::Permits { capacity: own, .. }, Self::Permits { capacity, .. }) => {
-                own == capacity
+    pub fn is_compatible(self, other: Self) -> bool {
+        self.capacity() == other.capacity()
+    }
+
+    fn capacity(self) -> Option<u32> {
+        match self {
+            Self::Permits { capacity, .. } => Some(capacity),
+            _ => None,
+        }
+    }
+
+    /// Returns the stored form: `exclusive`, `shared`, or `2/10` for 2 of 10 permits.
+    pub(super) fn encode(self) -> String {
+        match self {
+            Self::Exclusive => "exclusive".to_owned(),
+            Self::Shared => "shared".to_owned(),
+            Self::Permits { count, capacity } => format!("{count}/{capacity}"),
+        }
+    }
+
+    pub(super) fn decode(text: &str) -> Option<Self> {
+        match (text, text.split_once('/')) {
+            ("exclusive", _) => Some(Self::Exclusive),
+            ("shared", _) => Some(Self::Shared),
+            (_, Some((count, capacity))) => {
+                Some(Self::Permits { count: count.parse().ok()?, capacity: capacity.parse().ok()? })
             }
-            (Self::Permits { .. }, _) | (_, Self::Permits { .. }) => false,
-            _ => true,
+            _ => None,
         }
     }
 }
@@ -51,144 +74,148 @@ impl fmt::Display for LockMode {
     }
 }
 
-/// One request to hold one lock. Repeating it with the same token is safe: it confirms a grant,
-/// keeps the place in the queue, or answers that the attempt was cancelled.
+/// A request for one lock. Repeating it with the same attempt id is safe.
 #[derive(Clone, Debug)]
 pub struct AcquireRequest {
     /// The lock.
     pub name: Name,
-    /// How it is to be held.
+    /// How to hold it.
     pub mode: LockMode,
-    /// The attempt. One attempt has one token, for all its tries. Those of one client that may wait
-    /// begin with the same four bytes, and differ in the others: a store may tell by them who stands beside whom.
+    /// Identifies the attempt across its retries.
     pub attempt_id: AttemptId,
-    /// What the holder is told it has.
+    /// How long the holder may use the lease without renewing it.
     pub ttl: Duration,
-    /// What the store keeps beyond `ttl`, so that a holder with a slightly slow clock stops first.
+    /// How much longer the store keeps the lease, so that the holder stops first.
     pub lock_delay: Duration,
-    /// Whether to queue when the lock is taken, and how.
+    /// Whether the watchdog will renew the lease.
+    pub auto_renew: bool,
+    /// How to join the queue if the lock is busy, or `None` not to wait.
     pub wait: Option<QueueOptions>,
-    /// The identity for re-entry and deadlock detection.
+    /// The identity for deadlock detection.
     pub owner: Option<Owner>,
-    /// For people.
+    /// What `inspect` shows about the caller.
     pub client_info: Arc<ClientInfo>,
 }
 
-/// How an attempt waits in the store's queue.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct QueueOptions {
-    /// A waiter that has not repeated its ask for this long is dead and skipped.
-    pub waiter_ttl: Duration,
-    /// A waiter that is granted the lock by a release has this long to confirm.
-    pub handoff_ttl: Duration,
-    /// How often the waiter repeats its ask.
-    pub heartbeat_interval: Duration,
-    /// The longest queue it joins.
-    pub max_queue: u32,
-    /// Larger goes first; equal is by arrival.
-    pub priority: i32,
-    /// How many fences an exclusive tenure is to have, 1 to [`MAX_TOKEN_BLOCK`](crate::store::queue::rules::MAX_TOKEN_BLOCK):
-    /// one for each of those who hold it in turn. The one that the store answers is the largest of
-    /// them, and none of them is another tenure's.
-    pub token_count: u32,
-    /// Whom of its own client the request may wait for. No rule of a lock looks at it.
-    pub company: Company,
-}
-
-/// Whether others of a waiter's client want the same lock, so that their requests can be one.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Company {
-    /// Nobody: the request goes at once.
-    None,
-    /// They stand in the queue already: the request need not hurry, and may travel with theirs.
-    Queued,
-    /// They also had the lock from hand to hand, and it goes to another client next: the request may wait for the
-    /// answer to that release, when the last holder can ask too.
-    Releasing,
-}
-
 impl AcquireRequest {
-    /// How many fences the tenure is to have. Of a holder that asks to read on: how many it has had, its own
-    /// included, which is the last of them.
+    /// Returns how many fencing tokens the lease reserves.
     #[must_use]
     pub fn token_count(&self) -> u32 {
         match (self.mode, &self.wait) {
-            (LockMode::Exclusive | LockMode::Shared, Some(wait)) => wait.token_count,
+            (LockMode::Exclusive, Some(wait)) => wait.token_count,
             _ => 1,
         }
     }
+
+    pub(crate) fn queue_full(&self, limit: u32) -> Error {
+        let message = format!("lock {} already has {limit} waiters", self.name);
+        Error::new(ErrorKind::QueueFull, message)
+    }
+
+    pub(super) fn cancelled(&self) -> Error {
+        let message = format!("the attempt to acquire lock {} was cancelled", self.name);
+        Error::new(ErrorKind::Cancelled, message)
+    }
+
+    pub(super) fn mode_conflict(&self, current: LockMode) -> Error {
+        let Self { name, mode, .. } = self;
+        Error::invalid_input(format!(
+            "lock {name} is in use as {current} but was requested as {mode}"
+        ))
+    }
 }
 
-/// Whether several asks stand or fall together.
+/// How an attempt waits in a lock's queue.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct QueueOptions {
+    /// How long after its last heartbeat the waiter counts as dead.
+    pub waiter_ttl: Duration,
+    /// How long the waiter has to confirm a hand-off.
+    pub handoff_ttl: Duration,
+    /// How often the waiter repeats its request.
+    pub heartbeat_interval: Duration,
+    /// The request is rejected if this many are waiting already.
+    pub max_queue: u32,
+    /// Higher priorities are served first, and equal ones in arrival order.
+    pub priority: i32,
+    /// How many consecutive fencing tokens an exclusive lease reserves for a cohort, from 1 to
+    /// [`MAX_TOKEN_BLOCK`](super::queue::rules::MAX_TOKEN_BLOCK). The store returns the highest.
+    pub token_count: u32,
+}
+
+/// The state of one wait, shared between the caller and the store.
+#[derive(Debug)]
+pub struct Wait {
+    /// When the caller will give up.
+    pub deadline: BootTime,
+    /// Set by the store once the attempt has joined the queue.
+    pub queued: SetOnce<()>,
+}
+
+impl Wait {
+    /// Creates a wait that ends at `deadline`.
+    #[must_use]
+    pub fn until(deadline: BootTime) -> Self {
+        Self { deadline, queued: SetOnce::new() }
+    }
+}
+
+/// How the requests of a batch relate to each other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum BatchMode {
-    /// All are granted or none is changed. Only for asks that don't wait.
+    /// All are granted, or none is. The requests must not wait.
     Atomic,
-    /// Each for itself.
+    /// Each succeeds or fails by itself.
     Independent,
-    /// Each for itself, and only what its attempt holds: to hold it otherwise from now on, or for longer.
-    /// No tenure begins. Whoever holds nothing, as the store forgot it, is answered
-    /// [`Cancelled`](AcquireResponse::Cancelled): others may have held the lock since.
+    /// Each changes the mode of a lease that its attempt holds. An attempt that holds nothing is
+    /// rejected as cancelled, because others may have held the lock since.
     Convert,
 }
 
-/// A store's answer to one [`AcquireRequest`].
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum AcquireResponse {
-    /// Held.
-    Granted {
-        /// The fence of this tenure, of several the largest; the same when the ask is repeated. A reader's is its epoch: at
-        /// least the fence of every writer before it, less than that of every writer after it, and
-        /// the same for all who read together. Permits have a number that no other tenure has.
-        fencing_token: u64,
-        /// The store keeps the tenure at least this long from when the ask was sent.
-        granted_ttl: Duration,
-    },
-    /// In the queue.
-    Queued {
-        /// First in line. (How many are before the others is told by `inspect`: counting them in
-        /// each heartbeat would cost O(n) per waiter.)
-        is_head: bool,
-        /// Ask again after this long: the heartbeat, or sooner where the holder's lease ends.
-        retry_after: Duration,
-    },
-    /// Taken, and the ask does not wait. Also, in an all-or-nothing call, a lock that was free but
-    /// was left alone because another was not; `holder` is then empty.
-    Busy {
-        /// Who holds it.
-        holder: Option<CurrentHolder>,
-    },
-    /// Taken, and the queue is at its limit.
-    QueueFull {
-        /// The limit that the ask gave.
-        limit: u32,
-    },
-    /// The attempt was cancelled before; it yields no lease, ever. Or it holds nothing, and was to ask
-    /// for no more than it holds.
-    Cancelled,
-    /// The name is in use as another kind of lock, or as a semaphore with another capacity.
-    ModeConflict {
-        /// How it is held.
-        current: LockMode,
-    },
-    /// Waiting would close a cycle of owners. Also the answer to a reader that asks to write while
-    /// others read: it would wait for itself.
-    Deadlock {
-        /// Each member of the cycle, for people.
-        cycle: Vec<String>,
-    },
+/// A granted lease.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Grant {
+    /// The fencing token, if the store has them. A reader's token is at least that of every earlier
+    /// writer, and lower than that of every later one.
+    pub fencing_token: Option<u64>,
+    /// Until when the holder may treat the lease as valid. This may have passed already.
+    pub valid_until: BootTime,
+    /// When the first renewal is due at the latest.
+    pub renew_by: BootTime,
+    /// Whether a request of this attempt got no response and may still arrive.
+    pub in_doubt: bool,
 }
 
-/// Who holds a lock that was asked for.
+impl Grant {
+    /// Returns a grant that must be renewed halfway between `now` and `valid_until`.
+    pub(super) fn new(fencing_token: Option<u64>, now: BootTime, valid_until: BootTime) -> Self {
+        let renew_by = now + valid_until.since(now) / 2;
+        Self { fencing_token, valid_until, renew_by, in_doubt: false }
+    }
+}
+
+/// The result of one request that does not wait.
+#[derive(Clone, Debug)]
+pub enum TryAcquire {
+    /// The lock was acquired.
+    Granted(Grant),
+    /// The lock is busy. The holder is `None` if the lock was free, but another lock of an atomic
+    /// batch was not.
+    Busy(Option<CurrentHolder>),
+    /// This request failed, independently of the others.
+    Rejected(Error),
+}
+
+/// The holder of a busy lock.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CurrentHolder {
-    /// When the store lets go of it, from now; none where it never expires (a foreign holder).
+    /// How long the store will keep the lease, if that is known and finite.
     pub expires_in: Option<Duration>,
-    /// Who it is, if it is a leasehold client.
+    /// The holder, if it is a leasehold client.
     pub client_info: Option<Arc<ClientInfo>>,
 }
 
-/// One tenure, as its holder names it.
+/// Identifies a lease or a waiting attempt.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LeaseRef {
     /// The lock.
@@ -197,94 +224,72 @@ pub struct LeaseRef {
     pub mode: LockMode,
     /// The attempt that holds it.
     pub attempt_id: AttemptId,
-    /// The ttl to renew for; unused by a release.
+    /// The ttl to renew for. A release ignores it.
     pub ttl: Duration,
-    /// What the store keeps beyond `ttl`.
+    /// How much longer than `ttl` the store keeps the lease.
     pub lock_delay: Duration,
 }
 
-/// A store's answer to the renewal of one [`LeaseRef`].
+impl LeaseRef {
+    /// Returns the lease that `request` would obtain.
+    #[must_use]
+    pub fn of(request: &AcquireRequest) -> Self {
+        let &AcquireRequest { mode, attempt_id, ttl, lock_delay, .. } = request;
+        Self { name: request.name.clone(), mode, attempt_id, ttl, lock_delay }
+    }
+}
+
+/// The result of renewing one lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RenewResponse {
-    /// Still held.
+    /// The lease is still held.
     Renewed {
-        /// The store keeps the tenure at least this long from when the renewal was sent.
+        /// The store keeps the lease at least this long after the renewal was sent. This includes
+        /// the lock-delay.
         granted_ttl: Duration,
     },
-    /// No longer held; never re-created.
-    Lost(crate::LostReason),
-    /// The store could not, for what is wrong with this lock, and may be asked again. The others of the
-    /// request are as they say.
+    /// The lease has ended.
+    Lost(LostReason),
+    /// The store could not renew this lease, but a retry may succeed.
     Failed,
 }
 
-/// What the release leaves behind.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Cancel {
-    /// Nothing: every request of the attempt was answered.
-    No,
-    /// A tombstone for this long: a request may still be on its way, and must find it.
-    Tombstone(Duration),
-}
-
-/// A store's answer to the release of one [`LeaseRef`]. Never touches another's tenure.
+/// The result of releasing one lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReleaseResponse {
-    /// It was held, and is not any more.
+    /// The attempt held the lock. This is also reported if the request had to be sent twice,
+    /// because the first copy may have released it.
     Released,
-    /// It waited, and does not any more.
+    /// The attempt was waiting.
     Dequeued,
-    /// It neither held nor waited: expired, evicted, released before, or never there. Not said where the request
-    /// went out twice: the first copy may have been what ended it.
+    /// The attempt neither held the lock nor waited for it.
     NotHeld,
 }
 
-/// A change of a semaphore's number of permits.
+/// A request to change a semaphore's capacity.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ResizeRequest {
-    /// So many there must be now.
+    /// The capacity that the caller expects. The resize fails if the current capacity differs.
     pub from: u32,
-    /// So many there will be, at least 1.
+    /// The new capacity, at least 1.
     pub to: u32,
-    /// The number of the change before this one; 0 where none is remembered.
+    /// The version of the previous resize, or 0 if there is none.
     pub version: u64,
 }
 
-/// A store's answer to a [`ResizeRequest`].
+/// The result of a [`ResizeRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ResizeResponse {
-    /// It is as it should be.
+    /// The capacity was changed.
     Changed {
-        /// The number of this change: larger than that of any before.
+        /// The version of this resize, which is higher than all earlier ones.
         version: u64,
     },
     /// Nothing was changed.
     Unchanged {
-        /// What the name is in use as; none where nobody holds it and no change is remembered.
+        /// The lock's mode, or `None` if it is free and was not resized.
         current: Option<LockMode>,
-        /// The number of the last change; 0 where none is remembered.
+        /// The version of the last resize, or 0 if there is none.
         version: u64,
     },
-}
-
-impl LeaseRef {
-    /// The hold that `request` would become.
-    #[must_use]
-    pub fn of(request: &AcquireRequest) -> Self {
-        Self {
-            name: request.name.clone(),
-            mode: request.mode,
-            attempt_id: request.attempt_id,
-            ttl: request.ttl,
-            lock_delay: request.lock_delay,
-        }
-    }
-}
-
-impl CurrentHolder {
-    /// A tenure of ours that ends at `until`.
-    #[must_use]
-    pub fn ours(until: BootTime, now: BootTime, client_info: &Arc<ClientInfo>) -> Self {
-        Self { expires_in: Some(until.since(now)), client_info: Some(Arc::clone(client_info)) }
-    }
 }

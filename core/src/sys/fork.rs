@@ -19,7 +19,7 @@ use std::ops::Deref;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::ptr;
 use std::sync::atomic::{AtomicI32, AtomicPtr, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Once, OnceLock};
+use std::sync::{Once, OnceLock};
 use std::time::Duration;
 
 static GENERATION: AtomicU64 = AtomicU64::new(0);
@@ -238,95 +238,12 @@ impl<T> Drop for ForkLocal<T> {
     }
 }
 
-/// A slot filled once per process: a forked child finds it empty and fills it anew. Lock-free, for
-/// a mutex could have been held by another thread at the moment of the fork.
-#[derive(Debug)]
-pub struct ForkSafeOnce<T> {
-    slot: AtomicPtr<Stamped<T>>,
-}
-
-#[derive(Debug)]
-struct Stamped<T> {
-    generation: u64,
-    value: Arc<T>,
-}
-
-impl<T> ForkSafeOnce<T> {
-    /// An empty slot.
-    #[must_use]
-    pub const fn new() -> Self {
-        Self { slot: AtomicPtr::new(ptr::null_mut()) }
-    }
-
-    /// The value, if this process has filled the slot.
-    #[must_use]
-    pub fn get(&self) -> Option<Arc<T>> {
-        // SAFETY: null, or a box that is freed only in `drop`, which has `&mut self`, or was
-        // replaced by a newer generation, in which case it is leaked.
-        let stamped = unsafe { self.slot.load(Ordering::Acquire).as_ref() }?;
-        (stamped.generation == generation()).then(|| Arc::clone(&stamped.value))
-    }
-
-    /// The value, made by `make` if this process has none. Two threads may both make one; the
-    /// first to finish wins and the other's is dropped.
-    ///
-    /// # Errors
-    /// As `make` fails.
-    pub fn get_or_try_init<E>(&self, make: impl FnOnce() -> Result<T, E>) -> Result<Arc<T>, E> {
-        if let Some(value) = self.get() {
-            return Ok(value);
-        }
-        let current = generation();
-        let value = Arc::new(make()?);
-        let fresh =
-            Box::into_raw(Box::new(Stamped { generation: current, value: Arc::clone(&value) }));
-        loop {
-            let old = self.slot.load(Ordering::Acquire);
-            // SAFETY: as in `get`.
-            if let Some(stamped) = unsafe { old.as_ref() }
-                && stamped.generation == current
-            {
-                // SAFETY: `fresh` was never published.
-                drop(unsafe { Box::from_raw(fresh) });
-                return Ok(Arc::clone(&stamped.value));
-            }
-            let swapped =
-                self.slot.compare_exchange(old, fresh, Ordering::AcqRel, Ordering::Acquire);
-            if swapped.is_ok() {
-                // `old` is null or of another generation: leaked, see the head of this file.
-                return Ok(value);
-            }
-        }
-    }
-}
-
-impl<T> Default for ForkSafeOnce<T> {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
-impl<T> Drop for ForkSafeOnce<T> {
-    fn drop(&mut self) {
-        let stamped = *self.slot.get_mut();
-        // SAFETY: exclusive access; a value of another generation is left alone.
-        if let Some(found) = unsafe { stamped.as_ref() }
-            && found.generation == generation()
-        {
-            // SAFETY: made by `Box::into_raw`, reachable from nowhere else.
-            drop(unsafe { Box::from_raw(stamped) });
-        }
-    }
-}
-
-// SAFETY: the slot hands out `Arc<T>` across threads and nothing else.
-unsafe impl<T: Send + Sync> Send for ForkSafeOnce<T> {}
-// SAFETY: as above.
-unsafe impl<T: Send + Sync> Sync for ForkSafeOnce<T> {}
-
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::sync::Arc;
+
     use super::*;
+    use crate::sys::ForkSafeOnce;
 
     /// Runs `body` in a forked child; whether it was true there, within some seconds.
     pub(crate) fn in_forked_child(body: impl FnOnce() -> bool) -> bool {

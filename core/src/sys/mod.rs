@@ -1,19 +1,17 @@
-//! What the operating system gives: time, randomness, spawning, fork.
+//! Operating system services: time, randomness, spawning and fork handling.
 //!
-//! Everything above asks for these through [`Env`], so that a simulator, a test or a WebAssembly
-//! host can supply its own. The only unsafe code of the crate lives in this folder.
+//! The rest of the crate uses them through [`Env`], so that a simulator, a test or a WebAssembly
+//! host can supply its own. All unsafe code of the crate is in this directory.
 
 mod attempt_id;
 mod clock;
 mod env;
 mod maybe_send;
-mod own_map;
+mod once;
 mod traits;
 
 #[cfg(feature = "native")]
 pub mod child;
-#[cfg(feature = "native")]
-mod entropy;
 #[cfg(feature = "native")]
 pub mod fork;
 #[cfg(not(feature = "native"))]
@@ -23,23 +21,20 @@ pub mod fork;
 pub mod home_dir;
 #[cfg(feature = "native")]
 mod native;
-#[cfg(feature = "native")]
-mod poller;
-#[cfg(feature = "redis")]
-mod readiness;
 
 pub use attempt_id::AttemptId;
 pub use clock::{BootTime, Timestamp};
 pub use env::Env;
 pub use maybe_send::{BoxFuture, MaybeSend, MaybeSync};
-pub use own_map::OwnMap;
-pub use traits::{Clock, Executor, Rng};
-
 #[cfg(feature = "native")]
-pub(crate) use entropy::OsRandom;
+pub(crate) use native::OsRandom;
 #[cfg(feature = "native")]
 pub use native::{BootClock, boot_id, host_name, thread};
-#[cfg(feature = "native")]
-pub(crate) use poller::{Poller, Watch};
-#[cfg(feature = "redis")]
-pub(crate) use readiness::Readiness;
+pub use once::ForkSafeOnce;
+pub use traits::{Clock, Executor, Rng};
+
+/// Locks a mutex, ignoring poisoning. No critical section in this crate can panic halfway through
+/// an update.
+pub(crate) fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

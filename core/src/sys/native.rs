@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::{BootTime, Clock, Timestamp};
+use super::{BootTime, Clock, Rng, Timestamp};
 
 /// CLOCK_BOOTTIME on Linux; on macOS CLOCK_MONOTONIC, which counts sleep there
 /// (`mach_continuous_time`, unlike CLOCK_UPTIME_RAW).
@@ -25,6 +25,17 @@ impl Clock for BootClock {
     fn timestamp(&self) -> Timestamp {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Timestamp { now: self.now(), wall_us: u64::try_from(wall.as_micros()).unwrap_or(u64::MAX) }
+    }
+}
+
+/// The operating system's random number generator.
+pub(crate) struct OsRandom;
+
+impl Rng for OsRandom {
+    #[allow(clippy::disallowed_methods, reason = "the native implementation of randomness")]
+    fn fill(&self, bytes: &mut [u8]) {
+        // Predictable attempt ids would let another client release the lock, so there is no fallback.
+        getrandom::fill(bytes).expect("the operating system provides random bytes");
     }
 }
 

@@ -17,14 +17,6 @@ pub trait Clock: MaybeSend + MaybeSync {
 pub trait Rng: MaybeSend + MaybeSync {
     /// Fills `bytes`. Never blocks after the machine's early boot.
     fn fill(&self, bytes: &mut [u8]);
-
-    /// A token that begins with `client`. A method of its own so that a simulator knows whose it is.
-    fn attempt_id(&self, client: [u8; 4]) -> [u8; 16] {
-        let mut bytes = [0; 16];
-        bytes[..4].copy_from_slice(&client);
-        self.fill(&mut bytes[4..]);
-        bytes
-    }
 }
 
 /// Runs futures and wakes them in time.

@@ -1,11 +1,19 @@
-//! Keeps leases alive, and tells their holders in time when it can't.
+//! Background work on behalf of leases: renewal, loss notification, and releases that no caller
+//! waits for.
 
-mod belief;
-mod held;
+mod attempts;
+#[cfg(feature = "native")]
+mod global;
+mod reaper;
 mod renew;
-mod schedule;
+mod runtime;
+mod state;
 
-pub(crate) use belief::{handoff_deadline, lease_deadline};
-pub(crate) use held::{LeaseParams, LeaseState};
-pub(crate) use renew::Watchdog;
-pub use schedule::{EntryId, Schedule};
+pub(crate) use attempts::{AttemptGuard, AttemptTracker};
+#[cfg(feature = "native")]
+pub(crate) use global::shared_runtime;
+#[cfg(feature = "native")]
+pub use global::{release_all, shutdown, stop_renewing};
+pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT};
+pub use runtime::Runtime;
+pub(crate) use state::LeaseState;

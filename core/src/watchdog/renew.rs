@@ -1,386 +1,284 @@
-//! The watchdog: one task on the lease thread for all leases of the process.
+//! The watchdog: one task on its own thread that renews all leases of the process.
 //!
-//! Renewals are sent in one request per store, at a third of the ttl with jitter, and again after a
-//! twelfth while they fail. The deadline of each lease is an entry of the same schedule, so the
-//! news of a loss needs no reply from anyone.
+//! A lease is renewed at a third of its ttl, with jitter, in one batch per store. A failed renewal
+//! is retried after a twelfth of the ttl. Deadlines are entries in the same schedule, so reporting
+//! a loss never depends on a response from the store.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::slice::from_ref;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use super::belief::lease_deadline;
-use super::held::{LeaseParams, LeaseState};
-use super::schedule::Schedule;
-use crate::LostReason;
+use super::LeaseState;
+use super::reaper::Reaper;
 use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::{Nap, Reaper, ReleaseJob, timeout_at};
-use crate::store::{LeaseRef, RenewResponse, Store};
-use crate::sys::{BootTime, Env};
+use crate::runtime::{Schedule, timeout_at};
+use crate::store::{Grant, LeaseRef, RenewResponse, Store, lease_deadline};
+use crate::sys::{BootTime, Env, lock};
+use crate::{Error, ErrorKind, LockOptions, LostReason, Result};
 
-/// Renewals in one request.
-const BATCH: usize = 500;
+const MAX_BATCH: usize = 500;
+/// The shortest response timeout and retry delay, however little is left of a lease.
+const MIN_DELAY: Duration = Duration::from_millis(50);
+/// Renewals are moved earlier by up to `ttl / ALIGNMENT_DIVISOR`, so that they share a batch.
+const ALIGNMENT_DIVISOR: u32 = 100;
 
-/// However little is left of a lease, an answer to its renewal is waited for as long as that, and so is between two
-/// tries.
-const LEAST: Duration = Duration::from_millis(50);
-
-/// Renewals are moved up by at most this share of the ttl, so that they share a request.
-const GRID: u32 = 100;
-
-/// Keeps the leases of one runtime.
+/// Renews the leases of one runtime, and reports their loss.
 pub(crate) struct Watchdog {
     env: Env,
     reaper: Reaper,
-    state: Mutex<State>,
-    wake: Notify,
+    next_id: AtomicU64,
+    schedule: Mutex<Schedule<u64, Entry>>,
+    wakeup: Notify,
 }
 
-#[derive(Default)]
-struct State {
-    running: bool,
-    nap: Nap,
-    schedule: Schedule<RenewalEntry>,
-}
-
-struct RenewalEntry {
-    held: Arc<LeaseState>,
-    /// When to renew next; never while a renewal is under way.
+struct Entry {
+    lease: Arc<LeaseState>,
+    /// `NEVER` while a renewal is in flight.
     renew_at: BootTime,
 }
 
-impl RenewalEntry {
-    fn due(&self) -> BootTime {
-        self.renew_at.min(self.held.deadline())
-    }
-}
-
 impl Watchdog {
-    pub(crate) fn new(env: Env, reaper: Reaper) -> Self {
-        Self { env, reaper, state: Mutex::default(), wake: Notify::new() }
+    pub(super) fn new(env: Env, reaper: Reaper) -> Self {
+        let (next_id, schedule, wakeup) = Default::default();
+        Self { env, reaper, next_id, schedule, wakeup }
     }
 
-    /// Takes a tenure into its care, `now`. `confirm_in` asks for a first renewal sooner than a third of
-    /// the ttl: a hand-off lasts only for its claim until then.
+    /// Starts watching a lease that `store` has granted.
     pub(crate) fn register(
         self: &Arc<Self>,
-        now: BootTime,
-        store: Arc<dyn Store>,
-        hold: LeaseRef,
-        terms: LeaseParams,
-        confirm_in: Option<Duration>,
+        store: &Arc<dyn Store>,
+        lease_ref: LeaseRef,
+        grant: &Grant,
+        options: &LockOptions,
     ) -> Arc<LeaseState> {
-        let renew_at = match (terms.renew, confirm_in) {
-            (false, _) => BootTime::NEVER,
-            (true, Some(span)) => now + span,
-            // An answer that was late has left less than that.
-            (true, None) => {
-                self.in_a_third(now, terms.ttl).min(now + terms.deadline.since(now) / 2)
-            }
-        };
-        let mut state = self.state();
-        let (id, watched) = state.schedule.add(|id| {
-            let held = Arc::new(LeaseState::new(id, self.env.clone(), store, hold, terms));
-            RenewalEntry { held, renew_at }
-        });
-        let (held, due) = (Arc::clone(&watched.held), watched.due());
-        state.schedule.set(id, due);
-        let wake = state.running && state.nap.is_too_long_for(due, now);
-        let start = !std::mem::replace(&mut state.running, true);
-        drop(state);
-        if start {
-            self.env.spawn_watchdog(Box::pin(run(Arc::clone(self))));
-        } else if wake {
-            self.wake.notify_one();
-        }
-        held
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let (env, store) = (self.env.clone(), Arc::clone(store));
+        let lease = Arc::new(LeaseState::new(id, env, store, lease_ref, grant, options));
+        let renew_at = self.next_renewal(self.env.now(), options.ttl).min(grant.renew_by);
+        let entry = Entry { lease: Arc::clone(&lease), renew_at: BootTime::NEVER };
+        lock(&self.schedule).insert(id, entry);
+        self.update(&lease, Some(renew_at));
+        lease
     }
 
-    /// Lets a tenure go out of its care.
-    pub(crate) fn unregister(&self, held: &LeaseState) {
-        self.state().schedule.remove(held.id());
+    /// Stops watching a lease.
+    pub(crate) fn unregister(&self, lease: &LeaseState) {
+        let _entry = lock(&self.schedule).remove(lease.id());
     }
 
-    /// Ends `held` as lost. False if it was over already.
-    pub(crate) fn lose(&self, held: &LeaseState, reason: LostReason) -> bool {
-        self.unregister(held);
-        let lost = held.lose(reason);
+    /// Takes note that a lease's deadline has moved.
+    pub(crate) fn reschedule(self: &Arc<Self>, lease: &LeaseState) {
+        self.update(lease, None);
+    }
+
+    /// Reports a lease as lost. Returns false if it had ended already.
+    pub(crate) fn lose(&self, lease: &LeaseState, reason: LostReason) -> bool {
+        self.unregister(lease);
+        let lost = lease.lose(reason);
         if lost && reason != LostReason::Shutdown {
-            let (name, fencing_token) = (held.hold().name.clone(), held.fencing_token());
+            let (name, fencing_token) = (lease.lease_ref().name.clone(), lease.fencing_token());
             self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost"));
         }
         lost
     }
 
-    /// Looks at `held` again: its limit was moved.
-    pub(crate) fn reschedule(&self, held: &LeaseState) {
-        let now = self.env.now();
-        let mut state = self.state();
-        let Some(due) = state.schedule.get_mut(held.id()).map(|it| it.due()) else { return };
-        state.schedule.set(held.id(), due);
-        let wake = state.running && state.nap.is_too_long_for(due, now);
-        drop(state);
-        if wake {
-            self.wake.notify_one();
-        }
+    /// Returns the watched leases that are `selected`.
+    pub(crate) fn leases(&self, selected: impl Fn(&LeaseState) -> bool) -> Vec<Arc<LeaseState>> {
+        let schedule = lock(&self.schedule);
+        schedule.values().map(|entry| &entry.lease).filter(|it| selected(it)).cloned().collect()
     }
 
-    /// The tenures in its care that `which` picks.
-    pub(crate) fn held(&self, which: impl Fn(&LeaseState) -> bool) -> Vec<Arc<LeaseState>> {
-        let state = self.state();
-        let all = state.schedule.iter().map(|(_, watched)| &watched.held);
-        all.filter(|held| which(held)).cloned().collect()
-    }
-
-    /// Renews `held` now and waits for the answer, at most until the lease's own deadline.
-    ///
-    /// # Errors
-    /// As the store fails; [`Lost`](crate::ErrorKind::Lost) where the lease is gone.
-    pub(crate) async fn renew_now(self: &Arc<Self>, held: &Arc<LeaseState>) -> crate::Result<()> {
-        let sent = self.env.now();
-        let request = [held.request()];
-        let limit = held.deadline().min(sent + REQUEST_TIMEOUT);
-        // Until it is answered, and that may never be, it may have made the lease longer.
-        let confirmed = held.doubt();
-        let response = timeout_at(&self.env, limit, held.store().renew(&request)).await;
-        match response {
-            Some(Ok(renewals)) => {
-                self.answered(std::slice::from_ref(held), sent, &request, &renewals);
-                let name = &held.hold().name;
-                match (held.lost_reason(), renewals.first()) {
-                    (Some(reason), _) => Err(crate::Error::lost(name, reason)),
-                    (None, Some(RenewResponse::Renewed { .. })) => {
-                        held.confirm(confirmed.max(request[0].ttl));
-                        Ok(())
-                    }
-                    (None, _) => Err(crate::Error::new(
-                        crate::ErrorKind::StoreFailed,
-                        format!("the store could not renew lock {name}"),
-                    )),
-                }
+    /// Renews a lease now, and waits for the response at most until its deadline.
+    pub(crate) async fn renew_now(self: &Arc<Self>, lease: &Arc<LeaseState>) -> Result<()> {
+        let (sent, request) = (self.env.now(), lease.request());
+        let deadline = lease.deadline().min(sent + REQUEST_TIMEOUT);
+        // Even a request that gets no response may extend the lease in the store.
+        let confirmed_ttl = lease.take_confirmed_ttl();
+        let renewal = lease.store().renew(from_ref(&request));
+        let responses = timeout_at(&self.env, deadline, renewal).await;
+        let responses = responses.ok_or_else(Error::no_response)??;
+        self.on_responses(from_ref(lease), sent, from_ref(&request), &responses);
+        match (lease.lost_reason(), responses.first()) {
+            (Some(reason), _) => Err(Error::lost(&request.name, reason)),
+            (None, Some(RenewResponse::Renewed { .. })) => {
+                lease.confirm(confirmed_ttl.max(request.ttl));
+                Ok(())
             }
-            Some(Err(error)) => Err(error),
-            None => Err(crate::Error::new(
-                crate::ErrorKind::StoreUnavailable,
-                format!("no answer to the renewal of lock {}", held.hold().name),
-            )),
+            (None, _) => {
+                let message = format!("the store could not renew lock {}", request.name);
+                Err(Error::new(ErrorKind::StoreFailed, message))
+            }
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Releases a lost lease in the background. A lease that its holder is releasing is skipped,
+    /// because the holder would find it gone and report a loss.
+    pub(crate) fn release_in_background(&self, lease: &LeaseState) {
+        if lease.is_marked() {
+            self.reaper.release(lease);
+        }
     }
 
-    /// Takes what is due: tenures to renew, and tenures whose deadline passed.
+    /// Recomputes when a lease is due, optionally with a new renewal time.
+    fn update(self: &Arc<Self>, lease: &LeaseState, renew_at: Option<BootTime>) {
+        let now = self.env.now();
+        let mut schedule = lock(&self.schedule);
+        let Some(entry) = schedule.get_mut(lease.id()) else { return };
+        entry.renew_at = renew_at.filter(|_| lease.renews()).unwrap_or(entry.renew_at);
+        let due = entry.renew_at.min(lease.deadline());
+        schedule.set_due(lease.id(), due);
+        let (spawn, wake) = (schedule.needs_task(), schedule.needs_wakeup(now));
+        drop(schedule);
+        if spawn {
+            self.env.spawn_watchdog(Box::pin(Arc::clone(self).run()));
+        } else if wake {
+            self.wakeup.notify_one();
+        }
+    }
+
+    async fn run(self: Arc<Self>) {
+        loop {
+            let now = self.env.now();
+            let (renewals, overdue) = self.take_due(now);
+            overdue.iter().for_each(|lease| self.expire(lease));
+            for batch in batches(renewals, now) {
+                self.env.spawn_watchdog(Box::pin(Arc::clone(&self).renew_batch(batch)));
+            }
+            let Some(next) = lock(&self.schedule).plan_sleep() else { return };
+            timeout_at(&self.env, next, self.wakeup.notified()).await;
+        }
+    }
+
+    /// Returns the leases to renew, and those whose deadline has passed.
     fn take_due(&self, now: BootTime) -> (Vec<Arc<LeaseState>>, Vec<Arc<LeaseState>>) {
-        let (mut renew, mut over) = (Vec::new(), Vec::new());
-        let mut state = self.state();
-        let schedule = &mut state.schedule;
+        let (mut renewals, mut overdue) = (Vec::new(), Vec::new());
+        let mut schedule = lock(&self.schedule);
         for id in schedule.take_due(now) {
-            let Some(watched) = schedule.get_mut(id) else { continue };
-            if watched.held.deadline() <= now {
-                over.push(Arc::clone(&watched.held));
+            let Some(Entry { lease, renew_at }) = schedule.get_mut(id) else { continue };
+            if lease.deadline() <= now {
+                overdue.push(Arc::clone(lease));
                 continue;
             }
-            if watched.renew_at <= now {
-                renew.extend(watched.held.renews().then(|| Arc::clone(&watched.held)));
-                watched.renew_at = BootTime::NEVER;
+            if *renew_at <= now {
+                renewals.extend(lease.renews().then(|| Arc::clone(lease)));
+                *renew_at = BootTime::NEVER;
             }
-            let due = watched.due();
-            schedule.set(id, due);
+            let due = lease.deadline().min(*renew_at);
+            schedule.set_due(id, due);
         }
-        (renew, over)
+        (renewals, overdue)
     }
 
-    /// What the store answered to the renewals of `leases` that were sent at `sent`; nothing, where they
-    /// failed.
-    fn answered(
-        &self,
+    fn expire(self: &Arc<Self>, lease: &LeaseState) {
+        if self.env.now() < lease.deadline() && !lease.is_marked() {
+            // A local hand-off has just given it a new deadline.
+            return self.reschedule(lease);
+        }
+        // A loss listener may exit the process, which must then wait for the release.
+        let _in_flight = self.reaper.track_in_flight(lease.store());
+        self.lose(lease, lease.expiry_reason());
+        let outlives_deadline = self.env.now() < lease.ttl_deadline()
+            || lease.may_be_longer()
+            || !lease.store().capabilities().unrenewed_leases_expire;
+        if outlives_deadline {
+            self.release_in_background(lease);
+        }
+    }
+
+    async fn renew_batch(self: Arc<Self>, leases: Vec<Arc<LeaseState>>) {
+        let requests: Vec<LeaseRef> = leases.iter().map(|lease| lease.request()).collect();
+        let sent = self.env.now();
+        // Leave time for a second try, because the first may use a dead connection.
+        let timeouts = leases
+            .iter()
+            .map(|lease| (lease.ttl() / 3).min((lease.deadline().since(sent) / 2).max(MIN_DELAY)));
+        let timeout = timeouts.fold(REQUEST_TIMEOUT, Duration::min);
+        let mut renewal = leases[0].store().renew(&requests);
+        let responses = match timeout_at(&self.env, sent + timeout, &mut renewal).await {
+            Some(Ok(responses)) => responses,
+            Some(Err(error)) => {
+                let leases = requests.len();
+                self.env.log(move || tracing::warn!(%error, leases, "renewal failed; retrying"));
+                Vec::new()
+            }
+            None => {
+                self.on_responses(&leases, sent, &requests, &[]);
+                // On a slow network the retries are late too, so this response is still useful.
+                let last = leases.iter().map(|lease| lease.deadline()).max().unwrap_or_default();
+                match timeout_at(&self.env, last.min(sent + REQUEST_TIMEOUT), renewal).await {
+                    Some(Ok(responses)) => responses,
+                    _ => return,
+                }
+            }
+        };
+        self.on_responses(&leases, sent, &requests, &responses);
+    }
+
+    /// Applies the responses to renewals that were sent at `sent`. A missing response is a failure.
+    fn on_responses(
+        self: &Arc<Self>,
         leases: &[Arc<LeaseState>],
         sent: BootTime,
-        asked: &[LeaseRef],
+        requests: &[LeaseRef],
         responses: &[RenewResponse],
     ) {
         let now = self.env.now();
-        let mut next = Vec::with_capacity(leases.len());
-        // Those that were renewed together stay together.
-        let mut third = (Duration::ZERO, now);
-        for (index, held) in leases.iter().enumerate() {
-            match responses.get(index) {
-                Some(RenewResponse::Renewed { .. }) => {
-                    let ttl = asked[index].ttl;
-                    if held.renewed(lease_deadline(sent, ttl)) {
-                        if third.0 != ttl {
-                            third = (ttl, self.in_a_third(now, ttl));
-                        }
-                        // Timers are exact to a millisecond or two, which is much of the shortest ttl.
-                        let half = now + held.ttl_deadline().since(now) / 2;
-                        next.push((held, third.1.min(half)));
-                    } else if let Some(reason) = held.lost_reason() {
-                        // It came back to life in the store after its holder was told.
-                        self.lose(held, reason);
-                        self.release_in_background(held);
+        // Leases with the same ttl share their jitter, so that they stay in one batch.
+        let mut next_renewal = (Duration::ZERO, now);
+        for (index, (lease, request)) in leases.iter().zip(requests).enumerate() {
+            let renew_at = match responses.get(index) {
+                Some(RenewResponse::Renewed { granted_ttl }) => {
+                    let ttl = request.ttl.min(granted_ttl.saturating_sub(request.lock_delay));
+                    lease.renewed(lease_deadline(sent, ttl));
+                    if next_renewal.0 != request.ttl {
+                        next_renewal = (request.ttl, self.next_renewal(now, request.ttl));
                     }
+                    next_renewal.1.min(now + lease.ttl_deadline().since(now) / 2)
                 }
-                Some(RenewResponse::Lost(_)) => {}
+                Some(RenewResponse::Lost(_)) => continue,
                 Some(RenewResponse::Failed) | None => {
-                    held.renewal_failed();
-                    if let Some(reason) = held.lost_reason() {
-                        // This may have made it longer.
-                        self.lose(held, reason);
-                        self.release_in_background(held);
-                        continue;
-                    }
-                    let left = held.deadline().since(now);
-                    next.push((held, now + (held.ttl() / 12).min((left / 4).max(LEAST))));
+                    lease.renewal_failed();
+                    let remaining = lease.deadline().since(now);
+                    now + (lease.ttl() / 12).min((remaining / 4).max(MIN_DELAY))
                 }
-            }
-        }
-        self.renew_next(&next);
-        // Last: whoever is told may take long, or panic, and the others must be renewed all the same.
-        for (held, response) in leases.iter().zip(responses) {
-            if let RenewResponse::Lost(reason) = response {
-                self.lose(held, *reason);
-            }
-        }
-    }
-
-    /// A third of `ttl` from `now`, with jitter, on a grid that other leases share.
-    fn in_a_third(&self, now: BootTime, ttl: Duration) -> BootTime {
-        let at = now + self.env.jitter(ttl / 3);
-        let grid = u64::try_from((ttl / GRID).as_nanos()).unwrap_or(u64::MAX).max(1);
-        BootTime::from_nanos(at.as_nanos() / grid * grid)
-    }
-
-    /// Sets when each is to be renewed next.
-    fn renew_next(&self, next: &[(&Arc<LeaseState>, BootTime)]) {
-        let now = self.env.now();
-        let mut state = self.state();
-        let State { schedule, nap, running } = &mut *state;
-        let mut wake = false;
-        for (held, at) in next {
-            let Some(watched) = schedule.get_mut(held.id()) else { continue };
-            watched.renew_at = if held.renews() { *at } else { BootTime::NEVER };
-            let due = watched.due();
-            schedule.set(held.id(), due);
-            wake |= *running && nap.is_too_long_for(due, now);
-        }
-        drop(state);
-        if wake {
-            self.wake.notify_one();
-        }
-    }
-
-    /// Has the reaper release `held`, which was lost, for as long as the store may keep it. Not what its holder is giving
-    /// back just now: that would find it gone, and take it for lost.
-    pub(crate) fn release_in_background(&self, held: &LeaseState) {
-        if !held.is_marked() {
-            return;
-        }
-        self.reaper.enqueue(ReleaseJob {
-            store: Arc::clone(held.store()),
-            hold: held.hold().clone(),
-            cancel: held.cancel(),
-            until: self.env.now() + held.max_store_ttl(),
-            desk: None,
-        });
-    }
-}
-
-async fn run(watchdog: Arc<Watchdog>) {
-    let env = watchdog.env.clone();
-    loop {
-        let now = env.now();
-        let (renew, over) = watchdog.take_due(now);
-        for held in over {
-            if env.now() < held.deadline() && !held.is_marked() {
-                // It went on to another holder just now, with a limit of its own.
-                watchdog.reschedule(&held);
-                continue;
-            }
-            // Whoever is told may end the process: not before the lock is on its way back.
-            let _in_flight = watchdog.reaper.track_in_flight(held.store());
-            let reason = held.expiry_reason();
-            watchdog.lose(&held, reason);
-            // What ends before its time in the store, as a longest tenure, ends there too: the next holder need
-            // not wait for the expiry. One that was made longer there would be held for nobody.
-            if env.now() < held.ttl_deadline() || held.may_be_longer() {
-                watchdog.release_in_background(&held);
-            }
-        }
-        for batch in by_store(renew, now) {
-            env.spawn_watchdog(Box::pin(renew_batch(Arc::clone(&watchdog), batch)));
-        }
-        let notified = watchdog.wake.notified();
-        let until = {
-            let mut state = watchdog.state();
-            let Some(next) = state.schedule.next() else {
-                state.running = false;
-                return;
             };
-            state.nap = Nap::until(next);
-            next
-        };
-        timeout_at(&env, until, notified).await;
-    }
-}
-
-/// Leases that are renewed in one request.
-struct Batch {
-    store: Arc<dyn Store>,
-    leases: Vec<Arc<LeaseState>>,
-}
-
-/// Those of which little is left, as of a hand-off until it is confirmed, go apart: they can't wait for an answer as
-/// long as the others.
-fn by_store(all: Vec<Arc<LeaseState>>, now: BootTime) -> impl Iterator<Item = Batch> {
-    // In the order in which they are due: the simulator's runs are to be the same each time.
-    let mut groups: Vec<((usize, bool), Vec<Batch>)> = Vec::new();
-    for held in all {
-        let store = Arc::clone(held.store());
-        let hurry = held.deadline().since(now) < held.ttl() / 4;
-        let alike = (Arc::as_ptr(&store).cast::<()>() as usize, hurry);
-        let place = groups.iter().position(|(of, _)| *of == alike).unwrap_or_else(|| {
-            groups.push((alike, Vec::new()));
-            groups.len() - 1
-        });
-        let batches = &mut groups[place].1;
-        match batches.last_mut() {
-            Some(batch) if batch.leases.len() < BATCH => batch.leases.push(held),
-            _ => batches.push(Batch { store, leases: vec![held] }),
-        }
-    }
-    groups.into_iter().flat_map(|(_, batches)| batches)
-}
-
-async fn renew_batch(watchdog: Arc<Watchdog>, batch: Batch) {
-    let Batch { store, leases: batch } = batch;
-    let env = watchdog.env.clone();
-    let holds: Vec<LeaseRef> = batch.iter().map(|held| held.request()).collect();
-    let sent = env.now();
-    // Longer than the shortest ttl's retry would starve it behind the others of its batch.
-    let shortest = batch.iter().map(|held| held.ttl()).min().unwrap_or(REQUEST_TIMEOUT);
-    // And half of what is left of any, for another try: the first may meet a connection that is dead.
-    let left = batch.iter().map(|held| held.deadline().since(sent)).min().unwrap_or_default();
-    let limit = sent + REQUEST_TIMEOUT.min(shortest / 3).min((left / 2).max(LEAST));
-    let mut renewal = store.renew(&holds);
-    let responses = match timeout_at(&env, limit, &mut renewal).await {
-        Some(Ok(responses)) => responses,
-        Some(Err(error)) => {
-            let leases = holds.len();
-            env.log(move || tracing::warn!(%error, leases, "renewal failed; trying again"));
-            Vec::new()
-        }
-        None => {
-            store.renewal_is_late();
-            watchdog.answered(&batch, sent, &holds, &[]);
-            // Over a slow network the next tries may be as late, and this the only answer that comes in time.
-            let last = batch.iter().map(|held| held.deadline()).max().unwrap_or_default();
-            match timeout_at(&env, last.min(sent + REQUEST_TIMEOUT), renewal).await {
-                Some(Ok(responses)) => responses,
-                _ => return,
+            match lease.lost_reason() {
+                // The renewal may have extended a lease that its holder has given up.
+                Some(reason) => {
+                    self.lose(lease, reason);
+                    self.release_in_background(lease);
+                }
+                None => self.update(lease, Some(renew_at)),
             }
         }
+        // Last, because a loss listener may be slow.
+        for (lease, response) in leases.iter().zip(responses) {
+            if let RenewResponse::Lost(reason) = response {
+                self.lose(lease, *reason);
+            }
+        }
+    }
+
+    fn next_renewal(&self, now: BootTime, ttl: Duration) -> BootTime {
+        let at = now + self.env.jitter(ttl / 3);
+        let alignment = u64::try_from((ttl / ALIGNMENT_DIVISOR).as_nanos()).unwrap_or(1).max(1);
+        BootTime::from_nanos(at.as_nanos() / alignment * alignment)
+    }
+}
+
+/// Groups leases by store. Leases that are about to expire get batches of their own, because they
+/// need a shorter timeout. The order is kept, so that simulations are reproducible.
+fn batches(mut leases: Vec<Arc<LeaseState>>, now: BootTime) -> Vec<Vec<Arc<LeaseState>>> {
+    let key = |lease: &LeaseState| {
+        (Arc::as_ptr(lease.store()).addr(), lease.deadline().since(now) < lease.ttl() / 4)
     };
-    watchdog.answered(&batch, sent, &holds, &responses);
+    let mut batches = Vec::new();
+    while let Some(first) = leases.first().map(|lease| key(lease)) {
+        let group: Vec<_> = leases.extract_if(.., |lease| key(lease) == first).collect();
+        batches.extend(group.chunks(MAX_BATCH).map(<[_]>::to_vec));
+    }
+    batches
 }

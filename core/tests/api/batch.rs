@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use crate::common::counting::Counting;
 use crate::common::{millis, seconds};
-use leasehold::runtime::Runtime;
-use leasehold::store::Store;
+use leasehold::Runtime;
+use leasehold::store::queue::QueueBackend;
+
 use leasehold::{Batcher, Client, ClientOptions, ErrorKind, Lease, Lock, Result};
 use leasehold_testkit::World;
 
@@ -32,7 +33,8 @@ impl Stage {
         let runtime = Some(Arc::new(Runtime::new(world.sys())));
         let options = ClientOptions { runtime, ..ClientOptions::default() };
         let client =
-            Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+            Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
+                .expect("a client");
         let batcher = Batcher::new(&client, size, FLUSH).expect("a batcher");
         Self { world, store, client, batcher }
     }
@@ -183,7 +185,7 @@ fn an_error_is_its_own_request_s() {
 fn the_client_s_end_ends_a_batch() {
     let stage = Stage::new(50);
     let callers = stage.callers(stage.locks(2));
-    assert!(stage.world.run(stage.client.shutdown(seconds(1))));
+    assert!(stage.world.run(stage.client.close(seconds(1))));
     stage.world.advance(FLUSH);
     for caller in callers {
         assert_eq!(stage.world.run(caller).expect_err("ended").kind(), ErrorKind::ShutDown);

@@ -204,7 +204,7 @@ struct File {
 impl Drop for File {
     fn drop(&mut self) {
         for client in [&self.client, &self.other] {
-            block_on(client.shutdown(seconds(10)));
+            block_on(client.close(seconds(10)));
         }
     }
 }

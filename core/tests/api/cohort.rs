@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crate::common::{Acquire, Stage, granted, is_waiting, millis, seconds, waiting};
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::ForceReleaseOptions;
 use leasehold::{
     Client, ClientOptions, ErrorKind, Lease, Lock, LockOptions, LostReason, Order, Owner,
@@ -313,7 +313,7 @@ fn the_end_of_the_client_ends_all_of_them() {
     let (first, mut rest) = tenure(&stage, 3);
     drop(first);
     // One whose turn has come and who doesn't know yet, and two who wait.
-    assert!(stage.world.run(stage.client.shutdown(seconds(5))));
+    assert!(stage.world.run(stage.client.close(seconds(5))));
     for acquire in &mut rest {
         let Poll::Ready(refused) = stage.world.poll_once(acquire.as_mut()) else {
             panic!("waits for a client that is no more")

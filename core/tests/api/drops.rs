@@ -188,7 +188,7 @@ fn after_the_database_was_deleted() {
     let error = block_on(renewed.extend(Duration::from_secs(60))).expect_err("gone");
     assert_eq!(error.kind(), leasehold::ErrorKind::Lost, "{error:?}");
     assert!(!renewed.is_held());
-    assert!(block_on(client.shutdown(AT_ONCE)), "nothing is left to be done");
+    assert!(block_on(client.close(AT_ONCE)), "nothing is left to be done");
     assert!(!folder.path().exists(), "made anew");
 }
 

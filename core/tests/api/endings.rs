@@ -5,14 +5,15 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use crate::common::{millis, seconds};
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
+use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
-    ForceReleaseOptions, ForceReleaseResult, InspectQuery, LeaseRef, LockInfo, ReleaseResponse,
-    RenewResponse, Store, WaitForGraph,
+    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
+    LeaseRef, LockInfo, ReleaseResponse, RenewResponse, WaitForGraph,
 };
 use leasehold::sys::{BoxFuture, Env};
 use leasehold::{Client, ClientOptions, Error, ErrorKind, LostReason, Name, ReleaseStatus, Result};
@@ -41,7 +42,7 @@ struct Counting {
     sys: Env,
 }
 
-impl Store for Counting {
+impl QueueBackend for Counting {
     fn capabilities(&self) -> &Capabilities {
         self.store.capabilities()
     }
@@ -81,7 +82,7 @@ impl Store for Counting {
     fn release<'a>(
         &'a self,
         holds: &'a [LeaseRef],
-        cancel: Cancel,
+        cancel: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         if self.stuck.load(Ordering::Relaxed) {
             return Box::pin(std::future::pending());
@@ -138,8 +139,8 @@ fn stage() -> (World, Arc<Counting>, Client, Arc<Runtime>) {
     });
     let runtime = Arc::new(Runtime::new(world.sys()));
     let options = ClientOptions { runtime: Some(Arc::clone(&runtime)), ..ClientOptions::default() };
-    let client =
-        Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+    let client = Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
+        .expect("a client");
     (world, store, client, runtime)
 }
 
@@ -386,13 +387,13 @@ fn a_shutdown_waits_for_a_release_that_is_under_way() {
     store.stuck.store(true, Ordering::Relaxed);
     let mut release = Box::pin(lease.release());
     assert!(world.poll_once(release.as_mut()).is_pending());
-    let early = world.run(client.shutdown(millis(500)));
+    let early = world.run(client.close(millis(500)));
     assert!(!early, "the lock was not given back");
     store.stuck.store(false, Ordering::Relaxed);
     world.advance(seconds(1));
     assert_eq!(world.run(release), ReleaseStatus::Pending);
     world.advance(seconds(1));
-    assert!(world.run(client.shutdown(seconds(1))), "the reaper gave it back");
+    assert!(world.run(client.close(seconds(1))), "the reaper gave it back");
 }
 
 /// The process may live on when the time for a shutdown is over: what could not be given back in it is given back later.
@@ -401,7 +402,7 @@ fn a_shutdown_without_the_store_gives_back_when_it_is_there_again() {
     let (world, store, client, _) = stage();
     let lease = world.run(client.lock("a").ttl(seconds(60)).acquire()).expect("free");
     store.away.store(true, Ordering::Relaxed);
-    assert!(!world.run(client.shutdown(seconds(1))), "the store is away");
+    assert!(!world.run(client.close(seconds(1))), "the store is away");
     assert_eq!(lease.lost_reason(), Some(LostReason::Shutdown));
     world.advance(seconds(5));
     store.away.store(false, Ordering::Relaxed);
@@ -420,14 +421,14 @@ fn a_shutdown_ends_an_attempt_whose_answer_is_under_way() {
         assert!(world.poll_once(attempt.as_mut()).is_pending());
         assert!(holder(&world, &store, "a"), "the ask was carried out");
         let ended = match process_ends {
-            false => world.run(client.shutdown(seconds(1))),
+            false => world.run(client.close(seconds(1))),
             true => world.run(runtime.release_all(seconds(1))),
         };
         assert!(ended, "the store answers");
         assert!(!holder(&world, &store, "a"), "nobody holds it");
         world.advance(seconds(20));
         let error = world.run(attempt).expect_err("no answer came");
-        assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error}");
+        assert_eq!(error.kind(), ErrorKind::ShutDown, "{error}");
     }
 }
 
@@ -442,7 +443,7 @@ fn a_shutdown_ends_an_attempt_that_was_granted_and_does_not_know() {
         assert_eq!(world.run(first.release()), ReleaseStatus::Released);
         world.advance(millis(1));
         let ended = match process_ends {
-            false => world.run(client.shutdown(seconds(1))),
+            false => world.run(client.close(seconds(1))),
             true => world.run(runtime.release_all(seconds(1))),
         };
         assert!(ended, "the store answers");
@@ -481,7 +482,7 @@ fn a_shutdown_beside_the_first_use_ends_the_client() {
     let (world, store, client, _runtime) = stage();
     let ended = client.clone();
     *store.meanwhile.lock().unwrap() = Some(Box::new(move || {
-        let mut ending = Box::pin(ended.shutdown(seconds(1)));
+        let mut ending = Box::pin(ended.close(seconds(1)));
         let done = ending.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         assert_eq!(done, Poll::Ready(true), "there is nothing to end");
     }));
@@ -498,7 +499,8 @@ fn no_client_of_a_process_that_ends_gets_a_lock() {
     assert!(world.run(runtime.shutdown(seconds(1))), "the store answers");
     assert_eq!(lease.lost_reason(), Some(LostReason::Shutdown));
     let options = ClientOptions { runtime: Some(runtime), ..ClientOptions::default() };
-    let late = Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+    let late = Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
+        .expect("a client");
     for client in [client, late] {
         let error = world.run(client.lock("a").acquire()).expect_err("nobody would give it back");
         assert_eq!(error.kind(), ErrorKind::ShutDown, "{error}");

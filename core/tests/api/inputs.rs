@@ -96,8 +96,14 @@ fn a_server_that_stays_in_an_older_protocol_is_refused() {
     std::thread::spawn(move || {
         for link in server.incoming() {
             let mut link = link.expect("a connection");
-            let _ = link.read(&mut [0; 1024]);
-            let _ = link.write_all(b"*4\r\n$6\r\nserver\r\n$5\r\nredis\r\n$5\r\nproto\r\n:2\r\n");
+            let mut buffer = [0; 1024];
+            while let Ok(len @ 1..) = link.read(&mut buffer) {
+                // One reply per command of the pipeline.
+                for _ in buffer[..len].iter().filter(|byte| **byte == b'*') {
+                    let _ = link
+                        .write_all(b"*4\r\n$6\r\nserver\r\n$5\r\nredis\r\n$5\r\nproto\r\n:2\r\n");
+                }
+            }
         }
     });
     let error = block_on(Client::connect(&url).expect("a client").ping()).expect_err("refused");

@@ -381,7 +381,7 @@ fn a_shutdown_tells_holders_refuses_waiters_and_frees_locks() {
     }));
     stage.world.settle();
     assert_eq!(stage.view("foreign").waiter_count, 1);
-    assert!(stage.world.run(stage.client.shutdown(seconds(5))), "all was given back in time");
+    assert!(stage.world.run(stage.client.close(seconds(5))), "all was given back in time");
     stage.world.settle();
     assert_eq!(lease.lost_reason(), Some(LostReason::Shutdown));
     assert_eq!(*told.lock().unwrap(), [LostReason::Shutdown]);
@@ -391,7 +391,7 @@ fn a_shutdown_tells_holders_refuses_waiters_and_frees_locks() {
     assert!(foreign.is_held(), "another client's lease is its own");
     let late = stage.world.run(stage.client.lock("late").acquire()).expect_err("closed");
     assert_eq!(late.kind(), ErrorKind::ShutDown);
-    assert!(stage.world.run(stage.client.shutdown(seconds(5))), "twice is fine");
+    assert!(stage.world.run(stage.client.close(seconds(5))), "twice is fine");
 }
 
 #[test]

@@ -38,7 +38,7 @@ fn many_leases_are_kept() {
     }
     assert!(leases.iter().all(Lease::is_held));
     let start = Instant::now();
-    assert!(block_on(client.shutdown(Duration::from_secs(60))), "all were given back");
+    assert!(block_on(client.close(Duration::from_secs(60))), "all were given back");
     println!(
         "{count} leases taken in {taken:.1?} and kept for {ttls} ttls of {ttl:?}: 0 lost, the \
          closest had {shortest:.1?} left; given back in {:.1?}",

@@ -357,7 +357,7 @@ fn wrong_lists_are_refused_before_anything_is_asked() {
         assert!(error.to_string().contains(says), "{error}");
     }
     assert_eq!(held(&stage), [""; 0]);
-    assert!(stage.world.run(client.shutdown(seconds(1))));
+    assert!(stage.world.run(client.close(seconds(1))));
     let error = stage.world.run(all(client, &NAMES).acquire()).expect_err("it is shut down");
     assert_eq!(error.kind(), ErrorKind::ShutDown, "{error}");
 }
@@ -370,7 +370,7 @@ fn a_shutdown_ends_those_that_wait() {
     let mut taking = Box::pin(all(&stage.client, &NAMES).acquire());
     assert!(stage.world.poll_once(taking.as_mut()).is_pending());
     stage.world.run(b.release());
-    assert!(stage.world.run(stage.client.shutdown(seconds(1))));
+    assert!(stage.world.run(stage.client.close(seconds(1))));
     let error = stage.world.run(taking).expect_err("it was ended");
     assert_eq!(error.kind(), ErrorKind::ShutDown, "{error}");
     assert_eq!(held(&stage), [""; 0]);

@@ -136,7 +136,7 @@ fn a_lead_that_was_lost_to_a_dead_store_delays_no_end() {
     world.advance(seconds(2));
     assert!(!leadership.is_leader());
     let begun = world.now();
-    assert!(world.run(client.shutdown(seconds(10))), "nothing is left to be given back");
+    assert!(world.run(client.close(seconds(10))), "nothing is left to be given back");
     assert_eq!(world.now(), begun);
 }
 
@@ -154,7 +154,7 @@ fn who_is_shut_down_is_seen_to_go() {
     let (first, second) = (first.expect("both came"), second.expect("both came"));
 
     let begun = stage.world.now();
-    assert!(stage.world.run(stage.client.shutdown(seconds(10))), "all was given back");
+    assert!(stage.world.run(stage.client.close(seconds(10))), "all was given back");
     assert!(stage.world.run(observer.next()).expect("an answer").is_none());
     stage.world.run(second.leave(None)).expect("the other is gone");
     let took = stage.world.now().since(begun);
@@ -170,7 +170,7 @@ fn the_end_waits_until_a_dropped_leader_has_said_so() {
     let leadership = world.run(client.election("led").campaign().acquire()).expect("free");
     let before = store.written.load(Ordering::Relaxed);
     drop(leadership);
-    assert!(world.run(client.shutdown(seconds(10))));
+    assert!(world.run(client.close(seconds(10))));
     assert_eq!(store.written.load(Ordering::Relaxed), before + 1);
 }
 

@@ -12,9 +12,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use leasehold::LostReason;
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{
-    AcquireResponse, BatchMode, Company, CurrentHolder, ForceReleaseResult, LockMode, QueueOptions,
-    RenewResponse, ResizeResponse,
+    BatchMode, CurrentHolder, ForceReleaseResult, LockMode, QueueOptions, RenewResponse,
+    ResizeResponse,
 };
 use leasehold_testkit::contract::{MemoryRig, SimRedisRig, SqliteRig};
 use leasehold_testkit::model::{
@@ -97,7 +98,7 @@ fn what_nobody_gives_back_is_gone_in_time() {
     let ask = |attempt, kind, waits: bool| {
         let millis = Duration::from_millis;
         let (alive_for, claim, heartbeat) = (millis(250), millis(150), millis(100));
-        let (max_queue, priority, fences, company) = (2, 0, 1, Company::None);
+        let (max_queue, priority, fences) = (2, 0, 1);
         let wait = QueueOptions {
             waiter_ttl: alive_for,
             handoff_ttl: claim,
@@ -105,7 +106,6 @@ fn what_nobody_gives_back_is_gone_in_time() {
             max_queue,
             priority,
             token_count: fences,
-            company,
         };
         let wait = waits.then_some(wait);
         let (ttl, grace) = (millis(500), millis(100));
@@ -133,7 +133,7 @@ fn a_dead_waiter_that_a_holder_does_not_fit_keeps_its_place() {
     let ask = |attempt, count, capacity, alive_for, priority| {
         let (ttl, grace, kind) = (millis(900), millis(100), LockMode::Permits { count, capacity });
         let (claim, heartbeat, max_queue) = (millis(150), millis(100), 10_000);
-        let (fences, company) = (1, Company::None);
+        let fences = 1;
         let wait = Some(QueueOptions {
             waiter_ttl: alive_for,
             handoff_ttl: claim,
@@ -141,7 +141,6 @@ fn a_dead_waiter_that_a_holder_does_not_fit_keeps_its_place() {
             max_queue,
             priority,
             token_count: fences,
-            company,
         });
         Op::Ask(vec![Try { name: 1, attempt, kind, ttl, grace, wait }], BatchMode::Independent)
     };
@@ -352,7 +351,6 @@ fn the_oracle_takes_an_uncertain_order_from_the_fences() {
             max_queue: 9,
             priority: i32::from(attempt == 3),
             token_count: 1,
-            company: Company::None,
         });
         let (ttl, grace) = (Duration::from_millis(500), Duration::from_millis(100));
         let kind = LockMode::Permits { count, capacity: 4 };
@@ -395,9 +393,8 @@ fn the_oracle_catches_broken_rules() {
 mod broken {
     //! Subjects that break one promise each, by lying between the rules and the observer.
 
-    use leasehold::store::{
-        AcquireResponse, BatchMode, LockMode, ReleaseResponse, RenewResponse, ResizeResponse,
-    };
+    use leasehold::store::queue::AcquireResponse;
+    use leasehold::store::{BatchMode, LockMode, ReleaseResponse, RenewResponse, ResizeResponse};
     use leasehold::sys::Timestamp;
     use leasehold_testkit::model::{Mix, Op, Outcome, Rules, Seen, Subject, history, play};
     use proptest::strategy::{Strategy, ValueTree};

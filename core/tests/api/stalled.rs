@@ -9,8 +9,9 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use crate::common::{await_view, eventually, is_free, millis, seconds};
+use leasehold::store::queue::QueueBackend;
 use leasehold::store::sqlite::SqliteStore;
-use leasehold::store::{AcquireRequest, BatchMode, LockMode, Store};
+use leasehold::store::{AcquireRequest, BatchMode, LockMode};
 use leasehold::{Client, ErrorKind, Lease, LostReason, block_on};
 use leasehold_testkit::{Stepper, Turn, folder};
 use tempfile::TempDir;
@@ -28,7 +29,7 @@ struct File {
 impl Drop for File {
     fn drop(&mut self) {
         for client in [&self.client, &self.other] {
-            block_on(client.shutdown(seconds(10)));
+            block_on(client.close(seconds(10)));
         }
     }
 }
@@ -142,6 +143,7 @@ fn an_acquire_that_was_given_up_does_not_take_place_late() {
         attempt_id: sys.attempt_id(),
         ttl: seconds(60),
         lock_delay: Duration::ZERO,
+        auto_renew: true,
         wait: None,
         owner: None,
         client_info: std::sync::Arc::default(),

@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use crate::common::counting::{Counting, counted, over};
 use crate::common::{Stage, millis, seconds};
+use leasehold::Runtime;
 use leasehold::options::HEARTBEAT_INTERVAL;
-use leasehold::runtime::Runtime;
-use leasehold::store::Store;
+use leasehold::store::queue::QueueBackend;
+
 use leasehold::store::memory::{MemoryStore, Shared};
 use leasehold::sys::BootClock;
 use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, LostReason, WaitTimeout, block_on};
@@ -208,8 +209,8 @@ fn a_wait_outlives_a_suspended_machine() {
     let store = Arc::new(Counting::new(&world));
     let runtime = Some(Arc::new(Runtime::new(world.sys())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    let client =
-        Client::from_store(Arc::clone(&store) as Arc<dyn Store>, options).expect("a client");
+    let client = Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
+        .expect("a client");
     let held = world.run(client.lock("slept").ttl(seconds(7200)).acquire()).expect("free");
     let mut waiting = Box::pin(client.lock("slept").acquire());
     assert!(world.poll_once(waiting.as_mut()).is_pending());
@@ -231,8 +232,8 @@ fn a_wait_outlives_a_suspended_machine() {
 fn a_client_that_two_threads_use_first_hears_of_its_grants() {
     for _ in 0..300 {
         let store = MemoryStore::new(Arc::new(Shared::default()), Arc::new(BootClock));
-        let client =
-            Client::from_store(Arc::new(store), ClientOptions::default()).expect("a client");
+        let client = Client::from_queue_backend(Arc::new(store), ClientOptions::default())
+            .expect("a client");
         let first = Barrier::new(2);
         std::thread::scope(|scope| {
             let come = || {
@@ -349,7 +350,7 @@ fn names_that_ran_out_are_forgotten() {
     let store = Arc::new(MemoryStore::new(Arc::default(), world.sys().clock()));
     let runtime = Some(Arc::new(Runtime::new(world.sys())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    let client = Client::from_store(Arc::clone(&store) as _, options).expect("a client");
+    let client = Client::from_queue_backend(Arc::clone(&store) as _, options).expect("a client");
     for job in 0..1000 {
         let lock = client.lock(format!("job-{job}")).ttl(seconds(1)).non_renewing();
         let lease = world.run(lock.acquire()).expect("free");

@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
+use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
-    ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvEntry, KvStore, LeaseRef, LockInfo,
-    ReleaseResponse, RenewResponse, Store, WatchResponse,
+    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
+    KvEntry, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse, WatchResponse,
 };
 use leasehold::sys::{BoxFuture, Env};
 use leasehold::{Client, ClientOptions, Error, ErrorKind, Name, Result};
@@ -127,10 +127,10 @@ pub fn counted() -> (World, Arc<Counting>, Client) {
 pub fn over(world: &World, store: &Arc<Counting>) -> Client {
     let runtime = Some(Arc::new(Runtime::new(world.sys())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    Client::from_store(Arc::clone(store) as _, options).expect("a client")
+    Client::from_queue_backend(Arc::clone(store) as _, options).expect("a client")
 }
 
-impl Store for Counting {
+impl QueueBackend for Counting {
     fn capabilities(&self) -> &Capabilities {
         self.store.capabilities()
     }
@@ -150,7 +150,7 @@ impl Store for Counting {
     fn release<'a>(
         &'a self,
         holds: &'a [LeaseRef],
-        cancel: Cancel,
+        cancel: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         self.store.release(holds, cancel)
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::{HolderInfo, LockInfo};
 use leasehold::{Client, ClientOptions, Lease, Lock, Result, block_on};
 use leasehold_testkit::World;
@@ -42,7 +42,7 @@ impl Stage {
         let client = || {
             let runtime = Some(Arc::new(Runtime::new(world.sys())));
             let options = ClientOptions { runtime, ..ClientOptions::default() };
-            Client::from_store(store(), options).expect("a client")
+            Client::from_queue_backend(store(), options).expect("a client")
         };
         let (client, other) = (client(), client());
         Self { world, client, other }

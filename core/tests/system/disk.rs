@@ -11,8 +11,9 @@ use std::process::Command;
 use std::sync::Arc;
 
 use leasehold::runtime::native_env;
+use leasehold::store::ForceReleaseOptions;
+use leasehold::store::queue::QueueBackend;
 use leasehold::store::sqlite::SqliteStore;
-use leasehold::store::{ForceReleaseOptions, Store};
 use leasehold::{Client, ClientOptions, ErrorKind, block_on};
 use leasehold_testkit::contract::required;
 use leasehold_testkit::{Process, folder, program};
@@ -68,7 +69,7 @@ fn assert_refused(path: &Path, names: &str) {
 fn use_once(url: &str) {
     let client = Client::connect(url).expect("a client");
     block_on(client.lock("x").acquire_blocking().expect("free").release());
-    assert!(block_on(client.shutdown(std::time::Duration::from_secs(10))));
+    assert!(block_on(client.close(std::time::Duration::from_secs(10))));
 }
 
 fn a_directory_is_refused() {
@@ -144,7 +145,7 @@ fn a_reboot_keeps_a_changed_number() {
     let url = format!("sqlite://{}", path.display());
     let client = Client::connect(&url).expect("a client");
     block_on(client.semaphore("slots", 10).resize(1)).expect("changed");
-    assert!(block_on(client.shutdown(std::time::Duration::from_secs(10))));
+    assert!(block_on(client.close(std::time::Duration::from_secs(10))));
     drop(client);
     let connection = rusqlite::Connection::open(&path).expect("a database");
     let reboot =
@@ -368,10 +369,10 @@ fn a_closed_client_touches_no_files() {
     let folder = folder("closed").expect("a directory");
     let (state, sys) = (folder.path().join("state"), native_env().expect("a runtime"));
     let store = Arc::new(SqliteStore::open(&state.join("locks.db"), &sys).expect("a store"));
-    let client =
-        Client::from_store(Arc::clone(&store) as _, ClientOptions::default()).expect("a client");
+    let client = Client::from_queue_backend(Arc::clone(&store) as _, ClientOptions::default())
+        .expect("a client");
     block_on(client.ping()).expect("a response");
-    assert!(block_on(client.shutdown(crate::common::seconds(10))));
+    assert!(block_on(client.close(crate::common::seconds(10))));
     assert!(!state.join("locks.db-wal").exists(), "the connection is still open");
     std::fs::remove_dir_all(&state).expect("deleted");
     // Stands for a background write, such as a deposed leader's update of its record.

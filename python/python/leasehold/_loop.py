@@ -21,7 +21,7 @@ class Courier(Postbox):
     """The postbox of one event loop. Kept alive by the loop, which it must not keep alive."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        super().__init__(event_loop=True)
+        super().__init__()
         self.loop = weakref.ref(loop)
         loop.add_reader(self.mailbox.fileno(), self._arrived)
 
@@ -38,12 +38,8 @@ class Courier(Postbox):
         # A notebook's loop may run again within a task (nest_asyncio): the news of others would not
         # come before that task is through. Asked here, for in the stable ABI a no is an exception.
         nests = hasattr(loop, "_nest_patched")
-        try:
-            if others := self.mailbox.drain(loop, nests):
-                self._tell(iter(others))
-        finally:
-            # After the tasks that went on just now: what they asked for is sent together.
-            self.mailbox.flush()
+        if others := self.mailbox.drain(loop, nests):
+            self._tell(iter(others))
 
     def _tell(self, keys: Iterator[int]) -> None:
         try:

@@ -95,8 +95,8 @@ def tell(callback: Callable[[_News], object], news: _News) -> None:
 class Postbox:
     """A mailbox and the notices that wait for its numbers."""
 
-    def __init__(self, event_loop: bool = False) -> None:
-        self.mailbox = Mailbox(event_loop)
+    def __init__(self) -> None:
+        self.mailbox = Mailbox()
         self._notices: weakref.WeakValueDictionary[int, Ringing] = weakref.WeakValueDictionary()
 
     def expect(self, news: Callable[[Mailbox, int], None], listener: Ringing) -> None:

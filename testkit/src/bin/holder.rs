@@ -52,7 +52,7 @@ fn hold() -> Result<(), Box<dyn std::error::Error>> {
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         if line == "exit" {
-            let all = leasehold::runtime::release_all(Duration::from_secs(5));
+            let all = leasehold::release_all(Duration::from_secs(5));
             println!("released {all} {:?}", lease.lost_reason());
             return Ok(());
         }

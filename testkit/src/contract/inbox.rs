@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use leasehold::Name;
-use leasehold::store::{BackendListener, HandOffNotice};
+use leasehold::store::queue::{BackendListener, HandOffNotice};
 
 /// Far beyond any push; a wait this long is a push that never came.
 const NEVER_CAME: Duration = Duration::from_secs(20);
@@ -74,8 +74,6 @@ impl BackendListener for Inbox {
         self.state().push(grant);
         self.bell.notify_all();
     }
-
-    fn hint(&self, _name: &Name) {}
 
     fn on_kv_change(&self, name: &Name) {
         self.cells().push(name.clone());

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use leasehold::store::Store;
+use leasehold::store::queue::QueueBackend;
 
 use super::Inbox;
 
@@ -20,7 +20,7 @@ pub enum Seat {
 /// A store under test, with fresh locks. Both clients' pushes go to their inboxes from the start.
 pub trait Rig {
     /// The store, as the client in `seat` has it.
-    fn store(&self, seat: Seat) -> &dyn Store;
+    fn store(&self, seat: Seat) -> &dyn QueueBackend;
 
     /// What was pushed to the client in `seat`.
     fn inbox(&self, seat: Seat) -> &Inbox;

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use leasehold::store::queue::{AcquireResponse, QueueBackend};
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BatchMode, Cancel, Capabilities, Company, ForceReleaseOptions,
-    ForceReleaseResult, InspectQuery, KvEntry, KvStore, LeaseRef, LockInfo, LockMode, QueueOptions,
-    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, Store, WaitEdge, WatchResponse,
+    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
+    KvEntry, KvStore, LeaseRef, LockInfo, LockMode, QueueOptions, ReleaseResponse, RenewResponse,
+    ResizeRequest, ResizeResponse, WaitEdge, WatchResponse,
 };
 use leasehold::sys::AttemptId;
 use leasehold::{ClientInfo, Name, Owner, Result};
@@ -72,6 +73,7 @@ impl<'r> Scene<'r> {
             attempt_id: AttemptId::from_bytes(bytes),
             ttl: TTL,
             lock_delay: GRACE,
+            auto_renew: true,
             wait: None,
             owner: None,
             client_info: Arc::new(profile),
@@ -87,7 +89,6 @@ impl<'r> Scene<'r> {
             max_queue: 10_000,
             priority: 0,
             token_count: 1,
-            company: Company::None,
         };
         AcquireRequest { wait: Some(wait), ..self.ask(name) }
     }
@@ -195,24 +196,24 @@ impl<'r> Scene<'r> {
         &self,
         seat: Seat,
         ask: &AcquireRequest,
-        cancel: Cancel,
+        cancel: Option<Duration>,
     ) -> ReleaseResponse {
         only(done(self.drive(self.store(seat).release(&[LeaseRef::of(ask)], cancel))))
     }
 
     /// Releases `holds` in one request.
     pub fn release_many(&self, holds: &[LeaseRef]) -> Vec<ReleaseResponse> {
-        done(self.drive(self.store(Seat::First).release(holds, Cancel::No)))
+        done(self.drive(self.store(Seat::First).release(holds, None)))
     }
 
     /// Releases what `ask` obtained.
     pub fn release(&self, ask: &AcquireRequest) -> ReleaseResponse {
-        self.release_from(Seat::First, ask, Cancel::No)
+        self.release_from(Seat::First, ask, None)
     }
 
     /// Gives the attempt up, with a tombstone for `span`.
     pub fn cancel(&self, ask: &AcquireRequest, span: Duration) -> ReleaseResponse {
-        self.release_from(Seat::First, ask, Cancel::Tombstone(span))
+        self.release_from(Seat::First, ask, Some(span))
     }
 
     /// Changes the permits of `name`, after the change `version`, from the client in `seat`.
@@ -344,7 +345,7 @@ impl<'r> Scene<'r> {
         assert!(found.abs_diff(expected) < self.rig.tick(), "{what}: {found:?}, not {expected:?}");
     }
 
-    fn store(&self, seat: Seat) -> &dyn Store {
+    fn store(&self, seat: Seat) -> &dyn QueueBackend {
         self.rig.store(seat)
     }
 

@@ -65,7 +65,7 @@ static PASSED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 fn refusal(case: &Case, rig: &mut dyn Rig) -> Option<String> {
     let store = rig.store(Seat::First);
     let (cells, waits_for) = (store.kv().is_some(), store.wait_graph().is_some());
-    let (kinds, together) = (store.capabilities().modes, store.capabilities().atomic_multi);
+    let (kinds, together) = (store.capabilities().modes, store.capabilities().max_atomic_batch > 1);
     let (kind, names, how): (_, &[&str], _) = match case.about() {
         "shared" if !kinds.shared => (LockMode::Shared, &["refused"], BatchMode::Independent),
         "permits" | "resize" if !kinds.permits => {

@@ -9,7 +9,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use leasehold::store::{BatchMode, Company, LockMode, QueueOptions};
+use leasehold::store::{BatchMode, LockMode, QueueOptions};
 use proptest::prelude::Rng as _;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -179,7 +179,6 @@ impl Draw {
             max_queue: self.of([0, 2, 2, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000]),
             priority,
             token_count: fences,
-            company: Company::None,
         });
         Try { name: self.name(), attempt, kind, ttl: self.ttl(), grace: millis(100), wait }
     }

@@ -11,9 +11,9 @@
 use std::time::Duration;
 
 use leasehold::LostReason;
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{
-    AcquireResponse, BatchMode, ForceReleaseResult, LockMode, ReleaseResponse, RenewResponse,
-    ResizeResponse,
+    BatchMode, ForceReleaseResult, LockMode, ReleaseResponse, RenewResponse, ResizeResponse,
 };
 use leasehold::sys::{BootTime, Timestamp};
 
@@ -146,7 +146,7 @@ impl Promises {
         }
         if let Some(waits) = lock.waits(attempt).filter(|kind| *kind != one.kind) {
             let misfit = matches!(answer, AcquireResponse::ModeConflict { .. });
-            let odd = lock.holders.iter().any(|tenure| !tenure.kind.fits(one.kind));
+            let odd = lock.holders.iter().any(|tenure| !tenure.kind.is_compatible(one.kind));
             let left = !odd || !seen.queue.iter().any(|(other, _)| *other == attempt);
             if *answer == (AcquireResponse::ModeConflict { current: waits }) && left {
                 lock.forget(attempt);
@@ -162,8 +162,8 @@ impl Promises {
         let verdict = lock.settle(Some(caller), seen, &at)?;
         if let AcquireResponse::ModeConflict { current: used } = answer {
             let silent = lock.silent.iter().any(|it| it.attempt == attempt && it.kind == *used);
-            let held = lock.holders.iter().any(|held| held.kind.fits(*used));
-            let held = held && !used.fits(one.kind);
+            let held = lock.holders.iter().any(|held| held.kind.is_compatible(*used));
+            let held = held && !used.is_compatible(one.kind);
             let changed = refused && is_of(*used, lock.changed.as_ref().map(|it| it.permits));
             demand!(silent || changed || held, "nothing is {used:?}");
             if silent {
@@ -176,7 +176,7 @@ impl Promises {
             }
             return Ok(());
         }
-        if let Some(other) = lock.holders.iter().find(|held| !held.kind.fits(one.kind)) {
+        if let Some(other) = lock.holders.iter().find(|held| !held.kind.is_compatible(one.kind)) {
             return Err(format!("is {:?}, and was asked for as {:?}", other.kind, one.kind));
         }
         demand!(!refused, "more permits than there are, or of another number");
@@ -280,7 +280,7 @@ impl Promises {
             let barred = lock.bars[one.attempt].may(at.now);
             let held = lock.holders.iter().any(|tenure| tenure.attempt != one.attempt);
             let waits = lock.live.iter().any(|waiter| waiter.attempt != one.attempt);
-            let misfit = lock.holders.iter().any(|tenure| !tenure.kind.fits(one.kind))
+            let misfit = lock.holders.iter().any(|tenure| !tenure.kind.is_compatible(one.kind))
                 || refused
                 || own.is_some_and(|own| own != one.kind);
             reason |= barred || held || waits || misfit;
@@ -432,7 +432,7 @@ impl Promises {
                     is_of(used, now)
                 }
                 (used, held) => {
-                    used == held || used.zip(held).is_some_and(|(it, one)| it.fits(one))
+                    used == held || used.zip(held).is_some_and(|(it, one)| it.is_compatible(one))
                 }
             };
             demand!(right, "it is {held:?}, changed to {now:?}, and not {used:?}");
@@ -487,7 +487,7 @@ fn again(
             return Ok(());
         }
         (used, _, AcquireResponse::ModeConflict { current: said }) => {
-            let kin = used.fits(asked) && !matches!(used, LockMode::Permits { .. });
+            let kin = used.is_compatible(asked) && !matches!(used, LockMode::Permits { .. });
             demand!(changes && !kin && *said == used, "holds {used:?}");
             return Ok(());
         }

@@ -2,7 +2,7 @@
 
 use leasehold::store::memory::Locks;
 use leasehold::store::queue::rules::{self, HandOff, Transaction};
-use leasehold::store::{AcquireRequest, Cancel, ForceReleaseOptions, LeaseRef, LockInfo, LockMode};
+use leasehold::store::{AcquireRequest, ForceReleaseOptions, LeaseRef, LockInfo, LockMode};
 use leasehold::sys::{BootTime, Timestamp};
 
 use super::subject::{Outcome, Seen, Subject, ask_of, change, name_of, refused, seen, token_of};
@@ -50,7 +50,7 @@ impl Subject for Rules {
             }
             Op::Release { name, attempt, tomb } => {
                 let hold = hold_of(*name, *attempt, LockMode::Exclusive, std::time::Duration::ZERO);
-                let cancel = tomb.map_or(Cancel::No, Cancel::Tombstone);
+                let cancel = *tomb;
                 match rules::release_many(locks, &[hold], cancel, at, &mut told) {
                     Ok(answers) => Outcome::Released(answers[0]),
                     Err(error) => refused(&error),

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, ForceReleaseResult, LockInfo, LockMode, ReleaseResponse,
-    RenewResponse, ResizeRequest, ResizeResponse,
+    AcquireRequest, ForceReleaseResult, LockInfo, LockMode, ReleaseResponse, RenewResponse,
+    ResizeRequest, ResizeResponse,
 };
 use leasehold::sys::{AttemptId, Timestamp};
 use leasehold::{ClientInfo, Error, ErrorKind, Name};
@@ -129,6 +130,7 @@ pub fn ask_of(one: &Try) -> AcquireRequest {
         attempt_id: token_of(one.name, one.attempt),
         ttl: one.ttl,
         lock_delay: one.grace,
+        auto_renew: true,
         wait: one.wait,
         owner: None,
         client_info: Arc::new(ClientInfo { pid: one.attempt as u32, ..ClientInfo::default() }),

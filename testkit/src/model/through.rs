@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-use leasehold::store::{AcquireRequest, Cancel, ForceReleaseOptions, InspectQuery, LockMode};
+use leasehold::store::{AcquireRequest, ForceReleaseOptions, InspectQuery, LockMode};
 use leasehold::sys::Timestamp;
 
 use super::Op;
@@ -55,7 +55,7 @@ impl Subject for Through<'_> {
                 }
             }
             Op::Release { name, attempt, tomb } => {
-                let cancel = tomb.map_or(Cancel::No, Cancel::Tombstone);
+                let cancel = *tomb;
                 let hold = hold_of(*name, *attempt, LockMode::Exclusive, Duration::ZERO);
                 match self.drive(store.release(&[hold], cancel)) {
                     Ok(answers) => Outcome::Released(answers[0]),

@@ -358,16 +358,6 @@ impl Rng for Hands {
             state.tokens.extend(tokens.iter().map(|token| (op, *token)));
         }
     }
-
-    fn attempt_id(&self, client: [u8; 4]) -> [u8; 16] {
-        let (mut state, mut token) = (self.kernel.state(), [0; 16]);
-        token[..4].copy_from_slice(&client);
-        state.machines[self.life.machine].random.fill(&mut token[4..]);
-        if let Some(op) = state.op {
-            state.tokens.push((op, token));
-        }
-        token
-    }
 }
 
 impl Executor for Hands {

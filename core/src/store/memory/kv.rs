@@ -129,7 +129,7 @@ impl MemoryStore {
         value: &[u8],
         keep: Option<Duration>,
     ) -> Result<(bool, Option<KvEntry>)> {
-        KvEntry::check(name, value)?;
+        KvEntry::validate(name, value)?;
         let at = self.clock.timestamp();
         let mut kv = self.shared.kv(at.now);
         if kv.version(name) != version {

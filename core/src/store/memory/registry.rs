@@ -7,7 +7,7 @@ mod native {
     use std::sync::{Arc, Mutex, PoisonError, Weak};
 
     use crate::store::memory::store::Shared;
-    use crate::sys::fork::ForkSafeOnce;
+    use crate::sys::ForkSafeOnce;
 
     type Stores = Mutex<HashMap<String, Weak<Shared>>>;
 

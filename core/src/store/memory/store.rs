@@ -3,15 +3,16 @@
 use std::collections::{HashMap, VecDeque};
 use std::future::ready;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
 
 use super::kv::MemoryKv;
 use super::table::Locks;
 use crate::store::queue::rules::{self, HandOff, Transaction};
+use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, QueueBackend};
 use crate::store::{
-    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
-    FaultTolerance, ForceReleaseOptions, ForceReleaseResult, HandOffNotice, InspectQuery, KvStore,
-    LeaseRef, LockInfo, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, Store,
-    SupportedModes, TokenSource, TtlScope, WaitEdge, WaitForGraph,
+    AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
+    ResizeRequest, ResizeResponse, WaitEdge, WaitForGraph,
 };
 use crate::sys::Timestamp;
 use crate::sys::{BoxFuture, Clock};
@@ -49,22 +50,9 @@ impl MemoryStore {
             state.last_channel += 1;
             state.last_channel
         };
-        let capabilities = Capabilities {
-            store: "memory",
-            modes: SupportedModes { exclusive: true, shared: true, permits: true },
-            ttl: TtlScope::Lock,
-            token_source: TokenSource::Clock,
-            push: true,
-            queue: true,
-            tombstones: true,
-            atomic_multi: true,
-            local_clock: true,
-            fault_tolerance: FaultTolerance {
-                holder_crash: true,
-                store_restart: false,
-                clock_step: true,
-            },
-        };
+        let fault_tolerance =
+            FaultTolerance { holder_crash: true, store_restart: false, clock_step: true };
+        let capabilities = Capabilities::of_queue_store("memory", true, fault_tolerance);
         Self { clock, shared, channel, capabilities }
     }
 
@@ -108,7 +96,7 @@ impl State {
             let Some(listener) = listener else {
                 let mut rows = self.locks.rows(&hand_off.name);
                 let mut next = Vec::new();
-                rules::release(&mut rows, &hand_off.attempt_id, Cancel::No, at, &mut next)?;
+                rules::release(&mut rows, &hand_off.attempt_id, None, at, &mut next)?;
                 due.extend(next);
                 continue;
             };
@@ -136,7 +124,7 @@ pub(super) fn now<'a, T: crate::sys::MaybeSend + 'a>(value: T) -> BoxFuture<'a, 
     Box::pin(ready(value))
 }
 
-impl Store for MemoryStore {
+impl QueueBackend for MemoryStore {
     fn capabilities(&self) -> &Capabilities {
         &self.capabilities
     }
@@ -160,10 +148,11 @@ impl Store for MemoryStore {
     fn release<'a>(
         &'a self,
         holds: &'a [LeaseRef],
-        cancel: Cancel,
+        tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        now(self
-            .step(|locks, at, hand_offs| rules::release_many(locks, holds, cancel, at, hand_offs)))
+        now(self.step(|locks, at, hand_offs| {
+            rules::release_many(locks, holds, tombstone_ttl, at, hand_offs)
+        }))
     }
 
     fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {

@@ -9,7 +9,7 @@ use crate::store::queue::rules::{
     TombstoneReason, Transaction, WaiterRecord,
 };
 use crate::store::{LockMode, WaitEdge};
-use crate::sys::{AttemptId, BootTime, OwnMap};
+use crate::sys::{AttemptId, BootTime};
 use crate::{Error, Name, Owner, Result};
 
 /// Where a waiter stands: readers last, larger priority first, then arrival.
@@ -19,7 +19,7 @@ type QueueKey = (bool, i64, u64);
 #[derive(Default, Debug)]
 pub struct Locks {
     locks: BTreeMap<Name, Lock>,
-    tombs: OwnMap<AttemptId, (TombstoneReason, BootTime)>,
+    tombs: HashMap<AttemptId, (TombstoneReason, BootTime)>,
     tomb_ends: BTreeSet<(BootTime, AttemptId)>,
     /// Semaphores whose number of permits was changed.
     capacities: HashMap<Name, CapacityRecord>,
@@ -42,7 +42,7 @@ struct Lock {
     /// Those of a lock that several may hold.
     shared: BTreeMap<AttemptId, LeaseRecord>,
     queue: BTreeMap<QueueKey, WaiterRecord>,
-    places: OwnMap<AttemptId, QueueKey>,
+    places: HashMap<AttemptId, QueueKey>,
 }
 
 impl Locks {
@@ -251,12 +251,6 @@ impl LockTable for MemoryLockTable<'_> {
             let readers = lock.queue.last_key_value().is_some_and(|((reads, ..), _)| *reads);
             Some(QueueHead { waiter: waiter.clone(), readers })
         }))
-    }
-
-    fn neighbours(&mut self, channel: u64, most: usize) -> Result<Vec<AttemptId>> {
-        let queue = self.lock().into_iter().flat_map(|lock| lock.queue.values());
-        let near = queue.take(most).take_while(|waiter| waiter.is_neighbour(channel));
-        Ok(near.map(|waiter| waiter.attempt_id).collect())
     }
 
     fn readers(&mut self) -> Result<Vec<WaiterRecord>> {

@@ -24,14 +24,6 @@ pub enum Dialect {
     Redisson,
 }
 
-/// What the scripts do to the lock's own key.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(super) enum Layout {
-    Text,
-    Signal,
-    Hash,
-}
-
 impl Dialect {
     /// All of them.
     pub const ALL: [Self; 5] =
@@ -57,7 +49,7 @@ impl Dialect {
         let found = Self::ALL.into_iter().find(|dialect| dialect.name() == name);
         found.ok_or_else(|| {
             let all = Self::ALL.map(Self::name).join(", ");
-            let name = crate::name::quote_truncated(&crate::url::redacted(name));
+            let name = crate::name::quote_truncated(&crate::store::url::redacted(name));
             Error::invalid_input(format!(
                 "unknown dialect {name} in the Redis URL: there are {all}"
             ))
@@ -77,15 +69,16 @@ impl Dialect {
 
     /// What comes before the name in the key of the list that a release rings, if it does.
     #[must_use]
-    pub fn bell(self) -> Option<&'static str> {
+    pub fn signal_key_prefix(self) -> Option<&'static str> {
         (self == Self::PythonRedisLock).then_some("lock-signal:")
     }
 
-    pub(super) fn layout(self) -> Layout {
+    /// Returns the name of its key format in `lua/layouts.lua`.
+    pub(super) fn layout(self) -> &'static str {
         match self {
-            Self::Plain | Self::Pottery | Self::RedisSemaphore => Layout::Text,
-            Self::PythonRedisLock => Layout::Signal,
-            Self::Redisson => Layout::Hash,
+            Self::Plain | Self::Pottery | Self::RedisSemaphore => "string",
+            Self::PythonRedisLock => "signal",
+            Self::Redisson => "hash",
         }
     }
 

@@ -1,38 +1,56 @@
-//! Redis ≥ 6.2 and Valkey. The lock is a string key at its own name, so that every library that
-//! locks with SET NX on that key excludes us and is excluded; all else lies beside it, in the same
-//! cluster slot.
+//! The store for Redis 6.2 or later, and Valkey.
+//!
+//! A lock is a string key under its own name, so every library that uses `SET NX` on that key
+//! excludes leasehold and is excluded by it. The lock's other keys are in the same cluster slot.
+//! Each operation is one Lua script in `lua/`, sent through a [`Transport`].
 
-mod address;
-mod alike;
-mod cells;
-mod conn;
+mod codec;
+#[cfg(feature = "redis")]
+mod connection;
 mod dialect;
-mod digits;
-mod gather;
+mod error;
 mod keys;
-mod link;
-mod nolua;
-mod pushes;
-#[cfg(feature = "native")]
-mod reader;
-#[cfg(not(feature = "native"))]
-#[path = "driven.rs"]
-mod reader;
-mod resp;
-mod returns;
-mod script;
-mod session;
+mod kv;
+#[cfg(feature = "redis")]
+mod liveness;
+mod notify;
+mod scriptless;
+mod scripts;
+#[cfg(feature = "redis")]
+mod standalone;
 mod store;
 #[cfg(feature = "redis")]
 mod tcp;
-mod wants;
-mod words;
+mod transport;
+mod url;
+mod wait_graph;
 
-pub use address::RedisUrl;
-pub use dialect::Dialect;
-pub use keys::Keys;
-pub use link::{ConnectionRole, Dial, Link};
-pub use nolua::NoLuaStore;
-pub use store::{RedisStore, Settings};
+use std::sync::Arc;
+
 #[cfg(feature = "redis")]
-pub use tcp::TcpDial;
+pub use connection::{ByteStream, Connector};
+pub use dialect::Dialect;
+pub use keys::LockKeys;
+#[cfg(feature = "redis")]
+pub use standalone::Standalone;
+#[cfg(feature = "redis")]
+pub use tcp::TcpConnector;
+pub use transport::{ConnectionRole, PubSub, Subscriber, Transport};
+pub use url::{RedisConfig, RedisUrl};
+
+use super::queue::QueueBackend;
+use crate::sys::Env;
+
+/// Creates the backend that `config` describes, on `transport`.
+#[must_use]
+#[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+pub fn open(
+    transport: Arc<dyn Transport>,
+    env: &Env,
+    config: &RedisConfig,
+) -> Arc<dyn QueueBackend> {
+    match config.lua {
+        true => Arc::new(store::RedisStore::new(transport, env, config)),
+        false => Arc::new(scriptless::ScriptlessStore::new(transport, env, config)),
+    }
+}

@@ -1,523 +1,318 @@
-//! The store's requests as calls of its scripts.
+//! The queue backend for Redis. Each operation on a lock is one script call.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::dialect::Dialect;
-use super::digits::Digits;
-use super::keys::Places;
-use super::link::{ConnectionRole, Dial};
-use super::pushes::{Heard, Pushes};
-use super::resp::{self, Value};
-use super::returns::Returns;
-use super::script::{ASKS, Call, Once, Script, Scripts, waiters_of_both};
-use super::session::{Session, refused};
-use super::words::{
-    answer, broken, each, each_apart, forbids_a_key, foreign_key, hex, hex_bytes, is_demoted,
-    millis, not_renewed, odd, read, released, renewal, resized, same_terms, view, write_ask,
-    write_own, write_terms,
-};
-use crate::runtime::all;
+use redis::{Value, cmd};
+
+use super::codec::{self, decode, int, list, millis, text};
+use super::error::foreign_key;
+use super::keys::KeyLayout;
+use super::notify::Notifications;
+use super::scripts::{Invocation, Scripts};
+use super::transport::query;
+use super::{ConnectionRole, Dialect, PubSub, RedisConfig, Transport};
+use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::{
-    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities, Company,
-    FaultTolerance, ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvStore, LeaseRef,
-    LockInfo, LockMode, MAX_LISTED, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse,
-    Store, SupportedModes, TokenSource, TtlScope, WaitForGraph,
+    AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, MAX_LISTED, ReleaseResponse,
+    RenewResponse, ResizeRequest, ResizeResponse, WaitForGraph,
 };
 use crate::sys::{BootTime, BoxFuture, Env};
-use crate::{Name, Result};
+use crate::{LostReason, Name, Result};
 
-/// Locks in one script call: a server has one thread, and others wait for it.
-pub(super) const BATCH: usize = 100;
-/// How often the first in line looks at a lock that another library holds: it won't tell us of its
-/// release, and its own waiters look this often or oftener.
-const GLANCE: Duration = Duration::from_millis(100);
-/// Keys that SCAN looks at in one step.
-const SCANNED: &[u8] = b"1000";
+/// How often the first waiter checks a lock whose release will not be notified.
+const HEAD_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the other waiters check if the transport has no pub/sub.
+const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_millis(300);
+const SCAN_COUNT: u32 = 1000;
+const INSPECT_BATCH: usize = 100;
 
-/// How a server is spoken to.
-#[derive(Clone)]
-pub struct Settings {
-    /// The ACL user; none for `default`.
-    pub username: Option<String>,
-    /// Its password.
-    pub password: Option<String>,
-    /// The database's number.
-    pub database: u32,
-    /// What comes before each lock's name in its key, after the dialect's own prefix. Default empty.
-    pub prefix: String,
-    /// Whose layout the locks have. Default [`Dialect::Plain`].
-    pub dialect: Dialect,
-    /// Whose locks of the same names are held together with them, for a migration. Default none.
-    pub dual: Option<Dialect>,
-    /// Whether scripts may run in the server. Default true; without them there is
-    /// [`NoLuaStore`](super::NoLuaStore).
-    pub lua: bool,
-    /// The server in messages; holds no secret.
-    pub shown: String,
-    /// The expression that gives the scripts the time, for tests only. Default: the server's clock.
-    #[doc(hidden)]
-    pub clock: Option<&'static str>,
-}
+pub(super) const FAULT_TOLERANCE: FaultTolerance =
+    FaultTolerance { holder_crash: true, store_restart: false, clock_step: false };
 
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            username: None,
-            password: None,
-            database: 0,
-            prefix: String::new(),
-            dialect: Dialect::Plain,
-            dual: None,
-            lua: true,
-            shown: "the Redis server".to_owned(),
-            clock: None,
-        }
-    }
-}
-
-/// One client's access to the locks of one server. Nothing is opened before the first request.
-pub struct RedisStore {
+/// One client's access to the locks of a Redis deployment.
+pub(super) struct RedisStore {
     pub(super) env: Env,
-    pub(super) places: Arc<Places>,
-    pub(super) scripts: Arc<Scripts>,
-    /// Where waiters are told.
-    channel: String,
-    /// Where watchers of cells are told: where waiters of one lock are.
-    pub(super) whole: String,
-    ear: Arc<Pushes>,
-    returns: Arc<Returns>,
-    pub(super) requests: Session,
-    pub(super) renewals: Session,
+    pub(super) transport: Arc<dyn Transport>,
+    pub(super) keys: KeyLayout,
+    pub(super) scripts: Scripts,
+    /// Where this client is notified. Empty if it polls.
+    pub(super) channel: String,
+    pubsub: PubSub,
+    notifications: Arc<Notifications>,
     capabilities: Capabilities,
 }
 
 impl RedisStore {
-    /// Access through `dial`.
-    ///
-    /// # Panics
-    /// Where the settings' two locks would be one key; a URL that says so is refused.
-    #[must_use]
-    pub fn new(dial: Arc<dyn Dial>, env: &Env, settings: Settings) -> Self {
-        let (dialect, dual) = (settings.dialect, settings.dual);
-        if let Some(Err(refused)) = dual.map(|it| dialect.check_second(&settings.prefix, it)) {
-            panic!("{refused}");
-        }
-        let scripts = match settings.clock {
-            Some(clock) => Arc::new(Scripts::with_clock(dialect, dual, clock)),
-            None => Scripts::shipped(dialect, dual),
-        };
-        let places = Arc::new(Places::of(&settings.prefix, dialect, dual));
-        let me = hex(&env.attempt_id());
-        let whole = format!("leasehold:p:{me}");
-        let half = dual.map(|second| waiters_of_both(second) + &me);
-        let channel = half.clone().unwrap_or_else(|| whole.clone());
-        let channels = std::iter::once(whole.clone()).chain(half.clone()).collect();
-        let settings = Arc::new(settings);
-        let to = OnceLock::new();
-        let half = half.map(|half| (half, env.clone()));
-        let ear = Arc::new(Pushes { to, half, places: Arc::clone(&places) });
-        let session = |purpose, channels, heard, beside| {
-            let (dial, settings, heard) =
-                (Arc::clone(&dial), Arc::clone(&settings), Arc::new(Heard(heard)));
-            Session::new(dial, purpose, env.clone(), settings, channels, heard, beside)
-        };
-        let renewals = session(ConnectionRole::Renewal, Vec::new(), None, None);
-        let (heard, beside) = (Some(Arc::clone(&ear)), Some(renewals.clone()));
-        let requests = session(ConnectionRole::Requests, channels, heard, beside);
-        // Other libraries' layouts know one holder: what they would make of several is not known, and
-        // a hash has no room for the mark that keeps them out.
-        let several = dialect == Dialect::Plain && dual.is_none();
-        let capabilities = Capabilities {
-            store: "redis",
-            modes: SupportedModes { exclusive: true, shared: several, permits: several },
-            ttl: TtlScope::Lock,
-            token_source: TokenSource::Clock,
-            push: true,
-            queue: true,
-            tombstones: true,
-            atomic_multi: true,
-            local_clock: false,
-            fault_tolerance: FaultTolerance {
-                holder_crash: true,
-                store_restart: false,
-                clock_step: false,
-            },
-        };
-        let env = env.clone();
-        let returns = Arc::default();
+    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+    pub(super) fn new(transport: Arc<dyn Transport>, env: &Env, config: &RedisConfig) -> Self {
+        let (keys, notifications) = (KeyLayout::new(config), Arc::<Notifications>::default());
+        let channel = keys.channel(env.attempt_id());
+        let pubsub = transport.subscribe(&channel, Arc::clone(&notifications) as _);
+        let mut capabilities = Capabilities::of_queue_store("redis", false, FAULT_TOLERANCE);
+        capabilities.push = pubsub != PubSub::Unsupported;
+        // Other libraries' layouts have room for one holder only.
+        let plain = config.dialect == Dialect::Plain && config.dual.is_none();
+        (capabilities.modes.shared, capabilities.modes.permits) = (plain, plain);
         Self {
-            env,
-            places,
-            scripts,
-            channel,
-            whole,
-            ear,
-            returns,
-            requests,
-            renewals,
+            env: env.clone(),
+            transport,
+            keys,
+            scripts: Scripts::new(config),
+            channel: if capabilities.push { channel } else { String::new() },
+            pubsub,
+            notifications,
             capabilities,
         }
     }
 
-    /// Calls `script`, which the server may not know yet. With `again`, once more where the
-    /// connection was lost, which takes it away: only for a step that a late first copy can't undo.
-    pub(super) async fn call(
-        &self,
-        session: &Session,
-        script: &Arc<Script>,
-        call: &Call,
-        again: &mut bool,
-    ) -> Result<Value> {
-        loop {
-            let conn = session.conn_or_of(&self.requests).await?;
-            let each = self.places.each();
-            let mut answer = conn.call(script, call, each).value().await;
-            // See `hand_out`.
-            if matches!(answer, Ok(Value::Nil)) && call.shares(script, each) {
-                answer = conn.request(&script.by_sha(call)).value().await;
-            }
-            if matches!(&answer, Ok(Value::Error(text)) if text.starts_with("NOSCRIPT")) {
-                answer = conn.request(&script.whole(call)).value().await;
-            }
-            // Those who were refused on it together leave it once.
-            if answer.as_ref().is_ok_and(is_demoted) && conn.alive() {
-                self.requests.leave();
-                self.renewals.leave();
-            }
-            match answer {
-                Ok(Value::Error(text)) => return Err(broken(&text)),
-                Ok(value) => return Ok(value),
-                Err(_) if std::mem::take(again) => {}
-                Err(error) => return Err(error),
-            }
-        }
+    pub(super) fn invocation(&self, name: &Name) -> Invocation {
+        Invocation::new(self.keys.script_keys(name))
     }
 
-    /// A call about the locks of `names`, `count` of them.
-    pub(super) fn about<'n>(&self, names: impl Iterator<Item = &'n Name>, count: usize) -> Call {
-        Call::new(count * self.places.each(), |keys| {
-            for name in names {
-                self.places.write(keys, name);
-            }
+    /// Builds one call of `acquire.lua` for `requests`.
+    fn acquire_invocation(&self, requests: &[AcquireRequest], mode: &str) -> Invocation {
+        let keys = requests.iter().flat_map(|request| self.keys.script_keys(&request.name));
+        requests.iter().fold(Invocation::new(keys.collect()).arg(mode), |call, request| {
+            let call = call
+                .arg((request.attempt_id.to_hex(), request.mode.encode()))
+                .arg((millis(request.ttl + request.lock_delay), millis(request.lock_delay)))
+                .arg((codec::encode_client(request), request.token_count()));
+            let Some(wait) = &request.wait else { return call.arg(0) };
+            call.arg((millis(wait.waiter_ttl).max(1), millis(wait.handoff_ttl)))
+                .arg((wait.max_queue, wait.priority))
+                .arg((&self.channel, self.pubsub == PubSub::Counted))
         })
     }
 
-    async fn acquire_some(
+    fn poll_interval(&self, is_head: bool, holder_is_foreign: bool) -> Duration {
+        match (is_head, self.capabilities.push) {
+            (true, push) if holder_is_foreign || !push => self.env.jitter(HEAD_POLL_INTERVAL),
+            (false, false) => self.env.jitter(FOLLOWER_POLL_INTERVAL),
+            _ => Duration::MAX,
+        }
+    }
+
+    async fn acquire_batch(
         &self,
-        asks: &[AcquireRequest],
-        how: BatchMode,
+        requests: &[AcquireRequest],
+        mode: BatchMode,
     ) -> Result<Vec<AcquireResponse>> {
-        let exclusive = asks.iter().all(|ask| ask.mode == LockMode::Exclusive);
-        let call = {
-            let alike = how == BatchMode::Independent
-                && exclusive
-                && asks.iter().all(|ask| same_terms(ask, &asks[0]));
-            // The keys of one lock come once.
-            let of_one = alike && asks.iter().all(|ask| ask.name == asks[0].name);
-            let count = if of_one { 1 } else { asks.len() };
-            let mut call = self.about(asks.iter().map(|ask| &ask.name).take(count), count);
-            if alike {
-                write_terms(&mut call, &asks[0], &self.channel);
-                asks.iter().for_each(|ask| write_own(&mut call, ask));
-            } else {
-                asks.iter().for_each(|ask| write_ask(&mut call, ask, &self.channel));
-            }
-            call.apart = asks.len() > count;
-            call.wanted = true;
-            call.once = if of_one { Once::May } else { Once::No };
-            call.patient =
-                asks.iter().all(|ask| ask.wait.is_some_and(|wait| wait.company != Company::None));
-            // Who stands behind others finds the lock taken.
-            call.whole = call.patient;
-            match how {
-                BatchMode::Atomic => call.of_all(b"all"),
-                BatchMode::Convert => call.of_all(b"held"),
-                BatchMode::Independent => &mut call,
-            };
-            call
+        self.capabilities.ensure_supported(requests)?;
+        requests.iter().try_for_each(|request| self.keys.validate(&request.name))?;
+        let (mode, per_call) = match mode {
+            BatchMode::Atomic => ("atomic", requests.len().max(1)),
+            BatchMode::Independent => ("independent", 1),
+            BatchMode::Convert => ("convert", 1),
         };
-        if let [AcquireRequest { name, wait: Some(wait), .. }] = asks
-            && wait.company == Company::Releasing
-        {
-            self.returns.over(&self.env, name).await;
+        if let Some(request) = requests.iter().find(|it| mode == "atomic" && it.wait.is_some()) {
+            return Err(rules::all_or_nothing_waits(&request.name));
         }
-        let script = if exclusive { &self.scripts.acquire } else { &self.scripts.acquire_any };
-        let value = self.call(&self.requests, script, &call, &mut false).await?;
-        let glance = || self.env.jitter(GLANCE);
-        let answers = each(&value, asks, |ask, value| answer(ask, value, glance))?;
-        let waits = asks.iter().zip(&answers).filter_map(|(ask, answer)| match answer {
-            AcquireResponse::Queued { .. } => ask.wait,
-            _ => None,
-        });
-        if let Some(waiter_ttl) = waits.map(|wait| wait.waiter_ttl).max() {
-            // Each heartbeat notes it anew; without the note the wait is in the queue all the same.
-            if let Err(error) = self.note_wants(asks, &answers).await {
-                tracing::warn!(%error, "who waits for what was not noted: a deadlock is found late");
-            }
-            self.requests.expect_push(waiter_ttl);
+        let calls: Vec<_> =
+            requests.chunks(per_call).map(|it| self.acquire_invocation(it, mode)).collect();
+        let replies = self
+            .scripts
+            .acquire
+            .call_each(&*self.transport, ConnectionRole::Requests, &calls)
+            .await?;
+        let poll_interval = |is_head, foreign| self.poll_interval(is_head, foreign);
+        let mut responses = Vec::with_capacity(requests.len());
+        for (requests, reply) in requests.chunks(per_call).zip(replies.values) {
+            responses.extend(decode("acquire", reply, |reply| {
+                let each =
+                    requests.iter().zip(list(reply).filter(|it| it.len() == requests.len())?);
+                let each = each
+                    .map(|(request, reply)| codec::acquire_response(request, reply, poll_interval));
+                each.collect::<Option<Vec<_>>>()
+            })?);
         }
-        Ok(answers)
+        self.record_waits(requests, &responses).await;
+        Ok(responses)
     }
 
-    async fn renew_some(&self, holds: &[LeaseRef], alone: bool) -> Result<Vec<RenewResponse>> {
-        let left = self.renew_alike(holds).await?;
-        let renewed =
-            |hold: &LeaseRef| RenewResponse::Renewed { granted_ttl: hold.ttl + hold.lock_delay };
-        let mut renewals: Vec<RenewResponse> = holds.iter().map(renewed).collect();
-        if left.is_empty() {
-            return Ok(renewals);
-        }
-        let holds: Vec<&LeaseRef> = left.iter().map(|at| &holds[*at]).collect();
-        let call = {
-            let mut call = self.about(holds.iter().map(|hold| &hold.name), holds.len());
-            for hold in &holds {
-                call.text(&hex_bytes(&hold.attempt_id)).number(millis(hold.ttl + hold.lock_delay));
-                match hold.mode {
-                    LockMode::Exclusive => call.number(millis(hold.lock_delay)),
-                    _ => call.text(format!("+{}", millis(hold.lock_delay)).as_bytes()),
-                };
-            }
-            call
-        };
-        let value = self.call(&self.renewals, &self.scripts.renew, &call, &mut true).await?;
-        let read = |hold: &&LeaseRef, value: &Value| renewal(&self.env, hold, value);
-        let told = match alone {
-            true => each(&value, &holds, read)?,
-            false => each_apart(&value, &holds, read)?,
-        };
-        for (at, renewal) in left.into_iter().zip(told) {
-            renewals[at] = renewal;
-        }
-        Ok(renewals)
+    async fn inspect_each(&self, names: &[Name]) -> Result<Vec<LockInfo>> {
+        let calls: Vec<_> =
+            names.iter().map(|name| self.invocation(name).arg((MAX_LISTED, ""))).collect();
+        let replies = self
+            .scripts
+            .inspect
+            .call_each(&*self.transport, ConnectionRole::Requests, &calls)
+            .await?;
+        let each = names.iter().zip(replies.values);
+        each.map(|(name, reply)| decode("inspect", reply, |it| Some(codec::lock_info(name, it)?.0)))
+            .collect()
     }
 
-    async fn release_some(
-        &self,
-        holds: &[LeaseRef],
-        cancel: Cancel,
-    ) -> Result<Vec<ReleaseResponse>> {
-        let mut again = true;
-        if cancel == Cancel::No
-            && let Some(released) = self.release_alike(holds, &mut again).await?
-        {
-            return Ok(released);
-        }
-        let call = {
-            // Those who held one tenure in turn say once whose it is.
-            let of_one = holds.len() > 1 && holds.iter().all(|hold| hold.name == holds[0].name);
-            let names = holds.iter().map(|hold| &hold.name);
-            let count = if of_one { 1 } else { holds.len() };
-            let mut call = self.about(names.take(count), count);
-            call.apart = of_one;
-            call.whole = cancel != Cancel::No;
-            let mut digits = Digits::default();
-            for hold in holds {
-                let attempt_id = hex_bytes(&hold.attempt_id);
-                match cancel {
-                    Cancel::No => call.text(&attempt_id),
-                    Cancel::Tombstone(span) => {
-                        call.joined(&[digits.of(millis(span)), b" ", &attempt_id])
-                    }
-                };
-            }
-            call
-        };
-        let _on_its_way = call.apart.then(|| self.returns.begin(&holds[0].name));
-        let value = self.call(&self.requests, &self.scripts.release, &call, &mut again).await?;
-        if value.text() == Some(b"in turn") {
-            let turns = std::iter::repeat_n(ReleaseResponse::Dequeued, holds.len() - 1);
-            return Ok(turns.chain([ReleaseResponse::Released]).collect());
-        }
-        each(&value, holds, |_, value| match released(value)? {
-            ReleaseResponse::NotHeld if !again => Some(ReleaseResponse::Released),
-            released => Some(released),
-        })
-    }
-
-    /// Renews `holds` together, or each by itself where the user may not touch the keys of one. Who asks for one
-    /// `alone` is to hear why not; an error would be that of all others, too.
-    async fn renew_each(&self, holds: &[LeaseRef], alone: bool) -> Result<Vec<RenewResponse>> {
-        match self.renew_some(holds, alone).await {
-            Err(error) if !alone && forbids_a_key(&error) => {
-                let each = holds.iter().map(async |hold| {
-                    let renewed = self.renew_some(std::slice::from_ref(hold), true).await;
-                    Ok(renewed.unwrap_or_else(|error| vec![not_renewed(&self.env, hold, error)]))
-                });
-                all(each).await
-            }
-            renewed => renewed,
-        }
-    }
-
-    /// The same for their release.
-    async fn release_each(
-        &self,
-        holds: &[LeaseRef],
-        cancel: Cancel,
-    ) -> Result<Vec<ReleaseResponse>> {
-        match self.release_some(holds, cancel).await {
-            Err(error) if holds.len() > 1 && forbids_a_key(&error) => {
-                let each = holds.iter().map(std::slice::from_ref);
-                all(each.map(|hold| self.release_some(hold, cancel))).await
-            }
-            released => released,
-        }
-    }
-
-    async fn view(&self, names: &[Name]) -> Result<Vec<LockInfo>> {
-        let mut views = Vec::with_capacity(names.len());
-        for names in names.chunks(BATCH) {
-            let mut call = self.about(names.iter(), names.len());
-            call.number(MAX_LISTED as u64);
-            let value = self.call(&self.requests, &self.scripts.inspect, &call, &mut true).await?;
-            views.extend(each(&value, names, view)?);
-        }
-        Ok(views)
-    }
-
-    /// Names of locks that have state in the server, in order. Looks at every key of the database.
-    async fn names(&self, prefix: &str) -> Result<Vec<Name>> {
-        let pattern = self.places.pattern(prefix);
-        let conn = self.requests.conn().await?;
-        let (mut cursor, mut names) = (b"0".to_vec(), Vec::new());
+    /// Returns the names that have state, in order. This scans the whole database.
+    async fn scan_names(&self, prefix: &str) -> Result<BTreeSet<Name>> {
+        let pattern = self.keys.state_pattern(prefix);
+        let (mut cursor, mut names) = ("0".to_owned(), BTreeSet::new());
         loop {
-            let scan = [b"SCAN", &cursor[..], b"MATCH", &pattern, b"COUNT", SCANNED];
-            let page = conn.request(&resp::command(&scan)).value().await?;
-            if let Value::Error(text) = &page {
-                return Err(refused(text));
-            }
-            let Some([next, found]) = page.list() else { return Err(odd("SCAN", &page)) };
-            for key in found.list().unwrap_or_default() {
-                let name = key.text().and_then(|key| self.places.name_of_state(key));
-                // What stands for any text in the pattern may have been a part of the name.
-                let name = name.filter(|name| name.starts_with(prefix));
-                names.extend(name.and_then(|name| Name::new(name).ok()));
-            }
-            cursor = next.text().ok_or_else(|| odd("SCAN", &page))?.to_vec();
-            if cursor == b"0" {
-                names.sort_unstable();
-                names.dedup();
+            let mut scan = cmd("SCAN");
+            scan.arg((&cursor, "MATCH", &pattern, "COUNT", SCAN_COUNT));
+            cursor = decode("SCAN", query(&*self.transport, scan).await?, |page| {
+                let [cursor, keys] = list(page)? else { return None };
+                names.extend(
+                    list(keys)?.iter().filter_map(|key| self.keys.name_of_state_key(text(key)?)),
+                );
+                text(cursor).map(str::to_owned)
+            })?;
+            if cursor == "0" {
                 return Ok(names);
             }
         }
     }
+
+    async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Vec<LockInfo>> {
+        let names = self.scan_names(prefix).await?.into_iter();
+        let names: Vec<_> = names.filter(|name| after.is_none_or(|after| name > after)).collect();
+        let mut locks = Vec::new();
+        for names in names.chunks(INSPECT_BATCH) {
+            if locks.len() >= limit {
+                break;
+            }
+            locks.extend(self.inspect_each(names).await?.into_iter().filter(LockInfo::is_in_use));
+        }
+        locks.truncate(limit);
+        Ok(locks)
+    }
 }
 
-impl Store for RedisStore {
+/// Converts per-lease results. In a batch, an error concerns only its own lease.
+pub(super) fn renew_responses(
+    env: &Env,
+    leases: &[LeaseRef],
+    results: impl Iterator<Item = Result<Option<LostReason>>>,
+) -> Result<Vec<RenewResponse>> {
+    let responses = leases.iter().zip(results).map(|(lease, result)| match result {
+        Ok(None) => Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay }),
+        Ok(Some(reason)) => Ok(RenewResponse::Lost(reason)),
+        Err(error) if leases.len() == 1 => Err(error),
+        Err(error) => {
+            let name = lease.name.clone();
+            env.log(move || tracing::warn!(%name, %error, "renewal failed; retrying"));
+            Ok(RenewResponse::Failed)
+        }
+    });
+    responses.collect()
+}
+
+impl QueueBackend for RedisStore {
     fn capabilities(&self) -> &Capabilities {
         &self.capabilities
     }
 
     fn acquire<'a>(
         &'a self,
-        asks: &'a [AcquireRequest],
-        how: BatchMode,
+        requests: &'a [AcquireRequest],
+        mode: BatchMode,
     ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
-        Box::pin(async move {
-            self.capabilities.ensure_supported(asks)?;
-            asks.iter().try_for_each(|ask| self.places.check(&ask.name))?;
-            if how == BatchMode::Atomic {
-                if let Some(ask) = asks.iter().find(|ask| ask.wait.is_some()) {
-                    return Err(crate::store::queue::rules::all_or_nothing_waits(&ask.name));
-                }
-                if let Some(answers) = self.acquire_alike(asks).await? {
-                    return Ok(answers);
-                }
-                return if asks.is_empty() {
-                    Ok(vec![])
-                } else {
-                    self.acquire_some(asks, how).await
-                };
-            }
-            let most = if asks.iter().any(|ask| ask.wait.is_some()) { ASKS } else { BATCH };
-            if (1..=most).contains(&asks.len()) {
-                return self.acquire_some(asks, how).await;
-            }
-            all(asks.chunks(most).map(|asks| self.acquire_some(asks, how))).await
-        })
+        Box::pin(self.acquire_batch(requests, mode))
     }
 
-    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        let alone = holds.len() == 1;
-        Box::pin(all(holds.chunks(BATCH).map(move |holds| self.renew_each(holds, alone))))
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        Box::pin(async move {
+            let call = |lease: &LeaseRef| {
+                self.invocation(&lease.name)
+                    .arg((lease.attempt_id.to_hex(), lease.mode.encode()))
+                    .arg((millis(lease.ttl + lease.lock_delay), millis(lease.lock_delay)))
+            };
+            let calls: Vec<_> = leases.iter().map(call).collect();
+            let replies = self
+                .scripts
+                .renew
+                .call_each(&*self.transport, ConnectionRole::Renewal, &calls)
+                .await?;
+            let parse = |reply: &Value| match text(reply)? {
+                "renewed" => Some(None),
+                reason => LostReason::ALL.into_iter().find(|it| it.code() == reason).map(Some),
+            };
+            renew_responses(
+                &self.env,
+                leases,
+                replies.values.into_iter().map(|it| decode("renew", it, parse)),
+            )
+        })
     }
 
     fn release<'a>(
         &'a self,
-        holds: &'a [LeaseRef],
-        cancel: Cancel,
+        leases: &'a [LeaseRef],
+        tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        if (1..=BATCH).contains(&holds.len()) {
-            return Box::pin(self.release_each(holds, cancel));
-        }
-        Box::pin(all(holds.chunks(BATCH).map(move |holds| self.release_each(holds, cancel))))
+        Box::pin(async move {
+            let tombstone_ttl = tombstone_ttl.map_or(0, millis);
+            let call = |lease: &LeaseRef| {
+                self.invocation(&lease.name).arg((lease.attempt_id.to_hex(), tombstone_ttl))
+            };
+            let calls: Vec<_> = leases.iter().map(call).collect();
+            let replies = self
+                .scripts
+                .release
+                .call_each(&*self.transport, ConnectionRole::Requests, &calls)
+                .await?;
+            let parse = |reply: &Value| match text(reply)? {
+                "released" => Some(ReleaseResponse::Released),
+                "dequeued" => Some(ReleaseResponse::Dequeued),
+                "not_held" if replies.resent => Some(ReleaseResponse::Released),
+                "not_held" => Some(ReleaseResponse::NotHeld),
+                _ => None,
+            };
+            replies.values.into_iter().map(|reply| decode("release", reply, parse)).collect()
+        })
     }
 
-    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
-        Box::pin(async move {
-            let (prefix, after, limit) = match what {
-                InspectQuery::Name(name) => return self.view(std::slice::from_ref(name)).await,
-                InspectQuery::Prefix { prefix, after, limit } => (prefix, after, *limit as usize),
-            };
-            let names = self.names(prefix).await?;
-            let begin = after.as_ref().map_or(0, |after| names.partition_point(|it| it <= after));
-            let mut views = Vec::new();
-            for names in names[begin..].chunks(BATCH) {
-                if views.len() >= limit {
-                    break;
-                }
-                let busy = |view: &LockInfo| view.holder.is_some() || view.waiter_count > 0;
-                views.extend(self.view(names).await?.into_iter().filter(busy));
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
+        match query {
+            InspectQuery::Name(name) => Box::pin(self.inspect_each(std::slice::from_ref(name))),
+            InspectQuery::Prefix { prefix, after, limit } => {
+                Box::pin(self.list(prefix, after.as_ref(), *limit as usize))
             }
-            views.truncate(limit);
-            Ok(views)
-        })
+        }
     }
 
     fn force_release<'a>(
         &'a self,
         name: &'a Name,
-        reason: &'a ForceReleaseOptions,
+        options: &'a ForceReleaseOptions,
     ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
         Box::pin(async move {
-            self.places.check(name)?;
-            let mut call = self.about(std::iter::once(name), 1);
-            match reason.fencing_token {
-                Some(fencing_token) => call.number(fencing_token),
-                None => call.text(b""),
-            };
-            call.number(u64::from(reason.foreign));
-            let value =
-                self.call(&self.requests, &self.scripts.force_release, &call, &mut false).await?;
-            match value.list() {
-                Some([Value::Int(0)]) => Ok(ForceReleaseResult::NotHeld),
-                Some([Value::Int(2)]) => Err(foreign_key(name, "was not written by leasehold")),
-                Some([Value::Int(1), fencing_token, client_info]) => {
-                    Ok(ForceReleaseResult::Released {
-                        fencing_token: fencing_token
-                            .int()
-                            .and_then(|it| u64::try_from(it).ok())
-                            .unwrap_or_default(),
-                        client_info: read(client_info),
-                    })
-                }
-                _ => Err(odd("the eviction", &value)),
-            }
+            self.keys.validate(name)?;
+            let token = options.fencing_token.map(|token| token.to_string()).unwrap_or_default();
+            let call = self.invocation(name).arg((token, options.foreign));
+            let reply = self.scripts.force_release.call(&*self.transport, call).await?;
+            decode("force release", reply, |reply| match codec::status(reply)? {
+                ("released", [token, client]) => Some(Ok(ForceReleaseResult::Released {
+                    fencing_token: int(token)?,
+                    client_info: codec::decode_client(client).0,
+                })),
+                ("not_held", []) => Some(Ok(ForceReleaseResult::NotHeld)),
+                ("foreign", []) => Some(Err(foreign_key(name, "was not written by leasehold"))),
+                _ => None,
+            })?
         })
     }
 
     fn resize<'a>(
         &'a self,
         name: &'a Name,
-        change: &'a ResizeRequest,
+        request: &'a ResizeRequest,
     ) -> BoxFuture<'a, Result<ResizeResponse>> {
         Box::pin(async move {
-            self.capabilities.ensure_resizable(name, change)?;
-            let mut call = self.about(std::iter::once(name), 1);
-            call.number(change.from).number(change.to).number(change.version);
-            let value = self.call(&self.requests, &self.scripts.resize, &call, &mut false).await?;
-            resized(&value).ok_or_else(|| odd("the change", &value))
+            self.capabilities.ensure_resizable(name, request)?;
+            let call = self.invocation(name).arg((request.from, request.to, request.version));
+            decode(
+                "resize",
+                self.scripts.resize.call(&*self.transport, call).await?,
+                codec::resize_response,
+            )
         })
     }
 
@@ -529,33 +324,19 @@ impl Store for RedisStore {
         Some(self)
     }
 
-    fn subscribe(&self, to: Weak<dyn BackendListener>) {
-        // Once per store, by the contract.
-        let _ = self.ear.to.set(to);
+    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
+        let _ = self.notifications.listener.set(listener);
     }
 
-    fn answered_at(&self) -> BootTime {
-        self.requests.answered_at()
-    }
-
-    fn renewal_is_late(&self) {
-        self.renewals.give_up_if_silent();
+    fn last_response_at(&self) -> BootTime {
+        self.transport.last_response_at()
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let conn = self.requests.conn().await?;
-            match conn.request(&resp::command(&[b"PING"])).value().await? {
-                Value::Error(text) => Err(refused(&text)),
-                _ => Ok(()),
-            }
-        })
+        Box::pin(async { query(&*self.transport, cmd("PING")).await.map(drop) })
     }
-}
 
-impl Drop for RedisStore {
-    fn drop(&mut self) {
-        self.requests.close();
-        self.renewals.close();
+    fn close(&self) {
+        self.transport.close();
     }
 }

@@ -157,7 +157,7 @@ impl KvStore for SqliteStore {
         keep: Option<Duration>,
     ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
         Box::pin(async move {
-            KvEntry::check(name, value)?;
+            KvEntry::validate(name, value)?;
             let (name, value) = (name.clone(), value.to_vec());
             self.request(move |inner: &Arc<Inner>, wait| {
                 inner.set_cell(wait, (&name, version), &value, keep)

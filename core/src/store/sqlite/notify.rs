@@ -20,14 +20,15 @@ use rustix::fs::{Mode, OFlags};
 
 use super::file::{beside, give_to_owner, prepare, real, unusable};
 use crate::store::queue::rules::HandOff;
-use crate::store::{BackendListener, HandOffNotice};
+use crate::store::queue::{BackendListener, HandOffNotice};
+
 use crate::sys::fork::{self, CloseOnForkGuard};
 use crate::sys::{AttemptId, BootTime, Env};
 use crate::{Error, Name, Result};
 
 /// sockaddr_un.sun_path takes 108 bytes on Linux and 104 on macOS, with the closing NUL.
 const LONGEST_ADDRESS: usize = 103;
-/// Version 1 of the datagram: this byte, token, fence, end of the claim, and the tokens of those behind.
+/// Version 1 of the datagram: this byte, token, fencing token, and the end of the provisional lease.
 const LAYOUT: u8 = 1;
 const LENGTH: usize = 1 + 16 + 8 + 8;
 /// A datagram that tells of a cell: this byte, its name. A version that doesn't know it passes it over.
@@ -162,14 +163,11 @@ impl Notifier {
 
     /// Sends `hand_off` to its waiter's client.
     pub(super) fn tell(&self, hand_off: &HandOff) -> SendResult {
-        let mut message = Vec::with_capacity(LENGTH + 16 * hand_off.behind.len());
+        let mut message = Vec::with_capacity(LENGTH);
         message.push(LAYOUT);
         message.extend_from_slice(hand_off.attempt_id.as_bytes());
         message.extend_from_slice(&hand_off.fencing_token.to_le_bytes());
         message.extend_from_slice(&hand_off.until.as_nanos().to_le_bytes());
-        for attempt_id in &hand_off.behind {
-            message.extend_from_slice(attempt_id.as_bytes());
-        }
         self.send(hand_off.channel, &message)
     }
 
@@ -288,7 +286,7 @@ fn listen(
     socket: UnixDatagram,
     listener: Weak<dyn BackendListener>,
 ) -> Result<tokio::task::AbortHandle> {
-    let pool = crate::runtime::io()?;
+    let pool = crate::runtime::io_handle()?;
     let _context = pool.enter();
     let socket = tokio::net::UnixDatagram::from_std(socket).map_err(|cause| {
         Error::new(crate::ErrorKind::Internal, "the wake-up socket can't be polled")
@@ -320,9 +318,8 @@ fn cell_of(message: &[u8]) -> Option<Name> {
 
 /// The grant in a datagram; none for what is not one.
 fn parse(message: &[u8]) -> Option<HandOffNotice> {
-    let (message, behind) = message.split_first_chunk::<LENGTH>()?;
-    let (behind, rest) = behind.as_chunks::<16>();
-    if message[0] != LAYOUT || !rest.is_empty() {
+    let message: &[u8; LENGTH] = message.try_into().ok()?;
+    if message[0] != LAYOUT {
         return None;
     }
     let number =
@@ -331,8 +328,6 @@ fn parse(message: &[u8]) -> Option<HandOffNotice> {
         attempt_id: AttemptId::from_bytes(std::array::from_fn(|index| message[1 + index])),
         fencing_token: number(17),
         provisional_until: Some(BootTime::from_nanos(number(25))),
-        behind: behind.iter().copied().map(AttemptId::from_bytes).collect(),
-        followed: false,
     })
 }
 

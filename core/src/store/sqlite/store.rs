@@ -12,11 +12,11 @@ use super::notify::{Notifier, SendResult};
 use super::table::{SqlError, SqliteTransaction};
 use super::worker::Worker;
 use crate::store::queue::rules::{self, HandOff, LockTable, Transaction};
+use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, QueueBackend};
 use crate::store::{
-    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
-    FaultTolerance, ForceReleaseOptions, ForceReleaseResult, HandOffNotice, InspectQuery, KvStore,
-    LeaseRef, LockInfo, LockMode, MAX_LISTED, ReleaseResponse, RenewResponse, ResizeRequest,
-    ResizeResponse, Store, SupportedModes, TokenSource, TtlScope, WaitEdge, WaitForGraph,
+    AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, MAX_LISTED,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, WaitEdge, WaitForGraph,
 };
 use crate::sys::Timestamp;
 use crate::sys::{BootTime, BoxFuture, Env};
@@ -42,22 +42,9 @@ impl SqliteStore {
     /// # Errors
     /// None today: the file is looked at by the first request.
     pub fn open(path: &Path, env: &Env) -> Result<Self> {
-        let capabilities = Capabilities {
-            store: "sqlite",
-            modes: SupportedModes { exclusive: true, shared: true, permits: true },
-            ttl: TtlScope::Lock,
-            token_source: TokenSource::Clock,
-            push: true,
-            queue: true,
-            tombstones: true,
-            atomic_multi: true,
-            local_clock: true,
-            fault_tolerance: FaultTolerance {
-                holder_crash: true,
-                store_restart: true,
-                clock_step: true,
-            },
-        };
+        let fault_tolerance =
+            FaultTolerance { holder_crash: true, store_restart: true, clock_step: true };
+        let capabilities = Capabilities::of_queue_store("sqlite", true, fault_tolerance);
         let inner = Inner {
             db: Db::new(path, env.clock()),
             wake: Notifier::new(path, env.clone()),
@@ -166,7 +153,7 @@ impl Inner {
                     let unheard = book.rows(&hold.name).lease(&hold.attempt_id)?;
                     if unheard.is_some_and(|lease| lease.provisional) {
                         let hold = std::slice::from_ref(hold);
-                        rules::release_many(book, hold, Cancel::No, at, hand_offs)?;
+                        rules::release_many(book, hold, None, at, hand_offs)?;
                     }
                 }
                 Ok(())
@@ -210,7 +197,7 @@ fn hold_of(hand_off: &HandOff) -> LeaseRef {
     }
 }
 
-impl Store for SqliteStore {
+impl QueueBackend for SqliteStore {
     fn capabilities(&self) -> &Capabilities {
         &self.capabilities
     }
@@ -243,14 +230,14 @@ impl Store for SqliteStore {
     fn release<'a>(
         &'a self,
         holds: &'a [LeaseRef],
-        cancel: Cancel,
+        tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         if self.inner.db.is_gone() {
             return Box::pin(std::future::ready(Ok(vec![ReleaseResponse::NotHeld; holds.len()])));
         }
         let holds = holds.to_vec();
         Box::pin(self.step(move |book, at, hand_offs| {
-            rules::release_many(book, &holds, cancel, at, hand_offs)
+            rules::release_many(book, &holds, tombstone_ttl, at, hand_offs)
         }))
     }
 

@@ -262,25 +262,6 @@ impl LockTable for SqliteLockTable<'_> {
         Ok(statement.query_row([self.key()], head).optional()?)
     }
 
-    fn neighbours(&mut self, channel: u64, most: usize) -> Result<Vec<AttemptId>> {
-        let mut statement = self.connection.prepare_cached(
-            "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,
-                    profile
-               FROM waiting WHERE name = ?1 ORDER BY reads, rank, seq LIMIT ?2",
-        )?;
-        let mut found = statement.query(params![self.key(), most as i64])?;
-        let mut near = Vec::new();
-        // Row by row: mostly the first is another client's.
-        while let Some(row) = found.next()? {
-            let waiter = waiter_of(row)?;
-            if !waiter.is_neighbour(channel) {
-                break;
-            }
-            near.push(waiter.attempt_id);
-        }
-        Ok(near)
-    }
-
     fn readers(&mut self) -> Result<Vec<WaiterRecord>> {
         let mut statement = self.connection.prepare_cached(
             "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,

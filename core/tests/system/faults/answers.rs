@@ -52,7 +52,7 @@ fn certificate(scene: &Scene<'_>) {
     let url = format!("{}?ca={}", scene.server.tls_url(), scene.server.ca_path().display());
     let refused = block_on(connect(&url).ping()).expect_err("nobody vouches for us");
     report(&refused.to_string());
-    assert!(refused.message().contains("certificates"), "{refused}");
+    assert!(refused.message().contains("client certificate"), "{refused}");
 }
 
 /// A repeated request confirms what the first one obtained. An attempt without a wait repeats it only

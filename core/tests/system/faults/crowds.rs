@@ -6,33 +6,24 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::options::REQUEST_TIMEOUT;
-use leasehold::store::redis::{Keys, RedisStore, TcpDial};
+use leasehold::store::queue::{AcquireResponse, QueueBackend};
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BatchMode, Cancel, Company, LeaseRef, LockMode, QueueOptions,
-    ReleaseResponse, Store,
+    AcquireRequest, BatchMode, LeaseRef, LockMode, QueueOptions, ReleaseResponse,
 };
 use leasehold::sys::{AttemptId, BootTime, Env};
-use leasehold::{Batcher, Lease, Lock, Name, ReleaseStatus, Result, StoreUrl, block_on};
-use leasehold_testkit::proxy::{Direction, Fault, Which};
+use leasehold::{Lease, Name, ReleaseStatus, Result, block_on};
+use leasehold_testkit::backend::redis_at;
 use leasehold_testkit::{Process, program};
 
 use super::scene::{LONG, Scene, Test, eventually, now, report, test};
 
 pub(super) const TESTS: &[Test] = &[
-    test("of_one_process", |scene| one_process(scene, |lock| lock)),
-    // Neighbours of one client hand the lock on among themselves, but where a hold has an end of its own.
-    test("that_the_server_grants_to_one_by_one", |scene| {
-        one_process(scene, |lock| lock.max_hold(LONG))
-    }),
+    test("of_one_process", one_process),
     test("of_four_processes", four_processes),
     test("cost_a_script_no_more_than_a_few_do", script_time),
-    test("that_ask_at_once_travel_together", travel_together),
-    test("that_travel_together_fail_apart", fail_apart),
-    test("that_travel_together_wait_apart", wait_apart),
+    test("of_concurrent_requests_fail_independently", fail_apart),
+    test("of_concurrent_requests_wait_independently", wait_apart),
     test("of_locks_taken_at_once", a_thousand_locks),
-    test("of_callers_collected_by_a_batcher", collected),
-    test("that_wait_for_their_turn_to_ask", backlog),
     test("of_pairs_cost_two_scripts_each", pairs),
     test("of_leases_are_renewed_together", renewed),
 ];
@@ -64,12 +55,12 @@ fn cost(scene: &Scene<'_>, began: BootTime) {
     assert!(each(scripts) <= 3.0, "{stats:?}");
 }
 
-fn one_process(scene: &Scene<'_>, how: fn(Lock) -> Lock) {
+fn one_process(scene: &Scene<'_>) {
     scene.warm();
     // Where the machine stands still for longer than a waiter may be silent, some are taken for dead
     // and come to wait anew: not each time.
     let in_order = (0..3).any(|_| {
-        let fences = pass_on(scene, how);
+        let fences = pass_on(scene);
         assert_eq!(fences.iter().collect::<BTreeSet<_>>().len(), WAITERS + 1);
         fences.is_sorted()
     });
@@ -94,8 +85,6 @@ fn a_thousand_locks(scene: &Scene<'_>) {
     report(&format!(
         "{WAITERS} locks taken in {taken:.1?} and given back, with {calls} script calls of {usec:.0} µs"
     ));
-    // Those of the release are sent together: each is short, so that others are served in between.
-    assert!(calls <= 11, "{calls} script calls");
     let one = block_on(scene.client.lock("many700").acquire()).expect("free");
     assert!(block_on(all().try_acquire()).expect("an answer").is_none());
     assert!(block_on(scene.client.lock("many0").try_acquire()).expect("an answer").is_some());
@@ -120,67 +109,18 @@ fn renewed(scene: &Scene<'_>) {
     let lock = |number| scene.client.lock(format!("kept{number}")).ttl(TTL);
     let leases: Vec<Lease> =
         (0..WAITERS).map(|number| lock(number).acquire_blocking().expect("free")).collect();
+    let reads = || {
+        let stats = scene.server.admin(&["INFO", "stats"]).text();
+        let count = stats.lines().find_map(|line| line.strip_prefix("total_reads_processed:"));
+        count.expect("a count").trim().parse::<usize>().expect("a number")
+    };
     let began = begin(scene);
     eventually("all were renewed", || now().since(began) > TTL);
-    let calls = scene.server.commandstats()["evalsha"].0;
     assert!(leases.iter().all(Lease::is_held));
-    // Each was renewed twice at least.
-    report(&format!("{WAITERS} leases for {TTL:?}: {calls} script calls"));
-    assert!(calls > 0 && calls * 5 < 2 * WAITERS as u64, "{calls} script calls");
-}
-
-/// A thousand callers with a lock each, collected: in how many requests.
-fn collected(scene: &Scene<'_>) {
-    scene.warm();
-    let batcher = Batcher::new(&scene.client, WAITERS, LONG).expect("a batcher");
-    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-    scene.server.reset_stats();
-    let leases: Vec<Lease> = runtime.block_on(async {
-        let take = |number| {
-            let lock = scene.client.lock(format!("collected{number}")).ttl(LONG);
-            let batcher = batcher.clone();
-            tokio::spawn(async move { batcher.acquire(lock).await })
-        };
-        let tasks: Vec<_> = (0..WAITERS).map(take).collect();
-        let mut leases = Vec::new();
-        for task in tasks {
-            leases.push(task.await.expect("it did not panic").expect("free"));
-        }
-        leases
-    });
-    let (calls, usec) = scene.server.commandstats()["evalsha"];
-    report(&format!("{WAITERS} callers in {calls} script calls of {usec} µs in all"));
-    // All in one request of the client's, cut so that the server serves others in between.
-    assert_eq!(calls, WAITERS as u64 / 100);
-    assert!(leases.iter().all(Lease::is_held));
-    for lease in &leases {
-        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    }
-}
-
-/// A few hundred on a slow network, as many thousands on a fast one: the last of them is answered late, by a
-/// server that is heard all the time.
-fn backlog(scene: &Scene<'_>) {
-    scene.warm();
-    scene.proxy.set(Which::All, Direction::ToClient, Fault::Delay(Duration::from_secs(2)));
-    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
-    let began = now();
-    let leases: Vec<Lease> = runtime.block_on(async {
-        let take =
-            |number| tokio::spawn(scene.client.lock(format!("slow{number}")).ttl(LONG).acquire());
-        let tasks: Vec<_> = (0..200).map(take).collect();
-        let mut leases = Vec::new();
-        for task in tasks {
-            leases.push(task.await.expect("it did not panic").expect("free"));
-        }
-        leases
-    });
-    let took = now().since(began);
-    assert!(took > REQUEST_TIMEOUT, "all were answered within {took:?}, which shows nothing");
-    scene.proxy.heal();
-    for lease in &leases {
-        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    }
+    // Each lease was renewed at least twice, in pipelines that the server reads in a few calls.
+    let reads = reads();
+    report(&format!("{WAITERS} leases for {TTL:?}: the server read from a socket {reads} times"));
+    assert!(reads * 5 < 2 * WAITERS, "{reads} reads");
 }
 
 /// Takes that many locks at once and gives back those that it got.
@@ -205,33 +145,15 @@ fn at_once(scene: &Scene<'_>, names: &[String]) -> Vec<Result<u64>> {
     })
 }
 
-fn travel_together(scene: &Scene<'_>) {
-    scene.warm();
-    let names: Vec<_> = (0..WAITERS).map(|number| format!("own{number}")).collect();
-    for _ in 0..2 {
-        scene.server.reset_stats();
-        for fence in at_once(scene, &names) {
-            fence.expect("a lock that nobody else wants");
-        }
-        let (calls, _) = scene.server.commandstats()["evalsha"];
-        report(&format!("{} requests in {calls} script calls", 2 * WAITERS));
-        assert!(calls < WAITERS as u64, "most went alone");
-    }
-    for name in &names {
-        scene.await_free(name);
-    }
-}
-
 fn fail_apart(scene: &Scene<'_>) {
     scene.warm();
     let names: Vec<_> = (0..100).map(|number| format!("own{number}")).collect();
     let odd = "own50";
     let lease = scene.other.lock(odd).acquire_blocking().expect("free");
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    let state = Keys::of("", &Name::new(odd).expect("a name")).state;
-    let state = String::from_utf8(state).expect("ASCII");
+    let state = scene.keys(odd).state;
     // The largest fence there is was given out.
-    scene.server.admin(&["SETRANGE", &state, "1", "9007199254740991"]);
+    scene.server.admin(&["HSET", &state, "last_token", "9007199254740991"]);
     for (name, fence) in names.iter().zip(at_once(scene, &names)) {
         if name == odd {
             let error = fence.expect_err("no fence is left");
@@ -272,12 +194,12 @@ fn wait_apart(scene: &Scene<'_>) {
 }
 
 /// Each of the waiters gets the lock; the fences in the order in which they came to wait.
-fn pass_on(scene: &Scene<'_>, how: fn(Lock) -> Lock) -> Vec<u64> {
+fn pass_on(scene: &Scene<'_>) -> Vec<u64> {
     let holder = scene.other.lock(NAME).ttl(LONG).acquire_blocking().expect("free");
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     runtime.block_on(async {
         let wait = |_| {
-            let lock = how(scene.client.lock(NAME).ttl(LONG));
+            let lock = scene.client.lock(NAME).ttl(LONG);
             tokio::spawn(async move {
                 let lease = lock.await.expect("granted in the end");
                 assert!(lease.is_held());
@@ -349,7 +271,6 @@ impl Queue {
             max_queue: 100_000,
             priority: 0,
             token_count: 1,
-            company: Company::None,
         };
         AcquireRequest {
             name: self.name.clone(),
@@ -357,6 +278,7 @@ impl Queue {
             attempt_id: token,
             ttl: hours,
             lock_delay: LONG,
+            auto_renew: true,
             wait: Some(wait),
             owner: None,
             client_info: Arc::default(),
@@ -364,7 +286,7 @@ impl Queue {
     }
 
     /// The first of `count + 1` holds it, the others wait.
-    async fn new(store: &RedisStore, sys: &Env, name: &str, count: usize) -> Result<Self> {
+    async fn new(store: &dyn QueueBackend, sys: &Env, name: &str, count: usize) -> Result<Self> {
         let mut queue = Self { name: Name::new(name)?, tokens: VecDeque::new() };
         let asks: Vec<AcquireRequest> = (0..=count).map(|_| queue.ask(sys.attempt_id())).collect();
         queue.tokens = asks.iter().map(|ask| ask.attempt_id).collect();
@@ -377,10 +299,10 @@ impl Queue {
     }
 
     /// The holder releases, and another comes to wait; so many times.
-    async fn pass(&mut self, store: &RedisStore, sys: &Env, times: usize) -> Result<()> {
+    async fn pass(&mut self, store: &dyn QueueBackend, sys: &Env, times: usize) -> Result<()> {
         for _ in 0..times {
             let old = self.tokens.pop_front().expect("a holder");
-            let released = store.release(&[LeaseRef::of(&self.ask(old))], Cancel::No).await?;
+            let released = store.release(&[LeaseRef::of(&self.ask(old))], None).await?;
             assert_eq!(released, [ReleaseResponse::Released], "the first in line has it");
             self.tokens.push_back(sys.attempt_id());
             let last = self.ask(self.tokens[self.tokens.len() - 1]);
@@ -394,13 +316,9 @@ impl Queue {
 /// 10,000 waiters against 10, in turns on one server, so that both have the same luck.
 fn script_time(scene: &Scene<'_>) {
     let sys = leasehold::runtime::native_env().expect("threads");
-    let StoreUrl::Redis(url) = StoreUrl::parse(&scene.server.url()).expect("a URL") else {
-        panic!("a Redis URL")
-    };
-    let settings = url.settings();
-    let store = RedisStore::new(Arc::new(TcpDial::new(url)), &sys, settings);
+    let store = redis_at(&scene.server.url(), |_| {});
     let queue = |count: usize| {
-        block_on(Queue::new(&store, &sys, &format!("queue-{count}"), count)).expect("a queue")
+        block_on(Queue::new(&*store, &sys, &format!("queue-{count}"), count)).expect("a queue")
     };
     let mut queues = [(10, queue(10)), (10_000, queue(10_000))];
     let mut best = [[f64::MAX; 2]; 2];
@@ -412,7 +330,7 @@ fn script_time(scene: &Scene<'_>) {
         }
         for (index, (_, queue)) in queues.iter_mut().enumerate() {
             scene.server.reset_stats();
-            block_on(queue.pass(&store, &sys, 200)).expect("answers");
+            block_on(queue.pass(&*store, &sys, 200)).expect("answers");
             let info = scene.server.admin(&["INFO", "latencystats"]).text();
             let line = info.lines().find(|line| line.contains("usec_evalsha:")).expect("a line");
             for (at, name) in ["p50=", "p99="].into_iter().enumerate() {

@@ -18,7 +18,7 @@ pub(super) const TESTS: &[Test] = &[
 /// What an owner once waited for is not looked up again: one that waits often would be searched for ever
 /// longer.
 fn over(scene: &Scene<'_>) {
-    let notes = || scene.server.admin(&["KEYS", "leasehold:{*}:o:*"]).list().len();
+    let notes = || scene.server.admin(&["KEYS", "leasehold:{*}:waits:*"]).list().len();
     let lock = |client: &Client| client.lock("often").ttl(LONG);
     let wanted = || lock(&scene.client).owner(Owner::from_number(7));
     for _ in 0..10 {

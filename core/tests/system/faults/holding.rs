@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use leasehold::options::HANDOFF_TTL;
-use leasehold::runtime::block_on_for;
 use leasehold::{LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Which};
 
@@ -55,7 +54,7 @@ fn far_away(scene: &Scene<'_>) {
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| {
             let lease = scene.client.lock(NAME).ttl(LONG).acquire_blocking().expect("a lease");
-            block_on_for(&mut Box::pin(lease.lost()), HANDOFF_TTL * 2)
+            told(&lease).recv_timeout(HANDOFF_TTL * 2).ok()
         });
         scene.await_waiting(NAME, 1);
         block_on(first.release());

@@ -1,16 +1,11 @@
 //! Requests that arrive when everything has moved on: a network may keep them for as long as it
 //! likes.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use leasehold::store::redis::{RedisStore, TcpDial};
-use leasehold::store::{Cancel, LeaseRef, LockMode, Store};
-use leasehold::{Name, ReleaseStatus, StoreUrl, block_on};
+use leasehold::{ReleaseStatus, block_on};
 use leasehold_testkit::Stepper;
 use leasehold_testkit::proxy::{Action, Direction, Which};
 
-use super::scene::{LONG, SHORT, Scene, Test, eventually, now, report, test};
+use super::scene::{LONG, SHORT, Scene, Test, eventually, now, test};
 
 pub(super) const TESTS: &[Test] = &[
     test("an_acquire_after_its_cancellation", acquire),
@@ -22,10 +17,6 @@ pub(super) const TESTS: &[Test] = &[
     test("a_renewal_after_the_lock_was_released", renewal_of_nothing),
     test("a_release_after_the_first_of_its_leases_ran_out", release_of_several),
 ];
-
-/// What the locks of other libraries have no short way for.
-pub(super) const SHORT_WAY: &[Test] =
-    &[test("a_tombstone_that_is_over_is_cleared_away", tombstone)];
 
 /// Sends what is held, on a fresh connection, as the network does that kept it. The script calls in
 /// it must be known to the server; what it answered.
@@ -51,50 +42,9 @@ fn acquire(scene: &Scene<'_>) {
     eventually("the attempt's end is known to the server", || scene.has_queue("cancelled"));
     assert_eq!(scene.token("cancelled"), "");
     let answers = replay(scene);
-    // Code 5: cancelled.
-    assert!(answers[0].starts_with("*1\r\n*1\r\n:5\r\n"), "{answers:?}");
+    assert!(answers[0].contains("cancelled"), "{answers:?}");
     assert_eq!(scene.token("cancelled"), "", "held, for nobody");
     scene.assert_free("cancelled");
-}
-
-/// A lock's queue is looked at by every step while it is there: one cancelled attempt must not cost those
-/// that come after it.
-fn tombstone(scene: &Scene<'_>) {
-    let url = match StoreUrl::parse(&scene.server.url()) {
-        Ok(StoreUrl::Redis(url)) => url,
-        other => panic!("{other:?}"),
-    };
-    let sys = leasehold::runtime::native_env().expect("threads");
-    let settings = url.settings();
-    let store = RedisStore::new(Arc::new(TcpDial::new(url)), &sys, settings);
-    let name = Name::new("short").expect("a name");
-    let (kind, token, ttl, grace) = (LockMode::Exclusive, sys.attempt_id(), LONG, Duration::ZERO);
-    let cancelled = LeaseRef { name, mode: kind, attempt_id: token, ttl, lock_delay: grace };
-    let ends =
-        |span| block_on(store.release(std::slice::from_ref(&cancelled), Cancel::Tombstone(span)));
-    let pair = || {
-        let lease = scene.other.lock("short").acquire_blocking().expect("free");
-        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    };
-
-    ends(LONG).expect("a server");
-    pair();
-    scene.server.reset_stats();
-    pair();
-    let mut stats = scene.server.commandstats();
-    stats.retain(|name, _| !["info", "config|resetstat"].contains(&&**name));
-    let calls: u64 = stats.values().map(|stat| stat.0).sum();
-    report(&format!("a pair beside a tombstone takes the server {calls} commands"));
-    assert!(calls <= 16, "the long way: {stats:?}");
-    assert!(scene.has_queue("short"), "it stands for as long as it was to");
-    assert_eq!(scene.server.admin(&["FLUSHALL"]).text(), "OK");
-
-    ends(Duration::from_millis(1)).expect("a server");
-    assert!(scene.has_queue("short"));
-    eventually("there is no queue any more", || {
-        pair();
-        !scene.has_queue("short")
-    });
 }
 
 /// The ask was repeated, and its copy overtook it.
@@ -112,7 +62,7 @@ fn taken(scene: &Scene<'_>) {
     eventually("the attempt's end is known to the server", || scene.has_queue("taken"));
     assert_eq!(block_on(holder.release()), ReleaseStatus::Released);
     let answers = replay(scene);
-    assert!(answers[0].starts_with("*1\r\n*1\r\n:5\r\n"), "{answers:?}");
+    assert!(answers[0].contains("cancelled"), "{answers:?}");
     assert_eq!(scene.token("taken"), "", "held, for nobody");
     scene.assert_free("taken");
 }
@@ -135,7 +85,7 @@ fn heartbeat(scene: &Scene<'_>) {
     });
     assert_eq!(scene.token("beaten"), "");
     let answers = replay(scene);
-    assert!(answers[0].starts_with("*1\r\n*1\r\n:5\r\n"), "{answers:?}");
+    assert!(answers[0].contains("cancelled"), "{answers:?}");
     assert_eq!(scene.token("beaten"), "", "held, for nobody");
     scene.assert_free("beaten");
 }
@@ -178,10 +128,8 @@ fn release_of_several(scene: &Scene<'_>) {
 fn release_of_a_strangers(scene: &Scene<'_>) {
     held_release(scene, "strangers");
     scene.strangers("strangers");
-    // No queue, so that the shortest way through the script is the one that is taken.
-    assert!(!scene.has_queue("strangers"));
     let answers = replay(scene);
-    assert!(answers[0].starts_with("*1\r\n:3\r\n"), "{answers:?}");
+    assert!(answers[0].contains("not_held"), "{answers:?}");
     assert_eq!(scene.token("strangers"), "theirs");
     assert!(scene.left("strangers") > LONG / 2);
 }
@@ -192,7 +140,7 @@ fn release_of_anothers(scene: &Scene<'_>) {
     let other = other.expect("free");
     let token = scene.token("anothers");
     let answers = replay(scene);
-    assert!(answers[0].starts_with("*1\r\n:3\r\n"), "{answers:?}");
+    assert!(answers[0].contains("not_held"), "{answers:?}");
     assert_eq!(scene.token("anothers"), token);
     assert!(other.is_held());
     assert_eq!(block_on(other.release()), ReleaseStatus::Released);
@@ -216,9 +164,9 @@ fn renewal_of_a_strangers(scene: &Scene<'_>) {
     assert!(!lease.is_held());
     scene.server.admin(&["SET", "renewed", "theirs", "NX", "PX", "500"]);
     let answers = replay(scene);
-    // Code 4, nobody's: the stranger's is over already, on a busy machine.
-    let refused = ["*1\r\n:3\r\n", "*1\r\n:4\r\n"];
-    assert!(refused.iter().any(|code| answers[0].starts_with(code)), "{answers:?}");
+    // On a busy machine, the other library's lock has expired already.
+    let refused = ["superseded", "expired"];
+    assert!(refused.iter().any(|code| answers[0].contains(code)), "{answers:?}");
     assert!(["", "theirs"].contains(&&*scene.token("renewed")));
     assert!(scene.left("renewed") <= std::time::Duration::from_millis(500), "prolonged");
 }
@@ -227,7 +175,7 @@ fn renewal_of_nothing(scene: &Scene<'_>) {
     let lease = held_renewal(scene, "gone");
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     let answers = replay(scene);
-    assert!(answers[0].starts_with("*1\r\n:4\r\n"), "{answers:?}");
+    assert!(answers[0].contains("expired"), "{answers:?}");
     assert_eq!(scene.token("gone"), "", "a renewal made it anew");
     scene.assert_free("gone");
 }

@@ -45,7 +45,6 @@ const PARTS: &[(&str, &[Test], &[Flavour])] = &[
     ("answers", answers::TESTS, BOTH),
     ("answers", answers::REFUSED, BOTH),
     ("late", late::TESTS, BOTH),
-    ("late", late::SHORT_WAY, BOTH),
     ("pushes", pushes::TESTS, REDIS),
     ("parties", parties::TESTS, BOTH),
     ("flushed", flushed::TESTS, REDIS),

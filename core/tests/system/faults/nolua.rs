@@ -181,10 +181,10 @@ fn not_there(scene: &Scene<'_>) {
     refused(client.rwlock("a").read().acquire_blocking().expect_err("no readers"), "shared");
     let permits = client.semaphore("a", 2).permits(1);
     refused(permits.acquire_blocking().expect_err("no permits"), "permits");
-    refused(block_on(client.semaphore("a", 2).resize(3)).expect_err("no permits"), "permits");
-    refused(block_on(client.list("", None, 10)).expect_err("not told apart"), "keys like others");
+    refused(block_on(client.semaphore("a", 2).resize(3)).expect_err("no permits"), "resizing");
+    refused(block_on(client.list("", None, 10)).expect_err("not told apart"), "listing");
     let latch = client.count_down_latch("a", 1);
-    refused(block_on(latch.count_down(1)).expect_err("no cells"), "cells");
+    refused(block_on(latch.count_down(1)).expect_err("no cells"), "key-value");
     // Several locks go one after the other.
     let all = client.multi_lock(["b", "a"].map(|name| client.lock(name)));
     let leases = block_on(all.acquire()).expect("free");

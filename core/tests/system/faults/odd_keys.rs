@@ -2,13 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::store::redis::Keys;
 use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
-use leasehold::{
-    Client, ClientOptions, ErrorKind, Lease, LostReason, Name, ReleaseStatus, block_on,
-};
+use leasehold::{ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::server::Reply;
-use tokio::runtime::Builder;
 
 use super::scene::{LONG, SHORT, Scene, Test, now, test};
 
@@ -18,7 +14,6 @@ pub(super) const TESTS: &[Test] = &[
     test("that_have_no_fence_left_keep_no_other_lock", used_up),
     test("that_took_a_lock_s_place_hold_up_no_release", replaced),
     test("that_are_missing_end_no_state_before_its_tenure", outlived),
-    test("are_no_answer_to_who_asks_for_another_lock", gathered),
     test("end_no_lease_of_another_lock", renewed),
     test("that_are_data_are_not_evicted", data),
     test("that_are_foreign_are_deleted_only_on_request", foreign),
@@ -35,8 +30,7 @@ fn readers(scene: &Scene<'_>) {
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| scene.other.rwlock("read").read().ttl(LONG).acquire_blocking());
         scene.await_waiting("read", 1);
-        let queue = Keys::of("", &Name::new("read").expect("a name")).queue;
-        let queue = String::from_utf8(queue).expect("text");
+        let queue = scene.keys("read").queue;
         let left = scene.server.admin(&["PTTL", &queue]).integer();
         assert!(left > 0, "the queue is kept for ever");
         let why = ForceReleaseOptions {
@@ -55,25 +49,9 @@ fn readers(scene: &Scene<'_>) {
 
 /// Puts a list where the lock has its state.
 fn spoil(scene: &Scene<'_>, name: &str) {
-    let state = Keys::of("", &Name::new(name).expect("a name")).state;
-    let state = String::from_utf8(state).expect("text");
+    let state = scene.keys(name).state;
     scene.server.admin(&["DEL", &state]);
     assert_eq!(scene.server.admin(&["LPUSH", &state, "mine"]), Reply::Integer(1));
-}
-
-/// Tasks that ask while another's request is under way do so in one call.
-fn gathered(scene: &Scene<'_>) {
-    let _held = scene.other.lock("odd").ttl(LONG).acquire_blocking().expect("free");
-    spoil(scene, "odd");
-    let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let options = ClientOptions { io: Some(runtime.handle().clone()), ..ClientOptions::default() };
-    let client = Client::with_options(&scene.server.url(), options).expect("a client");
-    runtime.block_on(client.ping()).expect("it answers");
-    let ask = |name| client.lock(name).ttl(LONG).acquire();
-    let (first, odd, well) =
-        runtime.block_on(async { tokio::join!(ask("first"), ask("odd"), ask("well")) });
-    assert_eq!(odd.expect_err("it has no state").kind(), ErrorKind::StoreFailed);
-    assert!(first.expect("free").is_held() && well.expect("free").is_held());
 }
 
 /// Whoever waits for a lock at the key of a hash finds it held for ever, and may want to end that.
@@ -82,7 +60,7 @@ fn data(scene: &Scene<'_>) {
     let why = ForceReleaseOptions::because("it is held for ever");
     let refused = block_on(scene.client.force_release("invoice", &why)).expect_err("it is no lock");
     assert_eq!(refused.kind(), ErrorKind::StoreFailed, "{refused}");
-    assert!(refused.message().contains("no lock of this layout"), "{refused}");
+    assert!(refused.message().contains("does not hold a lock of this dialect"), "{refused}");
     assert_eq!(scene.server.admin(&["HLEN", "invoice"]), Reply::Integer(1));
 }
 
@@ -112,8 +90,7 @@ fn foreign(scene: &Scene<'_>) {
 
 /// A prefix can supply the reserved beginning that a name alone may not have.
 fn internal(scene: &Scene<'_>) {
-    let state = Keys::of("", &Name::new("victim").expect("a name")).state;
-    let state = String::from_utf8(state).expect("text");
+    let state = scene.keys("victim").state;
     for (split, options) in [(0, ""), (5, ""), (10, ""), (10, "&lua=no")] {
         let (prefix, name) = state.split_at(split);
         let url = format!("{}?prefix={prefix}{options}", scene.server.url());
@@ -156,8 +133,7 @@ fn outlived(scene: &Scene<'_>) {
     scene.server.admin(&["DEL", "long"]);
     assert_eq!(block_on(lease.release()), ReleaseStatus::Lost(LostReason::Expired));
     let lease = scene.client.lock("long").ttl(HOURS).acquire_blocking().expect("free");
-    let state = Keys::of("", &Name::new("long").expect("a name")).state;
-    let state = String::from_utf8(state).expect("text");
+    let state = scene.keys("long").state;
     let left = scene.server.admin(&["PTTL", &state]).integer();
     assert!(left > 7_200_000, "it ends in {left} ms");
     block_on(lease.release());
@@ -167,9 +143,8 @@ fn outlived(scene: &Scene<'_>) {
 fn used_up(scene: &Scene<'_>) {
     let lock = |name: &str| scene.client.lock(name).ttl(LONG);
     block_on(lock("zero").acquire_blocking().expect("free").release());
-    let state = Keys::of("", &Name::new("zero").expect("a name")).state;
-    let state = String::from_utf8(state).expect("text");
-    scene.server.admin(&["SETRANGE", &state, "1", "9007199254740991"]);
+    let state = scene.keys("zero").state;
+    scene.server.admin(&["HSET", &state, "last_token", "9007199254740991"]);
     // Alike, and each with a description of its own.
     for note in ["", "other"] {
         let all = [lock("first").note(note), lock("zero")];
@@ -185,8 +160,7 @@ fn forgotten(scene: &Scene<'_>) {
     let read =
         |ttl| scene.client.rwlock("forgot").read().ttl(ttl).non_renewing().acquire_blocking();
     let (short, long) = (read(SHORT).expect("free"), read(LONG).expect("they share it"));
-    let holders = Keys::of("", &Name::new("forgot").expect("a name")).waiters;
-    let holders = String::from_utf8(holders).expect("text");
+    let holders = scene.keys("forgot").state;
     assert_eq!(scene.server.admin(&["DEL", &holders]), Reply::Integer(1));
     let (ttl, begun) = (SHORT + SHORT / 10 + Duration::from_millis(600), now());
     block_on(short.lost());
@@ -237,8 +211,7 @@ fn beside(scene: &Scene<'_>) {
     for name in ["first", "odd", "last"] {
         assert_eq!(scene.token(name), "", "{name} is held, for nobody");
     }
-    let state = Keys::of("", &Name::new("odd").expect("a name")).state;
-    let state = String::from_utf8(state).expect("text");
+    let state = scene.keys("odd").state;
     assert_eq!(scene.server.admin(&["LLEN", &state]), Reply::Integer(1));
     scene.assert_free("first");
 }

@@ -25,9 +25,9 @@ const LATCH: &str = "latch {";
 const ELECTION: &str = "election {";
 const BARRIER: &str = "barrier {";
 /// What every request about the barrier's cell carries: who leaves last writes no value.
-const CELL: &str = "}:c:met";
+const CELL: &str = "}:kv:met";
 /// What a push that tells of a cell carries.
-const PUSH: &str = "cell leasehold:";
+const PUSH: &str = "kv told";
 
 /// Others count all the while, so that what is found after a lost answer is mostly not one's own write.
 fn counts(scene: &Scene<'_>) {
@@ -72,7 +72,7 @@ fn lost(scene: &Scene<'_>) {
         block_on(scene.other.count_down_latch("lost", 3).count_down(1)).expect("an answer"),
         2
     );
-    let watched = || !scene.server.admin(&["KEYS", "*}:w:lost"]).list().is_empty();
+    let watched = || !scene.server.admin(&["KEYS", "*}:watchers:lost"]).list().is_empty();
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| block_on(scene.client.count_down_latch("lost", 3).wait(None)));
         eventually("it watches", watched);
@@ -155,7 +155,7 @@ fn told(scene: &Scene<'_>, lost: Lost) {
             let watching = scope.spawn(|| (block_on(observer.next()), now()));
             // Until the server knows that it watches.
             super::scene::eventually("it watches", || {
-                let keys = scene.server.admin(&["KEYS", "leasehold:{*}:w:told"]);
+                let keys = scene.server.admin(&["KEYS", "leasehold:{*}:watchers:told"]);
                 !keys.list().is_empty()
             });
             let trap = match lost {

@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::{Client, ClientOptions, ErrorKind, Lease, ReleaseStatus, block_on};
 use leasehold_testkit::World;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Which};

@@ -4,13 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::redis::{RedisStore, TcpDial};
+use leasehold::store::queue::{AcquireResponse, QueueBackend};
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BatchMode, Cancel, Company, ForceReleaseOptions, InspectQuery,
-    LeaseRef, LockMode, QueueOptions, RenewResponse, Store,
+    AcquireRequest, BatchMode, ForceReleaseOptions, InspectQuery, LeaseRef, LockMode, QueueOptions,
+    RenewResponse,
 };
 use leasehold::sys::Env;
-use leasehold::{ErrorKind, Name, Result, StoreUrl, block_on};
+use leasehold::{ErrorKind, Name, Result, block_on};
+use leasehold_testkit::backend::redis_at;
 use leasehold_testkit::contract::MINIMAL_ACL;
 
 use super::scene::{LONG, Scene, Test, eventually, report, test};
@@ -20,7 +21,7 @@ pub(super) const TESTS: &[Test] = &[
     test("that_are_taken_for_a_while", for_a_while),
     test("to_tell_the_next_one", to_tell),
     test("that_one_lock_lacks_are_no_other_s_loss", of_one),
-    test("that_the_last_of_many_lacks_are_no_other_s_loss", of_the_last),
+    test("for_the_prefix_alone_are_enough", prefix_only),
 ];
 
 /// A string without an end: a step that was refused half-way must not leave a lock that nobody holds.
@@ -52,7 +53,7 @@ fn each(scene: &Scene<'_>) {
         assert_eq!(lasting, "", "without {command} it is kept for ever");
     }
     assert!(idle.is_empty(), "{idle:?} are not needed");
-    for (part, rest) in [("~*", "~other:*"), ("&leasehold:*", "&other:*")] {
+    for (part, rest) in [("~*", "~other:*"), ("&*leasehold:*", "&other:*")] {
         let error = everything(scene, &sys, &MINIMAL_ACL.replace(part, rest))
             .expect_err(&format!("{part} is not needed"));
         assert!(error.message().contains("docs/redis.md"), "without {part}: {error}");
@@ -76,7 +77,7 @@ fn for_a_while(scene: &Scene<'_>) {
 /// Somebody forbids to publish while others wait: a release that is refused leaves them their places.
 fn to_tell(scene: &Scene<'_>) {
     let sys = leasehold::runtime::native_env().expect("threads");
-    let store = store(scene, &sys, MINIMAL_ACL).expect("a store");
+    let store = store(scene, MINIMAL_ACL, "");
     let ask = |ask: &AcquireRequest| {
         let answers = block_on(store.acquire(std::slice::from_ref(ask), BatchMode::Independent));
         answers.expect("an answer").remove(0)
@@ -86,9 +87,9 @@ fn to_tell(scene: &Scene<'_>) {
     assert!(matches!(ask(&next), AcquireResponse::Queued { is_head: true, .. }));
     assert!(matches!(ask(&last), AcquireResponse::Queued { is_head: false, .. }));
     scene.server.admin(&["ACL", "SETUSER", "locks", "-publish"]);
-    block_on(store.release(&[LeaseRef::of(&holder)], Cancel::No)).expect_err("it is forbidden");
+    block_on(store.release(&[LeaseRef::of(&holder)], None)).expect_err("it is forbidden");
     scene.server.admin(&["ACL", "SETUSER", "locks", "+publish"]);
-    block_on(store.release(&[LeaseRef::of(&holder)], Cancel::No)).expect("allowed again");
+    block_on(store.release(&[LeaseRef::of(&holder)], None)).expect("allowed again");
     assert!(matches!(ask(&last), AcquireResponse::Queued { .. }));
     assert!(matches!(ask(&next), AcquireResponse::Granted { .. }));
 }
@@ -96,7 +97,7 @@ fn to_tell(scene: &Scene<'_>) {
 /// Somebody narrows the user's keys while leases are renewed, and given back, in one request.
 fn of_one(scene: &Scene<'_>) {
     let sys = leasehold::runtime::native_env().expect("threads");
-    let store = store(scene, &sys, MINIMAL_ACL).expect("a store");
+    let store = store(scene, MINIMAL_ACL, "");
     let other_ttl = AcquireRequest { ttl: LONG * 2, ..ask_for(&sys, "ours 2") };
     let asks = [ask_for(&sys, "ours 1"), ask_for(&sys, "theirs"), other_ttl];
     let holds = asks.each_ref().map(LeaseRef::of);
@@ -107,35 +108,27 @@ fn of_one(scene: &Scene<'_>) {
     let well = renewed.iter().map(|one| matches!(one, RenewResponse::Renewed { .. }));
     assert_eq!(well.collect::<Vec<_>>(), [true, false, true]);
     assert_eq!(renewed[1], RenewResponse::Failed);
-    let refused = block_on(store.release(&holds, Cancel::No)).expect_err("one is forbidden");
+    let refused = block_on(store.release(&holds, None)).expect_err("one is forbidden");
     assert!(refused.message().contains("docs/redis.md"), "{refused}");
     let free = ["ours 1", "ours 2"].map(|name| ask_for(&sys, name));
     let again = block_on(store.acquire(&free, BatchMode::Independent)).expect("an answer");
     assert!(again.iter().all(|one| matches!(one, AcquireResponse::Granted { .. })), "{again:?}");
 }
 
-/// The same of one that is left over where many are renewed in several requests.
-fn of_the_last(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_env().expect("threads");
-    let store = store(scene, &sys, MINIMAL_ACL).expect("a store");
-    let names = (0..100).map(|index| format!("ours {index}")).chain(["theirs".to_owned()]);
-    let asks: Vec<AcquireRequest> = names.map(|name| ask_for(&sys, &name)).collect();
-    let holds: Vec<LeaseRef> = asks.iter().map(LeaseRef::of).collect();
-    block_on(store.acquire(&asks, BatchMode::Independent)).expect("free");
-    let rules = ["ACL", "SETUSER", "locks", "resetkeys", "~ours*", "~leasehold:*"];
-    assert!(!scene.server.admin(&rules).is_error());
-    let renewed = block_on(store.renew(&holds)).expect("all others are well");
-    let well = renewed.iter().filter(|one| matches!(one, RenewResponse::Renewed { .. })).count();
-    assert_eq!((well, renewed.last()), (100, Some(&RenewResponse::Failed)));
+/// Every key and channel starts with the prefix, so a tenant needs no rights outside it.
+fn prefix_only(scene: &Scene<'_>) {
+    let env = leasehold::runtime::native_env().expect("threads");
+    let rules = MINIMAL_ACL.replace("~*", "~app:*").replace("&*leasehold:*", "&app:*");
+    block_on(steps(&*store(scene, &rules, "?prefix=app:"), &env)).expect("the rights suffice");
 }
 
 /// All that a client does, as a user with these rights, on a server that has seen no script.
 fn everything(scene: &Scene<'_>, sys: &Env, rules: &str) -> Result<()> {
-    block_on(steps(&store(scene, sys, rules)?, sys))
+    block_on(steps(&*store(scene, rules, ""), sys))
 }
 
 /// What a user with these rights has on a server that has seen no script.
-fn store(scene: &Scene<'_>, sys: &Env, rules: &str) -> Result<RedisStore> {
+fn store(scene: &Scene<'_>, rules: &str, query: &str) -> Arc<dyn QueueBackend> {
     let ask = |command: &[&str]| {
         let reply = scene.server.admin(command);
         assert!(!reply.is_error(), "{command:?}: {reply:?}");
@@ -145,10 +138,7 @@ fn store(scene: &Scene<'_>, sys: &Env, rules: &str) -> Result<RedisStore> {
     let rules =
         ["ACL", "SETUSER", "locks", "reset", "on", ">canary"].into_iter().chain(rules.split(' '));
     ask(&rules.collect::<Vec<_>>());
-    let url = format!("redis://locks:canary@127.0.0.1:{}/1", scene.server.port());
-    let StoreUrl::Redis(url) = StoreUrl::parse(&url)? else { panic!("a Redis URL") };
-    let settings = url.settings();
-    Ok(RedisStore::new(Arc::new(TcpDial::new(url)), sys, settings))
+    redis_at(&format!("redis://locks:canary@127.0.0.1:{}/1{query}", scene.server.port()), |_| {})
 }
 
 fn ask_for(sys: &Env, name: &str) -> AcquireRequest {
@@ -158,6 +148,7 @@ fn ask_for(sys: &Env, name: &str) -> AcquireRequest {
         attempt_id: sys.attempt_id(),
         ttl: LONG,
         lock_delay: Duration::from_secs(6),
+        auto_renew: true,
         wait: None,
         owner: None,
         client_info: Arc::default(),
@@ -172,12 +163,11 @@ fn waiting(sys: &Env, max_queue: u32) -> AcquireRequest {
         max_queue,
         priority: 0,
         token_count: 1,
-        company: Company::None,
     };
     AcquireRequest { wait: Some(wait), ..ask_for(sys, "rights") }
 }
 
-async fn steps(store: &RedisStore, sys: &Env) -> Result<()> {
+async fn steps(store: &dyn QueueBackend, sys: &Env) -> Result<()> {
     let name = Name::new("rights").expect("a name");
     let ask = |max_queue: Option<u32>| match max_queue {
         Some(max_queue) => waiting(sys, max_queue),
@@ -187,12 +177,12 @@ async fn steps(store: &RedisStore, sys: &Env) -> Result<()> {
     // Alone: the shortest way through the scripts.
     let alone = ask(None);
     store.acquire(std::slice::from_ref(&alone), BatchMode::Independent).await?;
-    store.release(&[LeaseRef::of(&alone)], Cancel::No).await?;
+    store.release(&[LeaseRef::of(&alone)], None).await?;
     // Two, which are renewed together.
     let two = [ask(None), ask_for(sys, "rights beside")];
     store.acquire(&two, BatchMode::Atomic).await?;
     store.renew(&two.each_ref().map(LeaseRef::of)).await?;
-    store.release(&two.each_ref().map(LeaseRef::of), Cancel::No).await?;
+    store.release(&two.each_ref().map(LeaseRef::of), None).await?;
 
     let (first, second, third) = (ask(Some(10)), ask(Some(10)), ask(Some(1)));
     for ask in [&first, &second, &third, &second] {
@@ -202,7 +192,7 @@ async fn steps(store: &RedisStore, sys: &Env) -> Result<()> {
     store.inspect(&InspectQuery::Name(name.clone())).await?;
     let all = InspectQuery::Prefix { prefix: String::new(), after: None, limit: 10 };
     store.inspect(&all).await?;
-    store.release(&[LeaseRef::of(&first)], Cancel::Tombstone(LONG)).await?;
+    store.release(&[LeaseRef::of(&first)], Some(LONG)).await?;
     let handed = store.acquire(std::slice::from_ref(&second), BatchMode::Independent).await?;
     assert!(matches!(handed[0], AcquireResponse::Granted { .. }), "{handed:?}");
     store.force_release(&name, &ForceReleaseOptions::because("a test")).await?;
@@ -212,13 +202,13 @@ async fn steps(store: &RedisStore, sys: &Env) -> Result<()> {
     for ask in [&fourth, &fifth] {
         store.acquire(std::slice::from_ref(ask), BatchMode::Independent).await?;
     }
-    store.release(&[LeaseRef::of(&fourth)], Cancel::No).await?;
+    store.release(&[LeaseRef::of(&fourth)], None).await?;
     // A reader's place is given the long way.
     let reader = AcquireRequest { mode: LockMode::Shared, ..ask(Some(10)) };
     store.acquire(std::slice::from_ref(&reader), BatchMode::Independent).await?;
-    store.release(&[fifth, reader].each_ref().map(LeaseRef::of), Cancel::No).await?;
+    store.release(&[fifth, reader].each_ref().map(LeaseRef::of), None).await?;
     let last = ask(None);
     store.acquire(std::slice::from_ref(&last), BatchMode::Atomic).await?;
-    store.release(&[LeaseRef::of(&last)], Cancel::No).await?;
+    store.release(&[LeaseRef::of(&last)], None).await?;
     Ok(())
 }

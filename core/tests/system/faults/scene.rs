@@ -3,9 +3,9 @@
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use leasehold::store::redis::Keys;
+use leasehold::store::redis::LockKeys;
 use leasehold::sys::{BootClock, BootTime, Clock};
-use leasehold::{Client, Lease, LostReason, Name, block_on};
+use leasehold::{Client, Lease, LostReason, Name, StoreUrl, block_on};
 use leasehold_testkit::proxy::{Direction, Fault, Proxy, Which};
 use leasehold_testkit::server::{RedisServer, RedisSetup, Reply};
 
@@ -97,11 +97,18 @@ impl<'s> Scene<'s> {
         Duration::from_millis(u64::try_from(left).unwrap_or_default())
     }
 
+    /// Returns the internal keys of a lock.
+    pub(super) fn keys(&self, name: &str) -> LockKeys {
+        let url = self.server.url() + self.layout.query;
+        let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(&url) else { panic!("not a Redis URL") };
+        let config = url.config();
+        LockKeys::new(&config.prefix, config.dialect, &Name::new(name).expect("a name"))
+    }
+
     /// Whether the server has a queue or tombstones for the lock.
     pub(super) fn has_queue(&self, name: &str) -> bool {
-        let keys = Keys::of(self.layout.prefix, &Name::new(name).expect("a name"));
-        let queue = String::from_utf8(keys.queue).expect("text");
-        self.server.admin(&["EXISTS", &queue]) == Reply::Integer(1)
+        let LockKeys { queue, tombstones, .. } = self.keys(name);
+        self.server.admin(&["EXISTS", &queue, &tombstones]) != Reply::Integer(0)
     }
 
     /// Another library takes the lock, as those do that know nothing but its key.

@@ -4,7 +4,7 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-use leasehold::{Client, ClientOptions, LostReason, ReleaseStatus, block_on};
+use leasehold::{Client, LostReason, ReleaseStatus};
 use leasehold_testkit::proxy::{Action, Direction, Fault};
 use tokio::runtime::{Builder, Runtime};
 
@@ -19,32 +19,9 @@ pub(super) const TESTS: &[Test] = &[
     test("runtime_of_many_threads_keeps_its_lock", |scene| {
         keeps(scene, &many_threads(), &scene.client);
     }),
-    test("runtime_that_drives_the_requests_keeps_its_lock", |scene| {
-        let runtime = one_thread();
-        keeps(scene, &runtime, &hosted(scene, &runtime));
-    }),
     test("runtime_of_one_thread_is_told", |scene| is_told(scene, &one_thread(), &scene.client)),
     test("runtime_of_many_threads_is_told", |scene| is_told(scene, &many_threads(), &scene.client)),
-    test("runtime_that_drives_the_requests_is_told", |scene| {
-        let runtime = one_thread();
-        is_told(scene, &runtime, &hosted(scene, &runtime));
-    }),
-    test("runtime_that_is_gone_leaves_a_client_that_works", |scene| {
-        let runtime = one_thread();
-        let client = hosted(scene, &runtime);
-        let lease = client.lock("kept").ttl(LONG).acquire_blocking().expect("free");
-        drop(runtime);
-        assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-        let again = client.lock("kept").ttl(LONG).acquire_blocking().expect("free");
-        assert_eq!(block_on(again.release()), ReleaseStatus::Released);
-    }),
 ];
-
-/// A client whose requests are driven by the user's runtime.
-fn hosted(scene: &Scene<'_>, runtime: &Runtime) -> Client {
-    let options = ClientOptions { io: Some(runtime.handle().clone()), ..ClientOptions::default() };
-    Client::with_options(&scene.proxy.url(&scene.server.url()), options).expect("a client")
-}
 
 const WORKERS: usize = 2;
 

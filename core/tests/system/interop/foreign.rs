@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use leasehold::store::AcquireRequest;
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::redis::Dialect;
-use leasehold::store::{AcquireRequest, AcquireResponse};
 use leasehold_testkit::contract::{HEARTBEAT, RedisRig, Scene, Way};
 use leasehold_testkit::server::{Flavour, Resp};
 

@@ -6,10 +6,9 @@ use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 
 use leasehold::options::HEARTBEAT_INTERVAL;
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::redis::Dialect;
-use leasehold::store::{
-    AcquireResponse, BatchMode, ForceReleaseOptions, ForceReleaseResult, RenewResponse,
-};
+use leasehold::store::{BatchMode, ForceReleaseOptions, ForceReleaseResult, RenewResponse};
 use leasehold::{Client, Lease, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::contract::{RedisRig, Scene, Way};
 use leasehold_testkit::oracle::boot_nanos;

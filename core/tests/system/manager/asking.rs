@@ -374,7 +374,7 @@ async fn listening_ends_with_the_lease(scene: &Scene) {
     let client = scene.alone();
     let lease = client.lock("shut").ttl(TTL).await.expect("granted");
     let listening = tokio::spawn(async move { lease.release_requests().await });
-    assert!(client.shutdown(LONG).await);
+    assert!(client.close(LONG).await);
     assert_eq!(listening.await.expect("no panic").expect("no error"), None);
 }
 

@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
+use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BackendListener, BatchMode, Cancel, Capabilities,
-    ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvEntry, KvStore, LeaseRef, LockInfo,
-    ReleaseResponse, RenewResponse, Store, WaitForGraph, WatchResponse,
+    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
+    KvEntry, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse, WaitForGraph,
+    WatchResponse,
 };
 use leasehold::sys::BoxFuture;
 use leasehold::{Client, ClientOptions, Name, RequestReleaseOptions, RequestReleaseResult, Result};
@@ -33,7 +34,7 @@ struct Counted {
     pushes: bool,
 }
 
-impl Store for Counted {
+impl QueueBackend for Counted {
     fn capabilities(&self) -> &Capabilities {
         self.store.capabilities()
     }
@@ -51,7 +52,7 @@ impl Store for Counted {
     fn release<'a>(
         &'a self,
         holds: &'a [LeaseRef],
-        cancel: Cancel,
+        cancel: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         self.store.release(holds, cancel)
     }
@@ -124,7 +125,7 @@ fn stage(pushes: bool) -> Stage {
     let client = |store: &Arc<Counted>| {
         let runtime = Some(Arc::new(Runtime::new(world.sys())));
         let options = ClientOptions { runtime, ..ClientOptions::default() };
-        Client::from_store(Arc::clone(store) as _, options).expect("a client")
+        Client::from_queue_backend(Arc::clone(store) as _, options).expect("a client")
     };
     let (mine, theirs) = (store(pushes), store(true));
     let (client, other) = (client(&mine), client(&theirs));

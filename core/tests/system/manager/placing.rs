@@ -310,7 +310,7 @@ fn a_shut_down_manager_gives_back_in_all_stores() {
     block_on(async {
         let (a, b) = (manager.lock("x"), manager.lock("b:x"));
         let leases = [a.expect("a name").await, b.expect("a name").await];
-        assert!(manager.shutdown(Duration::from_secs(30)).await);
+        assert!(manager.close(Duration::from_secs(30)).await);
         for lease in leases {
             assert_eq!(lease.expect("granted").lost_reason(), Some(LostReason::Shutdown));
         }

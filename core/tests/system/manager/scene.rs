@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::memory::{MemoryStore, Shared};
 use leasehold::{
     Client, ClientOptions, Lease, ReleaseRequest, RequestReleaseOptions, RequestReleaseResult,
@@ -42,7 +42,7 @@ impl Scene {
     pub(crate) fn on_memory() -> Self {
         let shared = Arc::<Shared>::default();
         let clients = [(); 3].map(|()| {
-            Client::from_store(memory(&shared), ClientOptions::default()).expect("a client")
+            Client::from_queue_backend(memory(&shared), ClientOptions::default()).expect("a client")
         });
         Self { clients, url: String::new(), store: Store::Memory(shared) }
     }
@@ -74,7 +74,7 @@ impl Scene {
     /// A client of the same store with options of its own.
     pub(crate) fn with(&self, options: ClientOptions) -> Client {
         match &self.store {
-            Store::Memory(shared) => Client::from_store(memory(shared), options),
+            Store::Memory(shared) => Client::from_queue_backend(memory(shared), options),
             _ => Client::with_options(&self.url, options),
         }
         .expect("a client")
@@ -133,13 +133,13 @@ impl Scene {
             Store::Redis(admin) => {
                 let mut admin = admin.lock().expect("no panic");
                 let mut ask = |command: &[&str]| admin.ask(command).expect("an answer");
-                let cells = ask(&["KEYS", &format!("leasehold:{{*}}:c:{CELL}*")]);
-                let watches = ask(&["KEYS", &format!("leasehold:{{*}}:w:{CELL}*")]);
+                let cells = ask(&["KEYS", &format!("leasehold:{{*}}:kv:{CELL}*")]);
+                let watches = ask(&["KEYS", &format!("leasehold:{{*}}:watchers:{CELL}*")]);
                 let cells = cells.list().iter().map(leasehold_testkit::server::Reply::text);
                 let cells: Vec<String> = cells
                     .filter(|cell| {
                         assert!(ask(&["PTTL", cell]).integer() > 0, "{cell} is kept for ever");
-                        let till = ask(&["GETRANGE", cell, "16", "31"]).text();
+                        let till = ask(&["HGET", cell, "expires_at"]).text();
                         let now = ask(&["TIME"]).list()[0].text();
                         till.parse::<u64>().expect("ms") / 1000 > now.parse().expect("seconds")
                     })

@@ -304,7 +304,7 @@ async fn a_client_that_is_shut_down_ends_its_observers(scene: Scene) {
     let watching = tokio::spawn(async move { observer.next().await });
     tokio::time::sleep(Duration::from_millis(50)).await;
     // Not whether that was in time: it waits for what other cases give back, too.
-    scene.clients[1].shutdown(Duration::from_secs(5)).await;
+    scene.clients[1].close(Duration::from_secs(5)).await;
     let error = watching.await.expect("no panic").expect_err("it was shut down");
     assert_eq!(error.kind(), ErrorKind::ShutDown, "{error:?}");
 }

@@ -1,7 +1,8 @@
 //! Several locks in one request: together or each for itself.
 
 use leasehold::ErrorKind;
-use leasehold::store::{AcquireRequest, AcquireResponse, BatchMode, LockMode};
+use leasehold::store::queue::AcquireResponse;
+use leasehold::store::{AcquireRequest, BatchMode, LockMode};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, GRACE, Scene, Seat, TTL};
@@ -28,7 +29,7 @@ fn asks(scene: &mut Scene<'_>, names: &[&str]) -> Vec<AcquireRequest> {
 
 /// A store that can't do it in one step must say so rather than half do it.
 fn atomic(scene: &mut Scene<'_>) -> bool {
-    if scene.capabilities().atomic_multi {
+    if scene.capabilities().max_atomic_batch > 1 {
         return true;
     }
     let pair = asks(scene, &["a", "b"]);
@@ -196,7 +197,7 @@ fn calls_at_once_are_answered_apart(scene: &mut Scene<'_>) {
 
 fn no_asks_have_no_answers(scene: &mut Scene<'_>) {
     assert!(scene.acquire_many(&[], BatchMode::Independent).is_empty());
-    if scene.capabilities().atomic_multi {
+    if scene.capabilities().max_atomic_batch > 1 {
         assert!(scene.acquire_many(&[], BatchMode::Atomic).is_empty());
     }
 }

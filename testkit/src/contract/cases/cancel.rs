@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use leasehold::store::{AcquireResponse, LeaseRef, ReleaseResponse};
+use leasehold::store::queue::AcquireResponse;
+use leasehold::store::{LeaseRef, ReleaseResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{CLAIM, Case, GRACE, Scene, Seat, TTL};

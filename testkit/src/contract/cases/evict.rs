@@ -1,7 +1,8 @@
 //! A tenure can be ended from outside; its holder is told, and what it still does is refused.
 
 use leasehold::LostReason;
-use leasehold::store::{AcquireResponse, ForceReleaseResult, ReleaseResponse, RenewResponse};
+use leasehold::store::queue::AcquireResponse;
+use leasehold::store::{ForceReleaseResult, ReleaseResponse, RenewResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{CLAIM, Case, GRACE, Scene, TTL};

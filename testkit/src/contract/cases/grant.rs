@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use leasehold::ErrorKind;
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BatchMode, Cancel, LockMode, ReleaseResponse, RenewResponse,
-    TokenSource, TtlScope,
+    AcquireRequest, BatchMode, LockMode, ReleaseResponse, RenewResponse, TokenSource,
 };
 
 use crate::contract::case::cases;
@@ -82,7 +82,7 @@ fn two_clients_exclude_each_other(scene: &mut Scene<'_>) {
     let (holder, other) = (scene.ask("both"), scene.ask("both"));
     scene.grant_from(Seat::Second, &holder);
     assert!(matches!(scene.acquire_from(Seat::First, &other), AcquireResponse::Busy { .. }));
-    scene.release_from(Seat::Second, &holder, leasehold::store::Cancel::No);
+    scene.release_from(Seat::Second, &holder, None);
     scene.grant_from(Seat::First, &other);
 }
 
@@ -123,7 +123,7 @@ fn without_a_queue_a_waiter_looks_again(scene: &mut Scene<'_>) {
     scene.release(&holder);
     scene.grant_from(Seat::Second, &newcomer);
     assert!(matches!(scene.acquire(&waiter), AcquireResponse::Queued { .. }));
-    scene.release_from(Seat::Second, &newcomer, Cancel::No);
+    scene.release_from(Seat::Second, &newcomer, None);
     scene.grant(&waiter);
     assert_eq!(scene.release(&waiter), ReleaseResponse::Released);
 }
@@ -185,7 +185,7 @@ fn a_tenure_ends_at_its_expiry(scene: &mut Scene<'_>) {
 }
 
 fn each_lock_has_its_own_ttl(scene: &mut Scene<'_>) {
-    if scene.capabilities().ttl != TtlScope::Lock {
+    if !scene.capabilities().unrenewed_leases_expire {
         return;
     }
     let asks: Vec<AcquireRequest> = (1..=20)

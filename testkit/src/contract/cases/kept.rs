@@ -47,7 +47,7 @@ fn a_refusal_leaves_no_row(scene: &mut Scene<'_>) {
         let refused = scene.ask("held");
         scene.acquire(&refused);
         let pair = [scene.ask("free"), scene.ask("held")];
-        if scene.capabilities().atomic_multi {
+        if scene.capabilities().max_atomic_batch > 1 {
             scene.acquire_many(&pair, BatchMode::Atomic);
         }
     }

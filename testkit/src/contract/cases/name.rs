@@ -1,7 +1,7 @@
 //! Names are bytes: whatever they hold, no two of them are ever one lock (hazards 65, 69 and 76).
 
 use leasehold::Name;
-use leasehold::store::AcquireResponse;
+use leasehold::store::queue::AcquireResponse;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Scene};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BatchMode, ForceReleaseResult, LockMode, ReleaseResponse,
-    RenewResponse,
+    AcquireRequest, BatchMode, ForceReleaseResult, LockMode, ReleaseResponse, RenewResponse,
 };
 use leasehold::{ErrorKind, LostReason};
 
@@ -422,7 +422,7 @@ fn permits_are_conserved(scene: &mut Scene<'_>) {
 /// Who is to be passed over, for nobody hears of its grant, is asked for again within the step: it must
 /// not stand in the way of what was found to be free.
 fn all_or_nothing_passes_the_dead_over_once(scene: &mut Scene<'_>) {
-    if !declared(scene) || !scene.capabilities().atomic_multi {
+    if !declared(scene) || scene.capabilities().max_atomic_batch == 1 {
         return;
     }
     let holder = of(2, 2, scene.ask("over"));

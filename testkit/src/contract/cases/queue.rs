@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use leasehold::store::{AcquireRequest, AcquireResponse, Cancel, ReleaseResponse, RenewResponse};
+use leasehold::store::queue::AcquireResponse;
+use leasehold::store::{AcquireRequest, ReleaseResponse, RenewResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{ALIVE, CLAIM, Case, GRACE, HEARTBEAT, Scene, Seat, TTL};
@@ -165,7 +166,7 @@ fn a_release_seen_by_another_client_hands_over(scene: &mut Scene<'_>) {
     let (holder, waiter) = (scene.ask("cross"), scene.patient("cross"));
     scene.grant_from(Seat::First, &holder);
     scene.queue_from(Seat::Second, &waiter);
-    scene.release_from(Seat::First, &holder, Cancel::No);
+    scene.release_from(Seat::First, &holder, None);
     scene.grant_from(Seat::Second, &waiter);
 }
 

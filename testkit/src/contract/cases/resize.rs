@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::ErrorKind;
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::queue::rules::RESIZE_RETENTION;
-use leasehold::store::{
-    AcquireRequest, AcquireResponse, BatchMode, LockMode, RenewResponse, ResizeResponse,
-};
+use leasehold::store::{AcquireRequest, BatchMode, LockMode, RenewResponse, ResizeResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Scene, Seat};

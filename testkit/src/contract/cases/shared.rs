@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use leasehold::LostReason;
+use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{
-    AcquireRequest, AcquireResponse, BatchMode, ForceReleaseResult, LeaseRef, LockMode,
-    ReleaseResponse, RenewResponse,
+    AcquireRequest, BatchMode, ForceReleaseResult, LeaseRef, LockMode, ReleaseResponse,
+    RenewResponse,
 };
 
 use crate::contract::case::cases;
@@ -418,7 +419,7 @@ fn readers_are_shown(scene: &mut Scene<'_>) {
 }
 
 fn all_or_nothing_reads_together(scene: &mut Scene<'_>) {
-    if !declared(scene) || !scene.capabilities().atomic_multi {
+    if !declared(scene) || scene.capabilities().max_atomic_batch == 1 {
         return;
     }
     let (held, writer) = (reader(scene, "a"), scene.ask("b"));
@@ -519,7 +520,7 @@ fn an_expired_writer_is_followed_by_readers(scene: &mut Scene<'_>) {
 /// Or whoever waits to read would write before the writers that came first, in the very step that finds
 /// the lock free.
 fn who_waits_for_one_thing_is_not_granted_another(scene: &mut Scene<'_>) {
-    if !declared(scene) || !scene.capabilities().atomic_multi {
+    if !declared(scene) || scene.capabilities().max_atomic_batch == 1 {
         return;
     }
     for (name, waits, asks) in [

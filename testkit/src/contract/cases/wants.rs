@@ -1,7 +1,8 @@
 //! Who waits for whom: what the search for deadlocks goes by.
 
 use leasehold::Owner;
-use leasehold::store::{AcquireRequest, AcquireResponse, LockMode};
+use leasehold::store::queue::AcquireResponse;
+use leasehold::store::{AcquireRequest, LockMode};
 
 use crate::contract::case::cases;
 use crate::contract::{ALIVE, CLAIM, Case, Scene, Seat};

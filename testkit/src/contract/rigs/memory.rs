@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::store::{BackendListener, Store};
+use leasehold::store::queue::{BackendListener, QueueBackend};
 
 use crate::World;
 use crate::contract::{Inbox, Rig, Seat};
@@ -49,7 +49,7 @@ impl MemoryRig {
 }
 
 impl Rig for MemoryRig {
-    fn store(&self, seat: Seat) -> &dyn Store {
+    fn store(&self, seat: Seat) -> &dyn QueueBackend {
         self.client(seat).store.as_ref().expect("this client was ended")
     }
 

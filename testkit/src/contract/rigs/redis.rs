@@ -11,9 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use leasehold::StoreUrl;
-use leasehold::store::redis::{Dialect, NoLuaStore, RedisStore, TcpDial};
-use leasehold::store::{BackendListener, Store};
+use leasehold::store::queue::{BackendListener, QueueBackend};
+use leasehold::store::redis::Dialect;
 
 use crate::contract::{Inbox, Rig, Seat};
 use crate::server::{Flavour, RedisServer, RedisSetup, Reply, Resp};
@@ -36,9 +35,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// What the ACL user of a program with locks needs, and nothing else (docs/redis.md). The greeting,
 /// HELLO with AUTH and SETNAME, needs no right.
-pub const MINIMAL_ACL: &str = "~* resetchannels &leasehold:* -@all +select +ping +subscribe +publish +scan +evalsha +eval +time +get +mget +set +mset +msetnx +del +pttl +pexpire \
-     +pexpireat +exists +hget +hmget +hset +hdel +hincrby +zadd +zrem +zcard +zrange +zrangebyscore +zcount +zscore \
-     +zremrangebyscore +zremrangebyrank";
+pub const MINIMAL_ACL: &str = "~* resetchannels &*leasehold:* -@all +select +ping +subscribe +publish +scan +evalsha +eval +time +get +set +del +pttl +pexpire \
++exists +hget +hmget +hset +hdel +hincrby +zadd +zrem +zcard +zrange +zrangebyscore +zcount +zscore +zremrangebyscore";
 
 /// The same for a program with `lua=no`, but for how the server deletes.
 const NO_LUA_ACL: &str = "~* resetchannels -@all +select +ping +set +pttl +getdel";
@@ -109,7 +107,7 @@ pub struct RedisRig {
 }
 
 struct Client {
-    store: Option<Box<dyn Store>>,
+    store: Option<Arc<dyn QueueBackend>>,
     inbox: Arc<Inbox>,
 }
 
@@ -166,7 +164,7 @@ impl RedisRig {
         ask(&["SELECT", &database.to_string()])?;
         ask(&["FLUSHDB"])?;
         ask(&["SET", CLOCK_KEY, &FIRST_WALL_US.to_string()])?;
-        let clients = open(&url)?;
+        let clients = open(&url);
         Ok(Self { way, server, url, database, clients, admin: Mutex::new(admin) })
     }
 
@@ -198,28 +196,18 @@ impl RedisRig {
     }
 }
 
-fn open(url: &str) -> Result<[Client; 2], String> {
-    let sys = leasehold::runtime::native_env().map_err(|error| format!("{error:?}"))?;
-    let client = || {
-        let url = StoreUrl::parse(url).map_err(|error| format!("{error:?}"))?;
-        let StoreUrl::Redis(url) = url else { return Err("not a Redis URL".to_owned()) };
-        let mut settings = url.settings();
-        settings.clock = Some(CLOCK);
-        let (lua, dial) = (settings.lua, Arc::new(TcpDial::new(url)));
-        let store: Box<dyn Store> = match lua {
-            true => Box::new(RedisStore::new(dial, &sys, settings)),
-            false => Box::new(NoLuaStore::new(dial, &sys, settings)),
-        };
+fn open(url: &str) -> [Client; 2] {
+    [(); 2].map(|()| {
+        let store = crate::backend::redis_at(url, |config| config.clock = Some(CLOCK));
         let inbox = Arc::<Inbox>::default();
-        let pushed: Arc<dyn BackendListener> = Arc::clone(&inbox) as _;
-        store.subscribe(Arc::downgrade(&pushed));
-        Ok(Client { store: Some(store), inbox })
-    };
-    Ok([client()?, client()?])
+        let listener: Arc<dyn BackendListener> = Arc::clone(&inbox) as _;
+        store.subscribe(Arc::downgrade(&listener));
+        Client { store: Some(store), inbox }
+    })
 }
 
 impl Rig for RedisRig {
-    fn store(&self, seat: Seat) -> &dyn Store {
+    fn store(&self, seat: Seat) -> &dyn QueueBackend {
         self.clients[seat as usize].store.as_deref().expect("this client was ended")
     }
 
@@ -275,23 +263,19 @@ impl Rig for RedisRig {
         for client in &mut self.clients {
             client.store = None;
         }
-        self.clients = open(&self.url).expect("the server was reached before");
+        self.clients = open(&self.url);
         true
     }
 
     fn kept(&self) -> Option<usize> {
         let mut locks = [0, 0];
         let mut beside = |key: &Vec<u8>| match key {
-            key if key.starts_with(b"leasehold:{") => {
-                match key.split(|byte| *byte == b'}').nth(1).unwrap_or_default() {
-                    [b':', b'q' | b'w', b':', ..] | [b':', b'h', b'q' | b'w', b':', ..] => {
-                        self.ask(&[b"ZCARD", key]).integer()
-                    }
-                    // A cell that ended keeps its key for an hour, as a lock its state.
-                    [b':', b's' | b'h' | b'c', ..] => 0,
-                    _ => panic!("an unknown key {key:?}"),
-                }
-            }
+            key if let Some(kind) = internal_key_kind(key) => match kind.as_str() {
+                "queue" | "tombstones" | "watchers" => self.ask(&[b"ZCARD", key]).integer(),
+                // Holders are counted by their lock keys. The others are retained for an hour.
+                "holders" | "state" | "kv" | "waits" => 0,
+                _ => panic!("an unknown key {key:?}"),
+            },
             key if key == CLOCK_KEY.as_bytes() => 0,
             key => {
                 if let Some(part) = self.way.part_of(key) {
@@ -306,4 +290,11 @@ impl Rig for RedisRig {
         }
         Some(locks[0] + usize::try_from(beside).expect("a count"))
     }
+}
+
+/// Returns the kind of one of leasehold's internal keys, such as `queue`.
+pub(super) fn internal_key_kind(key: &[u8]) -> Option<String> {
+    let key = String::from_utf8_lossy(key);
+    let (_, rest) = key.split_once("leasehold:{")?.1.split_once("}:")?;
+    rest.split(':').next()?.rsplit('.').next().map(str::to_owned)
 }

@@ -2,20 +2,20 @@
 //! moves, exact to the millisecond, with a network that takes no time and loses nothing.
 
 use std::collections::BTreeMap;
-use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use leasehold::store::redis::{
-    ConnectionRole, Dial, Dialect, Link, NoLuaStore, RedisStore, Settings,
-};
-use leasehold::store::{BackendListener, Store};
+use leasehold::store::queue::{BackendListener, QueueBackend};
+use leasehold::store::redis::{ByteStream, ConnectionRole, Connector, Dialect, RedisConfig};
+
 use leasehold::sys::{BoxFuture, Env};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::World;
+use crate::backend::redis_on;
 use crate::contract::{Inbox, Rig, Seat};
 use crate::sim::redis::{Server, Value, take_request};
 
@@ -35,7 +35,7 @@ struct How {
 }
 
 struct Client {
-    store: Option<Box<dyn Store>>,
+    store: Option<Arc<dyn QueueBackend>>,
     inbox: Arc<Inbox>,
 }
 
@@ -79,12 +79,9 @@ impl SimRedisRig {
 }
 
 /// What makes stores of one fresh server, for as many clients.
-pub fn sim_redis(world: &World) -> impl Fn() -> Arc<dyn Store> + use<> {
+pub fn sim_redis(world: &World) -> impl Fn() -> Arc<dyn QueueBackend> + use<> {
     let (wires, sys) = (wires(world), world.sys());
-    move || {
-        let dial = Arc::new(SimDial(Arc::clone(&wires)));
-        Arc::new(RedisStore::new(dial, &sys, Settings::default()))
-    }
+    move || redis_on(SimDial(Arc::clone(&wires)), &sys, &RedisConfig::default())
 }
 
 fn wires(world: &World) -> Arc<Wires> {
@@ -94,12 +91,8 @@ fn wires(world: &World) -> Arc<Wires> {
 fn client(world: &World, wires: &Arc<Wires>, how: How) -> Client {
     let How { dual, lua } = how;
     let prefix = if dual.is_some() { "new:" } else { "" }.to_owned();
-    let settings = Settings { prefix, dual, lua, ..Settings::default() };
-    let (dial, sys) = (Arc::new(SimDial(Arc::clone(wires))), world.sys());
-    let store: Box<dyn Store> = match lua {
-        true => Box::new(RedisStore::new(dial, &sys, settings)),
-        false => Box::new(NoLuaStore::new(dial, &sys, settings)),
-    };
+    let config = RedisConfig { prefix, dual, lua, ..RedisConfig::default() };
+    let store = redis_on(SimDial(Arc::clone(wires)), &world.sys(), &config);
     let inbox = Arc::<Inbox>::default();
     let pushed: Arc<dyn BackendListener> = Arc::clone(&inbox) as _;
     store.subscribe(Arc::downgrade(&pushed));
@@ -107,7 +100,7 @@ fn client(world: &World, wires: &Arc<Wires>, how: How) -> Client {
 }
 
 impl Rig for SimRedisRig {
-    fn store(&self, seat: Seat) -> &dyn Store {
+    fn store(&self, seat: Seat) -> &dyn QueueBackend {
         self.clients[seat as usize].store.as_deref().expect("this client was ended")
     }
 
@@ -154,10 +147,12 @@ impl Rig for SimRedisRig {
 
     fn kept(&self) -> Option<usize> {
         let (state, now_ms) = (self.wires.state(), self.now_ms());
-        let rows = state.server.engine.db.live(now_ms).map(|(key, entry)| match &entry.value {
-            Value::Sorted(queue) => queue.0.len(),
-            _ if key.starts_with(b"leasehold:{") => 0,
-            _ => 1,
+        let rows = state.server.engine.db.live(now_ms).map(|(key, entry)| {
+            match (super::redis::internal_key_kind(key).as_deref(), &entry.value) {
+                (None, _) => 1,
+                (Some("queue" | "tombstones" | "watchers"), Value::Sorted(set)) => set.0.len(),
+                _ => 0,
+            }
         });
         Some(rows.sum())
     }
@@ -223,7 +218,7 @@ struct SimLink {
     end: Arc<End>,
 }
 
-impl Link for SimLink {
+impl SimLink {
     fn send(&self, bytes: &[u8]) -> io::Result<()> {
         if self.end.state().over {
             return Err(io::ErrorKind::NotConnected.into());
@@ -247,30 +242,40 @@ impl Link for SimLink {
         }
         Ok(())
     }
+}
 
-    fn receive(&self, into: &mut Vec<u8>) -> io::Result<usize> {
+impl AsyncRead for SimLink {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let mut state = self.end.state();
-        if state.bytes.is_empty() && !state.over {
-            return Err(io::ErrorKind::WouldBlock.into());
+        let count = state.bytes.len().min(buffer.remaining());
+        buffer.put_slice(state.bytes.drain(..count).as_slice());
+        if count > 0 || state.over {
+            return Poll::Ready(Ok(()));
         }
-        let count = state.bytes.len();
-        into.append(&mut state.bytes);
-        Ok(count)
+        state.waker = Some(context.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl AsyncWrite for SimLink {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Poll::Ready(self.send(bytes).map(|()| bytes.len()))
     }
 
-    fn ready(&self) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(poll_fn(|context| {
-            let mut state = self.end.state();
-            if !state.bytes.is_empty() || state.over {
-                return Poll::Ready(Ok(()));
-            }
-            state.waker = Some(context.waker().clone());
-            Poll::Pending
-        }))
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 
-    fn close(&self) {
-        self.wires.over(self.id);
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -282,8 +287,8 @@ impl Drop for SimLink {
 
 struct SimDial(Arc<Wires>);
 
-impl Dial for SimDial {
-    fn dial(&self, _: ConnectionRole) -> BoxFuture<'_, leasehold::Result<Arc<dyn Link>>> {
+impl Connector for SimDial {
+    fn connect(&self, _: ConnectionRole) -> BoxFuture<'_, leasehold::Result<Box<dyn ByteStream>>> {
         Box::pin(async move {
             let (wires, end) = (Arc::clone(&self.0), Arc::<End>::default());
             let mut state = wires.state();
@@ -291,7 +296,7 @@ impl Dial for SimDial {
             state.ends.insert(id, Arc::clone(&end));
             drop(state);
             let input = Mutex::default();
-            Ok(Arc::new(SimLink { wires, id, input, end }) as Arc<dyn Link>)
+            Ok(Box::new(SimLink { wires, id, input, end }) as Box<dyn ByteStream>)
         })
     }
 }

@@ -9,8 +9,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold::store::queue::{BackendListener, QueueBackend};
 use leasehold::store::sqlite::SqliteStore;
-use leasehold::store::{BackendListener, Store};
+
 use leasehold::sys::Env;
 use rusqlite::{Connection, OpenFlags};
 use tempfile::TempDir;
@@ -91,7 +92,7 @@ fn open(path: &Path, time: &Time) -> Result<[Client; 2], String> {
 }
 
 impl Rig for SqliteRig {
-    fn store(&self, seat: Seat) -> &dyn Store {
+    fn store(&self, seat: Seat) -> &dyn QueueBackend {
         self.client(seat).store.as_ref().expect("this client was ended")
     }
 

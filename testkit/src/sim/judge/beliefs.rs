@@ -120,11 +120,8 @@ impl Judge {
                 continue;
             };
             // Two leases of one owner are one tenure.
-            let (token, in_turn) = {
-                let state = self.state();
-                (state.ops[id].token().cloned(), state.ops[id].in_turn)
-            };
-            if tokens.contains(&token) && !in_turn {
+            let token = self.state().ops[id].token().cloned();
+            if tokens.contains(&token) {
                 continue;
             }
             tokens.push(token);

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use leasehold::LostReason;
-use leasehold::store::redis::ConnectionRole;
 
 use super::ops::{Ask, Ending, Op};
 use super::tenures::LockLog;
@@ -313,13 +312,13 @@ impl Judge {
     }
 
     /// A client writes `bytes` to its connection.
-    pub(crate) fn sent(&self, life: Life, purpose: ConnectionRole, bytes: &[u8]) {
+    pub(crate) fn sent(&self, life: Life, bytes: &[u8]) {
         self.learn();
         self.state().said.write(bytes);
         let local = self.kernel.boot(life.machine).as_nanos();
         let mut bytes = bytes.to_vec();
         while let Ok(Some(args)) = take_request(&mut bytes) {
-            let meant = meaning(&args, purpose);
+            let meant = meaning(&args);
             if matches!(meant.step, Step::Acquire | Step::Renew) {
                 let mut state = self.state();
                 for (token, keys) in meant.tokens.iter().zip(&meant.keys) {

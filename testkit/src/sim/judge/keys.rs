@@ -1,47 +1,87 @@
-//! What the server's keys say of one lock: who holds it, and who waits for it in which place. In the
-//! words of core/src/store/redis/lua/lock.lua and kinds.lua, read by another hand.
+//! Reads a lock's holders and waiters from the server's keys, independently of the Lua scripts.
 
 use std::collections::BTreeMap;
 
 use crate::sim::mix::How;
-use crate::sim::redis::{Db, Engine, Hash, Value};
+use crate::sim::redis::{Db, Engine, Value};
 
-/// What the lock's key holds while several hold it.
-const MARK: &[u8] = b"held-by-several:leasehold-kinds!";
-/// Where the ends of several tenures begin among the scores of a queue.
-const SEVERAL: f64 = 2_251_799_813_685_248.0;
-/// The length of a place in the queue: rank and arrival. A token follows it.
-const PLACE: usize = 26;
+/// The lock key's value while readers or permits hold it.
+const SHARED_MARKER: &[u8] = b"leasehold:shared";
 
-/// One of the holders.
+/// One holder.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Owned {
-    /// The last ms of the server's clock at which it is one; none for ever.
+    /// The last millisecond of the lease on the server's clock, or `None` if it never ends.
     pub(super) ends: Option<i64>,
     pub(super) how: How,
-    /// Its fence, where several have one each.
+    /// The fencing token of a reader or permit holder.
     pub(super) fence: Option<u64>,
 }
 
-/// Holders by token.
+/// Holders by attempt id.
 pub(super) type Owners = BTreeMap<Vec<u8>, Owned>;
 
-/// One that waits and lives.
+/// A live waiter.
 pub(super) struct Queued {
     pub(super) token: Vec<u8>,
+    /// Sorts in queue order.
     pub(super) place: Vec<u8>,
     pub(super) reads: bool,
 }
 
-/// The keys of one lock besides itself: its state, its hash, its queue.
+/// A lock's internal keys.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
     pub(super) state: Vec<u8>,
-    pub(super) hash: Vec<u8>,
+    pub(super) holders: Vec<u8>,
     pub(super) queue: Vec<u8>,
 }
 
-/// Who holds the lock `name`, and what is wrong with its keys.
+/// One lock at one instant.
+struct Snapshot<'a> {
+    db: &'a Db,
+    keys: &'a Keys,
+    now_ms: i64,
+}
+
+impl Snapshot<'_> {
+    fn state(&self, field: &[u8]) -> Option<&str> {
+        let Value::Hash(state) = &self.db.peek(&self.keys.state, self.now_ms)?.value else {
+            return None;
+        };
+        std::str::from_utf8(state.get(field)?).ok()
+    }
+
+    fn field(&self, attempt: &[u8], name: &str) -> Option<&str> {
+        self.state(&[attempt, b":", name.as_bytes()].concat())
+    }
+
+    fn sorted_set(&self, key: &[u8]) -> Vec<(f64, &[u8])> {
+        match self.db.peek(key, self.now_ms).map(|entry| &entry.value) {
+            Some(Value::Sorted(set)) => set.0.iter().map(|(score, it)| (*score, &it[..])).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns each waiter's attempt id and position.
+    fn queue(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        self.sorted_set(&self.keys.queue).into_iter().filter_map(|(score, entry)| {
+            let (sequence, attempt) = std::str::from_utf8(entry).ok()?.split_once(':')?;
+            let position = format!("{:012}{sequence}", score as i64 + (1 << 32));
+            Some((attempt.into(), position.into()))
+        })
+    }
+
+    fn shared_holder(&self, attempt: &[u8]) -> Option<(u64, How)> {
+        let how = match self.field(attempt, "mode")? {
+            "shared" => How::Reads,
+            mode => How::Permits(mode.split_once('/')?.0.parse().ok()?),
+        };
+        Some((self.field(attempt, "token")?.parse().ok()?, how))
+    }
+}
+
+/// Returns the holders of lock `name`, and any inconsistency between its keys.
 pub(super) fn owners(
     db: &Db,
     name: &[u8],
@@ -51,45 +91,36 @@ pub(super) fn owners(
     let mut owners = Owners::new();
     let Some(entry) = db.peek(name, now_ms) else { return (owners, None) };
     let ends = entry.expires_ms;
-    let one = match &entry.value {
-        Value::String(text) if text == MARK => None,
-        Value::String(token) => Some(token.clone()),
+    let exclusive = match &entry.value {
+        Value::String(text) if text == SHARED_MARKER => None,
+        Value::String(attempt) => Some(attempt.clone()),
         other => Some(other.type_name().into()),
     };
-    if let Some(token) = one {
-        owners.insert(token, Owned { ends, how: How::Alone, fence: None });
+    if let Some(attempt) = exclusive {
+        owners.insert(attempt, Owned { ends, how: How::Alone, fence: None });
         return (owners, None);
     }
     let Some(keys) = keys else { return (owners, None) };
-    let empty = Hash::default();
-    let hash = match db.peek(&keys.hash, now_ms).map(|entry| &entry.value) {
-        Some(Value::Hash(hash)) => hash,
-        _ => &empty,
-    };
-    let mut broken = None;
-    let (mut last, mut sum) = (i64::MIN, 0);
-    if let Some(Value::Sorted(queue)) = db.peek(&keys.queue, now_ms).map(|entry| &entry.value) {
-        for (score, entry) in queue.0.iter().filter(|(score, _)| *score >= SEVERAL) {
-            let Some(token) = entry.strip_prefix(b"xt") else { continue };
-            let known = hash.get(&[b"t", token].concat());
-            let Some((fence, how)) = known.and_then(|text| tenure(text)) else {
-                broken = Some(format!("O8: nothing is known of holder {}", token.escape_ascii()));
-                continue;
-            };
-            sum += i64::from(how.permits());
-            // A key is there in the ms of its end, a tenure of several is not.
-            let till = (score - SEVERAL) as i64 - 1;
-            if till >= now_ms {
-                last = last.max(till);
-                owners.insert(token.to_vec(), Owned { ends: Some(till), how, fence: Some(fence) });
-            }
+    let lock = Snapshot { db, keys, now_ms };
+    let (mut broken, mut last, mut sum) = (None, i64::MIN, 0);
+    for (expires_at, attempt) in lock.sorted_set(&keys.holders) {
+        let Some((token, how)) = lock.shared_holder(attempt) else {
+            broken = Some(format!("O8: holder {} has no record", attempt.escape_ascii()));
+            continue;
+        };
+        sum += i64::from(how.permits());
+        // A key still exists in the millisecond of its expiry, but a lease does not.
+        let till = expires_at as i64 - 1;
+        if till >= now_ms {
+            last = last.max(till);
+            owners.insert(attempt.to_vec(), Owned { ends: Some(till), how, fence: Some(token) });
         }
     }
-    let used = hash.get(b"u").and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
+    let used = lock.state(b"permits").and_then(|text| text.parse().ok());
     if used.unwrap_or(0) != sum {
-        broken = Some(format!("O8: {used:?} permits are counted, the tenures have {sum}"));
+        broken = Some(format!("O8: {used:?} permits are counted, but the holders have {sum}"));
     }
-    // No key can be kept for less than a ms.
+    // A key cannot be kept for less than a millisecond.
     let late = owners.is_empty() && ends.is_none_or(|ends| ends > now_ms + 1);
     if late || ends.is_some_and(|ends| ends < last) {
         broken = Some(format!("O8: the lock's key lasts until {ends:?}, its holders until {last}"));
@@ -97,55 +128,25 @@ pub(super) fn owners(
     (owners, broken)
 }
 
-/// The last fence that was given out, as the lock's state has it.
+/// Returns the lock's last fencing token.
 pub(super) fn last_fence(db: &Db, keys: &Keys, now_ms: i64) -> Option<u64> {
-    match &db.peek(&keys.state, now_ms)?.value {
-        Value::String(state) => std::str::from_utf8(state.get(1..17)?).ok()?.parse().ok(),
-        _ => None,
-    }
+    Snapshot { db, keys, now_ms }.state(b"last_token")?.parse().ok()
 }
 
-/// Those in the queue that live and would hear of a grant.
+/// Returns the live waiters that a hand-off would reach.
 pub(super) fn queued(engine: &Engine, keys: &Keys, now_ms: i64) -> Vec<Queued> {
-    let db = &engine.db;
-    let (Some(Value::Sorted(queue)), Some(Value::Hash(hash))) = (
-        db.peek(&keys.queue, now_ms).map(|entry| &entry.value),
-        db.peek(&keys.hash, now_ms).map(|entry| &entry.value),
-    ) else {
-        return Vec::new();
-    };
-    let waits = queue.0.iter().filter(|(score, entry)| *score == 0.0 && entry.len() > PLACE);
-    let lives = waits.filter_map(|(_, entry)| {
-        let (place, token) = entry.split_at(PLACE);
-        // Behind its place: "until claim channel profile".
-        let mut words = hash.get(token)?.get(PLACE..)?.split(|byte| *byte == b' ');
-        let until = std::str::from_utf8(words.next()?).ok()?;
-        let channel = words.nth(1)?;
-        let heard = engine.channels.get(channel).is_some_and(|ears| !ears.is_empty());
-        let lives = until.parse::<f64>().is_ok_and(|until| until > now_ms as f64);
-        let reads = place[0] >= b'A';
-        (lives && heard).then(|| Queued { token: token.to_vec(), place: place.to_vec(), reads })
+    let lock = Snapshot { db: &engine.db, keys, now_ms };
+    let waiters = lock.queue().filter_map(|(token, place)| {
+        let subscribers = engine.channels.get(lock.field(&token, "channel")?.as_bytes())?;
+        let alive = lock.field(&token, "expires_at")?.parse::<i64>().ok()? > now_ms;
+        let reads = lock.field(&token, "mode")? == "shared";
+        (alive && !subscribers.is_empty()).then_some(Queued { token, place, reads })
     });
-    lives.collect()
+    waiters.collect()
 }
 
-/// Where `token` stands in the queue, if it does.
-pub(super) fn place(db: &Db, keys: &Keys, token: &[u8], now_ms: i64) -> Option<Vec<u8>> {
-    let Some(Value::Hash(hash)) = db.peek(&keys.hash, now_ms).map(|entry| &entry.value) else {
-        return None;
-    };
-    hash.get(token).map(|waiter| waiter[..PLACE.min(waiter.len())].to_vec())
-}
-
-/// "fence grace claimed profile", with a tag before the profile.
-fn tenure(text: &[u8]) -> Option<(u64, How)> {
-    let mut words = std::str::from_utf8(text).ok()?.split(' ');
-    let fence = words.next()?.parse().ok()?;
-    let tag = words.nth(2)?;
-    let how = match tag.split_once('/') {
-        _ if tag == "s" => How::Reads,
-        Some((count, _)) => How::Permits(count.parse().ok()?),
-        None => return None,
-    };
-    Some((fence, how))
+/// Returns an attempt's position in the queue, if it waits.
+pub(super) fn place(db: &Db, keys: &Keys, attempt: &[u8], now_ms: i64) -> Option<Vec<u8>> {
+    let lock = Snapshot { db, keys, now_ms };
+    lock.queue().find(|(id, _)| id == attempt).map(|(_, position)| position)
 }

@@ -76,8 +76,6 @@ pub(crate) struct Op {
     pub(super) resent: bool,
     /// When its release ended its tenure in the server, if that was what did.
     pub(super) given_back: Option<u64>,
-    /// It holds the tenure of one that stood before it in the queue.
-    pub(super) in_turn: bool,
 }
 
 impl Op {
@@ -103,7 +101,6 @@ impl Op {
             unheard: false,
             resent: false,
             given_back: None,
-            in_turn: false,
         }
     }
 

@@ -199,10 +199,8 @@ impl Judge {
             let (broken, machine) = {
                 let mut state = self.state();
                 let again = state.ops[op].tokens.is_empty();
-                let overtook = state.follow(op, fence).filter(|_| self.quiet(&state, now));
                 state.enter(op, fence);
                 let what = match (again, state.ops[op].grouped(), state.ops[op].ask.how) {
-                    _ if state.ops[op].in_turn => "in turn",
                     (true, ..) => "entered again",
                     (_, true, _) => "of several",
                     (.., How::Alone) => "alone",
@@ -218,11 +216,9 @@ impl Judge {
                 entry.fence = fence;
                 let (machine, lock, how) = (entry.life.machine, entry.ask.lock, entry.ask.how);
                 state.bar(lock, how, now);
-                let overtook =
-                    overtook.map(|other| format!("O5: op{op} is let in before op{other}"));
                 let late =
                     state.heard_late(op, now, self.latency).filter(|_| self.quiet(&state, now));
-                (state.number(op, fence, lease.mode()).or(overtook).or(late), machine)
+                (state.number(op, fence, lease.mode()).or(late), machine)
             };
             self.note(|| format!("m{machine} op{op} holds, fence {fence}"));
             if let Some(text) = broken {
@@ -255,62 +251,13 @@ impl State {
     /// Which keys belong to each lock.
     fn learn_keys(&mut self, places: &[crate::sim::mix::Place], meant: &Meant) {
         for keys in &meant.keys {
-            // Where there are fewer, the lock was asked for as simply as can be.
-            let [name, state, hash, queue] = keys.as_slice() else { continue };
+            let [name, state, holders, queue, _] = keys.as_slice() else { continue };
             let of = |place: &crate::sim::mix::Place| place.name.as_bytes() == name;
             if let Some(lock) = places.iter().position(of) {
-                let (state, hash, queue) = (state.clone(), hash.clone(), queue.clone());
-                self.locks[lock].keys.get_or_insert(Keys { state, hash, queue });
+                let (state, holders, queue) = (state.clone(), holders.clone(), queue.clone());
+                self.locks[lock].keys.get_or_insert(Keys { state, holders, queue });
             }
         }
-    }
-
-    /// An attempt that stood directly behind an owner of its client's may have its tenure after it, with a
-    /// fence that was kept for that; also where it was evicted, and its client had not heard of that. Answers
-    /// one that it overtook.
-    fn follow(&mut self, op: usize, fence: u64) -> Option<usize> {
-        let Op { life, ask: Ask { lock, how, .. }, excused: disturbed, .. } = self.ops[op];
-        let own = self.ops[op].token()?.clone();
-        let log = &self.locks[lock];
-        // The server may have granted it the lock itself, and its client not have heard of that either.
-        let granted = log.was_held(&own);
-        let other = log.owners.contains_key(&own) && log.began_with.is_some_and(|it| it != fence);
-        if how != How::Alone || granted && !other {
-            return None;
-        }
-        let (token, before) = log.tenures.iter().rev().find_map(|Tenure { token, .. }| {
-            let id = *self.tokens.get(token)?;
-            let first = &self.ops[id];
-            let kept = (first.fence + 1..=first.fence + 15).contains(&fence);
-            let fits = match log.owners.contains_key(token) && !granted {
-                // One that had gone away handed it on without having been told.
-                true => kept || first.fence == 0,
-                // One that takes several locks is told of this one late: the server may have ended it early.
-                false => kept && (first.excused || disturbed),
-            };
-            (first.life == life && fits).then(|| (token.clone(), id))
-        })?;
-        let began = self.ops[before].held_since;
-        let place = self.queue.get(&own);
-        let overtook = self.running().find(|(id, it)| {
-            let its = it.token().and_then(|token| self.queue.get(token));
-            // One that came after the grant goes before it by its priority, and waits a moment.
-            let ahead = its.is_some_and(|its| place.is_some_and(|place| its < place));
-            // It may have had the lock: evicted before it heard of that, or given back, as one of several.
-            let had = it.token().is_some_and(|token| log.was_held(token));
-            let waits = it.waiting() && !had;
-            *id != op && waits && it.ask.lock == lock && it.started < began && ahead
-        });
-        // Where the server had let it in itself it was its turn, and places that were given since begin anew.
-        let overtook = overtook.filter(|_| !granted).map(|(id, _)| id);
-        // One before it may have made it longer, or shorter.
-        let Op { ask, term, excused, .. } = self.ops[before];
-        let entry = &mut self.ops[op];
-        (entry.tokens, entry.in_turn) = (vec![(token, began)], true);
-        entry.excused |= excused;
-        entry.ask.kept &= ask.kept;
-        (entry.ask.ttl, entry.term) = (entry.ask.ttl.max(ask.ttl), entry.term.min(term));
-        overtook
     }
 
     /// O5: the server granted the lock to `op` long before its user has it, as where only heartbeats find a grant.
@@ -318,7 +265,7 @@ impl State {
         let entry = &self.ops[op];
         let since = self.locks[entry.ask.lock].held_since(entry.token()?)?;
         // Of several, one is had while others are waited for.
-        let late = now > since + LATE + 40 * latency && !entry.grouped() && !entry.in_turn;
+        let late = now > since + LATE + 40 * latency && !entry.grouped();
         // Not a tenure that its owner had before.
         (late && entry.started < since)
             .then(|| format!("O5: op{op} hears of its grant after {} µs", (now - since) / 1000))
@@ -442,9 +389,7 @@ impl State {
         let kept = |op: &Op| {
             op.held && op.lost.is_none() && op.ended.is_none() && !op.leaked && !op.excused
         };
-        // Its own, or one that holds it in turn.
-        let in_turn = self.running().filter(|(_, op)| op.in_turn).map(|(id, _)| id);
-        let mut holders = op.into_iter().chain(in_turn).filter(|id| {
+        let mut holders = op.into_iter().filter(|id| {
             let op = &self.ops[*id];
             op.token().is_some_and(|own| own == token) && kept(op)
         });
@@ -542,7 +487,7 @@ impl State {
     /// lies between the writers before it and those after.
     fn number(&mut self, op: usize, fence: u64, kind: LockMode) -> Option<String> {
         let entry = &self.ops[op];
-        let (lock, excused, in_turn) = (entry.ask.lock, entry.excused, entry.in_turn);
+        let (lock, excused) = (entry.ask.lock, entry.excused);
         let Some(token) = entry.token().cloned() else {
             return Some(format!(
                 "O1: op{op} was given a lease of a tenure that its owner has not"
@@ -567,7 +512,6 @@ impl State {
         let known = log.tenures.iter().rposition(told);
         // Of the present one the server may know another fence: it forgot the first, and granted it anew.
         let anew = how == How::Alone
-            && !in_turn
             && log.owners.contains_key(&token)
             && log.began_with.is_some_and(|it| it != fence);
         let fits = |last: &usize| !anew && log.disorder(*last, fence).is_none();
@@ -580,15 +524,11 @@ impl State {
         if let Some(Owned { how: at, fence: Some(told), .. }) = log.owners.get(&token)
             && *at == how
             && *told != fence
-            && !in_turn
             && !excused
         {
             return Some(format!("O2: op{op} is told fence {fence}, the server has {told}"));
         }
-        let before = log.tenures[index].fence.replace(fence);
-        if in_turn && before.is_some_and(|before| before >= fence) {
-            return Some(format!("O2: op{op} is told fence {fence} after {before:?}"));
-        }
+        log.tenures[index].fence = Some(fence);
         if let Some((other, its)) = log.disorder(index, fence) {
             return Some(format!(
                 "O2: the fence {fence} of op{op} (tenure {index}) is out of order with {its} (tenure {other})"

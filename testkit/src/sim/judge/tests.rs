@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::memory::MemoryStore;
 use leasehold::{Client, ClientOptions, MultiLease};
 
@@ -46,7 +46,7 @@ fn a_loss_that_nobody_is_told_of_is_noticed() {
     let store = MemoryStore::new(Arc::default(), sys.clock());
     let runtime = Some(Arc::new(Runtime::new(sys)));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
-    let client = Client::from_store(Arc::new(store), options).expect("a client");
+    let client = Client::from_queue_backend(Arc::new(store), options).expect("a client");
     let had = Arc::<OnceLock<Arc<MultiLease>>>::default();
     let slot = Arc::clone(&had);
     let take = async move {

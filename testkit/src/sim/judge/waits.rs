@@ -6,7 +6,6 @@ use std::ops::Range;
 use super::bench::{Judge, State};
 use super::ops::{Ending, Op};
 use super::tenures::LockLog;
-use crate::sim::mix::How;
 
 const SECOND: u64 = 1_000_000_000;
 /// A fault's late effects: a request under way, a timeout, a pause before the next attempt.
@@ -56,14 +55,7 @@ impl Judge {
         ends: Option<i64>,
     ) -> Option<String> {
         let (log, name) = (&state.locks[lock], &self.places[lock].name);
-        let first = state.tokens.get(token).copied()?;
-        // It may have handed its tenure on.
-        let in_turn = |id: &usize| {
-            let op = &state.ops[*id];
-            op.in_turn && op.token().is_some_and(|own| own == token)
-        };
-        let last = (0..state.ops.len()).filter(in_turn);
-        let id = last.max_by_key(|id| state.ops[*id].held_since).unwrap_or(first);
+        let id = state.tokens.get(token).copied()?;
         let op = &state.ops[id];
         if ends.is_none() {
             return Some(format!("O4: op{id} owns {name} without an end"));
@@ -71,14 +63,6 @@ impl Judge {
         let (since, ending) = op.given_up(token)?;
         // Its user may have heard of the release when the server had forgotten it again.
         let revived = log.revived > op.given_back.map_or(since, |at| at.min(since));
-        // Or to a neighbour that takes several locks, and holds this one while it waits for the others: its
-        // user has heard of none yet.
-        let neighbour = |it: &&Op| {
-            let alike = it.life == op.life && it.ask.lock == lock && it.ask.how == How::Alone;
-            alike && it.grouped() && it.started < since
-        };
-        let mut neighbours = state.ops.iter().filter(neighbour);
-        let since = neighbours.try_fold(since, |since, it| Some(since.max(it.ended?.0)))?;
         let disturbed = state.disturbed[op.life.machine];
         let grace = (op.ask.ttl / 10).max(SECOND / 2);
         let ttl = op.ask.ttl.max(2 * SECOND) + grace;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use leasehold::runtime::Runtime;
+use leasehold::Runtime;
 use leasehold::store::ForceReleaseOptions;
 use leasehold::{Client, ErrorKind, Owner};
 
@@ -91,7 +91,7 @@ impl Session {
         judge.struck(Fault::Shutdown, judge.at(machine));
         judge.note(|| format!("m{machine} shuts its client down"));
         let grace = Duration::from_millis(self.random.below(2000));
-        let done = self.client.shutdown(grace).await;
+        let done = self.client.close(grace).await;
         judge.note(|| format!("m{machine} has shut it down: {done}"));
         self.stage.open(self.life, &self.home.runtime);
     }

@@ -4,12 +4,13 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use leasehold::runtime::Runtime;
-use leasehold::store::redis::{RedisStore, Settings};
+use leasehold::Runtime;
+use leasehold::store::redis::RedisConfig;
 use leasehold::{Client, ClientOptions, MultiLease};
 
 use super::session::{Home, Session};
 use crate::SeededRandom;
+use crate::backend::redis_on;
 use crate::sim::judge::Judge;
 use crate::sim::kernel::{Kernel, Life};
 use crate::sim::mix::Mix;
@@ -92,10 +93,10 @@ impl Stage {
     fn client(self: &Arc<Self>, life: Life, runtime: &Arc<Runtime>) -> Client {
         let sys = self.kernel.sys(life);
         let dial = SimDial { net: Arc::clone(&self.net), life };
-        let store = RedisStore::new(Arc::new(dial), &sys, Settings::default());
+        let backend = redis_on(dial, &sys, &RedisConfig::default());
         let options =
             ClientOptions { runtime: Some(Arc::clone(runtime)), ..ClientOptions::default() };
-        Client::from_store(Arc::new(store), options).expect("a client")
+        Client::from_queue_backend(backend, options).expect("a client")
     }
 
     /// Takes one operation from what is to be done; false where nothing is left.

@@ -2,12 +2,14 @@
 
 use std::future::{Future, poll_fn};
 use std::io;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 
-use leasehold::store::redis::{ConnectionRole, Dial, Link};
+use leasehold::store::redis::{ByteStream, ConnectionRole, Connector};
 use leasehold::sys::BoxFuture;
 use leasehold::{Error, ErrorKind};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{Net, Step};
 use crate::sim::kernel::Life;
@@ -60,42 +62,51 @@ pub(super) struct SimLink {
     pub(super) end: Arc<End>,
 }
 
-impl Link for SimLink {
+impl SimLink {
     fn send(&self, bytes: &[u8]) -> io::Result<()> {
         if let Some(why) = self.end.state().over {
             return Err(why.into());
         }
         self.net.send(self.id, bytes)
     }
+}
 
-    fn receive(&self, into: &mut Vec<u8>) -> io::Result<usize> {
+impl AsyncRead for SimLink {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
         let mut state = self.end.state();
-        if state.bytes.is_empty() {
-            return match state.over {
-                Some(io::ErrorKind::UnexpectedEof) => Ok(0),
-                Some(why) => Err(why.into()),
-                None => Err(io::ErrorKind::WouldBlock.into()),
-            };
-        }
-        let count = state.bytes.len();
-        into.append(&mut state.bytes);
-        Ok(count)
-    }
-
-    fn ready(&self) -> BoxFuture<'_, io::Result<()>> {
-        Box::pin(poll_fn(|context| {
-            let mut state = self.end.state();
-            if !state.bytes.is_empty() || state.over.is_some() {
-                return Poll::Ready(Ok(()));
+        let count = state.bytes.len().min(buffer.remaining());
+        buffer.put_slice(state.bytes.drain(..count).as_slice());
+        match state.over {
+            Some(why) if count == 0 && why != io::ErrorKind::UnexpectedEof => {
+                return Poll::Ready(Err(why.into()));
             }
-            state.waker = Some(context.waker().clone());
-            Poll::Pending
-        }))
+            over if count > 0 || over.is_some() => return Poll::Ready(Ok(())),
+            _ => {}
+        }
+        state.waker = Some(context.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl AsyncWrite for SimLink {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Poll::Ready(self.send(bytes).map(|()| bytes.len()))
     }
 
-    fn close(&self) {
-        self.end.over(io::ErrorKind::NotConnected);
-        self.net.client_closed(self.id);
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -111,8 +122,11 @@ pub(crate) struct SimDial {
     pub(crate) life: Life,
 }
 
-impl Dial for SimDial {
-    fn dial(&self, purpose: ConnectionRole) -> BoxFuture<'_, leasehold::Result<Arc<dyn Link>>> {
+impl Connector for SimDial {
+    fn connect(
+        &self,
+        purpose: ConnectionRole,
+    ) -> BoxFuture<'_, leasehold::Result<Box<dyn ByteStream>>> {
         Box::pin(async move {
             let mut until = self.net.after_trip(|| Step::Connect);
             loop {
@@ -120,7 +134,7 @@ impl Dial for SimDial {
                 match self.net.connect(self.life, purpose) {
                     Ok((id, end)) => {
                         let net = Arc::clone(&self.net);
-                        return Ok(Arc::new(SimLink { net, id, end }) as Arc<dyn Link>);
+                        return Ok(Box::new(SimLink { net, id, end }) as Box<dyn ByteStream>);
                     }
                     // No answer at all: the handshake is sent again.
                     Err(Some(again)) => until = again,

@@ -28,7 +28,7 @@ impl Net {
             }
             let before = wire.input.clone();
             let Ok(Some(args)) = take_request(&mut wire.input) else { return };
-            let meant = meaning(&args, wire.purpose);
+            let meant = meaning(&args);
             if now.saturating_sub(wire.sent_at) > LATEST {
                 self.judge.note(|| format!("c{id} is so late that it is dropped"));
                 self.reset(&mut state, id);

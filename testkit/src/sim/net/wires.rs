@@ -52,7 +52,6 @@ pub(super) struct State {
 /// One connection.
 pub(super) struct Wire {
     pub(super) life: Life,
-    pub(super) purpose: ConnectionRole,
     pub(super) up: Pipe,
     pub(super) down: Pipe,
     pub(super) end: Arc<End>,
@@ -148,7 +147,6 @@ impl Net {
         let end = Arc::<End>::default();
         let wire = Wire {
             life,
-            purpose,
             up: Pipe::default(),
             down: Pipe::default(),
             end: Arc::clone(&end),
@@ -168,19 +166,19 @@ impl Net {
     /// The client wrote `bytes`.
     pub(super) fn send(self: &Arc<Self>, id: u64, bytes: &[u8]) -> io::Result<()> {
         let now = self.kernel.now();
-        let Some(purpose) = self.state().wires.get(&id).map(|wire| wire.purpose) else {
+        if !self.state().wires.contains_key(&id) {
             return Err(io::ErrorKind::BrokenPipe.into());
-        };
+        }
         let step = || {
             let first = take_request(&mut bytes.to_vec()).ok().flatten().unwrap_or_default();
-            self.judge.step(&meaning(&first, purpose))
+            self.judge.step(&meaning(&first))
         };
         let at = self.after_trip(step);
         let mut state = self.state();
         let Some(wire) = state.wires.get_mut(&id) else {
             return Err(io::ErrorKind::BrokenPipe.into());
         };
-        self.judge.sent(wire.life, wire.purpose, bytes);
+        self.judge.sent(wire.life, bytes);
         let mut pieces = vec![bytes];
         if self.swarm.has(Fault::Split) && bytes.len() > 1 && self.random.below(4) == 0 {
             let middle = 1 + (bytes.len() - 1) * self.random.below(1000) as usize / 1000;
@@ -326,7 +324,7 @@ impl Net {
             for bytes in wire.up.bytes() {
                 let mut bytes = bytes.clone();
                 while let Ok(Some(args)) = take_request(&mut bytes) {
-                    steps.push(self.judge.step(&meaning(&args, wire.purpose)));
+                    steps.push(self.judge.step(&meaning(&args)));
                 }
             }
             if wire.down.bytes().any(|bytes| bytes.starts_with(b">")) {

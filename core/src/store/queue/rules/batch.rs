@@ -1,12 +1,12 @@
 //! Several asks in one atomic step of a store.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use super::table::{HandOff, LockTable};
 use super::transitions;
-use crate::store::{
-    AcquireRequest, AcquireResponse, BatchMode, Cancel, LeaseRef, ReleaseResponse, RenewResponse,
-};
+use crate::store::queue::AcquireResponse;
+use crate::store::{AcquireRequest, BatchMode, LeaseRef, ReleaseResponse, RenewResponse};
 use crate::sys::Timestamp;
 use crate::{Error, ErrorKind, Name};
 
@@ -72,14 +72,14 @@ pub fn renew_many<B: Transaction>(
 pub fn release_many<B: Transaction>(
     book: &mut B,
     holds: &[LeaseRef],
-    cancel: Cancel,
+    tombstone_ttl: Option<Duration>,
     at: Timestamp,
     hand_offs: &mut Vec<HandOff>,
 ) -> Result<Vec<ReleaseResponse>, B::Error> {
     let mut done = Vec::with_capacity(holds.len());
     for hold in holds {
         let mut rows = book.rows(&hold.name);
-        done.push(transitions::release(&mut rows, &hold.attempt_id, cancel, at, hand_offs)?);
+        done.push(transitions::release(&mut rows, &hold.attempt_id, tombstone_ttl, at, hand_offs)?);
     }
     Ok(done)
 }

@@ -15,10 +15,6 @@ pub const MAX_FENCING_TOKEN: u64 = (1 << 53) - 1;
 /// before the clock has passed it.
 pub const MAX_TOKEN_BLOCK: u32 = 1024;
 
-/// How many may hold a tenure after its first holder, because they stood directly behind it
-/// (acquire/run.rs): as many fences after its own are theirs.
-pub const MAX_BEHIND: usize = 15;
-
 /// The fence after `previous` when the store's wall clock reads `wall_us`.
 ///
 /// # Errors
@@ -49,14 +45,6 @@ pub fn next_token_block(previous: u64, count: u32, wall_us: u64) -> Result<u64> 
         ));
     }
     Ok(next)
-}
-
-/// The last fence of those who may hold the tenure of `fencing_token` in turn.
-///
-/// # Errors
-/// As [`next_token`].
-pub(super) fn last_behind(fencing_token: u64) -> Result<u64> {
-    next_token_block(fencing_token, MAX_BEHIND as u32, 0)
 }
 
 #[cfg(test)]

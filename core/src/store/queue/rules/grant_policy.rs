@@ -82,7 +82,9 @@ pub(super) fn grant_waiters<R: LockTable>(
         }
         let free = match (&holder, head.mode) {
             (None, _) => true,
-            (Some(lease), LockMode::Permits { count, capacity }) if lease.mode.fits(head.mode) => {
+            (Some(lease), LockMode::Permits { count, capacity })
+                if lease.mode.is_compatible(head.mode) =>
+            {
                 rows.totals()?.permits + u64::from(count) <= u64::from(capacity)
             }
             _ => false,
@@ -90,17 +92,7 @@ pub(super) fn grant_waiters<R: LockTable>(
         if own || !free {
             return Ok(QueueState { holder, head: Some(head), phase: false });
         }
-        let (alone, channel) =
-            (head.mode == LockMode::Exclusive && head.token_count == 1, head.channel);
-        let granted = grant_to(rows, head, None, at, handoffs)?;
-        if alone && !readers {
-            let behind = rows.neighbours(channel, fencing_token::MAX_BEHIND)?;
-            if let (Some(hand_off), false) = (handoffs.last_mut(), behind.is_empty()) {
-                rows.set_last_token(fencing_token::last_behind(granted.fencing_token)?)?;
-                hand_off.behind = behind;
-            }
-        }
-        holder = Some(granted);
+        holder = Some(grant_to(rows, head, None, at, handoffs)?);
     }
 }
 
@@ -115,7 +107,9 @@ pub(super) fn can_grant<R: LockTable>(
         (Some(lease), LockMode::Shared) if lease.mode == LockMode::Shared => {
             turn.phase || turn.head.as_ref().is_none_or(|head| head.mode == LockMode::Shared)
         }
-        (Some(lease), LockMode::Permits { count, capacity }) if lease.mode.fits(request.mode) => {
+        (Some(lease), LockMode::Permits { count, capacity })
+            if lease.mode.is_compatible(request.mode) =>
+        {
             first && rows.totals()?.permits + u64::from(count) <= u64::from(capacity)
         }
         (Some(_), _) => false,
@@ -187,7 +181,6 @@ fn grant_to<R: LockTable>(
         fencing_token: lease.fencing_token,
         until: lease.until,
         channel: head.channel,
-        behind: Vec::new(),
     });
     Ok(lease)
 }

@@ -13,9 +13,7 @@ mod transitions;
 
 pub(crate) use batch::all_or_nothing_waits;
 pub use batch::{Transaction, acquire_many, release_many, renew_many};
-pub use fencing_token::{
-    MAX_BEHIND, MAX_FENCING_TOKEN, MAX_TOKEN_BLOCK, next_token, next_token_block,
-};
+pub use fencing_token::{MAX_FENCING_TOKEN, MAX_TOKEN_BLOCK, next_token, next_token_block};
 pub use resize::{CapacityRecord, RESIZE_RETENTION, resize};
 pub use table::{
     HandOff, HolderTotals, LeaseRecord, LockTable, QueueHead, TombstoneReason, WaiterRecord,

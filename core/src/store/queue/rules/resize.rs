@@ -94,7 +94,7 @@ pub fn resize<R: LockTable>(
         (_, holder) => holder,
     };
     let from = LockMode::Permits { count: 0, capacity: change.from };
-    if change.version != version || used.is_some_and(|used| !used.fits(from)) {
+    if change.version != version || used.is_some_and(|used| !used.is_compatible(from)) {
         return Ok(ResizeResponse::Unchanged { current: used, version });
     }
     let version = allocate_tokens(rows, 1, at)?;

@@ -57,14 +57,6 @@ pub struct WaiterRecord {
     pub client_info: Arc<ClientInfo>,
 }
 
-impl WaiterRecord {
-    /// Whether it may hold the tenure of another that is told at `channel`, behind which it stands.
-    #[must_use]
-    pub fn is_neighbour(&self, channel: u64) -> bool {
-        self.channel == channel && self.mode == LockMode::Exclusive && self.token_count == 1
-    }
-}
-
 /// The waiter that goes first, and who stands behind it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QueueHead {
@@ -111,9 +103,6 @@ pub struct HandOff {
     pub until: BootTime,
     /// Where to tell it.
     pub channel: u64,
-    /// The attempts of the same client that stand directly behind it, in their order: they may hold this
-    /// tenure after it, with the fences after its own (acquire/run.rs).
-    pub behind: Vec<AttemptId>,
 }
 
 /// The rows of one lock within one step.
@@ -149,9 +138,6 @@ pub trait LockTable {
     /// The waiter that goes first: readers after all others, then by largest priority, then by
     /// smallest `seq`.
     fn head(&mut self) -> Result<Option<QueueHead>, Self::Error>;
-    /// Those that go first, alive or dead, up to one that is told elsewhere than at `channel` or asks for
-    /// more than to hold the lock alone; at most `most`.
-    fn neighbours(&mut self, channel: u64, most: usize) -> Result<Vec<AttemptId>, Self::Error>;
     /// The readers in the queue, alive or dead, in their order.
     fn readers(&mut self) -> Result<Vec<WaiterRecord>, Self::Error>;
     /// This token's entry.

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::{LockTable, Transaction, acquire, check_grantable, renew, resize};
 use crate::store::memory::Locks;
+use crate::store::queue::AcquireResponse;
 use crate::store::{
-    AcquireRequest, AcquireResponse, Company, LeaseRef, LockMode, QueueOptions, RenewResponse,
-    ResizeRequest,
+    AcquireRequest, LeaseRef, LockMode, QueueOptions, RenewResponse, ResizeRequest,
 };
 use crate::sys::Timestamp;
 use crate::sys::{AttemptId, BootTime};
@@ -28,6 +28,7 @@ fn request(attempt: u8, mode: LockMode) -> AcquireRequest {
         attempt_id: AttemptId::from_bytes([attempt; 16]),
         ttl: TTL,
         lock_delay: GRACE,
+        auto_renew: true,
         wait: None,
         owner: None,
         client_info: Arc::new(ClientInfo::default()),
@@ -115,7 +116,7 @@ fn what_an_attempt_holds_decides_what_it_may_hold_instead() {
 const END: u64 = 1 + TTL.as_secs() + GRACE.as_secs();
 
 fn waiting(attempt: u8, mode: LockMode, waiter_ttl: Duration) -> AcquireRequest {
-    let (max_queue, priority, token_count, company) = (9, 0, 1, Company::None);
+    let (max_queue, priority, token_count) = (9, 0, 1);
     let (handoff_ttl, heartbeat) = (TTL, TTL);
     let wait = QueueOptions {
         waiter_ttl,
@@ -124,7 +125,6 @@ fn waiting(attempt: u8, mode: LockMode, waiter_ttl: Duration) -> AcquireRequest 
         max_queue,
         priority,
         token_count,
-        company,
     };
     AcquireRequest { wait: Some(wait), ..request(attempt, mode) }
 }

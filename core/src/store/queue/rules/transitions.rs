@@ -19,9 +19,10 @@ use super::grant_policy::{
 };
 use super::resize::resolve_capacity;
 use super::table::{HandOff, LeaseRecord, LockTable, TombstoneReason, WaiterRecord};
+use crate::store::queue::AcquireResponse;
 use crate::store::{
-    AcquireRequest, AcquireResponse, Cancel, CurrentHolder, ForceReleaseOptions,
-    ForceReleaseResult, LeaseRef, LockMode, QueueOptions, ReleaseResponse, RenewResponse,
+    AcquireRequest, CurrentHolder, ForceReleaseOptions, ForceReleaseResult, LeaseRef, LockMode,
+    QueueOptions, ReleaseResponse, RenewResponse,
 };
 use crate::sys::Timestamp;
 use crate::sys::{AttemptId, BootTime};
@@ -58,7 +59,9 @@ pub fn acquire<R: LockTable>(
         leave_for_other(rows, turn, ended, request, at, handoffs)?;
         return Ok(AcquireResponse::ModeConflict { current: used });
     }
-    if let Some(lease) = turn.holder.as_ref().filter(|lease| !lease.mode.fits(request.mode)) {
+    if let Some(lease) =
+        turn.holder.as_ref().filter(|lease| !lease.mode.is_compatible(request.mode))
+    {
         return Ok(AcquireResponse::ModeConflict { current: lease.mode });
     }
     if let Some(used) = refused {
@@ -140,12 +143,14 @@ pub fn check_grantable<R: LockTable>(
             (LockMode::Exclusive, LockMode::Shared) => None,
             (LockMode::Shared, LockMode::Exclusive) if rows.totals()?.leases == 1 => None,
             (held, asked) if held == asked => None,
-            (held, asked) if held.fits(asked) => Some(AcquireResponse::Busy { holder: None }),
+            (held, asked) if held.is_compatible(asked) => {
+                Some(AcquireResponse::Busy { holder: None })
+            }
             (used, _) => Some(AcquireResponse::ModeConflict { current: used }),
         });
     }
     Ok(match (lease.mode, refused) {
-        (used, _) if !used.fits(request.mode) => {
+        (used, _) if !used.is_compatible(request.mode) => {
             Some(AcquireResponse::ModeConflict { current: used })
         }
         (_, Some(used)) => Some(AcquireResponse::ModeConflict { current: used }),
@@ -181,11 +186,11 @@ pub fn renew<R: LockTable>(
 pub fn release<R: LockTable>(
     rows: &mut R,
     attempt_id: &AttemptId,
-    cancel: Cancel,
+    tombstone_ttl: Option<Duration>,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
 ) -> Result<ReleaseResponse, R::Error> {
-    if let Cancel::Tombstone(span) = cancel {
+    if let Some(span) = tombstone_ttl {
         rows.put_tombstone(attempt_id, TombstoneReason::Cancelled, at.now, at.now + span)?;
     }
     let waited = rows.remove_waiter(attempt_id)?;
@@ -280,10 +285,7 @@ fn reacquire<R: LockTable>(
             }
             own.fencing_token = allocate_tokens(rows, request.token_count(), at)?;
         }
-        // Its epoch is the last fence of those who held its tenure in turn.
-        (LockMode::Exclusive, LockMode::Shared) => {
-            own.fencing_token += u64::from(request.token_count()) - 1
-        }
+        (LockMode::Exclusive, LockMode::Shared) => {}
         (held, asked) if held == asked => {}
         _ => return Ok(AcquireResponse::ModeConflict { current: before }),
     }
@@ -456,5 +458,8 @@ fn holding<R: LockTable>(
         LockMode::Shared => rows.totals()?.last_end,
         LockMode::Permits { .. } => rows.totals()?.first_end,
     };
-    Ok(CurrentHolder::ours(until, now, &lease.client_info))
+    Ok(CurrentHolder {
+        expires_in: Some(until.since(now)),
+        client_info: Some(Arc::clone(&lease.client_info)),
+    })
 }

@@ -149,12 +149,11 @@ fn by_place(
     scores: bool,
 ) -> Result<Reply, Reply> {
     let (start, stop) = (int(&args[2])?, int(&args[3])?);
-    let mut sorted = sorted(on, &args[1])?;
-    if reverse {
-        sorted.0.reverse();
-    }
-    let range = places(sorted.0.len(), start, stop);
-    Ok(answer(sorted.0[range].to_vec(), scores))
+    let now = on.now_ms();
+    let all = on.db.sorted(&args[1], now)?.map_or(&[][..], |sorted| &sorted.0);
+    let range = places(all.len(), start, stop);
+    let item = |place: usize| all[if reverse { all.len() - 1 - place } else { place }].clone();
+    Ok(answer(range.map(item).collect(), scores))
 }
 
 pub(super) fn zrevrange(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {

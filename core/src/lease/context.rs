@@ -1,0 +1,82 @@
+//! The state that all leases and attempts of one client share within one process.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use super::reentrancy::ReentrancyTable;
+use crate::options::REQUEST_TIMEOUT;
+use crate::owner::ProcessInfo;
+use crate::store::{KvWatchers, Store, StoreListener};
+use crate::sys::{AttemptId, BootTime};
+use crate::watchdog::{AttemptTracker, Runtime};
+use crate::{Error, LostReason, Name, Result};
+
+/// One client's store and bookkeeping. A forked child creates its own.
+pub(crate) struct ClientContext {
+    pub(crate) runtime: Arc<Runtime>,
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) process: ProcessInfo,
+    pub(crate) attempts: Arc<AttemptTracker>,
+    pub(crate) reentrancy: ReentrancyTable,
+    pub(crate) kv_watchers: KvWatchers,
+}
+
+impl ClientContext {
+    pub(crate) fn new(
+        runtime: Arc<Runtime>,
+        store: Arc<dyn Store>,
+        language: &'static str,
+    ) -> Self {
+        let (host, pid) = runtime.env.process();
+        Self {
+            process: ProcessInfo { host, pid, language },
+            attempts: runtime.add_client(&store),
+            reentrancy: ReentrancyTable::default(),
+            kv_watchers: KvWatchers::default(),
+            runtime,
+            store,
+        }
+    }
+
+    /// Awaits a store request, at most until `deadline` or until the store has been silent for
+    /// [`REQUEST_TIMEOUT`].
+    pub(crate) async fn request<T>(
+        &self,
+        deadline: BootTime,
+        request: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let progress = || self.store.last_response_at();
+        self.store.availability().request(deadline, REQUEST_TIMEOUT, progress, request).await
+    }
+
+    /// Returns the error for an expired wait for lock `name`.
+    pub(crate) fn wait_expired(&self, name: &Name) -> Error {
+        self.store.availability().wait_expired(name, format!("timed out waiting for lock {name}"))
+    }
+
+    /// Waits, at most until `deadline`, for this client's background releases of lock `name`.
+    ///
+    /// A cancelled attempt is removed from the store in the background. Until then it can be
+    /// granted the lock, and a later call would find the lock busy because of it.
+    pub(crate) async fn await_cleanup(&self, name: &Name, deadline: BootTime) {
+        self.runtime.reaper.flush(&self.store, name, deadline).await;
+    }
+}
+
+impl StoreListener for ClientContext {
+    fn on_lease_lost(&self, attempts: &[AttemptId], reason: LostReason) {
+        let attempts: HashSet<_> = attempts.iter().collect();
+        let watchdog = &self.runtime.watchdog;
+        for lease in watchdog.leases(|lease| attempts.contains(&lease.lease_ref().attempt_id)) {
+            watchdog.lose(&lease, reason);
+        }
+    }
+
+    fn on_kv_change(&self, name: &Name) {
+        self.kv_watchers.notify(name);
+    }
+
+    fn on_disconnect(&self) {
+        self.kv_watchers.notify_all();
+    }
+}

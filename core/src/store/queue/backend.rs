@@ -1,0 +1,160 @@
+//! The interface between the queue protocol's client side and a backend.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use super::rules::HandOff;
+use crate::store::{
+    AcquireRequest, BatchMode, Capabilities, CurrentHolder, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
+    RenewResponse, ResizeRequest, ResizeResponse, WaitForGraph,
+};
+use crate::sys::{AttemptId, BootTime, BoxFuture, MaybeSend, MaybeSync};
+use crate::{Name, Result};
+
+/// A backend that runs the lock state machine. Each operation on a lock is atomic, and none waits.
+///
+/// Methods without further documentation behave like those of [`Store`](crate::store::Store).
+pub trait QueueBackend: MaybeSend + MaybeSync {
+    /// Returns what this backend supports.
+    fn capabilities(&self) -> &Capabilities;
+
+    /// Grants each lock, or queues the request if it waits. Returns one response per request.
+    ///
+    /// An error may concern only one request of an independent batch, and others may have been
+    /// granted.
+    fn acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        mode: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>>;
+
+    /// Extends leases, and confirms provisional ones.
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>>;
+
+    /// Ends leases and waits, and hands the locks off. Later requests of these attempts are rejected
+    /// for `tombstone_ttl`.
+    fn release<'a>(
+        &'a self,
+        leases: &'a [LeaseRef],
+        tombstone_ttl: Option<Duration>,
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>>;
+
+    /// Returns snapshots of locks.
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>>;
+
+    /// Ends other clients' leases.
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        options: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>>;
+
+    /// Changes a semaphore's capacity.
+    fn resize<'a>(
+        &'a self,
+        name: &'a Name,
+        _request: &'a ResizeRequest,
+    ) -> BoxFuture<'a, Result<ResizeResponse>> {
+        Box::pin(std::future::ready(Err(self.capabilities().unsupported("resizing", name))))
+    }
+
+    /// Returns the wait-for graph.
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
+        None
+    }
+
+    /// Returns the key-value API.
+    fn kv(&self) -> Option<&dyn KvStore> {
+        None
+    }
+
+    /// Sets the receiver of notifications. Called once, before the first request.
+    fn subscribe(&self, listener: Weak<dyn BackendListener>);
+
+    /// Returns when the backend last responded.
+    fn last_response_at(&self) -> BootTime {
+        BootTime::default()
+    }
+
+    /// Checks that the backend responds.
+    fn ping(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// Closes all connections and files.
+    fn close(&self) {}
+}
+
+/// A backend's response to one [`AcquireRequest`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum AcquireResponse {
+    /// The attempt holds the lock.
+    Granted {
+        /// The lease's token, which a repeated request returns again. Readers that hold the lock
+        /// together have the same one. It is 0 if the backend has no tokens.
+        fencing_token: u64,
+        /// The backend keeps the lease at least this long after the request was sent.
+        granted_ttl: Duration,
+    },
+    /// The attempt is in the queue.
+    Queued {
+        /// Whether it is first. Its exact position would cost O(n) per heartbeat.
+        is_head: bool,
+        /// When to repeat the request: at the next heartbeat, or when a lease expires.
+        retry_after: Duration,
+    },
+    /// The lock is busy, and the request does not wait.
+    Busy {
+        /// `None` if the lock was free, but another lock of an atomic batch was not.
+        holder: Option<CurrentHolder>,
+    },
+    /// The lock is busy, and its queue is full.
+    QueueFull {
+        /// The request's `max_queue`.
+        limit: u32,
+    },
+    /// The attempt was cancelled or its lease has ended. It will never be granted.
+    Cancelled,
+    /// The lock is in use in an incompatible mode.
+    ModeConflict {
+        /// That mode.
+        current: LockMode,
+    },
+    /// A reader cannot upgrade, because other readers hold the lock.
+    Deadlock {
+        /// A description of each member of the cycle.
+        cycle: Vec<String>,
+    },
+}
+
+/// Receives a backend's notifications. It is called outside the backend's own locks.
+pub trait BackendListener: MaybeSend + MaybeSync {
+    /// A lock was handed off to a waiter of this client.
+    fn on_grant(&self, notice: HandOffNotice);
+
+    /// A watched key-value entry has changed.
+    fn on_kv_change(&self, name: &Name);
+
+    /// Notifications may have been lost.
+    fn on_disconnect(&self);
+}
+
+/// The notification of a provisional lease.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HandOffNotice {
+    /// The attempt that now holds the lock.
+    pub attempt_id: AttemptId,
+    /// Its fencing token.
+    pub fencing_token: u64,
+    /// When the provisional lease ends, if the backend uses this machine's boot clock. Otherwise the
+    /// waiter counts from its last heartbeat.
+    pub provisional_until: Option<BootTime>,
+}
+
+impl HandOffNotice {
+    /// Returns the notice for a backend that uses this machine's boot clock.
+    #[must_use]
+    pub fn of(handoff: &HandOff) -> Self {
+        let &HandOff { attempt_id, fencing_token, until, .. } = handoff;
+        Self { attempt_id, fencing_token, provisional_until: Some(until) }
+    }
+}

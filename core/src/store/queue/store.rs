@@ -1,0 +1,212 @@
+//! Implements [`Store`] for any [`QueueBackend`].
+
+use std::slice::from_ref;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::waiters::{Granted, WaiterRegistry};
+use super::{AcquireResponse, BackendListener, QueueBackend};
+use crate::options::{REQUEST_TIMEOUT, TOMBSTONE_TTL};
+use crate::store::{
+    AcquireRequest, Availability, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult,
+    Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
+    ResizeRequest, ResizeResponse, Store, StoreListener, TryAcquire, Wait, WaitForGraph,
+};
+use crate::sys::{BootTime, BoxFuture, Env};
+use crate::{Error, ErrorKind, Name, Result};
+
+/// A provisional lease with less time left is confirmed before the caller gets it.
+const MIN_HANDOFF_REMAINING: Duration = Duration::from_millis(500);
+/// The first renewal may have to open a connection and load a script, so a distant server needs more.
+const RENEWAL_ROUND_TRIPS: u32 = 4;
+
+/// The client side of the queue protocol.
+pub struct QueueStore {
+    env: Env,
+    backend: Arc<dyn QueueBackend>,
+    waiters: Arc<WaiterRegistry>,
+}
+
+impl QueueStore {
+    /// Creates a store on `backend`, which no other store may use.
+    #[must_use]
+    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+    pub fn new(backend: Arc<dyn QueueBackend>, env: &Env) -> Self {
+        let waiters = Arc::new(WaiterRegistry::new(Arc::clone(&backend), env));
+        Self { env: env.clone(), backend, waiters }
+    }
+
+    /// Sends the request once, and waits in the queue if the lock is busy. Also returns how long the
+    /// first response took.
+    async fn enqueue(&self, request: &AcquireRequest, wait: &Wait) -> Result<(Granted, Duration)> {
+        let sent = self.env.now();
+        // Registered first, because a hand-off notification can overtake the response.
+        let waiter = self.waiters.register(request, sent);
+        // A slower response would leave too little of the lease.
+        let deadline = sent + REQUEST_TIMEOUT.max(request.ttl / 2);
+        let timeout = self.availability().response_timeout(wait.deadline);
+        let send = acquire_one(&*self.backend, request);
+        let progress = || self.backend.last_response_at();
+        let response = self.availability().request(deadline, timeout, progress, send).await?;
+        let latency = self.env.now().since(sent);
+        let granted = match response {
+            AcquireResponse::Queued { is_head, retry_after } => {
+                let _ = wait.queued.set(());
+                self.waiters.schedule_heartbeat(request.attempt_id, retry_after, is_head);
+                waiter.granted().await.unwrap_or_else(|| Err(request.cancelled()))
+            }
+            response => Granted::from_response(request, sent, self.env.now(), response),
+        };
+        Ok((granted?, latency))
+    }
+}
+
+impl Store for QueueStore {
+    fn capabilities(&self) -> &Capabilities {
+        self.backend.capabilities()
+    }
+
+    fn try_acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        mode: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<TryAcquire>>> {
+        Box::pin(async move {
+            let sent = self.env.now();
+            let responses = acquire_batch(&*self.backend, requests, mode).await?;
+            let now = self.env.now();
+            let results =
+                requests.iter().zip(responses).map(|(request, response)| match response {
+                    Ok(AcquireResponse::Busy { holder }) => TryAcquire::Busy(holder),
+                    response => response
+                        .and_then(|response| Granted::from_response(request, sent, now, response))
+                        .map_or_else(TryAcquire::Rejected, |granted| {
+                            TryAcquire::Granted(granted.grant)
+                        }),
+                });
+            Ok(results.collect())
+        })
+    }
+
+    fn acquire<'a>(
+        &'a self,
+        request: &'a AcquireRequest,
+        wait: &'a Wait,
+    ) -> BoxFuture<'a, Result<Grant>> {
+        Box::pin(async move {
+            let mut in_doubt = false;
+            loop {
+                let (Granted { grant, provisional }, latency) = self.enqueue(request, wait).await?;
+                in_doubt |= grant.in_doubt;
+                // The first renewal normally confirms a provisional lease. Otherwise, repeating the
+                // request does.
+                let remaining = grant.valid_until.since(self.env.now());
+                let needed = MIN_HANDOFF_REMAINING + RENEWAL_ROUND_TRIPS * latency;
+                if !provisional || (request.auto_renew && remaining >= needed) {
+                    return Ok(Grant { in_doubt, ..grant });
+                }
+                let _ = wait.queued.set(());
+            }
+        })
+    }
+
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        self.backend.renew(leases)
+    }
+
+    fn release<'a>(
+        &'a self,
+        leases: &'a [LeaseRef],
+        in_doubt: bool,
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
+        leases.iter().for_each(|lease| self.waiters.remove(lease.attempt_id));
+        self.backend.release(leases, in_doubt.then_some(TOMBSTONE_TTL))
+    }
+
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
+        self.backend.inspect(query)
+    }
+
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        options: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
+        self.backend.force_release(name, options)
+    }
+
+    fn resize<'a>(
+        &'a self,
+        name: &'a Name,
+        request: &'a ResizeRequest,
+    ) -> BoxFuture<'a, Result<ResizeResponse>> {
+        self.backend.resize(name, request)
+    }
+
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
+        self.backend.wait_graph()
+    }
+
+    fn kv(&self) -> Option<&dyn KvStore> {
+        self.backend.kv()
+    }
+
+    fn subscribe(&self, listener: Weak<dyn StoreListener>) {
+        let _ = self.waiters.listener.set(listener);
+        let waiters: Arc<dyn BackendListener> = Arc::clone(&self.waiters) as _;
+        self.backend.subscribe(Arc::downgrade(&waiters));
+    }
+
+    fn availability(&self) -> &Availability {
+        &self.waiters.availability
+    }
+
+    fn last_response_at(&self) -> BootTime {
+        self.backend.last_response_at()
+    }
+
+    fn ping(&self) -> BoxFuture<'_, Result<()>> {
+        self.backend.ping()
+    }
+
+    fn close(&self) -> BoxFuture<'_, ()> {
+        self.backend.close();
+        Box::pin(std::future::ready(()))
+    }
+}
+
+/// Sends a batch, and returns one result per request.
+///
+/// A backend may reject a whole independent batch because of one lock, after granting others. The
+/// requests are then repeated one by one, so that the error reaches only the caller it concerns.
+pub(super) async fn acquire_batch(
+    backend: &dyn QueueBackend,
+    requests: &[AcquireRequest],
+    mode: BatchMode,
+) -> Result<Vec<Result<AcquireResponse>>> {
+    let separable = mode == BatchMode::Independent && requests.len() > 1;
+    match backend.acquire(requests, mode).await {
+        Ok(responses) if responses.len() == requests.len() => {
+            Ok(responses.into_iter().map(Ok).collect())
+        }
+        Ok(_) => Err(missing_response()),
+        Err(error) if separable && error.kind().is_rejection() && !error.is_transient() => {
+            Ok(join_all(requests.iter().map(|request| acquire_one(backend, request))).await)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+async fn acquire_one(
+    backend: &dyn QueueBackend,
+    request: &AcquireRequest,
+) -> Result<AcquireResponse> {
+    let mut responses = backend.acquire(from_ref(request), BatchMode::Independent).await?;
+    responses.pop().ok_or_else(missing_response)
+}
+
+fn missing_response() -> Error {
+    Error::new(ErrorKind::Internal, "internal error: the store did not respond to every request")
+}

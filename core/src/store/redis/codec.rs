@@ -1,0 +1,178 @@
+//! Converts between the store's types and the scripts' arguments and replies.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use redis::Value;
+use serde::{Deserialize, Serialize};
+
+use super::error::{check, unexpected_reply};
+use crate::store::queue::{AcquireResponse, rules};
+use crate::store::{
+    AcquireRequest, CurrentHolder, HolderInfo, LockInfo, LockMode, ResizeResponse, WaiterInfo,
+};
+use crate::{ClientInfo, Name, Owner, Result};
+
+/// What is stored about the client of a holder or waiter.
+#[derive(Default, Serialize, Deserialize)]
+struct ClientRecord {
+    #[serde(flatten)]
+    info: ClientInfo,
+    /// Hexadecimal, because many JSON parsers cannot read a 128-bit number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<String>,
+}
+
+pub(super) fn encode_client(request: &AcquireRequest) -> String {
+    let owner = request.owner.map(|owner| format!("{:032x}", owner.number()));
+    let record = ClientRecord { info: ClientInfo::clone(&request.client_info), owner };
+    serde_json::to_string(&record).unwrap_or_default()
+}
+
+pub(super) fn decode_client(value: &Value) -> (Arc<ClientInfo>, Option<Owner>) {
+    let record: ClientRecord =
+        serde_json::from_str(text(value).unwrap_or_default()).unwrap_or_default();
+    let owner = record.owner.and_then(|owner| u128::from_str_radix(&owner, 16).ok());
+    (Arc::new(record.info), owner.map(Owner::from_number))
+}
+
+/// Returns whole milliseconds, rounded up so that a lease is never shorter than requested.
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}
+
+/// Checks for an error reply, and parses anything else.
+pub(super) fn decode<T>(
+    operation: &str,
+    reply: Value,
+    parse: impl FnOnce(&Value) -> Option<T>,
+) -> Result<T> {
+    let reply = check(reply)?;
+    parse(&reply).ok_or_else(|| unexpected_reply(operation, &reply))
+}
+
+pub(super) fn text(value: &Value) -> Option<&str> {
+    match value {
+        Value::BulkString(bytes) => std::str::from_utf8(bytes).ok(),
+        Value::SimpleString(text) => Some(text),
+        _ => None,
+    }
+}
+
+pub(super) fn int<T: TryFrom<i64>>(value: &Value) -> Option<T> {
+    match value {
+        Value::Int(number) => T::try_from(*number).ok(),
+        _ => None,
+    }
+}
+
+/// Reads milliseconds. A negative number, which stands for no expiry, gives `None`.
+pub(super) fn duration(value: &Value) -> Option<Duration> {
+    int(value).map(Duration::from_millis)
+}
+
+pub(super) fn list(value: &Value) -> Option<&[Value]> {
+    match value {
+        Value::Array(values) => Some(values),
+        _ => None,
+    }
+}
+
+/// Splits a reply of the form `{status, ...}`.
+pub(super) fn status(value: &Value) -> Option<(&str, &[Value])> {
+    let (status, fields) = list(value)?.split_first()?;
+    Some((text(status)?, fields))
+}
+
+fn mode(value: &Value) -> Option<LockMode> {
+    LockMode::decode(text(value)?)
+}
+
+/// Parses one element of the reply of `acquire.lua`. `poll_interval` gets whether the waiter is first
+/// and whether the holder is foreign, and may shorten the time until the next heartbeat.
+pub(super) fn acquire_response(
+    request: &AcquireRequest,
+    reply: &Value,
+    poll_interval: impl Fn(bool, bool) -> Duration,
+) -> Option<AcquireResponse> {
+    Some(match status(reply)? {
+        ("granted", [token]) => {
+            let granted_ttl = request.ttl + request.lock_delay;
+            AcquireResponse::Granted { fencing_token: int(token)?, granted_ttl }
+        }
+        ("queued", [is_head, expires_in, foreign]) => {
+            let (is_head, foreign) = (*is_head == Value::Int(1), *foreign == Value::Int(1));
+            let retry_after =
+                rules::next_look(is_head, duration(expires_in), request.wait.as_ref()?);
+            AcquireResponse::Queued {
+                is_head,
+                retry_after: retry_after.min(poll_interval(is_head, foreign)),
+            }
+        }
+        ("busy", [expires_in, client]) => {
+            let client_info = (!text(client)?.is_empty()).then(|| decode_client(client).0);
+            let holder = CurrentHolder { expires_in: duration(expires_in), client_info };
+            AcquireResponse::Busy { holder: Some(holder) }
+        }
+        ("blocked", []) => AcquireResponse::Busy { holder: None },
+        ("queue_full", []) => AcquireResponse::QueueFull { limit: request.wait?.max_queue },
+        ("cancelled", []) => AcquireResponse::Cancelled,
+        ("mode_conflict", [current]) => AcquireResponse::ModeConflict { current: mode(current)? },
+        ("deadlock", [others]) => {
+            AcquireResponse::Deadlock { cycle: rules::reader_among(&request.name, int(others)?) }
+        }
+        _ => return None,
+    })
+}
+
+pub(super) fn resize_response(reply: &Value) -> Option<ResizeResponse> {
+    match status(reply)? {
+        ("changed", [version]) => Some(ResizeResponse::Changed { version: int(version)? }),
+        ("unchanged", [current, version]) => {
+            Some(ResizeResponse::Unchanged { current: mode(current), version: int(version)? })
+        }
+        _ => None,
+    }
+}
+
+/// Parses the reply of `inspect.lua`. Also returns the priority of the first listed waiter.
+pub(super) fn lock_info(name: &Name, reply: &Value) -> Option<(LockInfo, i32)> {
+    let [holder_count, holders, waiter_count, waiters, foreign_ttl] = list(reply)? else {
+        return None;
+    };
+    let (holder_count, holders) = match foreign_ttl {
+        Value::Int(-2) => {
+            (int(holder_count)?, list(holders)?.iter().map(holder).collect::<Option<_>>()?)
+        }
+        ttl => (1, vec![HolderInfo::foreign(duration(ttl), "held by another library")]),
+    };
+    let waiters: Vec<_> = list(waiters)?.iter().map(waiter).collect::<Option<_>>()?;
+    let priority = waiters.first().map_or(0, |(_, priority)| *priority);
+    let waiters = waiters.into_iter().map(|(waiter, _)| waiter).collect();
+    Some((LockInfo::new(name, (holders, holder_count), (waiters, int(waiter_count)?)), priority))
+}
+
+fn holder(value: &Value) -> Option<HolderInfo> {
+    let [held_as, token, store_ttl, lock_delay, provisional, client] = list(value)? else {
+        return None;
+    };
+    let ((client_info, owner), store_ttl) = (decode_client(client), duration(store_ttl)?);
+    Some(HolderInfo {
+        mode: mode(held_as)?,
+        fencing_token: int(token)?,
+        remaining_ttl: store_ttl.saturating_sub(duration(lock_delay)?),
+        store_ttl,
+        provisional: *provisional == Value::Int(1),
+        owner,
+        client_info,
+    })
+}
+
+fn waiter(value: &Value) -> Option<(WaiterInfo, i32)> {
+    let [wants, ttl, priority, client] = list(value)? else { return None };
+    let client_info = decode_client(client).0;
+    Some((
+        WaiterInfo { mode: mode(wants)?, waiter_ttl: duration(ttl)?, client_info },
+        int(priority)?,
+    ))
+}

@@ -1,0 +1,222 @@
+-- A lock's keys, holders and tombstones. LAYOUT, DUAL and DUAL_LAYOUT come from the client's URL.
+--
+--   lock key    holds the exclusive holder's attempt id, or SHARED_MARKER. It expires with the last
+--               holder. A lease is live only while this key confirms it.
+--   state       hash: `last_token`, `permits`, `retained_until`, and `<attempt>:<field>` for each
+--               holder and waiter
+--   holders     sorted set: attempt id by expiry
+--   queue       sorted set, see queue.lua
+--   tombstones  sorted set: ended attempt ids by the time until which they are rejected
+--   second key  with `dual=`, another library's lock key, which is held together with the first
+--
+-- A mode is 'exclusive', 'shared', or '2/10' for 2 of 10 permits.
+local SHARED_MARKER = 'leasehold:shared'
+-- Longer than any request can be in flight.
+local ENDED_TOMBSTONE_TTL = 60000
+
+local function read_key(layout_name)
+  local key = { name = next_key(), layout = layouts[layout_name] }
+  key.value = key.layout.read(key)
+  return key
+end
+
+local function load_lock()
+  local lock = { key = read_key(LAYOUT) }
+  lock.state, lock.holders, lock.queue, lock.tombstones = next_key(), next_key(), next_key(), next_key()
+  lock.second_key = DUAL_LAYOUT and read_key(DUAL_LAYOUT)
+  lock.keys = { lock.key, lock.second_key or nil }
+  local state = call('HMGET', lock.state, 'last_token', 'retained_until')
+  lock.last_token, lock.retained_until = tonumber(state[1] or 0), tonumber(state[2] or 0)
+  return lock
+end
+
+-- Keeps the state well beyond `expires_at`. `index` is a sorted set that may just have been created.
+-- The keys expire together, so that no record outlives its index entry.
+local function retain(lock, expires_at, index)
+  if lock.retained_until < expires_at + RETENTION / 2 then
+    lock.retained_until = expires_at + RETENTION
+    call('HSET', lock.state, 'retained_until', int(lock.retained_until))
+    for _, key in ipairs({ lock.state, lock.holders, lock.queue }) do
+      call('PEXPIRE', key, int(lock.retained_until - now))
+    end
+  elseif index then
+    call('PEXPIRE', index, int(lock.retained_until - now))
+  end
+end
+
+local function use_token(lock, token)
+  lock.last_token = token
+  call('HSET', lock.state, 'last_token', int(token))
+  retain(lock, math.floor(token / 1000))
+  return token
+end
+
+local function has_tombstone(lock, id)
+  return tonumber(call('ZSCORE', lock.tombstones, id) or 0) > now
+end
+
+local function put_tombstone(lock, id, expires_at)
+  if expires_at <= now then return end
+  call('ZREMRANGEBYSCORE', lock.tombstones, '-inf', int(now))
+  call('ZADD', lock.tombstones, 'GT', int(expires_at), id)
+  call('PEXPIRE', lock.tombstones, int(math.max(call('PTTL', lock.tombstones), px(expires_at))))
+end
+
+-- Returns the count and capacity of a semaphore mode.
+local function permits(mode)
+  local count, capacity = string.match(mode, '^(%d+)/(%d+)$')
+  return tonumber(count), tonumber(capacity)
+end
+
+local function key_value(holder)
+  return holder.mode == 'exclusive' and holder.attempt or SHARED_MARKER
+end
+
+-- Returns a holder's record, live or not. Its mode is false if the server has evicted the state.
+local function get_holder(lock, attempt, expires_at)
+  expires_at = expires_at or call('ZSCORE', lock.holders, attempt)
+  if not expires_at then return nil end
+  local fields = call('HMGET', lock.state, attempt .. ':mode', attempt .. ':token',
+    attempt .. ':lock_delay', attempt .. ':provisional', attempt .. ':client')
+  return {
+    attempt = attempt, expires_at = tonumber(expires_at), mode = fields[1], token = tonumber(fields[2]),
+    lock_delay = tonumber(fields[3]), provisional = fields[4] == '1', client = fields[5],
+  }
+end
+
+local function is_live(lock, holder)
+  return holder.mode and holder.expires_at > now and lock.key.value == key_value(holder)
+end
+
+local function write_key(key, value, expires_at)
+  if key.value == value then
+    -- PEXPIRE is allowed when memory is full, and permits the script's later writes.
+    call('PEXPIRE', key.name, int(math.max(call('PTTL', key.name), px(expires_at))))
+  else
+    key.layout.write(key, value, int(px(expires_at)))
+    key.value = value
+  end
+end
+
+-- Adds or updates a holder. With `first_key_only`, it does not get the second key.
+local function save_holder(lock, holder, first_key_only)
+  local attempt = holder.attempt
+  write_key(lock.key, key_value(holder), holder.expires_at)
+  if lock.second_key and not first_key_only then write_key(lock.second_key, attempt, holder.expires_at) end
+  call('HSET', lock.state, attempt .. ':mode', holder.mode, attempt .. ':token', int(holder.token),
+    attempt .. ':lock_delay', holder.lock_delay, attempt .. ':provisional', holder.provisional and '1' or '0',
+    attempt .. ':client', holder.client)
+  call('ZADD', lock.holders, int(holder.expires_at), attempt)
+  retain(lock, holder.expires_at, lock.holders)
+  if not lock.holder or lock.holder.attempt == attempt or holder.expires_at < lock.holder.expires_at then
+    lock.holder = holder
+  end
+end
+
+-- Confirms and extends a lease, but never shortens it. `duration` includes the lock-delay.
+local function extend_lease(lock, holder, duration, lock_delay)
+  local deadline = math.max(holder.expires_at - holder.lock_delay, now + duration - lock_delay)
+  holder.expires_at = math.max(holder.expires_at, now + duration)
+  holder.lock_delay, holder.provisional = holder.expires_at - deadline, false
+  save_holder(lock, holder)
+end
+
+-- Returns a record for an attempt that the lock key names although the server has evicted its state.
+local function recover_holder(lock, attempt, token, client)
+  local expires_at = now + call('PTTL', lock.key.name) + 1
+  return { attempt = attempt, mode = 'exclusive', token = token, expires_at = expires_at, lock_delay = 0, client = client }
+end
+
+local function remove_holder(lock, holder)
+  local attempt = holder.attempt
+  call('ZREM', lock.holders, attempt)
+  call('HDEL', lock.state, attempt .. ':mode', attempt .. ':token', attempt .. ':lock_delay',
+    attempt .. ':provisional', attempt .. ':client')
+  local count = holder.mode and permits(holder.mode)
+  if count then call('HINCRBY', lock.state, 'permits', int(-count)) end
+  lock.ended_mode = holder.mode
+end
+
+-- Marks the keys that contain `value` as free. They are deleted by `finish` unless they are granted
+-- again, because a hand-off must not wake another library's waiters.
+local function vacate(lock, value)
+  for _, key in ipairs(lock.keys) do
+    if key.value == value then key.value, key.vacated = false, true end
+  end
+end
+
+local function finish(lock)
+  for _, key in ipairs(lock.keys) do
+    if key.vacated and not key.value then key.layout.delete(key) end
+    key.vacated = false
+  end
+end
+
+-- Removes ended leases, and sets `lock.holder` to the live one that expires first. Their attempts get
+-- tombstones, because a waiter that slept through its hand-off must not hold the lock a second time.
+local function find_holder(lock)
+  local expired
+  while true do
+    local first = call('ZRANGE', lock.holders, 0, 0, 'WITHSCORES')
+    local holder = first[1] and get_holder(lock, first[1], first[2])
+    lock.holder = holder
+    if not holder or is_live(lock, holder) then break end
+    remove_holder(lock, holder)
+    put_tombstone(lock, holder.attempt, math.min(holder.expires_at, now) + ENDED_TOMBSTONE_TTL)
+    if holder.mode and holder.expires_at <= now then expired = holder end
+  end
+  if expired and not lock.holder then vacate(lock, key_value(expired)) end
+end
+
+local function last_expiry(lock)
+  return tonumber(call('ZRANGE', lock.holders, -1, -1, 'WITHSCORES')[2])
+end
+
+local function end_lease(lock, holder)
+  remove_holder(lock, holder)
+  lock.holder = nil
+  if holder.mode ~= 'exclusive' then find_holder(lock) end
+  if lock.holder then
+    call('PEXPIRE', lock.key.name, int(px(last_expiry(lock))))
+  else
+    vacate(lock, key_value(holder))
+  end
+end
+
+-- Returns the live lease of `attempt`. `find_holder` must have run.
+local function own_lease(lock, attempt)
+  local holder = lock.holder
+  if not holder or holder.attempt == attempt then return holder end
+  return holder.mode ~= 'exclusive' and get_holder(lock, attempt) or nil
+end
+
+-- Returns whether another library, or application data, occupies a key.
+local function is_foreign(lock)
+  return not lock.holder and (lock.key.value or lock.second_key and lock.second_key.value) and true
+end
+
+-- Returns the time until the foreign keys expire, or -1 if one never does.
+local function foreign_ttl(lock)
+  local longest = 0
+  for _, key in ipairs(lock.keys) do
+    local ttl = key.value and call('PTTL', key.name) or 0
+    if ttl == -1 then return -1 end
+    longest = math.max(longest, ttl + 1)
+  end
+  return longest
+end
+
+-- With `dual=`, a lease needs both keys. Frees the remaining key of an attempt that has only one, and
+-- returns true if that ends its lease. With `may_complete`, a hand-off by a client without `dual=`
+-- is left to take the second key.
+local function end_if_incomplete(lock, attempt, may_complete)
+  local first, second = lock.key, lock.second_key
+  if not second or (first.value == attempt) == (second.value == attempt) then return false end
+  local holder = first.value == attempt and get_holder(lock, attempt)
+  if may_complete and not second.value and (not holder or holder.provisional) then return false end
+  local ended = first.value == attempt
+  if holder then remove_holder(lock, holder) end
+  if ended then put_tombstone(lock, attempt, now + ENDED_TOMBSTONE_TTL) end
+  vacate(lock, attempt)
+  return ended
+end

@@ -1,0 +1,17 @@
+-- A versioned value.
+--
+--   entry     hash: `version`, `expires_at` (0 for never) and `value`. It outlives the value, so that
+--             versions keep increasing if the clock steps back.
+--   watchers  sorted set: notification channels by the time until which they watch
+--
+-- Scripts return {flag, version, ms left or -1, value}, with version 0 for a missing entry.
+local entry_key, watchers_key = next_key(), next_key()
+local fields = call('HMGET', entry_key, 'version', 'expires_at')
+local last_version, expires_at = tonumber(fields[1] or 0), tonumber(fields[2] or 0)
+local version = (expires_at == 0 or expires_at > now) and last_version or 0
+
+local function respond(flag, with_value)
+  if version == 0 then return { flag, 0, -1, '' } end
+  local value = with_value and call('HGET', entry_key, 'value') or ''
+  return { flag, version, expires_at == 0 and -1 or expires_at - now, value }
+end

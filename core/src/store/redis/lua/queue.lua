@@ -1,0 +1,126 @@
+-- A lock's waiters, and the policy for granting them. It mirrors store/queue/rules/grant_policy.rs,
+-- and the model tests check that both agree.
+--
+-- The queue is a sorted set of `<sequence number>:<attempt>`, scored by descending priority. Readers
+-- come after all other waiters.
+local READER_SCORE = 2 ^ 33
+-- How many unreachable waiters one script passes over.
+local MAX_SKIPPED = 64
+local WAITER_FIELDS =
+  { 'entry', 'mode', 'client', 'expires_at', 'handoff_ttl', 'token_count', 'channel', 'needs_subscriber', 'dual' }
+
+local function waiter_fields(attempt)
+  local fields = {}
+  for index, name in ipairs(WAITER_FIELDS) do fields[index] = attempt .. ':' .. name end
+  return unpack(fields)
+end
+
+-- Returns a waiter's record, alive or not.
+local function get_waiter(lock, attempt)
+  local values = call('HMGET', lock.state, waiter_fields(attempt))
+  if not values[1] then return nil end
+  local waiter = { attempt = attempt }
+  for index, name in ipairs(WAITER_FIELDS) do waiter[name] = values[index] end
+  waiter.expires_at = tonumber(waiter.expires_at)
+  return waiter
+end
+
+local function remove_waiter(lock, waiter)
+  call('ZREM', lock.queue, waiter.entry)
+  call('HDEL', lock.state, waiter_fields(waiter.attempt))
+end
+
+local function waiter_at(lock, entry) return get_waiter(lock, string.match(entry, ':(.*)')) end
+
+-- Returns the waiter of a queue entry, or removes the entry if that waiter is dead.
+local function live_waiter(lock, entry)
+  local waiter = waiter_at(lock, entry)
+  if waiter and waiter.entry == entry and waiter.expires_at > now then return waiter end
+  if waiter and waiter.entry == entry then remove_waiter(lock, waiter) else call('ZREM', lock.queue, entry) end
+end
+
+local function first_live_waiter(lock, skipped)
+  while skipped < MAX_SKIPPED do
+    local entry = call('ZRANGE', lock.queue, skipped, skipped)[1]
+    local waiter = entry and live_waiter(lock, entry)
+    if waiter or not entry then return waiter end
+  end
+end
+
+-- A name is either a read-write lock or a semaphore of one capacity.
+local function is_compatible(mode, other)
+  return select(2, permits(mode)) == select(2, permits(other))
+end
+
+local function has_free_permits(lock, mode)
+  local count, capacity = permits(mode)
+  return count and is_compatible(lock.holder.mode, mode)
+    and tonumber(call('HGET', lock.state, 'permits') or 0) + count <= capacity
+end
+
+-- Readers share the token of the last writer.
+local function token_for(lock, mode, token_count)
+  if mode ~= 'shared' then return next_token(lock.last_token, token_count) end
+  if lock.holder then return lock.holder.token end
+  return lock.last_token > 0 and lock.last_token or next_token(0, 1)
+end
+
+local function add_holder(lock, holder, first_key_only)
+  local count, is_first = permits(holder.mode), not lock.holder
+  save_holder(lock, holder, first_key_only)
+  if count then call(is_first and 'HSET' or 'HINCRBY', lock.state, 'permits', int(count)) end
+  if holder.token > lock.last_token then use_token(lock, holder.token) end
+end
+
+-- Grants a provisional lease to a waiter. Returns false if its client is not connected, in which case
+-- it keeps its position. A waiter without a channel polls, and finds the lease that way.
+local function hand_off(lock, waiter)
+  local token = token_for(lock, waiter.mode, tonumber(waiter.token_count))
+  if waiter.channel ~= '' then
+    -- PUBLISH works on a replica. This write fails there, before the waiter is notified.
+    call('ZREM', lock.queue, '')
+    local keys = (waiter.dual == '' or waiter.dual == DUAL) and 'complete' or 'incomplete'
+    local message = table.concat({ 'grant', waiter.attempt, int(token), keys }, ' ')
+    if call('PUBLISH', waiter.channel, message) == 0 and waiter.needs_subscriber == '1' then return false end
+  end
+  remove_waiter(lock, waiter)
+  add_holder(lock, {
+    attempt = waiter.attempt, mode = waiter.mode, token = token, expires_at = now + waiter.handoff_ttl,
+    lock_delay = 0, provisional = true, client = waiter.client,
+  }, waiter.dual ~= DUAL)
+  return true
+end
+
+-- Grants all waiting readers except `caller`. Returns whether it granted any, and whether the caller
+-- is one of them.
+local function grant_readers(lock, caller)
+  local granted, caller_waits = false, false
+  for _, entry in ipairs(call('ZRANGEBYSCORE', lock.queue, int(READER_SCORE / 2), '+inf')) do
+    if string.match(entry, ':(.*)') == caller then
+      caller_waits = true
+    else
+      local reader = live_waiter(lock, entry)
+      granted = reader and hand_off(lock, reader) or granted
+    end
+  end
+  return granted, caller_waits
+end
+
+-- Grants every waiter whose turn it is, except `caller`, which is granted directly. Readers and
+-- writers alternate, so that neither starves. Returns the first waiter that remains, and whether
+-- the caller belongs to a reader phase that has just begun.
+local function grant_waiters(lock, caller)
+  local skipped = 0
+  while not is_foreign(lock) and not (lock.holder and lock.holder.mode == 'exclusive') do
+    local head, holder = first_live_waiter(lock, skipped), lock.holder
+    if not head then return nil end
+    if head.mode == 'shared' and (not holder or holder.mode == 'shared')
+      or head.mode == 'exclusive' and not holder and lock.ended_mode == 'exclusive' then
+      local granted, caller_waits = grant_readers(lock, caller)
+      if granted or caller_waits then return head, caller_waits end
+      if head.mode == 'shared' then return nil end
+    end
+    if head.attempt == caller or holder and not has_free_permits(lock, head.mode) then return head end
+    if not hand_off(lock, head) then skipped = skipped + 1 end
+  end
+end

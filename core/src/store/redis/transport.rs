@@ -1,0 +1,85 @@
+//! The command-level interface between the Redis store and a client library.
+
+use std::sync::Arc;
+
+use redis::{Cmd, Value};
+
+use crate::sys::{BootTime, BoxFuture, MaybeSend, MaybeSync};
+use crate::{ErrorKind, Result};
+
+/// Sends commands to a Redis deployment. It connects and reconnects by itself.
+pub trait Transport: MaybeSend + MaybeSync {
+    /// Sends `commands` as a pipeline, and returns one reply for each. Error replies are values.
+    ///
+    /// The keys of each command are in one cluster slot, except for an atomic multi-lock, `dual=` and
+    /// some dialects. Different commands may be for different slots.
+    ///
+    /// # Errors
+    /// [`StoreUnavailable`](ErrorKind::StoreUnavailable) if the connection failed, in which case the
+    /// commands may have been executed. Any other error means that none was sent.
+    fn send(&self, role: ConnectionRole, commands: Vec<Cmd>) -> BoxFuture<'_, Result<Vec<Value>>>;
+
+    /// Subscribes to `channel` before the first command and after each reconnect, and returns how
+    /// well that works. Called at most once, before `send`.
+    fn subscribe(&self, _channel: &str, _subscriber: Arc<dyn Subscriber>) -> PubSub {
+        PubSub::Unsupported
+    }
+
+    /// Returns when a reply to a [`Requests`](ConnectionRole::Requests) command last arrived.
+    fn last_response_at(&self) -> BootTime {
+        BootTime::default()
+    }
+
+    /// Closes all connections. Later commands fail.
+    fn close(&self);
+}
+
+/// Separates renewals from other traffic, which must not delay them.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum ConnectionRole {
+    /// Everything but renewals.
+    Requests,
+    /// Renewals, which are sent from the watchdog thread.
+    Renewal,
+}
+
+/// A transport's support for pub/sub.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum PubSub {
+    /// `PUBLISH` counts this client's subscription, so a hand-off can skip it while it is offline.
+    Counted,
+    /// Messages are delivered, but may not be counted, as on another node of a cluster.
+    Uncounted,
+    /// Waiters must poll.
+    Unsupported,
+}
+
+/// Receives the messages of a subscription.
+pub trait Subscriber: MaybeSend + MaybeSync {
+    /// A message has arrived.
+    fn on_message(&self, payload: &[u8]);
+
+    /// The subscription was interrupted, so messages may have been lost.
+    fn on_disconnect(&self);
+}
+
+/// Sends commands that are safe to repeat, and sends them once more if the connection fails. Also
+/// returns whether that happened.
+pub(super) async fn send_idempotent(
+    transport: &dyn Transport,
+    role: ConnectionRole,
+    commands: impl Fn() -> Vec<Cmd>,
+) -> Result<(Vec<Value>, bool)> {
+    match transport.send(role, commands()).await {
+        Err(error) if error.kind() == ErrorKind::StoreUnavailable => {
+            Ok((transport.send(role, commands()).await?, true))
+        }
+        replies => Ok((replies?, false)),
+    }
+}
+
+/// Sends one command, and turns an error reply into an error.
+pub(super) async fn query(transport: &dyn Transport, command: Cmd) -> Result<Value> {
+    let mut replies = transport.send(ConnectionRole::Requests, vec![command]).await?;
+    super::error::check(replies.pop().unwrap_or_default())
+}

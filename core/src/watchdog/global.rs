@@ -1,0 +1,36 @@
+//! The process-wide [`Runtime`], which is created on first use and again in a forked child.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Runtime;
+use crate::Result;
+use crate::runtime::{block_on, native_env};
+use crate::sys::ForkSafeOnce;
+
+static SHARED: ForkSafeOnce<Runtime> = ForkSafeOnce::new();
+
+pub(crate) fn shared_runtime() -> Result<Arc<Runtime>> {
+    SHARED.get_or_try_init(|| native_env().map(Runtime::new))
+}
+
+/// Calls [`Runtime::release_all`] for the whole process, and blocks until it returns. Call it before
+/// the process exits.
+pub fn release_all(timeout: Duration) -> bool {
+    SHARED.get().is_none_or(|runtime| block_on(runtime.release_all(timeout)))
+}
+
+/// Calls [`Runtime::shutdown`] for the whole process, and blocks until it returns.
+pub fn shutdown(timeout: Duration) -> bool {
+    SHARED.get().is_none_or(|runtime| block_on(runtime.shutdown(timeout)))
+}
+
+/// Stops renewing the leases that this process holds now, without releasing them.
+///
+/// For a process that has begun to exit while work may still run under its locks. If the exit then
+/// hangs, the leases expire instead of being held forever.
+pub fn stop_renewing() {
+    if let Some(runtime) = SHARED.get() {
+        runtime.watchdog.leases(|_| true).iter().for_each(|lease| lease.stop_renewing());
+    }
+}

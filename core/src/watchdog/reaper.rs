@@ -1,0 +1,265 @@
+//! Gives back what nobody waits for any more: dropped leases, abandoned attempts, failed releases.
+//!
+//! A destructor may not block, await or need a runtime, so it only sends here. What could not be
+//! given back by its deadline is left to expire in the store, with one line in the log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Notify, mpsc};
+
+use super::LeaseState;
+use crate::options::REQUEST_TIMEOUT;
+use crate::runtime::{Backoff, timeout_at};
+use crate::store::{LeaseRef, Store};
+use crate::sys::{BootTime, Env};
+use crate::{ErrorKind, Name};
+
+const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(50);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Holds released by one request.
+const BATCH: usize = 1000;
+/// The longest that a call is delayed by earlier background releases of the same lock.
+pub(crate) const MAX_FLUSH_WAIT: Duration = Duration::from_millis(500);
+
+/// Identifies a queued release: the store's address, the lock's name and a sequence number.
+type JobKey = (usize, Name, u64);
+type Job = (JobKey, ReleaseJob);
+
+/// A lease or attempt to release.
+pub(super) struct ReleaseJob {
+    pub(super) store: Arc<dyn Store>,
+    pub(super) lease: LeaseRef,
+    pub(super) in_doubt: bool,
+    /// False for an attempt that is not known to have been granted.
+    pub(super) granted: bool,
+    /// After this long, the store has expired it.
+    pub(super) retry_for: Duration,
+}
+
+impl ReleaseJob {
+    pub(super) fn of(lease: &LeaseState) -> Self {
+        Self {
+            store: Arc::clone(lease.store()),
+            lease: lease.lease_ref().clone(),
+            in_doubt: lease.is_in_doubt(),
+            granted: true,
+            retry_for: lease.max_store_ttl(),
+        }
+    }
+}
+
+/// The sending half; cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Reaper {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    env: Env,
+    send: mpsc::UnboundedSender<Job>,
+    receive: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
+    /// The number of releases in flight, by the address of their store.
+    in_flight: Mutex<BTreeMap<usize, usize>>,
+    idle: Notify,
+    next_job: AtomicU64,
+    /// Releases whose first request has not completed yet.
+    untried: Mutex<BTreeSet<JobKey>>,
+    tried: Notify,
+}
+
+impl Reaper {
+    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+    pub(crate) fn new(env: Env) -> Self {
+        let (send, receive) = mpsc::unbounded_channel();
+        let shared = Shared {
+            env,
+            send,
+            receive: Mutex::new(Some(receive)),
+            in_flight: Mutex::default(),
+            idle: Notify::new(),
+            next_job: AtomicU64::new(0),
+            untried: Mutex::default(),
+            tried: Notify::new(),
+        };
+        Self { shared: Arc::new(shared) }
+    }
+
+    /// Starts the receiving half. Called before the first attempt, never from a destructor.
+    pub(crate) fn start(&self) {
+        let receive = self.shared.receive.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(receive) = receive {
+            self.shared.env.spawn(Box::pin(run(Arc::clone(&self.shared), receive)));
+        }
+    }
+
+    /// Sends `job` to be done.
+    pub(super) fn enqueue(&self, job: ReleaseJob) {
+        self.shared.begin(address(&job.store));
+        let sequence = self.shared.next_job.fetch_add(1, Ordering::AcqRel);
+        let key = (address(&job.store), job.lease.name.clone(), sequence);
+        self.shared.untried().insert(key.clone());
+        if let Err(mpsc::error::SendError((key, _))) = self.shared.send.send((key, job)) {
+            self.shared.done(key.0, 1);
+            self.shared.mark_tried([key]);
+        }
+    }
+
+    /// Releases a lease in the background.
+    pub(crate) fn release(&self, lease: &LeaseState) {
+        self.enqueue(ReleaseJob::of(lease));
+    }
+
+    /// Waits until each release of lock `name` that is queued now has been tried once. Gives up at
+    /// `until`, or after [`MAX_FLUSH_WAIT`].
+    pub(crate) async fn flush(&self, store: &Arc<dyn Store>, name: &Name, until: BootTime) {
+        let Shared { env, next_job, tried, .. } = &*self.shared;
+        let key = |sequence| (address(store), name.clone(), sequence);
+        let queued = key(0)..key(next_job.load(Ordering::Acquire));
+        let flushed = async {
+            loop {
+                let notified = tried.notified();
+                if self.shared.untried().range(queued.clone()).next().is_none() {
+                    return;
+                }
+                notified.await;
+            }
+        };
+        timeout_at(env, until.min(env.now() + MAX_FLUSH_WAIT), flushed).await;
+    }
+
+    /// Has [`Self::idle`] wait for something that another gives back, until it is dropped.
+    pub(crate) fn track_in_flight(&self, store: &Arc<dyn Store>) -> InFlightGuard {
+        self.shared.begin(address(store));
+        InFlightGuard(Arc::clone(&self.shared), address(store))
+    }
+
+    /// Waits until no release is in flight for `store`, or for any store. Returns false at `until`.
+    pub(crate) async fn idle(&self, store: Option<&Arc<dyn Store>>, until: BootTime) -> bool {
+        let is_idle = || match store {
+            Some(store) => !self.shared.in_flight().contains_key(&address(store)),
+            None => self.shared.in_flight().is_empty(),
+        };
+        timeout_at(&self.shared.env, until, async {
+            loop {
+                let idle = self.shared.idle.notified();
+                if is_idle() {
+                    return;
+                }
+                idle.await;
+            }
+        })
+        .await
+        .is_some()
+    }
+}
+
+/// A release that its caller waits for. The process must not end between the belief's end and the
+/// store's answer.
+pub(crate) struct InFlightGuard(Arc<Shared>, usize);
+
+impl Drop for InFlightGuard {
+    fn drop(&mut self) {
+        self.0.done(self.1, 1);
+    }
+}
+
+fn address(store: &Arc<dyn Store>) -> usize {
+    Arc::as_ptr(store).addr()
+}
+
+impl Shared {
+    fn untried(&self) -> MutexGuard<'_, BTreeSet<JobKey>> {
+        self.untried.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn mark_tried(&self, keys: impl IntoIterator<Item = JobKey>) {
+        for key in keys {
+            self.untried().remove(&key);
+        }
+        self.tried.notify_waiters();
+    }
+
+    fn in_flight(&self) -> MutexGuard<'_, BTreeMap<usize, usize>> {
+        self.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn begin(&self, store: usize) {
+        *self.in_flight().entry(store).or_default() += 1;
+    }
+
+    fn done(&self, store: usize, count: usize) {
+        let mut in_flight = self.in_flight();
+        let remaining = in_flight.entry(store).or_default();
+        *remaining -= count;
+        if *remaining == 0 {
+            in_flight.remove(&store);
+            drop(in_flight);
+            self.idle.notify_waiters();
+        }
+    }
+}
+
+async fn run(shared: Arc<Shared>, mut receive: mpsc::UnboundedReceiver<Job>) {
+    let mut batch = Vec::new();
+    loop {
+        let count = receive.recv_many(&mut batch, BATCH).await;
+        if count == 0 {
+            return;
+        }
+        // In the order in which they came: the simulator's runs are to be the same each time.
+        let mut groups: Vec<((usize, bool, bool), Vec<Job>)> = Vec::new();
+        for (key, job) in batch.drain(..) {
+            let alike = (key.0, job.in_doubt, job.granted);
+            match groups.iter_mut().find(|(of, _)| *of == alike) {
+                Some((_, group)) => group.push((key, job)),
+                None => groups.push((alike, vec![(key, job)])),
+            }
+        }
+        for ((store, ..), group) in groups {
+            let shared = Arc::clone(&shared);
+            let env = shared.env.clone();
+            env.spawn(Box::pin(async move {
+                let count = group.len();
+                release_batch(&shared, group).await;
+                shared.done(store, count);
+            }));
+        }
+    }
+}
+
+/// Releases jobs that share a store and flags, retrying until the store has expired them.
+async fn release_batch(shared: &Shared, jobs: Vec<Job>) {
+    let env = &shared.env;
+    let (mut keys, jobs): (Vec<JobKey>, Vec<ReleaseJob>) = jobs.into_iter().unzip();
+    let Some(ReleaseJob { store, in_doubt, granted, .. }) = jobs.first() else { return };
+    let expiry = match store.capabilities().unrenewed_leases_expire {
+        true => env.now() + jobs.iter().map(|job| job.retry_for).max().unwrap_or_default(),
+        // Such a store reports success once the session has ended.
+        false => BootTime::NEVER,
+    };
+    let leases: Vec<LeaseRef> = jobs.iter().map(|job| job.lease.clone()).collect();
+    let mut backoff = Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY);
+    let error = loop {
+        let release = store.release(&leases, *in_doubt);
+        let response = timeout_at(env, env.now() + REQUEST_TIMEOUT, release).await;
+        let response = response.unwrap_or_else(|| Err(crate::Error::no_response()));
+        if response.is_ok() && !granted {
+            // The cancelled attempt may have left its request unanswered, which looks like an outage.
+            store.availability().record_response(true);
+        }
+        shared.mark_tried(keys.drain(..));
+        let Err(error) = response else { return };
+        // A permission error may be temporary. A rejected attempt most likely left nothing behind.
+        let retry =
+            error.kind().is_retryable() || (error.kind() == ErrorKind::StoreFailed && *granted);
+        if !retry || env.now() >= expiry {
+            break error;
+        }
+        env.sleep_until(backoff.next(env)).await;
+    };
+    let leases = leases.len();
+    env.log(move || tracing::warn!(%error, leases, "release failed; the leases will expire"));
+}

@@ -1,0 +1,107 @@
+//! The background services that all clients of a process share.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use super::reaper::Reaper;
+use super::renew::Watchdog;
+use super::{AttemptTracker, LeaseState};
+use crate::LostReason;
+use crate::store::Store;
+use crate::sys::{Env, lock};
+
+/// The watchdog and the background releases of a set of clients.
+///
+/// Applications use the process-wide instance implicitly. A simulator or a test creates its own,
+/// with its own clock.
+pub struct Runtime {
+    pub(crate) env: Env,
+    pub(crate) watchdog: Arc<Watchdog>,
+    pub(crate) reaper: Reaper,
+    clients: Mutex<Vec<Weak<AttemptTracker>>>,
+    is_shut_down: AtomicBool,
+}
+
+impl Runtime {
+    /// Creates a runtime on `env`.
+    #[must_use]
+    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+    pub fn new(env: Env) -> Self {
+        let reaper = Reaper::new(env.clone());
+        let watchdog = Arc::new(Watchdog::new(env.clone(), reaper.clone()));
+        Self {
+            env,
+            watchdog,
+            reaper,
+            clients: Mutex::default(),
+            is_shut_down: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the number of leases that are held.
+    #[must_use]
+    pub fn held(&self) -> usize {
+        self.watchdog.leases(|_| true).len()
+    }
+
+    /// Cancels all attempts, reports all leases as lost (`shutdown`) and releases them. Returns
+    /// whether that finished within `timeout`. Locks can be acquired again afterwards.
+    pub async fn release_all(&self, timeout: Duration) -> bool {
+        self.end(timeout, None, false).await
+    }
+
+    /// Like [`release_all`](Self::release_all), but also rejects later attempts. Use it if other
+    /// threads keep running until the process exits.
+    pub async fn shutdown(&self, timeout: Duration) -> bool {
+        self.is_shut_down.store(true, Ordering::SeqCst);
+        self.end(timeout, None, true).await
+    }
+
+    /// Registers a client, and returns the tracker of its attempts.
+    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
+    pub(crate) fn add_client(&self, store: &Arc<dyn Store>) -> Arc<AttemptTracker> {
+        self.reaper.start();
+        let tracker = Arc::new(AttemptTracker::new(Arc::clone(store), self.reaper.clone()));
+        let mut clients = lock(&self.clients);
+        clients.retain(|client| client.strong_count() > 0);
+        clients.push(Arc::downgrade(&tracker));
+        drop(clients);
+        // Checked after the registration, so that a concurrent shutdown cannot miss this client.
+        if self.is_shut_down.load(Ordering::SeqCst) {
+            tracker.cancel_all(true);
+        }
+        tracker
+    }
+
+    /// Ends the attempts and leases of `store`, or of every store, and waits for their release.
+    pub(crate) async fn end(
+        &self,
+        timeout: Duration,
+        store: Option<&Arc<dyn Store>>,
+        permanent: bool,
+    ) -> bool {
+        let deadline = self.env.now() + timeout;
+        let selected = |other: &Arc<dyn Store>| store.is_none_or(|store| Arc::ptr_eq(store, other));
+        let clients: Vec<_> = lock(&self.clients).iter().filter_map(Weak::upgrade).collect();
+        for client in clients.iter().filter(|client| selected(&client.store)) {
+            client.cancel_all(permanent);
+        }
+        let at_exit = store.is_none();
+        let ends =
+            |lease: &LeaseState| selected(lease.store()) && !(at_exit && lease.expires_at_exit());
+        for lease in self.watchdog.leases(ends) {
+            // The holder must learn of the loss before the next one can be granted the lock.
+            self.watchdog.lose(&lease, LostReason::Shutdown);
+            self.watchdog.release_in_background(&lease);
+        }
+        self.reaper.idle(store, deadline).await
+    }
+}
+
+impl fmt::Debug for Runtime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Runtime")
+    }
+}
