@@ -32,6 +32,9 @@ export PYO3_PYTHON := $(VENV)/bin/python
 # Builds the extension module without linking libpython, as maturin does.
 export PYO3_BUILD_EXTENSION_MODULE := 1
 export VIRTUAL_ENV := $(VENV)
+# The etcd client compiles its protocol definitions, so the feature is off for a plain `cargo build`.
+export PROTOC := $(VENV)/bin/protoc
+FEATURES := --features etcd
 # Beside VIRTUAL_ENV, maturin refuses it.
 unexport CONDA_PREFIX
 # With it, what is built lies in another folder than the recipes look into.
@@ -57,7 +60,7 @@ unexport FORCE_COLOR PY_COLORS CARGO_TERM_COLOR
 SUITE := scripts/suite
 # Cargo unifies features per invocation. All tests therefore select the whole workspace, so that no crate is
 # built twice with different features.
-CARGO_TEST := LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/debug cargo test --workspace --no-fail-fast
+CARGO_TEST := LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/debug cargo test --workspace $(FEATURES) --no-fail-fast
 # Most tests wait more than they compute, so they use more workers than there are cores.
 export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
@@ -80,11 +83,11 @@ demo: build-demo ## All languages that are built contend for one lock; one is ki
 .PHONY: test-quick
 test-quick: preflight $(VENV)/ready ## The edit loop: unit, model and contract tests on memory, SQLite and Redis
 	@scripts/servers $(LEASEHOLD_SERVERS) redis || [ $$? = 2 ]
-	cargo build --workspace --bins --tests
+	cargo build --workspace $(FEATURES) --bins --tests
 	$(CARGO_TEST) --quiet --lib --test api
 	$(CARGO_TEST) --quiet --test contract -- $(QUICK_SKIPS)
-# The contract suite's other variants of Redis.
-QUICK_SKIPS := $(addprefix --skip ,redis- redis6 redis8 valkey nolua)
+# The contract suite's other servers, and its cases in real time.
+QUICK_SKIPS := $(addprefix --skip ,redis- redis6 redis8 valkey nolua etcd universal)
 
 .PHONY: test
 test: export LEDGER := test
@@ -108,7 +111,7 @@ check: preflight-check ## Format, lints, types, documentation, each feature alon
 .PHONY: fix
 fix: preflight-check $(VENV)/ready ## Format, and apply what the lints suggest
 	cargo fmt --all
-	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+	cargo clippy --workspace $(FEATURES) --all-targets --fix --allow-dirty --allow-staged
 	cd python && $(VENV)/bin/ruff check --quiet --fix . && $(VENV)/bin/ruff format --quiet .
 	@[ ! -e node/node_modules/ready ] || npm run --silent --prefix node fix
 
@@ -144,17 +147,17 @@ simulate: preflight ## Run 112,500 simulated schedules of Redis under faults, of
 .PHONY: soak-rust soak-model soak-bindings
 soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
 soak-rust: servers peers test-build ## The Rust tests with full matrices and counts, except the model tests
-	cargo build --release --workspace --bins
-	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace --no-fail-fast --test '*' -- --skip rules:: $(ARGS)
+	cargo build --release --workspace $(FEATURES) --bins
+	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace $(FEATURES) --no-fail-fast --test '*' -- --skip rules:: $(ARGS)
 
 soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
-	cargo test --release --workspace --test api -- --show-output rules:: $(ARGS)
+	cargo test --release --workspace $(FEATURES) --test api -- --show-output rules:: $(ARGS)
 
 soak-bindings: test-bindings ## The bindings' tests on every store, and the wheel
 
 .PHONY: docs
-docs: preflight ## Build the Rust documentation into target/doc
-	cargo doc --workspace --exclude leasehold-python --exclude leasehold-node --exclude leasehold-kotlin --no-deps --lib
+docs: preflight $(VENV)/ready ## Build the Rust documentation into target/doc
+	cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-kotlin --no-deps --lib
 	@echo "$(CARGO_TARGET_DIR)/doc/leasehold/index.html"
 
 .PHONY: clean
@@ -175,7 +178,7 @@ preflight-check:
 
 .PHONY: build
 build: preflight $(VENV)/ready ## Build the Rust libraries, programs and tests (dev profile)
-	cargo build --workspace --all-targets
+	cargo build --workspace $(FEATURES) --all-targets
 
 # Only what the demo runs, in one invocation: a newcomer should not wait for the test kit's dependencies.
 .PHONY: build-demo
@@ -186,7 +189,7 @@ build-demo: preflight $(VENV)/ready node/node_modules/ready
 	@$(MAKE) --no-print-directory python build-node PROFILE=dev CARGO_BUILD=true
 
 # The targets below build one binding's native module. `CARGO_BUILD=true` skips that if it was built already.
-CARGO_BUILD = cargo build --profile $(PROFILE)
+CARGO_BUILD = cargo build --profile $(PROFILE) $(FEATURES)
 
 .PHONY: python
 python: preflight $(VENV)/ready ## Build the Python package into the virtual environment
@@ -207,7 +210,7 @@ $(VENV)/bench: $(VENV)/ready bench/requirements.txt
 
 # Where there is no Node, or npm can't fetch, its package is left out, and said to be.
 .PHONY: build-node
-build-node: preflight node/node_modules/ready ## Build the Node package, its native half included, where Node is
+build-node: preflight $(VENV)/ready node/node_modules/ready ## Build the Node package, its native half included, where Node is
 	@if scripts/preflight --node && [ -e node/node_modules/ready ]; then \
 	  $(CARGO_BUILD) -p leasehold-node && node node/scripts/place.mjs $(NATIVE) && \
 	  npm run --silent --prefix node build; \
@@ -225,7 +228,7 @@ NODE_BUILT_QUIETLY := { $(NODE_BUILT); } >/dev/null
 # Where there is no Java or no Maven, or Maven can't fetch, its package is left out, and said to be.
 .PHONY: kotlin build-kotlin
 kotlin: build-kotlin test-kotlin ## Build and test the Kotlin package, where Java and Maven are
-build-kotlin: preflight
+build-kotlin: preflight $(VENV)/ready
 	@if scripts/preflight --kotlin; then \
 	  $(CARGO_BUILD) -p leasehold-kotlin -p leasehold-kotlin-bindgen && \
 	  kotlin/scripts/place $(NATIVE) && \
@@ -237,7 +240,7 @@ build-kotlin: preflight
 
 # Where one can't be had, its tests are ignored, unless REQUIRE names it. The ledger has a row for
 # each.
-SERVERS := redis valkey redis6 redis8 valkey9 postgresql mariadb
+SERVERS := redis valkey redis6 redis8 valkey9 etcd postgresql mariadb
 .PHONY: servers
 servers: ## Fetch the real servers that tests run against
 	@code=0; for server in $(SERVERS); do \
@@ -326,19 +329,19 @@ check-format: preflight-check
 
 .PHONY: check-lints
 check-lints: preflight-check $(VENV)/ready
-	@$(SUITE) run lints -- cargo clippy --workspace --all-targets -- -D warnings
+	@$(SUITE) run lints -- cargo clippy --workspace $(FEATURES) --all-targets -- -D warnings
 
 # On a WebAssembly host nothing is Send; check-lints looks after that lint everywhere else.
 .PHONY: check-features
-check-features: preflight-check
-	@$(SUITE) run features -- bash -c 'for feature in native sqlite manager wasm; do (set -x; \
+check-features: preflight-check $(VENV)/ready
+	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd manager wasm; do (set -x; \
 	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- \
 	  -D warnings -A clippy::arc_with_non_send_sync) || exit; done'
 
 .PHONY: check-docs
-check-docs: preflight-check
+check-docs: preflight-check $(VENV)/ready
 	@RUSTDOCFLAGS="-D warnings" $(SUITE) run docs -- \
-	  cargo doc --workspace --exclude leasehold-python --exclude leasehold-node --exclude leasehold-kotlin --no-deps --lib
+	  cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-kotlin --no-deps --lib
 
 .PHONY: check-wasm32
 check-wasm32: preflight-check

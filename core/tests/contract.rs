@@ -10,10 +10,10 @@ use std::path::Path;
 use leasehold::store::redis::Dialect;
 use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
 use leasehold_testkit::contract::{
-    Make, MemoryRig, RedisRig, Rig, Seat, SimRedisRig, SqliteRig, Way, all, of_a_bare_lock, passed,
-    trials,
+    Make, MemoryRig, RedisRig, Rig, Seat, SimRedisRig, SqliteRig, UNIVERSAL_CASES, UniversalCase,
+    Way, all, of_a_bare_lock, passed, trials,
 };
-use leasehold_testkit::server::Flavour;
+use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
 use libtest_mimic::{Arguments, Failed, Trial};
 
 fn main() {
@@ -56,6 +56,10 @@ fn main() {
     ] {
         all.extend(trials(store, make, &cases));
     }
+    // Sorted by store, so that the etcd cases overlap and share one cluster.
+    let mut universal: Vec<_> = UNIVERSAL_CASES.iter().flat_map(universal).collect();
+    universal.sort_by(|a, b| a.name().cmp(b.name()));
+    all.extend(universal);
     all.push(Trial::test("each_store_declares_what_it_can_do", declared));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
@@ -65,6 +69,30 @@ fn main() {
         fs::write(folder.join("contract.tsv"), passed()).expect("a file");
     }
     conclusion.exit();
+}
+
+/// Returns the trials of one universal case, one for each store.
+fn universal(&(name, case): &UniversalCase) -> Vec<Trial> {
+    let title = |store: &str| format!("{store}::universal::{name}");
+    let server = |flavour: Flavour| {
+        let run = move || on_redis(&RedisSetup::new(flavour), |server| case(&server.url()));
+        Trial::ignorable_test(title(flavour.name()), run)
+    };
+    vec![
+        Trial::test(title("memory"), move || {
+            case(&format!("memory://{name}"));
+            Ok(())
+        }),
+        Trial::test(title("sqlite"), move || {
+            let folder = leasehold_testkit::folder("contract")?;
+            case(&format!("sqlite://{}/locks.db", folder.path().display()));
+            Ok(())
+        }),
+        server(Flavour::Redis),
+        server(Flavour::Valkey),
+        #[cfg(feature = "etcd")]
+        Trial::ignorable_test(title("etcd"), move || leasehold_testkit::server::on_etcd(case)),
+    ]
 }
 
 /// A case about what its store does not declare has nothing to play, and passes. So a store that declares less

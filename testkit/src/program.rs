@@ -31,6 +31,9 @@ fn build(package: &str, name: &str) -> PathBuf {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command.args(["build", "--quiet", "--package", package, "--bin", name]);
+    if cfg!(feature = "etcd") && package != "leasehold-examples" {
+        command.arg("--features=etcd");
+    }
     command.arg("--target-dir").arg(target).current_dir(env!("CARGO_MANIFEST_DIR"));
     // What cargo told this test of its own package would have build scripts that look at it, and
     // all that depends on them, run anew.

@@ -37,7 +37,7 @@ impl Client {
     /// Whether the store is a server: then to start a call waits for nothing.
     #[must_use]
     pub fn has_server(&self) -> bool {
-        matches!(self.0.url(), Some(StoreUrl::Redis(_)))
+        matches!(self.0.url(), Some(StoreUrl::Redis(_) | StoreUrl::Etcd(_)))
     }
 
     /// Starts one try to take a lock.

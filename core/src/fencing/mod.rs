@@ -8,6 +8,8 @@
 //! keeps the data: one SQL transaction, one Redis script, one mutex. A [`FencingValidator`] only compares; that no
 //! other write comes between is up to the one task that asks it.
 
+#[cfg(feature = "etcd")]
+pub mod etcd;
 pub mod http;
 pub mod redis;
 pub mod sql;

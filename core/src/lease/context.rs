@@ -68,7 +68,7 @@ impl StoreListener for ClientContext {
         let attempts: HashSet<_> = attempts.iter().collect();
         let watchdog = &self.runtime.watchdog;
         for lease in watchdog.leases(|lease| attempts.contains(&lease.lease_ref().attempt_id)) {
-            watchdog.lose(&lease, reason);
+            watchdog.lost_in_store(&lease, reason);
         }
     }
 

@@ -5,13 +5,17 @@
 
 mod availability;
 mod capabilities;
+mod client_record;
 mod deadline;
+pub mod etcd;
 mod info;
 mod kv;
 pub mod memory;
 mod open;
 pub mod queue;
 pub mod redis;
+#[cfg(feature = "etcd")]
+mod session;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
 mod types;
@@ -106,6 +110,11 @@ pub trait Store: MaybeSend + MaybeSync {
         _request: &'a ResizeRequest,
     ) -> BoxFuture<'a, Result<ResizeResponse>> {
         Box::pin(std::future::ready(Err(self.capabilities().unsupported("resizing", name))))
+    }
+
+    /// Returns the key that exists exactly as long as `lease` is held, if the store has one.
+    fn holder_key(&self, _lease: &LeaseRef) -> Option<String> {
+        None
     }
 
     /// Returns the wait-for graph, without which deadlocks are not detected.

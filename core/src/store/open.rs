@@ -29,6 +29,8 @@ pub fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
             let transport = super::redis::Standalone::new(connector, env, &url.config());
             super::redis::open(Arc::new(transport), env, &url.config())
         }
+        #[cfg(feature = "etcd")]
+        StoreUrl::Etcd(url) => return Ok(Arc::new(super::etcd::EtcdStore::new(url, env))),
         #[allow(unreachable_patterns, reason = "reachable if a store's feature is off")]
         url => {
             let feature = url.store_name();

@@ -5,6 +5,7 @@ use std::fmt;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use crate::name::quote_truncated;
+use crate::store::etcd::EtcdUrl;
 use crate::store::redis::RedisUrl;
 use crate::{Error, ErrorKind, Result};
 
@@ -23,11 +24,13 @@ pub enum StoreUrl {
     },
     /// `redis://[user:password@]host[:port][/database]`, `rediss://` for TLS: one server.
     Redis(RedisUrl),
+    /// `etcd://[user:password@]host[:port][,host[:port]…]`: the members of one cluster.
+    Etcd(EtcdUrl),
 }
 
 /// Schemes that the design has and this version has not.
-const PLANNED: [&str; 7] =
-    ["redis+sentinel", "redis+cluster", "redlock", "etcd", "postgres", "mysql", "zookeeper"];
+const PLANNED: [&str; 6] =
+    ["redis+sentinel", "redis+cluster", "redlock", "postgres", "mysql", "zookeeper"];
 
 /// What a path may not show as it is.
 const SPECIAL: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
@@ -43,11 +46,12 @@ impl StoreUrl {
             Some(("memory", rest)) => memory(text, rest),
             Some(("sqlite", rest)) => sqlite(text, rest),
             Some(("redis" | "rediss", _)) => RedisUrl::read(&authority(text)?).map(StoreUrl::Redis),
+            Some(("etcd", _)) => EtcdUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Etcd),
             Some((scheme, _)) if PLANNED.contains(&scheme) => Err(planned(text, scheme)),
             // Without the slashes, the text before the colon may be a user name.
             Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
                 Err(Error::invalid_input(format!(
-                    "unknown scheme {} in the store URL {}: this version has memory, sqlite and redis",
+                    "unknown scheme {} in the store URL {}: this version has memory, sqlite, redis and etcd",
                     quote_truncated(scheme),
                     quote_truncated(&redacted(text))
                 )))
@@ -113,7 +117,9 @@ fn planned(text: &str, scheme: &str) -> Error {
         Err(error) => error,
         Ok(_) => Error::new(
             ErrorKind::Unsupported,
-            format!("the {scheme} store is not in this version: it has memory, sqlite and redis"),
+            format!(
+                "the {scheme} store is not in this version: it has memory, sqlite, redis and etcd"
+            ),
         ),
     }
 }
@@ -142,6 +148,32 @@ fn authority(text: &str) -> Result<url::Url> {
     }
 }
 
+/// Parses a URL with comma-separated hosts into one URL per host.
+fn split_hosts(text: &str) -> Result<Vec<url::Url>> {
+    let start = text.find("//").map_or(0, |index| index + 2);
+    let end = text[start..].find(['/', '?', '#']).map_or(text.len(), |index| start + index);
+    let start = text[start..end].rfind('@').map_or(start, |index| start + index + 1);
+    if text[end..].contains('@') {
+        // What looks like hosts may be part of a password.
+        return authority(text).map(|url| vec![url]);
+    }
+    let with_host = |host| authority(&[&text[..start], host, &text[end..]].concat());
+    text[start..end].split(',').map(with_host).collect()
+}
+
+/// Returns the decoded user and password of a URL of `store`.
+pub(super) fn credentials(url: &url::Url, store: &str) -> Result<(Option<String>, Option<String>)> {
+    let decode =
+        |what: &str, text: &str| match percent_encoding::percent_decode_str(text).decode_utf8() {
+            Ok(text) => Ok(text.into_owned()),
+            Err(_) => Err(Error::invalid_input(format!(
+                "the {what} in the {store} URL is not UTF-8 when decoded"
+            ))),
+        };
+    let user = Some(decode("user", url.username())?).filter(|user| !user.is_empty());
+    Ok((user, url.password().map(|text| decode("password", text)).transpose()?))
+}
+
 /// Returns `text` for an error message, with everything after the scheme hidden if it could contain a
 /// credential. A malformed URL cannot be split reliably, because an unescaped password may contain
 /// any delimiter.
@@ -167,6 +199,7 @@ impl fmt::Display for StoreUrl {
                 write!(f, "sqlite:{root}{}", utf8_percent_encode(path, SPECIAL))
             }
             Self::Redis(url) => fmt::Display::fmt(url, f),
+            Self::Etcd(url) => fmt::Display::fmt(url, f),
         }
     }
 }
@@ -184,6 +217,7 @@ impl StoreUrl {
             Self::Memory { .. } => "memory",
             Self::Sqlite { .. } => "sqlite",
             Self::Redis(_) => "redis",
+            Self::Etcd(_) => "etcd",
         }
     }
 
@@ -250,7 +284,7 @@ mod tests {
             ("redis://", ErrorKind::InvalidInput, "no host"),
             ("redis:///0", ErrorKind::InvalidInput, "no host"),
             ("redis://h/database", ErrorKind::InvalidInput, "database"),
-            ("etcd://localhost", ErrorKind::Unsupported, "etcd store is not in this version"),
+            ("mysql://localhost", ErrorKind::Unsupported, "mysql store is not in this version"),
             ("memory://a/b", ErrorKind::InvalidInput, "name"),
             ("sqlite://host/path", ErrorKind::InvalidInput, "host has no place"),
             ("sqlite://", ErrorKind::InvalidInput, "path is missing"),
@@ -268,7 +302,8 @@ mod tests {
     /// Tries every pair of delimiters, unescaped, between the parts of a password.
     #[test]
     fn no_output_shows_any_part_of_a_credential() {
-        let delimiters = ["", "@", "/", "?", "#", ":", "%", "=", "&", "://", "?prefix=", " ", "\\"];
+        let delimiters =
+            ["", "@", "/", "?", "#", ":", "%", "=", "&", "://", "?prefix=", " ", "\\", ","];
         for (a, b) in delimiters.iter().flat_map(|a| delimiters.map(|b| (a, b))) {
             let password = format!("canary{a}canary{b}canary");
             for text in [
@@ -279,6 +314,7 @@ mod tests {
                 format!("sqlite://canary:{password}@host/path"),
                 format!("pigeon://canary:{password}@host"),
                 format!("etcd://canary:{password}@host"),
+                format!("etcd://canary:1,{password}@host,other:bad"),
                 format!("canary:{password}@host"),
                 format!("host:6379,password={password}"),
             ] {

@@ -85,6 +85,15 @@ impl Watchdog {
         lost
     }
 
+    /// Reports a lease that the store no longer has. A session store still needs its release, because
+    /// a late request could otherwise create a record that lives as long as the session.
+    pub(crate) fn lost_in_store(&self, lease: &LeaseState, reason: LostReason) {
+        self.lose(lease, reason);
+        if !lease.store().capabilities().unrenewed_leases_expire {
+            self.release_in_background(lease);
+        }
+    }
+
     /// Returns the watched leases that are `selected`.
     pub(crate) fn leases(&self, selected: impl Fn(&LeaseState) -> bool) -> Vec<Arc<LeaseState>> {
         let schedule = lock(&self.schedule);
@@ -257,7 +266,7 @@ impl Watchdog {
         // Last, because a loss listener may be slow.
         for (lease, response) in leases.iter().zip(responses) {
             if let RenewResponse::Lost(reason) = response {
-                self.lose(lease, *reason);
+                self.lost_in_store(lease, *reason);
             }
         }
     }

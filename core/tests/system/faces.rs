@@ -32,6 +32,10 @@ pub(crate) fn trials() -> Vec<Trial> {
     trials.push(Trial::ignorable_test("all_faces_on_redis", || {
         on_redis(&RedisSetup::new(Flavour::Redis), |server| contend(&server.url()))
     }));
+    #[cfg(feature = "etcd")]
+    trials.push(Trial::ignorable_test("all_faces_on_etcd", || {
+        leasehold_testkit::server::on_etcd(contend)
+    }));
     trials
 }
 

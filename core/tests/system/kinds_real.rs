@@ -38,6 +38,12 @@ const PROCESSES: &[Test] = &[
     ("permits_are_conserved_through_random_kills", permits_are_conserved_through_random_kills),
 ];
 
+/// etcd never moves a reader ahead of earlier writers, and does not order one client's concurrent
+/// requests.
+#[cfg(feature = "etcd")]
+const QUEUE_STORES_ONLY: [&str; 2] =
+    ["a_reader_gets_through_a_stream_of_writers", "grants_follow_arrival"];
+
 pub(crate) fn trials() -> Vec<Trial> {
     let mut trials = Vec::new();
     for (name, test) in THREADS {
@@ -55,6 +61,12 @@ pub(crate) fn trials() -> Vec<Trial> {
         trials.push(Trial::ignorable_test(format!("redis::{name}"), move || {
             on_redis(&RedisSetup::new(Flavour::Redis), |server| test(&server.url()))
         }));
+        #[cfg(feature = "etcd")]
+        if !QUEUE_STORES_ONLY.contains(name) {
+            trials.push(Trial::ignorable_test(format!("etcd::{name}"), move || {
+                leasehold_testkit::server::on_etcd(test)
+            }));
+        }
     }
     trials
 }

@@ -10,6 +10,8 @@ mod common;
 mod clock;
 mod cohort_real;
 mod disk;
+#[cfg(feature = "etcd")]
+mod etcd;
 mod faces;
 mod faults;
 mod guards_sql;
@@ -34,6 +36,8 @@ fn main() -> ExitCode {
     let databases = SqlFlavour::ALL.map(|flavour| Arc::new(OneServer::new(flavour)));
     let interop_table = Box::leak(Box::default());
     let suites = [
+        #[cfg(feature = "etcd")]
+        ("etcd", etcd::trials()),
         ("faults", faults::trials()),
         ("interop", interop::trials(interop_table)),
         ("manager", manager::trials()),

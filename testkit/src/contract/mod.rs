@@ -1,7 +1,7 @@
-//! The contract of a store, as cases that any store can be put through.
+//! The contract of a store.
 //!
-//! To test a store: implement [`Rig`] for it and hand it to [`trials`], which registers one test
-//! per case, named `<store>::<case>`.
+//! Every store must pass [`UNIVERSAL_CASES`]. A queue backend must also pass the cases of the queue
+//! protocol: implement [`Rig`] for it and pass it to [`trials`].
 
 mod case;
 mod cases;
@@ -10,6 +10,7 @@ mod rig;
 mod rigs;
 mod scene;
 mod trials;
+mod universal;
 
 pub use case::Case;
 pub use cases::{all, of_a_bare_lock};
@@ -20,3 +21,4 @@ pub use rigs::{
 };
 pub use scene::{ALIVE, CLAIM, GRACE, HEARTBEAT, Scene, TTL};
 pub use trials::{Make, passed, required, trials};
+pub use universal::{UNIVERSAL_CASES, UniversalCase};

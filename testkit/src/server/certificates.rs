@@ -8,10 +8,10 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-/// Writes `ca.crt`, and `server.crt` with `server.key` for a server with these `names` (of hosts or
-/// IP addresses), into `folder`. They are valid whatever the machine's clock says.
+/// Writes `ca.crt`, a certificate and key for a server with `names` (`server.crt`, `server.key`), and
+/// a pair for a client (`client.crt`, `client.key`). They are valid whatever the clock says.
 pub(super) fn write(folder: &Path, names: &[String]) {
-    let (ca_key, key) = (generate(), generate());
+    let ca_key = generate();
     let mut ca = CertificateParams::default();
     ca.distinguished_name.push(DnType::CommonName, "leasehold test authority");
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -19,18 +19,18 @@ pub(super) fn write(folder: &Path, names: &[String]) {
     let ca_certificate = ca.self_signed(&ca_key).expect("an authority");
     let issuer = Issuer::new(ca, ca_key);
 
-    let mut server = CertificateParams::new(names).expect("names of hosts");
-    server.distinguished_name.push(DnType::CommonName, "leasehold test server");
-    server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    server.use_authority_key_identifier_extension = true;
-    let certificate = server.signed_by(&key, &issuer).expect("a certificate");
-
-    for (file, pem) in [
-        ("ca.crt", ca_certificate.pem()),
-        ("server.crt", certificate.pem()),
-        ("server.key", key.serialize_pem()),
+    let write = |file: String, pem: String| std::fs::write(folder.join(file), pem).expect("a file");
+    write("ca.crt".to_owned(), ca_certificate.pem());
+    for (role, usage) in [
+        ("server", ExtendedKeyUsagePurpose::ServerAuth),
+        ("client", ExtendedKeyUsagePurpose::ClientAuth),
     ] {
-        std::fs::write(folder.join(file), pem).expect("a file in the server's folder");
+        let (mut params, key) = (CertificateParams::new(names).expect("host names"), generate());
+        params.distinguished_name.push(DnType::CommonName, format!("leasehold test {role}"));
+        params.extended_key_usages = vec![usage];
+        params.use_authority_key_identifier_extension = true;
+        write(format!("{role}.crt"), params.signed_by(&key, &issuer).expect("a certificate").pem());
+        write(format!("{role}.key"), key.serialize_pem());
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod certificates;
 mod daemon;
+mod etcd;
 mod nobody;
 mod nursery;
 pub(crate) mod ports;
@@ -13,6 +14,7 @@ mod setup;
 mod sql;
 mod trial;
 
+pub use etcd::{EtcdCluster, EtcdSetup, on_etcd, on_own_etcd};
 pub use redis::RedisServer;
 pub use resp::{Reply, Resp};
 pub use setup::{Flavour, RedisSetup};

@@ -46,7 +46,7 @@ impl OneServer {
 }
 
 /// What came of a test: ignored where its server could not be had, unless `REQUIRE` names that.
-fn completion(name: &str, done: Result<(), String>) -> Result<Completion, Failed> {
+pub(super) fn completion(name: &str, done: Result<(), String>) -> Result<Completion, Failed> {
     match done {
         Ok(()) => Ok(Completion::Completed),
         Err(why) if required(name) => {

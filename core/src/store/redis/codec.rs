@@ -4,36 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redis::Value;
-use serde::{Deserialize, Serialize};
 
 use super::error::{check, unexpected_reply};
+use crate::store::client_record::ClientRecord;
 use crate::store::queue::{AcquireResponse, rules};
 use crate::store::{
     AcquireRequest, CurrentHolder, HolderInfo, LockInfo, LockMode, ResizeResponse, WaiterInfo,
 };
 use crate::{ClientInfo, Name, Owner, Result};
 
-/// What is stored about the client of a holder or waiter.
-#[derive(Default, Serialize, Deserialize)]
-struct ClientRecord {
-    #[serde(flatten)]
-    info: ClientInfo,
-    /// Hexadecimal, because many JSON parsers cannot read a 128-bit number.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    owner: Option<String>,
-}
-
 pub(super) fn encode_client(request: &AcquireRequest) -> String {
-    let owner = request.owner.map(|owner| format!("{:032x}", owner.number()));
-    let record = ClientRecord { info: ClientInfo::clone(&request.client_info), owner };
-    serde_json::to_string(&record).unwrap_or_default()
+    serde_json::to_string(&ClientRecord::of(request)).unwrap_or_default()
 }
 
 pub(super) fn decode_client(value: &Value) -> (Arc<ClientInfo>, Option<Owner>) {
     let record: ClientRecord =
         serde_json::from_str(text(value).unwrap_or_default()).unwrap_or_default();
-    let owner = record.owner.and_then(|owner| u128::from_str_radix(&owner, 16).ok());
-    (Arc::new(record.info), owner.map(Owner::from_number))
+    record.into_parts()
 }
 
 /// Returns whole milliseconds, rounded up so that a lease is never shorter than requested.

@@ -111,7 +111,7 @@ fn root_certificates(path: Option<&str>) -> Result<RootCertStore> {
             }
         }
         None => {
-            drop(roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs))
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
     }
     if roots.is_empty() {

@@ -4,12 +4,11 @@
 
 use std::fmt;
 
-use percent_encoding::percent_decode_str;
 use url::Url;
 
 use super::Dialect;
 use crate::name::quote_truncated;
-use crate::store::url::redacted;
+use crate::store::url::{credentials, redacted};
 use crate::{Error, Result};
 
 /// A parsed URL. Never shown with its password.
@@ -94,17 +93,8 @@ impl RedisUrl {
         if host.is_empty() {
             return Err(Error::invalid_input("the Redis URL has no host"));
         }
-        let decoded = |what: &str, text: &str| {
-            let text = percent_decode_str(text).decode_utf8();
-            text.map(|text| text.into_owned()).map_err(|_| {
-                Error::invalid_input(format!(
-                    "the {what} in the Redis URL is not UTF-8 when decoded"
-                ))
-            })
-        };
-        let username = decoded("user", url.username())?;
-        let password = url.password().map(|text| decoded("password", text)).transpose()?;
-        if password.is_none() && !username.is_empty() {
+        let (username, password) = credentials(url, "Redis")?;
+        if password.is_none() && username.is_some() {
             return Err(Error::invalid_input(
                 "the Redis URL has a user without a password: write redis://:password@host for a \
                  password alone",
@@ -114,7 +104,7 @@ impl RedisUrl {
             tls: url.scheme() == "rediss",
             host,
             port: url.port().unwrap_or(6379),
-            username: (!username.is_empty()).then_some(username),
+            username,
             password,
             database: database(url.path())?,
             prefix: String::new(),

@@ -25,6 +25,7 @@ mod rights;
 mod scene;
 mod secrets;
 mod starved;
+mod transport;
 
 use leasehold_testkit::proxy::Proxy;
 use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup, on_redis};
@@ -46,6 +47,7 @@ const PARTS: &[(&str, &[Test], &[Flavour])] = &[
     ("answers", answers::REFUSED, BOTH),
     ("late", late::TESTS, BOTH),
     ("pushes", pushes::TESTS, REDIS),
+    ("transport", transport::TESTS, REDIS),
     ("parties", parties::TESTS, BOTH),
     ("flushed", flushed::TESTS, REDIS),
     ("restart", restart::TESTS, BOTH),

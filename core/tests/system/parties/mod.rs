@@ -64,6 +64,10 @@ pub(crate) fn trials() -> Vec<Trial> {
             Ok(())
         }));
         trials.push(Trial::ignorable_test(format!("redis::{name}"), move || on_a_server(case)));
+        #[cfg(feature = "etcd")]
+        trials.push(Trial::ignorable_test(format!("etcd::{name}"), move || {
+            leasehold_testkit::server::on_etcd(|url| play(case, url))
+        }));
     }
     trials
 }

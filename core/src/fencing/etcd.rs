@@ -1,0 +1,35 @@
+//! Makes a write to etcd conditional on a lock in the same cluster.
+
+use etcd_client::{Compare, CompareOp};
+
+use crate::{Error, ErrorKind, Lease, Result};
+
+/// Returns a comparison that is true only while etcd has `lease`, for use in your own transaction.
+///
+/// etcd evaluates it atomically with the transaction, so a holder that was paused cannot write late.
+/// It corresponds to `Mutex.IsOwner` in etcd's Go client.
+///
+/// ```no_run
+/// # async fn example(lease: leasehold::Lease, mut etcd: etcd_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+/// use etcd_client::{Txn, TxnOp};
+///
+/// let held = leasehold::fencing::etcd::is_held(&lease)?;
+/// let write = Txn::new().when([held]).and_then([TxnOp::put("balance", "42", None)]);
+/// if !etcd.txn(write).await?.succeeded() {
+///     println!("the lock was lost, and nothing was written");
+/// }
+/// # Ok(()) }
+/// ```
+///
+/// # Errors
+/// As [`Lease::check`] if the lease has ended, and [`Unsupported`](ErrorKind::Unsupported) if it is
+/// from another store.
+pub fn is_held(lease: &Lease) -> Result<Compare> {
+    let state = lease.state();
+    let key = state.store().holder_key(state.lease_ref());
+    lease.check(std::time::Duration::ZERO)?;
+    let key = key.ok_or_else(|| {
+        Error::new(ErrorKind::Unsupported, format!("lock {} is not stored in etcd", lease.name()))
+    })?;
+    Ok(Compare::create_revision(key, CompareOp::Equal, lease.fencing_token().cast_signed()))
+}

@@ -1,0 +1,29 @@
+//! The JSON that a server stores about the client of a holder or waiter.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::AcquireRequest;
+use crate::{ClientInfo, Owner};
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct ClientRecord {
+    #[serde(flatten)]
+    info: ClientInfo,
+    /// Hexadecimal, because many JSON parsers cannot read a 128-bit number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<String>,
+}
+
+impl ClientRecord {
+    pub(super) fn of(request: &AcquireRequest) -> Self {
+        let owner = request.owner.map(|owner| format!("{:032x}", owner.number()));
+        Self { info: ClientInfo::clone(&request.client_info), owner }
+    }
+
+    pub(super) fn into_parts(self) -> (Arc<ClientInfo>, Option<Owner>) {
+        let owner = self.owner.and_then(|owner| u128::from_str_radix(&owner, 16).ok());
+        (Arc::new(self.info), owner.map(Owner::from_number))
+    }
+}

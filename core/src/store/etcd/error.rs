@@ -1,0 +1,59 @@
+//! Classifies the errors of `etcd-client`.
+
+use std::error::Error as _;
+
+use tonic::{Code, Status};
+
+use crate::{Error, ErrorKind};
+
+/// etcd reports this with the code of a malformed request, but a new login resolves it.
+const STALE_TOKEN: &str = "etcdserver: revision of auth store is old";
+
+/// Turns the error for an etcd lease that has ended into `None`.
+pub(super) fn if_lease_exists<T>(
+    result: Result<T, etcd_client::Error>,
+) -> Result<Option<T>, etcd_client::Error> {
+    match result {
+        Err(etcd_client::Error::LeaseKeepAliveError(_)) => Ok(None),
+        Err(etcd_client::Error::GRpcStatus(status)) if status.code() == Code::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Converts an error from `endpoint`. `hint` is added if the connection failed.
+pub(super) fn convert(endpoint: &str, hint: &str, error: &etcd_client::Error) -> Error {
+    let cause = match error {
+        // A status has a source only if the transport produced it.
+        etcd_client::Error::GRpcStatus(status) if status.source().is_none() => {
+            return status_error(endpoint, status);
+        }
+        etcd_client::Error::GRpcStatus(status) => root_cause(status),
+        etcd_client::Error::TransportError(error) => root_cause(error),
+        error => error.to_string(),
+    };
+    let message = format!("the connection to etcd at {endpoint} failed{hint}");
+    Error::new(ErrorKind::StoreUnavailable, message).with_source(cause)
+}
+
+fn status_error(endpoint: &str, status: &Status) -> Error {
+    let kind = match status.code() {
+        _ if status.message() == STALE_TOKEN => ErrorKind::StoreUnavailable,
+        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => ErrorKind::StoreUnavailable,
+        // The outcome of such a request is unknown.
+        Code::Unknown | Code::Internal | Code::Aborted => ErrorKind::StoreUnavailable,
+        _ => ErrorKind::StoreFailed,
+    };
+    let hint = match status.code() {
+        Code::PermissionDenied => "; the user needs readwrite permission for the key prefix",
+        Code::Unimplemented => "; check that this is etcd's client port",
+        _ if status.message().contains("user name is empty") => "; add user:password@ to the URL",
+        _ => "",
+    };
+    Error::new(kind, format!("etcd at {endpoint} replied: {}{hint}", status.message()))
+}
+
+/// Returns the innermost error. The outer ones only say "transport error".
+pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |error| (*error).source());
+    chain.last().map(ToString::to_string).unwrap_or_default()
+}

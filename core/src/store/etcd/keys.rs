@@ -1,0 +1,155 @@
+//! Keys and their values.
+//!
+//! | key, after the prefix | value |
+//! |---|---|
+//! | `<name>/<lease id>-<attempt id>` | a holder or waiter: a [`Record`] |
+//! | `leasehold:tombstone/<attempt id>` | empty; rejects a late request of an ended attempt |
+//! | `leasehold:waits/<owner>/<attempt id>` | the name of a lock that the owner waited for |
+//! | `leasehold:kv/<name>` | a key-value entry |
+
+use etcd_client::{GetOptions, KeyValue, TxnOp, TxnOpResponse, TxnResponse};
+use serde::{Deserialize, Serialize};
+
+use crate::store::client_record::ClientRecord;
+use crate::store::session::holder_count;
+use crate::store::{AcquireRequest, LockMode};
+use crate::sys::AttemptId;
+use crate::{Name, Owner};
+
+/// Maps names to the keys of one client.
+pub(super) struct KeyLayout {
+    pub(super) prefix: String,
+}
+
+impl KeyLayout {
+    /// Returns the prefix of the lock's keys. The keys of `<name>/…` also start with it.
+    pub(super) fn lock(&self, name: &Name) -> String {
+        format!("{}{}/", self.prefix, name.as_str())
+    }
+
+    pub(super) fn contender(&self, name: &Name, lease_id: i64, attempt: AttemptId) -> String {
+        format!("{}{lease_id:x}-{}", self.lock(name), attempt.to_hex())
+    }
+
+    /// Returns the lock's name if leasehold or `etcdctl lock` may have written `key`.
+    pub(super) fn name_of(&self, key: &str) -> Option<Name> {
+        let (name, id) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
+        let lease_id = id.split_once('-').map_or(id, |(lease_id, _)| lease_id);
+        i64::from_str_radix(lease_id, 16).ok().and_then(|_| Name::from_caller(name).ok())
+    }
+
+    pub(super) fn tombstone(&self, attempt: AttemptId) -> String {
+        self.internal("tombstone", &attempt.to_hex())
+    }
+
+    /// Returns the prefix of an owner's waits.
+    pub(super) fn waits(&self, owner: Owner) -> String {
+        self.internal("waits", &format!("{:032x}/", owner.number()))
+    }
+
+    pub(super) fn kv(&self, name: &Name) -> String {
+        self.internal("kv", name.as_str())
+    }
+
+    fn internal(&self, kind: &str, rest: &str) -> String {
+        format!("{}{}{kind}/{rest}", self.prefix, Name::RESERVED_PREFIX)
+    }
+
+    /// Returns the operation that reads a lock's contenders, up to a create revision if one is given.
+    pub(super) fn read_lock(&self, name: &Name, up_to: Option<i64>) -> TxnOp {
+        let options = GetOptions::new().with_prefix().with_max_create_revision(up_to.unwrap_or(0));
+        TxnOp::get(self.lock(name), Some(options))
+    }
+
+    /// Parses the keys that [`read_lock`](Self::read_lock) returned.
+    pub(super) fn contenders(&self, name: &Name, keys: &[KeyValue]) -> Contenders {
+        let start = self.lock(name).len();
+        let own_level = keys.iter().filter(|it| !it.key()[start..].contains(&b'/'));
+        let mut contenders: Vec<_> = own_level.map(Contender::parse).collect();
+        // Keys of one transaction share a revision. The sort is stable, so they stay in key order.
+        contenders.sort_by_key(|it| it.create_revision);
+        Contenders(contenders)
+    }
+}
+
+/// The value of a contender's key, as JSON.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) mode: String,
+    pub(super) lock_delay_ms: u64,
+    pub(super) client: ClientRecord,
+}
+
+impl Record {
+    pub(super) fn of(request: &AcquireRequest) -> Self {
+        let lock_delay_ms = u64::try_from(request.lock_delay.as_millis()).unwrap_or(u64::MAX);
+        Self { mode: request.mode.encode(), lock_delay_ms, client: ClientRecord::of(request) }
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+}
+
+/// A holder or waiter.
+#[derive(Clone)]
+pub(super) struct Contender {
+    pub(super) key: Vec<u8>,
+    pub(super) create_revision: i64,
+    pub(super) lease_id: i64,
+    pub(super) mode: LockMode,
+    /// `None` for a key that leasehold did not write. Such a contender is exclusive.
+    pub(super) record: Option<Record>,
+}
+
+impl Contender {
+    fn parse(key: &KeyValue) -> Self {
+        let record: Option<Record> = serde_json::from_slice(key.value()).ok();
+        Self {
+            key: key.key().to_vec(),
+            create_revision: key.create_revision(),
+            lease_id: key.lease(),
+            mode: record.as_ref().and_then(|it| LockMode::decode(&it.mode)).unwrap_or_default(),
+            record,
+        }
+    }
+
+    pub(super) fn fencing_token(&self) -> u64 {
+        self.create_revision.cast_unsigned()
+    }
+
+    pub(super) fn client(&self) -> ClientRecord {
+        self.record.as_ref().map(|record| record.client.clone()).unwrap_or_default()
+    }
+}
+
+/// The contenders of one lock, oldest first.
+pub(super) struct Contenders(pub(super) Vec<Contender>);
+
+impl Contenders {
+    pub(super) fn modes(&self) -> impl Iterator<Item = LockMode> {
+        self.0.iter().map(|contender| contender.mode)
+    }
+
+    /// Returns the holders and the waiters.
+    pub(super) fn split(&self) -> (&[Contender], &[Contender]) {
+        self.0.split_at(holder_count(self.modes()))
+    }
+
+    pub(super) fn position(&self, key: &str) -> Option<usize> {
+        self.0.iter().position(|contender| contender.key == key.as_bytes())
+    }
+}
+
+/// Returns the keys that each read of a transaction found, in order.
+pub(super) fn reads(response: &TxnResponse) -> impl Iterator<Item = Vec<KeyValue>> + use<> {
+    response.op_responses().into_iter().filter_map(|response| match response {
+        TxnOpResponse::Get(mut response) => Some(response.take_kvs()),
+        _ => None,
+    })
+}
+
+/// Returns the store's revision after a transaction.
+pub(super) fn revision(response: &TxnResponse) -> i64 {
+    response.header().map_or(0, etcd_client::ResponseHeader::revision)
+}

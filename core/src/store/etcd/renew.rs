@@ -1,0 +1,195 @@
+//! Renews and releases leases.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use etcd_client::{
+    Compare, CompareOp, GetOptions, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse,
+};
+use futures_util::future::{join_all, try_join, try_join_all};
+
+use super::attempts::Attempt;
+use super::connection::send_txn;
+use super::error::if_lease_exists;
+use super::keys::reads;
+use super::store::{EtcdStore, MAX_LOCKS_PER_TXN};
+use crate::store::{LeaseRef, ReleaseResponse, RenewResponse};
+use crate::sys::AttemptId;
+use crate::{LostReason, Result};
+
+impl EtcdStore {
+    /// Refreshes the sessions, and checks that each key still exists. A keep-alive alone proves
+    /// nothing, because a key can be deleted while its session lives on.
+    pub(super) async fn renew_all(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
+        for lease in leases {
+            self.fit_session(lease).await?;
+        }
+        let attempts =
+            leases.iter().filter_map(|it| Some((it.attempt_id, self.attempts.get(it.attempt_id)?)));
+        let attempts: Vec<_> = attempts.filter(|(_, attempt)| attempt.granted).collect();
+        let sessions: BTreeMap<_, _> =
+            attempts.iter().map(|(_, it)| (it.session.id, &*it.session)).collect();
+        let refreshes =
+            try_join_all(sessions.values().map(|session| self.refresh(&self.renewals, session)));
+        let keys =
+            try_join_all(attempts.chunks(MAX_LOCKS_PER_TXN).map(|chunk| self.read_keys(chunk)));
+        let (alive, keys) = try_join(refreshes, keys).await?;
+        let alive: BTreeMap<_, _> = sessions.into_keys().zip(alive).collect();
+        let checks = attempts.iter().zip(keys.into_iter().flatten()).map(|((id, attempt), key)| {
+            let session_alive = alive[&attempt.session.id];
+            async move { (id.to_hex(), self.check(*id, attempt, session_alive, key).await) }
+        });
+        let responses: BTreeMap<_, _> = join_all(checks).await.into_iter().collect();
+        let response = |lease: &LeaseRef| responses.get(&lease.attempt_id.to_hex()).copied();
+        Ok(leases
+            .iter()
+            .map(|it| response(it).unwrap_or(RenewResponse::Lost(LostReason::Revoked)))
+            .collect())
+    }
+
+    /// Chooses a longer session for a lease whose ttl was extended.
+    ///
+    /// The choice is never undone. A request that moves the key may arrive late, so every later
+    /// renewal must complete the move.
+    async fn fit_session(&self, lease: &LeaseRef) -> Result<()> {
+        let is_short = |attempt: &Attempt| attempt.session.ttl < lease.ttl + lease.lock_delay;
+        let Some(attempt) = self.attempts.get(lease.attempt_id).filter(is_short) else {
+            return Ok(());
+        };
+        let session = self.session_for(lease, attempt.session.shared).await?;
+        self.attempts.update(lease.attempt_id, |attempt| {
+            if is_short(attempt) {
+                attempt.session = session;
+            }
+        });
+        Ok(())
+    }
+
+    async fn read_keys(&self, attempts: &[(AttemptId, Attempt)]) -> Result<Vec<Option<KeyValue>>> {
+        let get = |(_, it): &(_, Attempt)| {
+            TxnOp::get(it.key.clone(), Some(GetOptions::new().with_keys_only()))
+        };
+        let txn = Txn::new().and_then(attempts.iter().map(get).collect::<Vec<_>>());
+        Ok(reads(&self.renewals.txn(&txn).await?).map(|mut keys| keys.pop()).collect())
+    }
+
+    async fn check(
+        &self,
+        id: AttemptId,
+        attempt: &Attempt,
+        session_alive: bool,
+        key: Option<KeyValue>,
+    ) -> RenewResponse {
+        if !session_alive {
+            return RenewResponse::Lost(LostReason::SessionExpired);
+        }
+        let Some(key) = key.filter(|key| Some(key.create_revision()) == attempt.create_revision)
+        else {
+            return RenewResponse::Lost(LostReason::Revoked);
+        };
+        let session = &attempt.session;
+        if key.lease() != session.id {
+            let unchanged = Compare::mod_revision(key.key(), CompareOp::Equal, key.mod_revision());
+            let options = PutOptions::new().with_ignore_value().with_lease(session.id);
+            let txn =
+                Txn::new().when([unchanged]).and_then([TxnOp::put(key.key(), "", Some(options))]);
+            if !self.renewals.txn(&txn).await.is_ok_and(|response| response.succeeded()) {
+                return RenewResponse::Failed;
+            }
+        }
+        // A concurrent extension may be moving the key to a session that this call did not refresh.
+        match self.attempts.get(id) {
+            Some(current) if !Arc::ptr_eq(&current.session, session) => RenewResponse::Failed,
+            _ => RenewResponse::Renewed { granted_ttl: session.ttl },
+        }
+    }
+
+    /// Deletes the keys of `leases`, and forgets their attempts.
+    pub(super) async fn delete_keys(&self, leases: &[LeaseRef]) -> Result<Vec<ReleaseResponse>> {
+        let chunks = leases.chunks(MAX_LOCKS_PER_TXN).map(|leases| self.delete_chunk(leases));
+        let results: Result<Vec<_>> = join_all(chunks).await.into_iter().collect();
+        Ok(results?.concat())
+    }
+
+    async fn delete_chunk(&self, leases: &[LeaseRef]) -> Result<Vec<ReleaseResponse>> {
+        let attempts = leases.iter().enumerate().filter_map(|(index, lease)| {
+            Some((index, lease.attempt_id, self.attempts.get(lease.attempt_id)?))
+        });
+        let attempts: Vec<_> = attempts.collect();
+        let written: Vec<_> =
+            attempts.iter().filter(|(.., attempt)| attempt.may_have_key()).collect();
+        let mut responses = vec![ReleaseResponse::NotHeld; leases.len()];
+        match self.send_deletes(&written).await {
+            Ok(deleted) => {
+                for ((index, _, attempt), _) in
+                    written.iter().zip(deleted).filter(|(_, deleted)| *deleted)
+                {
+                    responses[*index] = if attempt.granted {
+                        ReleaseResponse::Released
+                    } else {
+                        ReleaseResponse::Dequeued
+                    };
+                }
+            }
+            Err(error) => {
+                // Sessions that are never refreshed again take their keys with them.
+                let mut sessions = written.iter().flat_map(|(.., it)| [&it.origin, &it.session]);
+                if !sessions.clone().all(|session| session.expires_at() < self.env.now()) {
+                    return Err(error);
+                }
+                sessions.by_ref().for_each(|session| self.end_session(session));
+            }
+        }
+        attempts.iter().for_each(|(_, id, attempt)| self.forget(*id, attempt));
+        Ok(responses)
+    }
+
+    /// Returns for each attempt whether its key existed, or may have been deleted by an earlier try.
+    async fn send_deletes(&self, attempts: &[&(usize, AttemptId, Attempt)]) -> Result<Vec<bool>> {
+        if attempts.is_empty() {
+            return Ok(Vec::new());
+        }
+        let in_doubt = attempts.iter().filter(|(.., attempt)| attempt.puts_in_doubt > 0);
+        try_join_all(in_doubt.map(|(_, id, attempt)| self.put_tombstone(*id, attempt))).await?;
+        let keys = attempts.iter().map(|(.., attempt)| &attempt.key);
+        let keys =
+            keys.chain(attempts.iter().filter_map(|(.., attempt)| attempt.wait_key.as_ref()));
+        let txn = Txn::new()
+            .and_then(keys.map(|key| TxnOp::delete(key.clone(), None)).collect::<Vec<_>>());
+        let tries = AtomicU32::new(0);
+        let send = |client| {
+            tries.fetch_add(1, Ordering::Relaxed);
+            send_txn(client, txn.clone())
+        };
+        let responses = self.requests.call(send).await?.op_responses();
+        let resent = tries.into_inner() > 1;
+        let existed =
+            |it: &TxnOpResponse| matches!(it, TxnOpResponse::Delete(it) if it.deleted() > 0);
+        Ok(responses.iter().map(|response| resent || existed(response)).collect())
+    }
+
+    /// Prevents a late request from creating the attempt's key.
+    ///
+    /// Such a request needs the attempt's session, so a tombstone on that session lasts exactly long
+    /// enough. The session is retired, so that tombstones cannot accumulate on it.
+    async fn put_tombstone(&self, id: AttemptId, attempt: &Attempt) -> Result<()> {
+        attempt.origin.retire();
+        let put = TxnOp::put(
+            self.keys.tombstone(id),
+            "",
+            Some(PutOptions::new().with_lease(attempt.origin.id)),
+        );
+        let txn = Txn::new().and_then([put]);
+        let send = |client| async { if_lease_exists(send_txn(client, txn.clone()).await) };
+        self.requests.call(send).await.map(drop)
+    }
+
+    /// Forgets an attempt that has no key.
+    pub(super) fn forget(&self, id: AttemptId, attempt: &Attempt) {
+        self.attempts.remove(id);
+        if !attempt.session.shared {
+            self.revoke_in_background(attempt.session.id);
+        }
+    }
+}

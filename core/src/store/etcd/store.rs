@@ -1,0 +1,190 @@
+//! The [`Store`] implementation for etcd.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use etcd_client::{GetOptions, Txn, TxnOp};
+use futures_util::future::{join_all, try_join_all};
+
+use super::EtcdUrl;
+use super::attempts::Attempts;
+use super::connection::{Pool, Role};
+use super::keys::KeyLayout;
+use super::kv::KvWatches;
+use super::session::{SharedSessions, revoke};
+use crate::store::{
+    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
+    RenewResponse, Store, StoreListener, SupportedModes, TokenSource, TryAcquire, Wait,
+    WaitForGraph,
+};
+use crate::sys::{BoxFuture, Env, lock};
+use crate::{Error, Name, Result};
+
+/// etcd allows 128 operations in a transaction by default, and a lock needs two.
+pub(super) const MAX_LOCKS_PER_TXN: usize = 64;
+
+/// One client's access to the locks of an etcd cluster.
+pub(in crate::store) struct EtcdStore {
+    pub(super) env: Env,
+    pub(super) keys: KeyLayout,
+    pub(super) requests: Arc<Pool>,
+    pub(super) renewals: Pool,
+    pub(super) sessions: SharedSessions,
+    pub(super) attempts: Attempts,
+    pub(super) kv_watches: Arc<KvWatches>,
+    pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
+    pub(super) availability: Availability,
+    pub(super) capabilities: Capabilities,
+}
+
+impl EtcdStore {
+    /// Creates a store that connects on first use.
+    pub(in crate::store) fn new(url: &EtcdUrl, env: &Env) -> Self {
+        let capabilities = Capabilities {
+            store: "etcd",
+            modes: SupportedModes { exclusive: true, shared: true, permits: true },
+            token_source: TokenSource::Revision,
+            push: true,
+            queue: true,
+            priorities: false,
+            upgrade: false,
+            tombstones: true,
+            max_atomic_batch: MAX_LOCKS_PER_TXN,
+            unrenewed_leases_expire: false,
+            local_clock: false,
+            fault_tolerance: FaultTolerance {
+                holder_crash: true,
+                store_restart: true,
+                clock_step: true,
+            },
+        };
+        Self {
+            env: env.clone(),
+            keys: KeyLayout { prefix: url.prefix.clone() },
+            requests: Arc::new(Pool::new(url, env, Role::Requests)),
+            renewals: Pool::new(url, env, Role::Renewal),
+            sessions: SharedSessions::default(),
+            attempts: Attempts::default(),
+            kv_watches: Arc::default(),
+            listener: OnceLock::new(),
+            availability: Availability::new(env.clone()),
+            capabilities,
+        }
+    }
+
+    pub(super) fn listener(&self) -> Option<Arc<dyn StoreListener>> {
+        self.listener.get()?.upgrade()
+    }
+}
+
+impl Store for EtcdStore {
+    fn capabilities(&self) -> &Capabilities {
+        &self.capabilities
+    }
+
+    fn try_acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        mode: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<TryAcquire>>> {
+        Box::pin(async move {
+            self.capabilities.ensure_supported(requests)?;
+            match mode {
+                BatchMode::Atomic => self.try_acquire_all(requests).await,
+                BatchMode::Convert => {
+                    try_join_all(requests.iter().map(|it| self.downgrade(it))).await
+                }
+                BatchMode::Independent => {
+                    let results =
+                        join_all(requests.iter().map(|it| self.try_acquire_one(it))).await;
+                    // After an error with an unknown outcome, the caller must repeat or release the batch.
+                    let own_error = |error: Error| match error.kind().is_rejection() {
+                        true => Ok(TryAcquire::Rejected(error)),
+                        false => Err(error),
+                    };
+                    results.into_iter().map(|result| result.or_else(own_error)).collect()
+                }
+            }
+        })
+    }
+
+    fn acquire<'a>(
+        &'a self,
+        request: &'a AcquireRequest,
+        wait: &'a Wait,
+    ) -> BoxFuture<'a, Result<Grant>> {
+        Box::pin(self.acquire_waiting(request, wait))
+    }
+
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        Box::pin(self.renew_all(leases))
+    }
+
+    fn release<'a>(
+        &'a self,
+        leases: &'a [LeaseRef],
+        in_doubt: bool,
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
+        if in_doubt {
+            leases.iter().for_each(|lease| self.attempts.end(lease.attempt_id, self.env.now()));
+        }
+        Box::pin(self.delete_keys(leases))
+    }
+
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
+        match query {
+            InspectQuery::Name(name) => Box::pin(async { Ok(vec![self.lock_info(name).await?]) }),
+            InspectQuery::Prefix { prefix, after, limit } => {
+                Box::pin(self.list(prefix, after.as_ref(), *limit as usize))
+            }
+        }
+    }
+
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        options: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
+        Box::pin(self.delete_holders(name, options))
+    }
+
+    fn holder_key(&self, lease: &LeaseRef) -> Option<String> {
+        self.attempts.get(lease.attempt_id).map(|attempt| attempt.key)
+    }
+
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
+        Some(self)
+    }
+
+    fn kv(&self) -> Option<&dyn KvStore> {
+        Some(self)
+    }
+
+    fn subscribe(&self, listener: Weak<dyn StoreListener>) {
+        let _ = self.listener.set(listener);
+    }
+
+    fn availability(&self) -> &Availability {
+        &self.availability
+    }
+
+    /// A linearizable read, which needs a quorum and permission for the prefix.
+    fn ping(&self) -> BoxFuture<'_, Result<()>> {
+        let key = format!("{}{}", self.keys.prefix, Name::RESERVED_PREFIX);
+        let txn = Txn::new().and_then([TxnOp::get(key, Some(GetOptions::new().with_count_only()))]);
+        Box::pin(async move { self.requests.txn(&txn).await.map(drop) })
+    }
+
+    fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let sessions = std::mem::take(&mut *lock(&self.sessions));
+            // A lease that was left to expire must keep its session.
+            if self.attempts.is_empty() {
+                let ids = sessions.values().filter_map(|task| Some(task.peek()?.as_ref().ok()?.id));
+                join_all(ids.map(|id| revoke(Arc::clone(&self.requests), id))).await;
+            }
+            self.requests.close();
+            self.renewals.close();
+        })
+    }
+}

@@ -1,0 +1,74 @@
+//! The lock protocol of stores that have sessions and order their writes, such as etcd.
+//!
+//! Each holder or waiter creates one record, which ends with its client's session. The store keeps
+//! no other state: a contender holds the lock if it is compatible with all older records. Older
+//! records can only disappear or be downgraded, so a contender that holds the lock keeps it.
+//!
+//! This is the recipe of ZooKeeper (Hunt et al., USENIX ATC 2010, section 2.4) and of etcd's
+//! `concurrency` package, extended to permits.
+
+use super::LockMode;
+
+/// Returns how many of the oldest contenders hold the lock. `modes` is in order of creation.
+pub(super) fn holder_count(modes: impl IntoIterator<Item = LockMode>) -> usize {
+    let mut modes = modes.into_iter();
+    let Some(first) = modes.next() else { return 0 };
+    let permits = |mode| match mode {
+        LockMode::Permits { count, .. } => u64::from(count),
+        _ => 0,
+    };
+    let mut taken = permits(first);
+    let fits = |mode: &LockMode| match first {
+        LockMode::Exclusive => false,
+        LockMode::Shared => *mode == LockMode::Shared,
+        LockMode::Permits { capacity, .. } => {
+            taken += permits(*mode);
+            mode.is_compatible(first) && taken <= u64::from(capacity)
+        }
+    };
+    1 + modes.take_while(fits).count()
+}
+
+/// Returns the index of the predecessor that a blocked contender watches, so that a release wakes
+/// only the next in line. A waiter for permits gets `None`, because any release may let it in.
+pub(super) fn blocker(predecessors: &[LockMode], mode: LockMode) -> Option<usize> {
+    match mode {
+        LockMode::Exclusive => predecessors.len().checked_sub(1),
+        LockMode::Shared => predecessors.iter().rposition(|it| *it != LockMode::Shared),
+        LockMode::Permits { .. } => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::LockMode::{Exclusive, Shared};
+    use super::*;
+
+    fn permits(count: u32, capacity: u32) -> LockMode {
+        LockMode::Permits { count, capacity }
+    }
+
+    #[test]
+    fn no_contender_overtakes_a_waiter() {
+        for (modes, holders) in [
+            (vec![], 0),
+            (vec![Exclusive, Shared], 1),
+            (vec![Shared, Shared, Exclusive, Shared], 2),
+            (vec![Shared, permits(1, 2)], 1),
+            (vec![permits(1, 3), permits(2, 3), permits(1, 3)], 2),
+            (vec![permits(2, 3), permits(2, 3), permits(1, 3)], 1),
+            (vec![permits(1, 3), permits(1, 4), permits(1, 3)], 1),
+            (vec![permits(1, 3), Exclusive, permits(1, 3)], 1),
+            (vec![permits(u32::MAX, u32::MAX), permits(1, u32::MAX)], 1),
+        ] {
+            assert_eq!(holder_count(modes.iter().copied()), holders, "{modes:?}");
+        }
+    }
+
+    #[test]
+    fn a_waiter_watches_its_youngest_conflicting_predecessor() {
+        let predecessors = [Exclusive, Exclusive, Shared];
+        assert_eq!(blocker(&predecessors, Exclusive), Some(2));
+        assert_eq!(blocker(&predecessors, Shared), Some(1));
+    }
+}

@@ -1,0 +1,70 @@
+//! The transport's life cycle, and a transport without pub/sub.
+
+use std::sync::Arc;
+use std::sync::mpsc::channel;
+
+use leasehold::store::redis::{ConnectionRole, Standalone, TcpConnector, Transport, open};
+use leasehold::sys::BoxFuture;
+use leasehold::{Client, ClientOptions, StoreUrl, block_on};
+use redis::{Cmd, Value};
+
+use super::scene::{LONG, Scene, Test, eventually, test};
+
+pub(super) const TESTS: &[Test] = &[
+    test("close_closes_the_connections", close_closes_the_connections),
+    test("polling_waiters_keep_their_order", polling_waiters_keep_their_order),
+];
+
+fn close_closes_the_connections(scene: &Scene<'_>) {
+    scene.warm();
+    assert_eq!(scene.proxy.stats().open(), 2, "one connection for requests and one for renewals");
+    assert!(block_on(scene.client.close(LONG)));
+    scene.proxy.wait_for(|stats| stats.open() == 0);
+}
+
+struct WithoutPubSub(Standalone);
+
+impl Transport for WithoutPubSub {
+    fn send(
+        &self,
+        role: ConnectionRole,
+        commands: Vec<Cmd>,
+    ) -> BoxFuture<'_, leasehold::Result<Vec<Value>>> {
+        self.0.send(role, commands)
+    }
+
+    fn close(&self) {
+        self.0.close();
+    }
+}
+
+fn polling_client(url: &str) -> Client {
+    let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(url) else { panic!("not a Redis URL") };
+    let (config, env) = (url.config(), leasehold::runtime::native_env().expect("threads"));
+    let transport = WithoutPubSub(Standalone::new(Arc::new(TcpConnector::new(url)), &env, &config));
+    let backend = open(Arc::new(transport), &env, &config);
+    Client::from_queue_backend(backend, ClientOptions::default()).expect("a client")
+}
+
+/// A hand-off must not skip a polling waiter for a later one that has a subscription.
+fn polling_waiters_keep_their_order(scene: &Scene<'_>) {
+    let polling = polling_client(&scene.server.url());
+    assert!(!polling.capabilities().expect("capabilities").push);
+    let holder = scene.other.lock("x").acquire_blocking().expect("free");
+    let (granted, grants) = channel();
+    std::thread::scope(|scope| {
+        for (position, client) in (1..).zip([&polling, &scene.client, &polling, &scene.client]) {
+            let granted = granted.clone();
+            scope.spawn(move || {
+                let lease = client.lock("x").wait(LONG).acquire_blocking().expect("granted");
+                granted.send((position, lease.fencing_token())).expect("a receiver");
+            });
+            let waiters = || block_on(scene.other.inspect("x")).expect("a response").waiter_count;
+            eventually("the waiter is queued", || waiters() == position);
+        }
+        block_on(holder.release());
+    });
+    let (positions, tokens): (Vec<u64>, Vec<u64>) = grants.try_iter().unzip();
+    assert_eq!(positions, [1, 2, 3, 4]);
+    assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
+}

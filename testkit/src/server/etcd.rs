@@ -1,0 +1,240 @@
+//! A real etcd cluster.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use libtest_mimic::{Completion, Failed};
+use tempfile::TempDir;
+
+use super::daemon::Daemon;
+use super::ports::free_port;
+use super::trial::completion;
+use super::{certificates, programs};
+
+/// Another process can take a port between the check and the server's start.
+const MAX_START_TRIES: u32 = 5;
+const READY: &str = "serving client traffic";
+
+/// How an [`EtcdCluster`] is configured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EtcdSetup {
+    /// One member.
+    Single,
+    /// Three members.
+    Replicated,
+    /// One member that requires TLS with a client certificate.
+    MutualTls,
+}
+
+/// An etcd cluster on loopback ports. It does not sync to disk, and is killed when dropped.
+#[derive(Debug)]
+pub struct EtcdCluster {
+    members: Vec<Member>,
+    setup: EtcdSetup,
+    programs: PathBuf,
+    folder: TempDir,
+}
+
+#[derive(Debug)]
+struct Member {
+    client_port: u16,
+    peer_port: u16,
+    process: Mutex<Option<Daemon>>,
+}
+
+impl EtcdCluster {
+    /// Starts a cluster, and waits until it has a leader.
+    ///
+    /// # Errors
+    /// If etcd is not available on this machine.
+    ///
+    /// # Panics
+    /// If it does not start.
+    pub fn start(setup: EtcdSetup) -> Result<Self, String> {
+        let mut failure = String::new();
+        for _ in 0..MAX_START_TRIES {
+            let member = |_| Member {
+                client_port: free_port(),
+                peer_port: free_port(),
+                process: Mutex::default(),
+            };
+            let members =
+                (0..if setup == EtcdSetup::Replicated { 3 } else { 1 }).map(member).collect();
+            let folder = crate::folder("etcd").map_err(|error| error.to_string())?;
+            let cluster = Self { members, setup, programs: programs::folder("etcd")?, folder };
+            if setup == EtcdSetup::MutualTls {
+                certificates::write(cluster.folder.path(), &["127.0.0.1".to_owned()]);
+            }
+            match cluster.start_stopped_members() {
+                Ok(()) => return Ok(cluster),
+                Err(log) => failure = log,
+            }
+        }
+        panic!("etcd does not start:\n{failure}");
+    }
+
+    fn start_stopped_members(&self) -> Result<(), String> {
+        for index in 0..self.members.len() {
+            self.process(index)
+                .get_or_insert_with(|| Daemon::start(self.command(index)).expect("etcd runs"));
+        }
+        (0..self.members.len())
+            .try_for_each(|index| self.process(index).iter().try_for_each(|it| it.wait_for(READY)))
+    }
+
+    fn command(&self, index: usize) -> Command {
+        let peer_url = |member: &Member| format!("http://127.0.0.1:{}", member.peer_port);
+        let peers =
+            self.members.iter().enumerate().map(|(index, it)| format!("m{index}={}", peer_url(it)));
+        let (client, peer) = (self.client_url(index), peer_url(&self.members[index]));
+        let mut command = Command::new(self.programs.join("etcd"));
+        command.current_dir(self.folder.path()).args([
+            format!("--name=m{index}"),
+            format!("--listen-client-urls={client}"),
+            format!("--advertise-client-urls={client}"),
+            format!("--listen-peer-urls={peer}"),
+            format!("--initial-advertise-peer-urls={peer}"),
+            format!("--initial-cluster={}", peers.collect::<Vec<_>>().join(",")),
+        ]);
+        command.args([
+            "--unsafe-no-fsync",
+            "--bcrypt-cost=4",
+            "--auth-token-ttl=2",
+            "--enable-grpc-gateway=false",
+        ]);
+        if self.setup == EtcdSetup::MutualTls {
+            command.args([
+                "--cert-file=server.crt",
+                "--key-file=server.key",
+                "--trusted-ca-file=ca.crt",
+                "--client-cert-auth",
+            ]);
+        }
+        command
+    }
+
+    fn client_url(&self, index: usize) -> String {
+        let scheme = if self.setup == EtcdSetup::MutualTls { "https" } else { "http" };
+        format!("{scheme}://{}", self.address(index))
+    }
+
+    fn process(&self, index: usize) -> MutexGuard<'_, Option<Daemon>> {
+        self.members[index].process.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a member's client address.
+    #[must_use]
+    pub fn address(&self, index: usize) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.members[index].client_port).into()
+    }
+
+    /// Returns the store URL with all members, starting at `first`.
+    #[must_use]
+    pub fn url_from(&self, first: usize) -> String {
+        let count = self.members.len();
+        let hosts: Vec<_> =
+            (0..count).map(|index| self.address((first + index) % count).to_string()).collect();
+        format!("etcd://{}", hosts.join(","))
+    }
+
+    /// Returns the store URL with all members.
+    #[must_use]
+    pub fn url(&self) -> String {
+        self.url_from(0)
+    }
+
+    /// Returns the path of `ca.crt`, `client.crt` or `client.key`.
+    #[must_use]
+    pub fn file(&self, name: &str) -> String {
+        self.folder.path().join(name).display().to_string()
+    }
+
+    /// Returns an `etcdctl` command for the running members.
+    #[must_use]
+    pub fn etcdctl_command(&self) -> Command {
+        let running = (0..self.members.len()).filter(|index| self.process(*index).is_some());
+        let endpoints: Vec<_> = running.map(|index| self.client_url(index)).collect();
+        let mut command = Command::new(self.programs.join("etcdctl"));
+        command.arg(format!("--endpoints={}", endpoints.join(",")));
+        command
+    }
+
+    /// Runs `etcdctl`, and returns its output.
+    ///
+    /// # Panics
+    /// If it fails.
+    pub fn etcdctl(&self, arguments: &[&str]) -> String {
+        let output = self.etcdctl_command().args(arguments).output().expect("etcdctl runs");
+        assert!(
+            output.status.success(),
+            "{arguments:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    }
+
+    /// Returns the index of the leader.
+    ///
+    /// # Panics
+    /// If there is none.
+    #[must_use]
+    pub fn leader(&self) -> usize {
+        let status = self.etcdctl(&["endpoint", "status"]);
+        let line =
+            status.lines().find(|line| line.split(", ").nth(4) == Some("true")).expect("a leader");
+        let is_leader = |index: &usize| line.starts_with(&format!("{},", self.client_url(*index)));
+        (0..self.members.len()).find(is_leader).expect("a member")
+    }
+
+    /// Kills a member (SIGKILL).
+    pub fn kill(&self, index: usize) {
+        self.process(index).take();
+    }
+
+    /// Restarts the killed members with their data.
+    ///
+    /// # Panics
+    /// If one does not start.
+    pub fn restart(&self) {
+        self.start_stopped_members().unwrap_or_else(|log| panic!("etcd does not restart:\n{log}"));
+    }
+
+    /// Pauses a member (SIGSTOP). Its connections stay open.
+    pub fn pause(&self, index: usize) {
+        self.process(index).iter().for_each(Daemon::stop);
+    }
+}
+
+/// Runs `body` with a cluster of its own, as the body of a `Trial::ignorable_test`.
+///
+/// # Errors
+/// If etcd is not available and `REQUIRE` names it.
+pub fn on_own_etcd(
+    setup: EtcdSetup,
+    body: impl FnOnce(&EtcdCluster),
+) -> Result<Completion, Failed> {
+    completion("etcd", EtcdCluster::start(setup).map(|cluster| body(&cluster)))
+}
+
+/// Runs `body` with the URL of a three-member cluster, as the body of a `Trial::ignorable_test`.
+/// Concurrent tests share the cluster, and each has its own key prefix.
+///
+/// # Errors
+/// If etcd is not available and `REQUIRE` names it.
+pub fn on_etcd(body: impl FnOnce(&str)) -> Result<Completion, Failed> {
+    static SHARED: Mutex<Weak<EtcdCluster>> = Mutex::new(Weak::new());
+    static TESTS: AtomicU32 = AtomicU32::new(0);
+    let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+    let cluster = shared
+        .upgrade()
+        .map_or_else(|| EtcdCluster::start(EtcdSetup::Replicated).map(Arc::new), Ok);
+    *shared = cluster.as_ref().map(Arc::downgrade).unwrap_or_default();
+    drop(shared);
+    let test = TESTS.fetch_add(1, Ordering::Relaxed);
+    let url =
+        |cluster: &EtcdCluster| format!("{}?prefix=test{test}:", cluster.url_from(test as usize));
+    completion("etcd", cluster.map(|cluster| body(&url(&cluster))))
+}
