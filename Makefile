@@ -66,7 +66,7 @@ export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the runners of the scenarios say what they have played.
 PLAYED := $(CARGO_TARGET_DIR)/scenarios
-SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 kotlin/scripts/bench kotlin/scripts/maven kotlin/scripts/place node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 kotlin/scripts/maven kotlin/scripts/place node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
 ##@ To begin with
 
@@ -116,29 +116,11 @@ fix: preflight-check $(VENV)/ready ## Format, and apply what the lints suggest
 	@[ ! -e node/node_modules/ready ] || npm run --silent --prefix node fix
 
 .PHONY: bench
-bench: ## Measure against the physical limit and other libraries, in every language that is here (release build)
-	@code=0; $(MAKE) --no-print-directory bench-core || code=$$?; for face in node kotlin; do \
-	  ! scripts/preflight --$$face || $(MAKE) --no-print-directory bench-$$face ARGS= || code=$$?; done; \
-	$(MAKE) --no-print-directory bench-faces || code=$$?; exit $$code
-
-.PHONY: bench-core
-bench-core: preflight servers $(VENV)/bench python ## The part of Rust and Python (ARGS=--quick)
-	cargo run --release -p leasehold-bench -- --png $(CARGO_TARGET_DIR)/bench.png $(ARGS)
-
-bench-core bench-node bench-kotlin bench-faces: PROFILE := release
-.PHONY: bench-node
-bench-node: preflight servers peers build-node ## Measure the Node package beside other libraries, on one Redis (release build)
-	cargo build -p leasehold-testkit --bin redis
-	node node/bench/bench.mjs $(ARGS)
-
-.PHONY: bench-kotlin
-bench-kotlin: preflight servers peers build-kotlin ## Measure the Kotlin package beside Redisson, on one Redis (release build)
-	cargo build -p leasehold-testkit --bin redis
-	kotlin/scripts/bench $(CARGO_TARGET_DIR) $(LEASEHOLD_PEERS) $(ARGS)
-
-.PHONY: bench-faces
-bench-faces: preflight servers python build-node build-kotlin ## Measure hand-offs between languages beside Rust to Rust (release build)
-	cargo bench -p leasehold-testkit --bench handoffs
+bench: PROFILE := release
+bench: preflight servers peers $(VENV)/bench ## Compare each language with its usual library and with the raw protocol (release build)
+	$(CARGO_BUILD) --workspace --lib --bin bench --bin leasehold-kotlin-bindgen
+	@$(MAKE) --no-print-directory python build-node build-kotlin PROFILE=$(PROFILE) CARGO_BUILD=true
+	$(NATIVE)/bench $(ARGS)
 
 .PHONY: simulate
 simulate: preflight ## Run 112,500 simulated schedules of Redis under faults, of which 100,000 count (ARGS="--schedules 1000")

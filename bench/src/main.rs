@@ -1,2 +1,125 @@
-//! Benchmark.
-fn main() {}
+//! Measures uncontended acquire/release cycles, and prints one table. See `bench/README.md`.
+
+mod rust;
+mod worker;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use clap::Parser;
+use leasehold_testkit::proxy::{Fault, Proxy};
+use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup};
+
+use worker::Worker;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The proxy adds this delay in each direction. Its own overhead makes up the rest of 0.5 ms.
+const ONE_WAY_DELAY: Duration = Duration::from_micros(150);
+
+#[derive(Parser)]
+struct Arguments {
+    /// How often each figure is measured. The median is reported.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// The duration of one measurement, in milliseconds.
+    #[arg(long, default_value_t = 500)]
+    millis: u64,
+}
+
+/// One measurement: `tasks` concurrent loops, each on a lock of its own.
+struct Job<'a> {
+    implementation: &'a str,
+    url: &'a str,
+    tasks: u32,
+    duration: Duration,
+}
+
+/// Returns the cycles per second of a job.
+type Runner = Box<dyn FnMut(&Job<'_>) -> Result<f64>>;
+
+/// A server's URLs, through the delaying proxy and directly.
+struct Target {
+    delayed: String,
+    loopback: String,
+    proxy: Proxy,
+}
+
+impl Target {
+    fn new(scheme: &str, address: SocketAddr) -> Self {
+        let proxy = Proxy::start(address);
+        proxy.set_all(Fault::Delay(ONE_WAY_DELAY));
+        let delayed = format!("{scheme}://{}", proxy.address());
+        Self { delayed, loopback: format!("{scheme}://{address}"), proxy }
+    }
+
+    /// Returns the URL and the number of tasks for each column of the table.
+    fn columns(&self) -> [(&str, u32); 4] {
+        [(&self.delayed, 1), (&self.delayed, 64), (&self.loopback, 1), (&self.loopback, 64)]
+    }
+}
+
+fn main() -> Result<()> {
+    let arguments = Arguments::parse();
+    let server = RedisServer::start(&RedisSetup::new(Flavour::Redis))?;
+    let redis = Target::new("redis", server.address());
+    println!("Round trip through the proxy: {:.2?}\n", rust::round_trip(redis.proxy.address())?);
+    println!(
+        "| cycles per second | | 0.5 ms, 1 task | 0.5 ms, 64 tasks | loopback, 1 task | loopback, 64 tasks |"
+    );
+    println!("|---|---|--:|--:|--:|--:|");
+    let groups: [(_, fn() -> _, &[_]); 5] = [
+        ("Rust", rust::runner, &["leasehold", "two raw scripts", "rslock"]),
+        ("Python threads", || Worker::python("threads"), &["leasehold", "redis-py"]),
+        ("Python asyncio", || Worker::python("asyncio"), &["leasehold", "redis-py"]),
+        ("Node", Worker::node, &["leasehold", "redis-semaphore"]),
+        ("JVM threads", Worker::jvm, &["leasehold", "Redisson"]),
+    ];
+    for (label, start, implementations) in groups {
+        match start() {
+            Ok(runner) => compare(label, runner, implementations, &redis, &arguments)?,
+            Err(error) => eprintln!("skipped {label}: {error}"),
+        }
+    }
+    #[cfg(feature = "etcd")]
+    {
+        use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
+        let cluster = EtcdCluster::start(EtcdSetup::Single)?;
+        let etcd = Target::new("etcd", cluster.address(0));
+        let implementations = ["leasehold", "raw transaction and delete"];
+        compare("Rust on etcd", rust::runner()?, &implementations, &etcd, &arguments)?;
+    }
+    Ok(())
+}
+
+/// Prints a row for each implementation. They alternate within each round, because the speed of a
+/// machine drifts. An extra first round warms up connections and JIT compilers.
+fn compare(
+    label: &str,
+    mut run: Runner,
+    implementations: &[&str],
+    target: &Target,
+    arguments: &Arguments,
+) -> Result<()> {
+    let duration = Duration::from_millis(arguments.millis);
+    let mut rows = vec![<[Vec<f64>; 4]>::default(); implementations.len()];
+    for round in 0..=arguments.rounds {
+        let duration = if round == 0 { 3 * duration } else { duration };
+        for (column, (url, tasks)) in target.columns().into_iter().enumerate() {
+            for (row, implementation) in rows.iter_mut().zip(implementations) {
+                let rate = run(&Job { implementation, url, tasks, duration })?;
+                row[column].extend((round > 0).then_some(rate));
+            }
+        }
+    }
+    for (row, implementation) in rows.into_iter().zip(implementations) {
+        let cells = row.map(|rates| format!("{:.0}", median(rates)));
+        println!("| {label} | {implementation} | {} |", cells.join(" | "));
+    }
+    Ok(())
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}

@@ -2,8 +2,7 @@
 under each lease. The files are those of testkit/src/oracle.rs, written here a second time so that
 the oracle depends on no language's library.
 
-Prints `ready`, waits for a line on its input, and prints `done` at the end. Where DIR is
-`-` there is no section, for a bench, which warms up on a lock of its own before it is ready.
+Prints `ready`, waits for a line on its input, and prints `done` at the end.
 """
 
 import os
@@ -29,22 +28,11 @@ def section(log, counter: str, fence: int, who: str) -> None:
     os.write(log, f"E {start} {end} {pid} {fence} {who}\n".encode())
 
 
-def turns(client: leasehold.Client, name: str, times: int) -> None:
-    for _ in range(times):
-        client.lock(name, ttl=30).acquire().release()
-
-
 def main() -> None:
     url, name, times, folder, who = sys.argv[1:]
     client = leasehold.connect(url)
-    if folder == "-":
-        turns(client, f"{name}:{who}", 1000)
     print("ready", flush=True)
     sys.stdin.readline()
-    if folder == "-":
-        turns(client, name, int(times))
-        print("done", flush=True)
-        return
     path = os.path.join(folder, f"{who}-{os.getpid()}.log")
     log = os.open(path, os.O_CREAT | os.O_APPEND | os.O_WRONLY, 0o600)
     counter = os.path.join(folder, "counter")

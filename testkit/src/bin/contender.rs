@@ -3,8 +3,7 @@
 //! the order `throughput`.
 //!
 //! Prints `ready`, waits for a line on its input, then prints `granted FENCE` for each grant and
-//! `done` at the end. Any error ends it with `error CODE MESSAGE`. Where DIR is `-` there is no section
-//! and no word on grants, for a bench.
+//! `done` at the end. Any error ends it with `error CODE MESSAGE`.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -32,14 +31,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    // For a bench the others are warm by now, too.
-    let warm = arguments.folder.as_os_str() == "-";
-    let client = match Client::connect(&arguments.url).and_then(|client| {
-        if warm {
-            leasehold::block_on(client.lock("warm").acquire_blocking()?.release());
-        }
-        Ok(client)
-    }) {
+    let client = match Client::connect(&arguments.url) {
         Ok(client) => client,
         Err(error) => return failed(&error),
     };
@@ -86,13 +78,6 @@ fn contend(arguments: &Arguments, client: &Client, task: u64) -> leasehold::Resu
     };
     let order = if arguments.tasks.is_some() { Order::Throughput } else { Order::Fifo };
     let lock = client.lock(&arguments.name).ttl(arguments.ttl).order(order);
-    if arguments.folder.as_os_str() == "-" {
-        for _ in 0..arguments.count {
-            let lease = lock.clone().acquire_blocking()?;
-            leasehold::block_on(lease.release());
-        }
-        return Ok(());
-    }
     let who = match arguments.tasks {
         Some(_) => format!("{}-{task}", arguments.who),
         None => arguments.who.clone(),

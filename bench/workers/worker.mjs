@@ -1,0 +1,48 @@
+/** The Node worker. The protocol is in src/worker.rs. */
+
+import { createRequire } from "node:module";
+import { createInterface } from "node:readline";
+
+import { connect } from "../../node/dist/index.mjs";
+
+const require = createRequire(new URL("../../.cache/peers/node/package.json", import.meta.url));
+const { Redis } = require("ioredis");
+const { Mutex } = require("redis-semaphore");
+
+const TTL = 30_000;
+
+/** Each function connects, and returns one acquire/release cycle. */
+const IMPLEMENTATIONS = {
+  leasehold(url) {
+    const client = connect(url);
+    return async (name) => (await client.acquire(name, { ttl: TTL })).release();
+  },
+  "redis-semaphore"(url, tasks) {
+    // Pipelining is its fastest setting for concurrent tasks, and delays a single task.
+    const redis = new Redis(url, { enableAutoPipelining: tasks > 1 });
+    return async (name) => {
+      const mutex = new Mutex(redis, name, { lockTimeout: TTL });
+      await mutex.acquire();
+      await mutex.release();
+    };
+  },
+};
+
+const connected = {};
+console.log("ready");
+for await (const line of createInterface(process.stdin)) {
+  const [implementation, url, tasks, millis] = line.split(" ");
+  const cycle = (connected[[implementation, url, tasks]] ??= IMPLEMENTATIONS[implementation](
+    url,
+    Number(tasks),
+  ));
+  const start = performance.now();
+  let cycles = 0;
+  const loop = async (_, index) => {
+    for (; performance.now() - start < Number(millis); cycles++) {
+      await cycle(`bench:${index}`);
+    }
+  };
+  await Promise.all(Array.from({ length: Number(tasks) }, loop));
+  console.log(String((cycles * 1000) / (performance.now() - start)));
+}

@@ -1,0 +1,64 @@
+"""The Python worker: `worker.py threads|asyncio`. The protocol is in src/worker.rs."""
+
+import asyncio
+import functools
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import redis
+import redis.asyncio
+
+import leasehold
+
+TTL = 30
+USES_ASYNCIO = sys.argv[1] == "asyncio"
+
+
+@functools.cache
+def lock_factory(implementation, url):
+    if implementation == "leasehold":
+        return functools.partial(leasehold.connect(url).lock, ttl=TTL)
+    module = redis.asyncio if USES_ASYNCIO else redis
+    return functools.partial(module.from_url(url).lock, timeout=TTL)
+
+
+def run_threads(make_lock, names, deadline):
+    def loop(name):
+        cycles = 0
+        while time.perf_counter() < deadline:
+            with make_lock(name):
+                cycles += 1
+        return cycles
+
+    with ThreadPoolExecutor(len(names)) as pool:
+        return sum(pool.map(loop, names))
+
+
+async def run_tasks(make_lock, names, deadline):
+    async def loop(name):
+        cycles = 0
+        while time.perf_counter() < deadline:
+            async with make_lock(name):
+                cycles += 1
+        return cycles
+
+    return sum(await asyncio.gather(*map(loop, names)))
+
+
+def main():
+    event_loop = asyncio.new_event_loop()
+    print("ready", flush=True)
+    for line in sys.stdin:
+        implementation, url, tasks, millis = line.split()
+        names = [f"bench:{index}" for index in range(int(tasks))]
+        start = time.perf_counter()
+        job = lock_factory(implementation, url), names, start + int(millis) / 1000
+        if USES_ASYNCIO:
+            cycles = event_loop.run_until_complete(run_tasks(*job))
+        else:
+            cycles = run_threads(*job)
+        print(cycles / (time.perf_counter() - start), flush=True)
+
+
+main()
