@@ -56,6 +56,7 @@ const STORES: &str = "\
 Stores:
   sqlite:///path   one database file: every process of one user on one host
   redis://host     one Redis or Valkey server; rediss:// for TLS
+  etcd://h1,h2,h3  an etcd cluster, in builds with the feature `etcd`
 
 Exit status of all commands but run and elect, which pass on that of their program:
   0   done

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold::{ErrorKind, LostReason};
 
-const PAGES: [&str; 17] = [
+const PAGES: [&str; 18] = [
     "README.md",
     "ARCHITECTURE.md",
     "FEATURES.md",
@@ -16,6 +16,7 @@ const PAGES: [&str; 17] = [
     "docs/errors.md",
     "docs/cli.md",
     "docs/redis.md",
+    "docs/etcd.md",
     "docs/guards.md",
     "docs/manager.md",
     "docs/hazards.md",
