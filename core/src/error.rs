@@ -1,7 +1,8 @@
-//! What can go wrong, in as few kinds as callers act on differently.
+//! The error type.
 //!
-//! The kind says what to do next; the message names the input or the place; the causes are chained
-//! below. [`ErrorKind::code`] is the one list of codes that every language shares.
+//! The kind determines what the caller should do next, the message names the input or operation
+//! that failed, and the source chain holds the causes. [`ErrorKind::code`] is the same in every
+//! language.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -9,48 +10,48 @@ use std::sync::Arc;
 
 use crate::LostReason;
 
-/// The result of this crate's calls.
+/// A result whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 type Cause = Box<dyn StdError + Send + Sync + 'static>;
 
-/// What the caller must, may or should do next.
+/// The category of an [`Error`], which determines how to handle it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The call's own input is wrong. The caller MUST change it; a retry fails alike.
+    /// An argument or option is invalid. Retrying with the same input fails again.
     InvalidInput,
-    /// This store, platform or build can't do it. The caller MUST ask for something else.
+    /// The store, platform or build does not support the operation.
     Unsupported,
-    /// The wait ran out, whatever it was spent on. The caller MAY try again.
+    /// The wait expired before the operation completed. The caller may retry.
     Timeout,
-    /// The lock's queue is at its limit. The caller SHOULD shed load or try again later.
+    /// The lock's queue is full. The caller should shed load or retry later.
     QueueFull,
-    /// The attempt was cancelled and yields no lease. The caller MAY start a new attempt.
+    /// The attempt was cancelled without a lease. The caller may start a new attempt.
     Cancelled,
-    /// Waiting would never end: the owners wait for each other, or an owner for itself. The caller
-    /// MUST release what it holds before it tries again.
+    /// Owners are waiting for each other, or an owner for itself. The caller must release the locks
+    /// that it holds before it retries.
     Deadlock,
-    /// The lease ended before its release. The caller MUST stop acting under it.
+    /// The lease ended before its release. The caller must stop using the protected resource.
     Lost,
-    /// The store did not answer, or not in time. The caller MAY try again.
+    /// The store is unreachable or did not respond in time. The caller may retry.
     StoreUnavailable,
-    /// The store refused, is unusable or broken: rights, disk full, not a database. The caller
-    /// MUST have it mended; a retry fails alike.
+    /// The store rejected the request or is unusable, for example because of missing permissions, a
+    /// full disk or a corrupt database. Retrying fails until the cause is fixed.
     StoreFailed,
-    /// The store no longer has the state of a latch, barrier or election that the caller had seen,
-    /// so its outcome is unknown. The caller MUST NOT assume that it completed.
+    /// The store has lost the state of a latch, barrier or election that the caller had seen, so
+    /// its outcome is unknown. The caller must not assume that it completed.
     StateLost,
-    /// The lease or client was inherited through `fork`. The child MUST take its own.
+    /// The lease or client was inherited through `fork`. The child process must create its own.
     Forked,
-    /// The client was shut down. The caller MUST make a new one.
+    /// The client was shut down. The caller must create a new one.
     ShutDown,
-    /// A bug in leasehold. The caller SHOULD report it with the message.
+    /// A bug in leasehold. Please report it, including the message.
     Internal,
 }
 
 impl ErrorKind {
-    /// Every kind, in the order of the list of codes.
+    /// All error kinds, in declaration order.
     pub const ALL: [Self; 13] = [
         Self::InvalidInput,
         Self::Unsupported,
@@ -67,7 +68,7 @@ impl ErrorKind {
         Self::Internal,
     ];
 
-    /// The stable code, the same in every language.
+    /// Returns the stable error code, which is the same in every language.
     #[must_use]
     pub const fn code(self) -> &'static str {
         match self {
@@ -93,14 +94,14 @@ impl ErrorKind {
         matches!(self, InvalidInput | Unsupported | QueueFull | Cancelled | StoreFailed)
     }
 
-    /// Whether the same call may succeed later with nothing changed.
+    /// Returns whether the same call may succeed if it is retried later.
     #[must_use]
     pub const fn is_retryable(self) -> bool {
         matches!(self, Self::Timeout | Self::QueueFull | Self::Cancelled | Self::StoreUnavailable)
     }
 }
 
-/// An error: its kind, one line that names what was wrong, and its causes.
+/// An error with a kind, a one-line message and an optional cause.
 #[derive(Clone, thiserror::Error)]
 #[error(transparent)]
 pub struct Error(Box<Inner>);
@@ -123,14 +124,14 @@ struct Inner {
 struct SharedCause(Arc<dyn StdError + Send + Sync>);
 
 impl Error {
-    /// An error of `kind`; `message` names the input or the place.
+    /// Creates an error. `message` should name the input or operation that failed.
     #[must_use]
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         let (message, lost, cycle, cause) = (message.into(), None, Vec::new(), None);
         Self(Box::new(Inner { kind, message, lost, cycle, cause, transient: false }))
     }
 
-    /// A wrong input.
+    /// Creates an [`InvalidInput`](ErrorKind::InvalidInput) error.
     #[must_use]
     pub fn invalid_input(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::InvalidInput, message)
@@ -144,7 +145,8 @@ impl Error {
         Self::new(ErrorKind::ShutDown, "the client was shut down")
     }
 
-    /// The lease of `name` is gone.
+    /// Creates the error for a lost lease on lock `name`. Its kind is [`Lost`](ErrorKind::Lost), or
+    /// [`Forked`](ErrorKind::Forked) if that is the reason.
     #[must_use]
     pub fn lost(name: &crate::Name, reason: LostReason) -> Self {
         let kind = match reason {
@@ -156,24 +158,24 @@ impl Error {
         error
     }
 
-    /// Another holds the lock with a newer fence, as `message` says.
+    /// Creates the error for a lease that was superseded by one with a newer fencing token.
     pub(crate) fn superseded(message: String) -> Self {
         let mut error = Self::new(ErrorKind::Lost, message);
         error.0.lost = Some(LostReason::Superseded);
         error
     }
 
-    /// Waiting for lock `name` would close `cycle`.
+    /// Creates the error for a wait for lock `name` that is part of the deadlock `cycle`.
     #[must_use]
     pub fn deadlock(name: &crate::Name, cycle: Vec<String>) -> Self {
-        let message = format!("waiting for lock {name} would never end: {}", cycle.join("; "));
+        let message = format!("deadlock while waiting for lock {name}: {}", cycle.join("; "));
         let mut error = Self::new(ErrorKind::Deadlock, message);
         error.0.cycle = cycle;
         error
     }
 
-    /// The same error, of a store that did nothing and may do it in a moment, though it should be mended: its memory
-    /// is full. No wait ends for that.
+    /// Marks a store failure that had no effect and may clear by itself, such as running out of
+    /// memory. Such a failure does not end a wait.
     pub(crate) fn transient(mut self) -> Self {
         self.0.transient = true;
         self
@@ -183,39 +185,41 @@ impl Error {
         self.0.transient
     }
 
-    /// The same error, with what caused it.
+    /// Attaches the underlying cause.
     #[must_use]
     pub fn with_source(mut self, cause: impl Into<Cause>) -> Self {
         self.0.cause = Some(SharedCause(cause.into().into()));
         self
     }
 
-    /// What the caller must, may or should do next.
+    /// Returns the kind of this error.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         self.0.kind
     }
 
-    /// The one line, without the causes.
+    /// Returns the one-line message, without the causes.
     #[must_use]
     pub fn message(&self) -> &str {
         &self.0.message
     }
 
-    /// Why the lease was lost, where this error says that one was.
+    /// Returns why the lease was lost, if this error reports a lost lease.
     #[must_use]
     pub fn lost_reason(&self) -> Option<LostReason> {
         self.0.lost
     }
 
-    /// Of a deadlock each wait in it, one line each: who waits for what, held by whom, for how long.
-    /// The caller's own wait comes first, each next is of whoever holds what the one before waits for.
+    /// Returns the waits that form a deadlock, one line each, or an empty slice for other errors.
+    ///
+    /// Each line names the waiter, the lock and its holder. The caller's own wait comes first, and
+    /// the waiter in each following line is the holder in the line before it.
     #[must_use]
     pub fn cycle(&self) -> &[String] {
         &self.0.cycle
     }
 
-    /// The causes, nearest first, one line each.
+    /// Returns the messages of the source chain, starting with the direct cause.
     #[must_use]
     pub fn causes(&self) -> Vec<String> {
         let mut lines = Vec::new();

@@ -1,7 +1,9 @@
-//! leasehold: a distributed lock.
+//! Distributed locks with leases and fencing tokens.
 //!
-//! Exactly one holder at a time, a fencing token with every grant, renewal that user code can't
-//! starve, hand-off without polling, and a holder that is told before another can be granted.
+//! An exclusive lock has one holder at a time, and every grant carries a fencing token. Leases are
+//! renewed on a dedicated thread, which user code cannot starve. Waiters are notified instead of
+//! polling, and a holder that cannot renew learns of the loss before its lease expires in the
+//! store.
 //!
 //! ```
 //! # fn main() -> leasehold::Result<()> { leasehold::block_on(async {

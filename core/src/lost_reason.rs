@@ -1,4 +1,4 @@
-//! Why a lease ended before its release: one list of words for all languages, as that of the errors.
+//! The reasons for losing a lease. Their codes are the same in every language.
 
 use std::fmt;
 
@@ -6,26 +6,27 @@ use std::fmt;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum LostReason {
-    /// It was not renewed in time: the process was paused or starved, or it was a fixed term.
+    /// The lease was not renewed in time, because the process was paused or starved, or because the
+    /// lease is non-renewing.
     Expired,
-    /// It was ended from outside.
+    /// The lease was force-released.
     Revoked,
-    /// Another holds the lock with a newer fence.
+    /// Another holder has the lock, with a newer fencing token.
     Superseded,
-    /// The store did not answer until the deadline.
+    /// The store did not respond to renewals before the lease's deadline.
     StoreUnreachable,
-    /// The store's session that carried it ended.
+    /// The store session that the lease belonged to has ended.
     SessionExpired,
-    /// It reached the longest tenure that its options allow.
+    /// The lease reached its [`max_hold`](crate::LockOptions::max_hold) limit.
     MaxHold,
-    /// It belongs to the parent of this forked process.
+    /// The lease belongs to the parent of this forked process.
     Forked,
     /// The client was shut down.
     Shutdown,
 }
 
 impl LostReason {
-    /// Every reason.
+    /// All reasons, in declaration order.
     pub const ALL: [Self; 8] = [
         Self::Expired,
         Self::Revoked,
@@ -37,7 +38,7 @@ impl LostReason {
         Self::Shutdown,
     ];
 
-    /// The word for it, the same in every language.
+    /// Returns the stable code, which is the same in every language.
     #[must_use]
     pub const fn code(self) -> &'static str {
         match self {

@@ -1,7 +1,7 @@
-//! The name of a lock: UTF-8, any code points, 1 to 1,024 bytes, taken as it is.
+//! Lock names: any UTF-8 string of 1 to 1,024 bytes.
 //!
-//! No normalisation: two names that look alike but differ in bytes are two locks, and no encoding
-//! may ever map two names to one.
+//! Names are not normalized. Two names that look the same but differ in their bytes are different
+//! locks, and a store's encoding must never map two names to one.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -15,26 +15,26 @@ use crate::{Error, Result};
 pub struct Name(Arc<str>);
 
 impl Name {
-    /// The longest name, in bytes of UTF-8.
+    /// The maximum length of a name, in bytes of UTF-8.
     pub const MAX_BYTES: usize = 1024;
 
     /// Names of locks and recipes must not start with this.
     pub const RESERVED_PREFIX: &str = "leasehold:";
 
-    /// Checks `name`.
+    /// Validates `name`.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where it is empty or longer than
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if it is empty or longer than
     /// [`MAX_BYTES`](Self::MAX_BYTES).
     pub fn new(name: impl AsRef<str>) -> Result<Self> {
         let name = name.as_ref();
         match name.len() {
             0 => Err(Error::invalid_input(
-                "the lock name is empty: 1 to 1,024 bytes of UTF-8 are needed",
+                "the lock name is empty: expected 1 to 1,024 bytes of UTF-8",
             )),
             1..=Self::MAX_BYTES => Ok(Self(name.into())),
-            long => Err(Error::invalid_input(format!(
-                "the lock name {} has {long} bytes: 1 to 1,024 bytes of UTF-8 are allowed",
+            len => Err(Error::invalid_input(format!(
+                "the lock name {} has {len} bytes: 1 to 1,024 bytes of UTF-8 are allowed",
                 quote_truncated(name)
             ))),
         }
@@ -53,22 +53,22 @@ impl Name {
         Ok(name)
     }
 
-    /// The name, exactly as given.
+    /// Returns the name exactly as it was given.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// `text` in quotes, with control characters escaped (a terminal must not obey a lock's name) and
-/// the middle of a long one left out.
+/// Quotes `text` for a message, and truncates it if it is long. Control characters are escaped, so
+/// that a lock name cannot inject terminal escape sequences.
 #[must_use]
 pub(crate) fn quote_truncated(text: &str) -> String {
-    const KEEP: usize = 60;
+    const MAX_CHARS: usize = 60;
     let mut chars = text.chars();
-    let start: String = chars.by_ref().take(KEEP).collect();
-    let more = if chars.next().is_some() { "…" } else { "" };
-    format!("{start:?}{more}")
+    let start: String = chars.by_ref().take(MAX_CHARS).collect();
+    let ellipsis = if chars.next().is_some() { "…" } else { "" };
+    format!("{start:?}{ellipsis}")
 }
 
 impl fmt::Display for Name {

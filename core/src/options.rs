@@ -1,114 +1,120 @@
-//! What a lock can be asked with, its defaults, and the checks of each.
+//! Lock options, their defaults and their validation.
 
 use std::time::Duration;
 
 use crate::sys::{BootTime, Env};
 use crate::{ClientInfo, Error, Owner, Result};
 
-/// The shortest lease: below it the clock margins eat the lease.
+/// The minimum ttl. The safety margins for clock error would use up a shorter lease.
 pub const MIN_TTL: Duration = Duration::from_millis(10);
-/// The longest lease.
+/// The maximum ttl.
 pub const MAX_TTL: Duration = Duration::from_secs(365 * 24 * 3600);
-/// The longest wait that is not "for ever".
+/// The maximum finite wait.
 pub const MAX_WAIT: Duration = Duration::from_secs(365 * 24 * 3600);
-/// The ttl of a lock that names none.
+/// The default ttl.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(30);
-/// How often a waiter repeats its ask.
+/// How often a waiter sends a heartbeat to keep its position in the queue.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// A waiter that has not repeated its ask for this long is dead.
+/// How long the store keeps a waiter that sends no heartbeat.
 pub const WAITER_TTL: Duration = Duration::from_millis(2500);
 /// How long a waiter has to confirm a hand-off.
 pub const HANDOFF_TTL: Duration = Duration::from_millis(1500);
-/// The longest queue that is joined, unless the options name another number.
+/// The default of [`LockOptions::max_queue`].
 pub const DEFAULT_MAX_WAITERS: u32 = 10_000;
-/// How many owners the search for deadlocks follows, unless a client names another number.
+/// The default of [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth).
 pub const DEFAULT_DEADLOCK_SEARCH_DEPTH: u32 = 64;
-/// How long one request may stay unanswered. One that waits for a lock: how long the store may answer none of its
-/// client's.
+/// How long to wait for the response to a request. An acquire request times out only if the store
+/// responds to none of the client's requests for this long.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an ended attempt refuses a request of its own that is still on its way.
+/// How long the store rejects delayed requests of an attempt that has ended.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(10);
 
-/// How long to wait for a lock that another holds.
+/// How long to wait for a busy lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum WaitTimeout {
-    /// Until it is granted.
+    /// Wait until the lock is granted.
     #[default]
     Unbounded,
-    /// At most this long.
+    /// Wait at most this long.
     After(Duration),
-    /// Not at all: no place in the queue is taken.
+    /// Try once, without joining the queue.
     NoWait,
 }
 
 impl WaitTimeout {
-    /// When a wait that begins now is over. Who doesn't wait has to ask, too.
+    /// Returns the deadline of a wait that starts now. `NoWait` allows time for one request.
     pub(crate) fn until(self, env: &Env) -> BootTime {
         match self {
             Self::Unbounded => BootTime::NEVER,
-            Self::After(span) => env.now() + span,
+            Self::After(timeout) => env.now() + timeout,
             Self::NoWait => env.now() + REQUEST_TIMEOUT,
         }
     }
 }
 
-/// In what order those who wait for one lock get it.
+/// The order in which waiters are granted a lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Order {
-    /// By priority and arrival, whatever process they are in: each waits in the store's own queue.
+    /// By priority and then by arrival, across all processes. Every waiter joins the store's queue.
     #[default]
     Fifo,
-    /// Those of one client wait for each other, and one of them in the store for all. A lock that one of
-    /// them gives back goes to the next with no step of the store in between: to at most 1,024 of them,
-    /// for at most 50 ms or half the ttl, and then behind whoever waits elsewhere. Each has a lease and
-    /// a fence of its own; the store shows the first of them as the holder, with the largest fence they
-    /// may use.
+    /// Prefers waiters of the same client, trading fairness for throughput.
     ///
-    /// For exclusive locks without an owner, on stores that number fences by their clock; otherwise
-    /// [`Unsupported`](crate::ErrorKind::Unsupported).
+    /// The waiters of a client queue locally, and one of them waits in the store on behalf of all.
+    /// A release hands the lock to the next local waiter without a request to the store. After
+    /// 1,024 holders, 50 ms or half the ttl, whichever comes first, the lock is released in the
+    /// store and the client queues again behind the other clients.
+    ///
+    /// Each holder has its own lease and fencing token. The store lists the first of them as the
+    /// holder, with the largest token that they may use.
+    ///
+    /// Requires an exclusive lock without an owner, and a store that derives fencing tokens from
+    /// its clock. Otherwise acquiring fails with [`Unsupported`](crate::ErrorKind::Unsupported).
     Throughput,
 }
 
 impl Order {
-    /// The order that is called so, in every language: `fifo` or `throughput`.
+    /// Parses an order from its name, `fifo` or `throughput`.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the word.
-    pub fn named(word: &str) -> Result<Self> {
-        match word {
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for any other name.
+    pub fn named(name: &str) -> Result<Self> {
+        match name {
             "fifo" => Ok(Self::Fifo),
             "throughput" => Ok(Self::Throughput),
             _ => Err(Error::invalid_input(format!(
-                "order is {word:?}: fifo or throughput is needed"
+                "order is {name:?}: expected \"fifo\" or \"throughput\""
             ))),
         }
     }
 }
 
-/// Everything a lock can be asked with. The default is a 30 s lease, renewed, and a wait for ever.
+/// Options for acquiring a lock. The defaults are a renewed 30 s lease and an unbounded wait.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LockOptions {
     /// How long the lease lasts without a renewal. Default 30 s; 10 ms to 365 days.
     pub ttl: Duration,
-    /// How long to wait. Default: for ever.
+    /// How long to wait for a busy lock. Default: forever. A finite wait is at most 365 days.
     pub wait: WaitTimeout,
-    /// Whether the watchdog renews the lease at a third of its ttl. Default true; false gives a
-    /// fixed term.
+    /// Whether the watchdog renews the lease after each third of its ttl. Default true. If false,
+    /// the lease expires after its ttl.
     pub renew: bool,
-    /// The longest tenure, however often renewed: it ends a zombie's. Default: none.
+    /// The maximum time to hold the lock, regardless of renewals, so that a stuck holder cannot
+    /// keep it forever. Default: no limit; 10 ms to 365 days.
     pub max_hold: Option<Duration>,
-    /// The identity for re-entry and deadlock detection. Default: none.
+    /// The identity for reentrancy and deadlock detection. Default: none.
     pub owner: Option<Owner>,
-    /// Free text for people who look at the lock, at most 256 bytes. Default empty.
+    /// Free text that is shown when the lock is inspected, at most 256 bytes. Default empty.
     pub note: String,
-    /// Larger goes first in the queue. Default 0.
+    /// The priority in the queue. Higher priorities are granted first. Default 0.
     pub priority: i32,
-    /// Of the waits in a deadlock the one with the smallest is ended, of equal ones the youngest.
-    /// Default: the priority.
+    /// Selects the victim of a deadlock: the wait with the lowest value fails, and among equal
+    /// values the most recent one. Default: `priority`.
     pub deadlock_priority: Option<i32>,
-    /// The longest queue to join. Default 10,000.
+    /// The number of existing waiters at which acquiring fails with
+    /// [`QueueFull`](crate::ErrorKind::QueueFull) instead of waiting. Default 10,000.
     pub max_queue: u32,
-    /// In what order those who wait get the lock. Default: by arrival.
+    /// The order in which waiters are granted the lock. Default [`Order::Fifo`].
     pub order: Order,
 }
 
@@ -130,10 +136,10 @@ impl Default for LockOptions {
 }
 
 impl LockOptions {
-    /// Checks every value.
+    /// Validates all options.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the option and its value.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if an option is out of range.
     pub fn validate(&self) -> Result<()> {
         validate_ttl(self.ttl)?;
         if let WaitTimeout::After(wait) = self.wait
@@ -161,10 +167,11 @@ impl LockOptions {
     }
 }
 
-/// Checks a ttl.
+/// Validates a ttl.
 ///
 /// # Errors
-/// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the value.
+/// [`InvalidInput`](crate::ErrorKind::InvalidInput) unless it is between [`MIN_TTL`] and
+/// [`MAX_TTL`].
 pub fn validate_ttl(ttl: Duration) -> Result<()> {
     if (MIN_TTL..=MAX_TTL).contains(&ttl) {
         return Ok(());
@@ -172,7 +179,7 @@ pub fn validate_ttl(ttl: Duration) -> Result<()> {
     Err(Error::invalid_input(format!("ttl is {ttl:?}: 10 ms to 365 days are allowed")))
 }
 
-/// Checks how deep a client searches for deadlocks.
+/// Validates a client's deadlock search depth.
 pub(crate) fn validate_depth(depth: u32) -> Result<u32> {
     if (1..=10_000).contains(&depth) {
         return Ok(depth);
@@ -180,22 +187,23 @@ pub(crate) fn validate_depth(depth: u32) -> Result<u32> {
     Err(Error::invalid_input(format!("deadlock_depth is {depth}: 1 to 10,000 are allowed")))
 }
 
-/// What a store keeps beyond the ttl that the holder is told: 10 % of it, at least 500 ms. It is
-/// the lock-delay of Chubby (Burrows, OSDI 2006) without help from the server.
+/// Returns how long the store keeps a lease beyond its ttl: 10 % of the ttl, and at least 500 ms.
+///
+/// This is Chubby's lock-delay (Burrows, OSDI 2006), implemented without server support.
 #[must_use]
 pub fn lock_delay(ttl: Duration) -> Duration {
     (ttl / 10).max(Duration::from_millis(500))
 }
 
-/// A duration from a language's number of seconds.
+/// Converts a number of seconds to a duration. `what` names the option in error messages.
 ///
 /// # Errors
-/// [`InvalidInput`](crate::ErrorKind::InvalidInput) for NaN, infinite, negative and too large,
-/// naming `what` and the value.
+/// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `value` is NaN, infinite, negative or too
+/// large.
 pub fn duration_from_secs(what: &str, value: f64) -> Result<Duration> {
     if !value.is_finite() || value < 0.0 {
         return Err(Error::invalid_input(format!(
-            "{what} is {value}: a number of seconds, zero or more, is needed"
+            "{what} is {value}: expected a finite, non-negative number of seconds"
         )));
     }
     Duration::try_from_secs_f64(value).map_err(|cause| {
@@ -203,10 +211,11 @@ pub fn duration_from_secs(what: &str, value: f64) -> Result<Duration> {
     })
 }
 
-/// A duration as people write it: `30s`, `500ms`, `1h 5m`; a bare number means seconds.
+/// Parses a duration such as `30s`, `500ms` or `1h 5m`. A number without a unit means seconds.
+/// `what` names the option in error messages.
 ///
 /// # Errors
-/// [`InvalidInput`](crate::ErrorKind::InvalidInput) for what is none, naming `what` and the text.
+/// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `text` is not a valid duration.
 #[cfg(feature = "manager")]
 pub fn parse_duration(what: &str, text: &str) -> Result<Duration> {
     let trimmed = text.trim();
@@ -214,9 +223,9 @@ pub fn parse_duration(what: &str, text: &str) -> Result<Duration> {
         return duration_from_secs(what, number);
     }
     humantime::parse_duration(trimmed).map_err(|cause| {
-        let how = "write 30s, 500ms, 1h 5m, or a number of seconds";
+        let hint = "write 30s, 500ms, 1h 5m, or a number of seconds";
         Error::invalid_input(format!(
-            "{what} is {}: {cause} ({how})",
+            "{what} is {}: {cause} ({hint})",
             crate::name::quote_truncated(text)
         ))
     })
@@ -227,8 +236,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_that_is_no_duration_is_named() {
-        for (value, quote_truncated) in [
+    fn invalid_seconds_are_reported_with_their_value() {
+        for (value, expected) in [
             (-1.0, "-1"),
             (f64::NAN, "NaN"),
             (f64::INFINITY, "inf"),
@@ -237,24 +246,24 @@ mod tests {
         ] {
             let error = duration_from_secs("ttl", value).unwrap_err();
             assert_eq!(error.kind(), crate::ErrorKind::InvalidInput);
-            assert!(error.message().starts_with(&format!("ttl is {quote_truncated}")), "{error}");
+            assert!(error.message().starts_with(&format!("ttl is {expected}")), "{error}");
         }
         assert_eq!(duration_from_secs("ttl", 1.5).unwrap(), Duration::from_millis(1500));
     }
 
     #[test]
-    fn an_order_is_one_of_two_words() {
+    fn parses_order_names() {
         assert_eq!(Order::named("fifo").unwrap(), Order::default());
         assert_eq!(Order::named("throughput").unwrap(), Order::Throughput);
-        for word in ["", "FIFO", "throughput "] {
-            let error = Order::named(word).unwrap_err();
-            assert!(error.message().contains(&format!("{word:?}")), "{error}");
+        for name in ["", "FIFO", "throughput "] {
+            let error = Order::named(name).unwrap_err();
+            assert!(error.message().contains(&format!("{name:?}")), "{error}");
         }
     }
 
     #[cfg(feature = "manager")]
     #[test]
-    fn durations_as_people_write_them() {
+    fn parses_durations() {
         for (text, millis) in [
             ("30", 30_000),
             ("0", 0),
@@ -276,9 +285,9 @@ mod tests {
         }
     }
 
-    /// Hazard 21: zero never means for ever, and nothing overflows.
+    /// Hazard 21: zero never means forever, and large values do not overflow.
     #[test]
-    fn a_ttl_is_in_bounds_or_refused() {
+    fn rejects_ttl_out_of_range() {
         for ttl in [Duration::ZERO, Duration::from_millis(9), MAX_TTL * 2, Duration::MAX] {
             let error = validate_ttl(ttl).unwrap_err();
             assert!(error.message().contains(&format!("{ttl:?}")), "{error}");

@@ -1,4 +1,4 @@
-//! Who holds or waits: for people who look at a lock, and for deadlock detection.
+//! The identity of holders and waiters, for diagnostics and deadlock detection.
 
 use std::fmt;
 
@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 use crate::LockOptions;
 use crate::sys::Timestamp;
 
-/// An explicit identity, shared by all locks of one unit of work. Re-entry and deadlock detection
-/// go by it, never by thread, task or inherited context.
+/// An explicit identity that all locks of one unit of work share. Reentrancy and deadlock detection
+/// use only this identity, never the thread, the task or an inherited context.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Owner(u128);
 
 impl Owner {
-    /// The owner with this number.
+    /// Creates an owner from its numeric id.
     #[must_use]
     pub const fn from_number(number: u128) -> Self {
         Self(number)
     }
 
-    /// The owner's number. Public: it opens nothing.
+    /// Returns the numeric id. It is not a secret.
     #[must_use]
     pub const fn number(self) -> u128 {
         self.0
@@ -32,27 +32,28 @@ impl fmt::Debug for Owner {
     }
 }
 
-/// What a person sees of a holder or waiter. Plain data kept in the store beside the tenure.
+/// Diagnostic information about a holder or waiter, stored with its lease or queue entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClientInfo {
-    /// The host's name.
+    /// The host name.
     pub host: String,
     /// The process id.
     pub pid: u32,
-    /// The language of the caller: `rust`, `python`, `cli`, …
+    /// The caller's language, such as `rust`, `python` or `cli`.
     pub language: String,
-    /// The wall-clock time of the attempt, in microseconds since 1970; for display only.
+    /// When the attempt started, in microseconds since the Unix epoch by the caller's wall clock.
+    /// It is used for display and to break ties between deadlock victims.
     pub since_us: u64,
-    /// Free text of the caller, at most 256 bytes.
+    /// The caller's free-text note, at most 256 bytes.
     pub note: String,
-    /// Of the waits in a deadlock the one with the smallest is ended. It lies in the store, so that all
-    /// who find the deadlock name the same one. None: the wait's priority.
+    /// The wait's [`deadlock_priority`](LockOptions::deadlock_priority), or `None` to use its queue
+    /// priority. It is stored so that all clients that detect a deadlock choose the same victim.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadlock_priority: Option<i32>,
 }
 
-/// What is the same in all profiles of one client.
+/// The fields of [`ClientInfo`] that are the same for all attempts of a client.
 #[derive(Default)]
 pub(crate) struct ProcessInfo {
     pub(crate) host: String,
@@ -61,7 +62,7 @@ pub(crate) struct ProcessInfo {
 }
 
 impl ProcessInfo {
-    /// What people see of an attempt that begins at `now`.
+    /// Returns the information to store for an attempt that starts at `now`.
     pub(crate) fn client_info(&self, now: Timestamp, options: &LockOptions) -> ClientInfo {
         ClientInfo {
             host: self.host.clone(),
@@ -75,6 +76,6 @@ impl ProcessInfo {
 }
 
 impl ClientInfo {
-    /// The longest note, in bytes.
+    /// The maximum length of a note, in bytes.
     pub const MAX_NOTE: usize = 256;
 }

@@ -17,7 +17,7 @@ for (const { name, skip, url } of STORES) {
       await using client = connect(url());
       const reports = new AdaptiveTtl();
       assert.deepEqual([reports.choose().ttl, reports.choose().holds], [30_000, 0]);
-      assert.match(reports.choose().words, /says nothing yet/);
+      assert.match(reports.choose().words, /not enough samples/);
       const report = reports.adapt(client.lock("report"));
       for (let round = 0; round < 5; round++) {
         await report.withLock({ note: "a report" }, async (lease) => {

@@ -53,7 +53,7 @@ async function ofMysql2(url: URL): Promise<Connection> {
 const superseded = (fence: number) => (error: unknown) =>
   error instanceof LockLostError &&
   error.reason === "superseded" &&
-  error.message.includes(`fence ${fence} `);
+  error.message.includes(` ${fence} `);
 
 for (const [name, dialect, open, marker] of [
   ["postgresql", "postgresql", ofPg, ["$1", "$1"]],

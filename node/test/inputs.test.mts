@@ -147,7 +147,7 @@ describe("URLs", () => {
     ["locks.db", InvalidInputError, /locks\.db/],
     ["ftp://host", InvalidInputError, /unknown scheme "ftp"/],
     ["sqlite://", InvalidInputError, /path is missing/],
-    ["sqlite://host/x.db", InvalidInputError, /host has no place/],
+    ["sqlite://host/x.db", InvalidInputError, /cannot have a host/],
     ["sqlite:///x.db?mode=ro", InvalidInputError, /no parameters/],
     ["sqlite:///a%00b", InvalidInputError, /NUL/],
     ["memory://a/b", InvalidInputError, /memory/],

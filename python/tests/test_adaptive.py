@@ -14,7 +14,7 @@ from conftest import nothing_left
 def test_it_follows_what_is_taken(client: leasehold.Client) -> None:
     reports = leasehold.AdaptiveTtl()
     assert (reports.choose().ttl, reports.choose().holds) == (30, 0)
-    assert "says nothing yet" in str(reports.choose())
+    assert "not enough samples" in str(reports.choose())
     report = reports.adapt(client.lock("report", ttl=3600, note="a report"))
     for _ in range(5):
         with report as lease:

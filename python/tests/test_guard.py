@@ -308,7 +308,7 @@ def test_a_redis_command_with_a_fence(resp: Resp) -> None:
     resp.execute_command("SET", "{stock}:left", 10)
     newest = (1 << 53) - 1
     assert [take(7, 1), take(7, 1), take(newest, 1)] == [b"9", b"8", b"7"]
-    with pytest.raises(RuntimeError, match="comes after") as raised:
+    with pytest.raises(RuntimeError, match="is lower than") as raised:
         take(newest - 1, 1)
     assert guard.redis_refused(raised.value)
     assert resp.execute_command("GET", "{stock}:left") == b"7"

@@ -111,7 +111,7 @@ impl Attempt {
             return Ok(None);
         };
         if let Some(guard) = first_acquire {
-            guard.held(&state);
+            guard.granted(&state);
         }
         Ok(Some(Lease::new(state, self)))
     }
@@ -150,7 +150,7 @@ impl Attempt {
             }
             if let (Some(owner), Some(token)) = (request.owner, grant.fencing_token) {
                 // The store still lists the expired lease, which must not look like a deadlock.
-                self.reentrancy.was_over(&spec.name, owner, token);
+                self.reentrancy.record_expired(&spec.name, owner, token);
             }
             if request.wait.is_none() {
                 return Err(expired_grant_error(&spec.name));

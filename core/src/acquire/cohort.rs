@@ -1,19 +1,22 @@
-//! `order = throughput`: the waiters of one client queue here, one of them asks the store for all, and
-//! what it is granted goes from hand to hand with no step of the store in between (lock cohorting:
-//! Dice, Marathe and Shavit, PPoPP 2012).
+//! Lock cohorting for `order = throughput` (Dice, Marathe and Shavit, PPoPP 2012).
 //!
-//! To the store and the watchdog this is one tenure: one token, one deadline, one loss, which ends it for
-//! whoever has it then. Each of its holders has a lease and a fence of its own; the store reserved as many
-//! fences with the grant (store/queue/rules/fencing_token.rs). What must not go wrong:
-//! * a cohort must not starve the others (hazard 48): it goes on for so many holders and so long, and then
-//!   gives the lock back, and asks for it behind all who wait by then;
-//! * a name is its own (hazard 76): no stripes, no eviction. An entry is there while somebody of this client
-//!   holds the name or asks for it, and no longer;
-//! * what is handed to a waiter that goes away goes on (hazard 46): the turn itself is in the channel, and
-//!   dropped there it is the next one's.
+//! The waiters of one client queue locally. One of them, the leader, acquires the lock from the
+//! store, and the lease is then handed from waiter to waiter without further requests.
 //!
-//! Nobody here is known to the store but the one who asks, so there are no owners here: neither re-entry
-//! nor a search for deadlocks would find them.
+//! The store and the watchdog see a single lease with one attempt id and one deadline. Its loss
+//! affects the current holder. Each holder gets its own [`Lease`] and a fencing token from a block
+//! that the store reserved with the grant (`store/queue/rules/fencing_token.rs`).
+//!
+//! Invariants:
+//! * A cohort does not starve other clients (hazard 48). After a bounded number of holders and a
+//!   bounded time, it releases the lock and queues again in the store.
+//! * Names never share state (hazard 76). An entry exists exactly as long as this client holds or
+//!   waits for the lock, with no striping or eviction.
+//! * A hand-off to a cancelled waiter is not lost (hazard 46). The channel carries the lease or the
+//!   leader guard itself, and dropping either passes it to the next waiter.
+//!
+//! The store sees only the leader, so owners are not supported: reentrancy and deadlock detection
+//! would miss the local waiters.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,15 +35,15 @@ use crate::sys::fork::ForkLocal;
 use crate::watchdog::LeaseState;
 use crate::{Error, ErrorKind, Lease, LostReason, Name, Result};
 
-/// How many hold one tenure in turn, at most: by then the round trip is a small part of each. So many that
-/// hold it for no time take about a millisecond; of all others [`SPAN`] lets fewer do so.
-const MOST: u32 = MAX_TOKEN_BLOCK;
-/// How many fences are reserved at first, and then twice as many as were used the last time: fences that
-/// nobody used must not get ahead of the clock, which is what they are numbered by when their rows
-/// are gone (store/queue/rules/fencing_token.rs).
-const FIRST: u32 = 4;
-/// How long a tenure goes from hand to hand, at most; half its ttl if that is shorter.
-const SPAN: Duration = Duration::from_millis(50);
+/// The maximum number of holders per grant, enough to amortize the round trip. With empty critical
+/// sections they take about a millisecond; with longer ones [`MAX_HANDOFF_WINDOW`] applies first.
+const MAX_HOLDERS: u32 = MAX_TOKEN_BLOCK;
+/// The minimum size of a cohort's token block. A leader requests twice as many tokens as the last
+/// grant used. Blocks start small because unused tokens must not run ahead of the store's clock,
+/// from which tokens restart once a lock's records are deleted.
+const MIN_TOKEN_BLOCK: u32 = 4;
+/// How long after a grant local hand-offs are allowed, or half the ttl if that is shorter.
+const MAX_HANDOFF_WINDOW: Duration = Duration::from_millis(50);
 
 /// The cohorts of one client, by name.
 #[derive(Default)]
@@ -48,123 +51,129 @@ pub(crate) struct Cohorts(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// Counts those who wait, and cohorts.
+    /// The last id given to a waiter or a cohort.
     last: u64,
     names: HashMap<Name, u64>,
-    /// By number: whoever holds the lock knows it, and need not look for the name to hand it on.
+    /// Cohorts by id, so that a hand-off does not have to hash the name.
     cohorts: HashMap<u64, Cohort>,
 }
 
-/// Those of this client who hold a lock or ask for it.
+/// This client's holder of one lock and its waiters.
 #[derive(Default)]
 struct Cohort {
-    lease: Option<TokenBlock>,
-    /// The priorities of those who ask the store: one, unless another came who goes before it.
+    /// The tokens of the current grant, while this client holds the lock.
+    block: Option<TokenBlock>,
+    /// The priorities of the waiters that are acquiring from the store. There is more than one only
+    /// if a waiter with a higher priority arrived later.
     leaders: Vec<i32>,
-    /// By their places. Nearly all come at its end and go at its beginning, at no cost there.
-    queue: VecDeque<(QueueKey, Waiting)>,
-    /// How many held the last tenure that was given back.
+    /// Sorted by key. Almost all insertions are at the back and removals at the front.
+    queue: VecDeque<(QueueKey, QueueEntry)>,
+    /// The number of holders of the last released grant.
     holders: u32,
 }
 
-/// Larger priority first, then arrival.
+/// The negated priority and the arrival number, so that higher priorities sort first.
 type QueueKey = (i64, u64);
 
-/// What the store granted, and how much of it is used.
+/// The fencing tokens of one grant, and how many have been used.
 struct TokenBlock {
+    /// The id of the lease that the tokens belong to.
     id: u64,
-    /// The last fence of it, and how many there are; how many are used.
+    /// The last token of the block.
     last: u64,
     token_count: u32,
     holders: u32,
-    /// Until when it may go on.
+    /// When local hand-offs stop.
     until: BootTime,
 }
 
-struct Waiting {
+struct QueueEntry {
     ttl: Duration,
     renew: bool,
-    to: oneshot::Sender<Wakeup>,
+    sender: oneshot::Sender<Wakeup>,
 }
 
-/// What a waiter is told.
+/// The message that wakes a local waiter.
 enum Wakeup {
-    /// The tenure is its own now.
-    Passed(Lease),
-    /// It is to ask the store.
+    /// The lease was handed to this waiter.
+    HandOff(Lease),
+    /// This waiter must acquire the lock from the store.
     Lead(LeaderGuard),
 }
 
 enum Joined<'a> {
     Lead(LeaderGuard),
     Wait(LocalWaiter<'a>),
-    /// Another of this client holds the lock.
+    /// This client holds the lock, and the request does not wait.
     Busy,
 }
 
-/// The one who asks the store for its cohort. Dropped before it was granted anything, it has the next one do so.
+/// Marks the waiter that acquires from the store for its cohort. If it is dropped before a grant,
+/// the next waiter becomes the leader.
 struct LeaderGuard {
     cohorts: ForkLocal<Arc<Cohorts>>,
     name: Name,
-    /// None: it asks for itself only, and nobody waits for it.
+    /// `None` for a request that does not wait, which no other waiter queues behind.
     priority: Option<i32>,
-    /// How many fences it asks for: one, unless others were there before, who would hold the lock after it.
+    /// How many fencing tokens to request. It is one unless the leader came from the local queue,
+    /// which indicates contention.
     token_count: u32,
 }
 
-/// A place in a cohort's queue, left when it is dropped.
+/// An entry in a cohort's queue. Dropping it removes the entry.
 struct LocalWaiter<'a> {
     cohorts: ForkLocal<&'a Cohorts>,
     name: &'a Name,
-    place: QueueKey,
-    turn: oneshot::Receiver<Wakeup>,
-    /// Whether it was told, and so has no place any more.
-    told: bool,
+    key: QueueKey,
+    wakeup: oneshot::Receiver<Wakeup>,
+    /// Whether the waiter was woken, and so is no longer in the queue.
+    woken: bool,
 }
 
-/// Takes the lock by way of its cohort. None where it is taken and the request doesn't wait.
+/// Acquires the lock through its cohort. Returns `None` if it is busy and the request does not
+/// wait.
 pub(super) async fn acquire(
     attempt: &Attempt,
     spec: &LockSpec,
-    give_up: BootTime,
+    deadline: BootTime,
 ) -> Result<Option<Lease>> {
-    check(attempt, spec)?;
+    ensure_supported(attempt, spec)?;
     let (cohorts, env) = (&attempt.acquirer.cohorts, &attempt.runtime.env);
     let mut arrival = None;
     loop {
-        let leading = match cohorts.join(spec, &mut arrival)? {
+        let guard = match cohorts.join(spec, &mut arrival)? {
             Joined::Busy => return Ok(None),
-            Joined::Lead(leading) => leading,
-            Joined::Wait(mut seat) => match timeout_at(env, give_up, seat.told()).await {
+            Joined::Lead(guard) => guard,
+            Joined::Wait(mut waiter) => match timeout_at(env, deadline, waiter.recv()).await {
                 None => return Err(attempt.wait_expired(&spec.name)),
-                Some(Ok(Wakeup::Lead(leading))) => leading,
-                Some(Ok(Wakeup::Passed(lease))) if lease.taken(spec.options.max_hold) => {
+                Some(Ok(Wakeup::Lead(guard))) => guard,
+                Some(Ok(Wakeup::HandOff(lease))) if lease.accept_handoff(spec.options.max_hold) => {
                     return Ok(Some(lease));
                 }
-                Some(Ok(Wakeup::Passed(lease)))
+                Some(Ok(Wakeup::HandOff(lease)))
                     if lease.lost_reason() != Some(LostReason::Shutdown) =>
                 {
-                    // It was lost on the way; the place in the queue is still the same.
+                    // The lease was lost during the hand-off. Rejoin at the same position.
                     continue;
                 }
                 Some(_) => return Err(Error::closed()),
             },
         };
-        let state = attempt.acquire_from_store(spec, give_up, leading.token_count).await?;
-        return Ok(state.map(|state| leading.granted(state, attempt)));
+        let state = attempt.acquire_from_store(spec, deadline, guard.token_count).await?;
+        return Ok(state.map(|state| guard.granted(state, attempt)));
     }
 }
 
-/// Refuses what has no cohort.
-fn check(attempt: &Attempt, spec: &LockSpec) -> Result<()> {
+/// Rejects requests that cannot use a cohort.
+fn ensure_supported(attempt: &Attempt, spec: &LockSpec) -> Result<()> {
     let capabilities = attempt.store.capabilities();
     let reason = if spec.mode != LockMode::Exclusive {
-        "is for exclusive locks"
+        "requires an exclusive lock"
     } else if spec.options.owner.is_some() {
-        "knows no owners: those who wait in one process are not in the store, where re-entry and \
-         deadlocks are looked for"
+        "does not support owners, because reentrancy and deadlock detection cannot see local \
+         waiters"
     } else if capabilities.token_source != TokenSource::Clock {
-        "needs a store that reserves several fences"
+        "requires a store that can reserve a block of fencing tokens"
     } else {
         return Ok(());
     };
@@ -172,11 +181,11 @@ fn check(attempt: &Attempt, spec: &LockSpec) -> Result<()> {
 }
 
 pub(crate) fn unsupported(name: &Name, reason: &str) -> Error {
-    Error::new(ErrorKind::Unsupported, format!("the order throughput of lock {name} {reason}"))
+    Error::new(ErrorKind::Unsupported, format!("order=throughput on lock {name} {reason}"))
 }
 
 impl Cohorts {
-    /// Takes a place in the cohort of the lock. `arrival` keeps it the same.
+    /// Joins the lock's cohort. `arrival` preserves the queue position across repeated calls.
     fn join<'a>(
         self: &'a Arc<Self>,
         spec: &'a LockSpec,
@@ -187,109 +196,115 @@ impl Cohorts {
         let mut state = self.state();
         let State { last, names, cohorts } = &mut *state;
         let known = names.get(name).and_then(|id| cohorts.get_mut(id));
-        let held = known.as_ref().is_some_and(|cohort| cohort.lease.is_some());
-        let leading = |priority| {
-            let (cohorts, name) = (self.stamped(), name.clone());
+        let is_held = known.as_ref().is_some_and(|cohort| cohort.block.is_some());
+        let guard = |priority| {
+            let (cohorts, name) = (self.fork_local(), name.clone());
             Joined::Lead(LeaderGuard { cohorts, name, priority, token_count: 1 })
         };
         if options.wait == WaitTimeout::NoWait {
-            return Ok(if held { Joined::Busy } else { leading(None) });
+            return Ok(if is_held { Joined::Busy } else { guard(None) });
         }
         let cohort = match known {
-            Some(cohort) if held || cohort.is_behind(priority) => cohort,
+            Some(cohort) if is_held || cohort.must_queue(priority) => cohort,
             _ => {
-                state.of(name).1.leaders.push(priority);
-                return Ok(leading(Some(priority)));
+                state.get_or_create(name).1.leaders.push(priority);
+                return Ok(guard(Some(priority)));
             }
         };
         if cohort.queue.len() + cohort.leaders.len() >= options.max_queue as usize {
             let limit = options.max_queue;
-            let message = format!("lock {name} has {limit} waiters already");
+            let message = format!("lock {name} already has {limit} waiters");
             return Err(Error::new(ErrorKind::QueueFull, message));
         }
         let arrival = *arrival.get_or_insert_with(|| {
             *last += 1;
             *last
         });
-        let place = (-i64::from(priority), arrival);
-        let (to, turn) = oneshot::channel();
+        let key = (-i64::from(priority), arrival);
+        let (sender, wakeup) = oneshot::channel();
         let (ttl, renew) = (options.ttl, options.renew);
-        let waiting = (place, Waiting { ttl, renew, to });
-        if cohort.queue.back().is_none_or(|(last, _)| *last < place) {
-            cohort.queue.push_back(waiting);
+        let entry = (key, QueueEntry { ttl, renew, sender });
+        if cohort.queue.back().is_none_or(|(last, _)| *last < key) {
+            cohort.queue.push_back(entry);
         } else {
-            let at = cohort.queue.partition_point(|(other, _)| *other < place);
-            cohort.queue.insert(at, waiting);
+            let at = cohort.queue.partition_point(|(other, _)| *other < key);
+            cohort.queue.insert(at, entry);
         }
         let cohorts = ForkLocal::new(&**self);
-        Ok(Joined::Wait(LocalWaiter { cohorts, name, place, turn, told: false }))
+        Ok(Joined::Wait(LocalWaiter { cohorts, name, key, wakeup, woken: false }))
     }
 
-    /// Hands the tenure, whose last lease was left, to the next of its cohort. False where that is over, or
-    /// where nobody waits who can go on with it: then it is to be given back, and [`next`](Self::next) told.
-    fn pass(
+    /// Hands a lease whose last handle was released to the next local waiter. Returns false if the
+    /// grant is used up or that waiter cannot take it. The caller must then release the lease and
+    /// call [`elect_leader`](Self::elect_leader).
+    fn hand_off(
         &self,
         cohort_ref: Arc<CohortRef>,
-        held: &Arc<LeaseState>,
-        live: &Arc<ClientContext>,
+        lease_state: &Arc<LeaseState>,
+        context: &Arc<ClientContext>,
         now: BootTime,
     ) -> bool {
         let (next, fencing_token) = {
             let mut state = self.state();
             let Some(cohort) = state.cohorts.get_mut(&cohort_ref.id) else { return false };
-            let Cohort { lease: current, queue, holders, .. } = cohort;
-            let Some(lease) = current.as_mut().filter(|lease| lease.id == held.id()) else {
+            let Cohort { block: current, queue, holders, .. } = cohort;
+            let Some(block) = current.as_mut().filter(|block| block.id == lease_state.id()) else {
                 return false;
             };
             let next = queue.pop_front_if(|(_, next)| {
-                // Who wants another length of lease, or one of its own, asks the store for it.
-                lease.holders < lease.token_count
-                    && now < lease.until
-                    && next.ttl == held.ttl()
+                // A waiter that wants another ttl or a non-renewing lease needs its own grant.
+                block.holders < block.token_count
+                    && now < block.until
+                    && next.ttl == lease_state.ttl()
                     && next.renew
-                    && held.renews()
-                    && held.begin_handoff(now)
+                    && lease_state.renews()
+                    && lease_state.begin_handoff(now)
             });
             let Some((_, next)) = next else {
-                *holders = lease.holders;
+                *holders = block.holders;
                 *current = None;
-                state.tidy(&held.lease_ref().name);
+                state.remove_if_empty(&lease_state.lease_ref().name);
                 return false;
             };
-            lease.holders += 1;
-            (next, lease.fencing_token())
+            block.holders += 1;
+            (next, block.fencing_token())
         };
-        let lease = Lease::with_successors(Arc::clone(held), live, fencing_token, Some(cohort_ref));
-        // One that is gone drops the lease, and so passes it on.
-        let _ = next.to.send(Wakeup::Passed(lease));
+        let lease = Lease::with_successors(
+            Arc::clone(lease_state),
+            context,
+            fencing_token,
+            Some(cohort_ref),
+        );
+        // If the waiter is gone, the lease is dropped, which hands it on again.
+        let _ = next.sender.send(Wakeup::HandOff(lease));
         true
     }
 
-    /// Has the first in the queue ask the store, unless the lock is held here or another asks for it.
-    fn next(self: &Arc<Self>, name: &Name) {
-        self.settle(name, |_| ());
+    /// Makes the first waiter the leader, unless this client holds the lock or has a leader.
+    fn elect_leader(self: &Arc<Self>, name: &Name) {
+        self.update(name, |_| ());
     }
 
-    /// Changes the cohort of `name`, and sees to it that somebody asks for those who wait.
-    fn settle(self: &Arc<Self>, name: &Name, change: impl FnOnce(&mut Cohort)) {
+    /// Applies `change` to the cohort of `name`, and then elects a leader if its waiters need one.
+    fn update(self: &Arc<Self>, name: &Name, change: impl FnOnce(&mut Cohort)) {
         let next = {
             let mut state = self.state();
             let Some(cohort) = state.cohort(name) else { return };
             change(cohort);
             let next = cohort.next_leader();
-            state.tidy(name);
+            state.remove_if_empty(name);
             next
         };
         if let Some((priority, token_count, next)) = next {
-            let (cohorts, name, priority) = (self.stamped(), name.clone(), Some(priority));
-            let leading = LeaderGuard { cohorts, name, priority, token_count };
-            // One that is gone drops it, and the next one leads.
-            let _ = next.to.send(Wakeup::Lead(leading));
+            let (cohorts, name, priority) = (self.fork_local(), name.clone(), Some(priority));
+            let guard = LeaderGuard { cohorts, name, priority, token_count };
+            // If the waiter is gone, the guard is dropped, which elects the next one.
+            let _ = next.sender.send(Wakeup::Lead(guard));
         }
     }
 
-    /// A forked child may not touch the mutex, which another thread may have held at the fork.
-    fn stamped(self: &Arc<Self>) -> ForkLocal<Arc<Self>> {
+    /// A forked child must not lock the mutex, because another thread may have held it at the fork.
+    fn fork_local(self: &Arc<Self>) -> ForkLocal<Arc<Self>> {
         ForkLocal::new(Arc::clone(self))
     }
 
@@ -312,11 +327,11 @@ impl Successors for CohortRef {
         context: &Arc<ClientContext>,
         now: BootTime,
     ) -> bool {
-        self.cohorts.pass(Arc::clone(&self), state, context, now)
+        self.cohorts.hand_off(Arc::clone(&self), state, context, now)
     }
 
     fn on_release(&self) {
-        self.cohorts.next(&self.name);
+        self.cohorts.elect_leader(&self.name);
     }
 }
 
@@ -325,8 +340,8 @@ impl State {
         self.cohorts.get_mut(self.names.get(name)?)
     }
 
-    /// The cohort of `name` and its number, made where there was none.
-    fn of(&mut self, name: &Name) -> (u64, &mut Cohort) {
+    /// Returns the id and the cohort of `name`, creating it if necessary.
+    fn get_or_create(&mut self, name: &Name) -> (u64, &mut Cohort) {
         let id = match self.names.get(name) {
             Some(id) => *id,
             None => {
@@ -338,10 +353,10 @@ impl State {
         (id, self.cohorts.entry(id).or_default())
     }
 
-    /// Names used once leave nothing behind.
-    fn tidy(&mut self, name: &Name) {
+    /// Removes the cohort of `name` if it has no holder and no waiters.
+    fn remove_if_empty(&mut self, name: &Name) {
         let empty = |cohort: &mut Cohort| {
-            cohort.lease.is_none() && cohort.leaders.is_empty() && cohort.queue.is_empty()
+            cohort.block.is_none() && cohort.leaders.is_empty() && cohort.queue.is_empty()
         };
         if self.cohort(name).is_some_and(empty)
             && let Some(id) = self.names.remove(name)
@@ -352,72 +367,75 @@ impl State {
 }
 
 impl TokenBlock {
-    /// The fence of the present holder.
+    /// Returns the fencing token of the current holder.
     fn fencing_token(&self) -> u64 {
         self.last + u64::from(self.holders) - u64::from(self.token_count)
     }
 }
 
 impl Cohort {
-    /// Whether a newcomer of this priority stands behind one who asks the store or is about to.
-    fn is_behind(&self, priority: i32) -> bool {
-        let first = self.queue.front().map(|(place, _)| place.0);
-        self.led(priority) || first.is_some_and(|first| first <= -i64::from(priority))
+    /// Returns whether a new waiter with this priority must queue behind a leader or another
+    /// waiter.
+    fn must_queue(&self, priority: i32) -> bool {
+        let first = self.queue.front().map(|(key, _)| key.0);
+        self.has_leader_for(priority) || first.is_some_and(|first| first <= -i64::from(priority))
     }
 
-    /// Whether one asks the store who goes before a waiter of this priority, or came before it.
-    fn led(&self, priority: i32) -> bool {
+    /// Returns whether there is a leader with at least this priority.
+    fn has_leader_for(&self, priority: i32) -> bool {
         self.leaders.iter().any(|leader| *leader >= priority)
     }
 
-    /// The waiter who is to ask the store now, its priority, and the fences to ask for.
-    fn next_leader(&mut self) -> Option<(i32, u32, Waiting)> {
-        if self.lease.is_some() {
+    /// Dequeues the next leader, if one is needed. Returns its priority, the number of tokens to
+    /// request, and its queue entry.
+    fn next_leader(&mut self) -> Option<(i32, u32, QueueEntry)> {
+        if self.block.is_some() {
             return None;
         }
         let priority = i32::try_from(-self.queue.front()?.0.0).unwrap_or_default();
-        if self.led(priority) {
+        if self.has_leader_for(priority) {
             return None;
         }
-        let (_, waiting) = self.queue.pop_front()?;
+        let (_, entry) = self.queue.pop_front()?;
         self.leaders.push(priority);
-        Some((priority, (2 * self.holders).clamp(FIRST, MOST), waiting))
+        Some((priority, (2 * self.holders).clamp(MIN_TOKEN_BLOCK, MAX_HOLDERS), entry))
     }
 
     fn step_down(&mut self, leader: Option<i32>) {
-        if let Some(place) = self.leaders.iter().position(|priority| Some(*priority) == leader) {
-            self.leaders.swap_remove(place);
+        if let Some(index) = self.leaders.iter().position(|priority| Some(*priority) == leader) {
+            self.leaders.swap_remove(index);
         }
     }
 }
 
 impl LeaderGuard {
-    /// The lease of the first holder of what the store granted.
-    fn granted(mut self, held: Arc<LeaseState>, live: &Arc<ClientContext>) -> Lease {
-        let (id, last, token_count) = (held.id(), held.fencing_token(), self.token_count);
-        let until = live.runtime.env.now() + SPAN.min(held.ttl() / 2);
-        let lease = TokenBlock { id, last, token_count, holders: 1, until };
-        let fencing_token = lease.fencing_token();
+    /// Records the store's grant, and returns the lease of its first holder.
+    fn granted(mut self, lease_state: Arc<LeaseState>, context: &Arc<ClientContext>) -> Lease {
+        let (id, last, token_count) =
+            (lease_state.id(), lease_state.fencing_token(), self.token_count);
+        let until = context.runtime.env.now() + MAX_HANDOFF_WINDOW.min(lease_state.ttl() / 2);
+        let block = TokenBlock { id, last, token_count, holders: 1, until };
+        let fencing_token = block.fencing_token();
         let leader = self.priority.take();
-        let cohort = {
+        let cohort_id = {
             let mut state = self.cohorts.state();
-            let (cohort, its) = state.of(&self.name);
-            its.step_down(leader);
-            its.lease = Some(lease);
-            cohort
+            let (cohort_id, cohort) = state.get_or_create(&self.name);
+            cohort.step_down(leader);
+            cohort.block = Some(block);
+            cohort_id
         };
-        // Its loss is nobody's release: those who wait must not wait for one.
+        // No release follows a loss, so the loss itself must elect the next leader.
         let (cohorts, name) = (Arc::downgrade(&self.cohorts), self.name.clone());
-        held.on_lost(None, move |_| {
+        lease_state.on_lost(None, move |_| {
             if let Some(cohorts) = cohorts.upgrade() {
-                cohorts.settle(&name, |cohort| {
-                    cohort.lease.take_if(|lease| lease.id == id);
+                cohorts.update(&name, |cohort| {
+                    cohort.block.take_if(|block| block.id == id);
                 });
             }
         });
         let cohorts = Arc::clone(&self.cohorts);
-        let cohort = Arc::new(CohortRef { cohorts, id: cohort, name: self.name.clone() });
-        Lease::with_successors(held, live, fencing_token, Some(cohort))
+        let cohort = Arc::new(CohortRef { cohorts, id: cohort_id, name: self.name.clone() });
+        Lease::with_successors(lease_state, context, fencing_token, Some(cohort))
     }
 }
 
@@ -426,31 +444,32 @@ impl Drop for LeaderGuard {
         if let Some(priority) = self.priority
             && !self.cohorts.forked()
         {
-            self.cohorts.settle(&self.name, |cohort| cohort.step_down(Some(priority)));
+            self.cohorts.update(&self.name, |cohort| cohort.step_down(Some(priority)));
         }
     }
 }
 
 impl LocalWaiter<'_> {
-    /// What it is told, which takes its place from it.
-    async fn told(&mut self) -> std::result::Result<Wakeup, oneshot::error::RecvError> {
-        let turn = (&mut self.turn).await;
-        self.told = true;
-        turn
+    /// Waits for the wakeup. The sender has already removed this waiter from the queue.
+    async fn recv(&mut self) -> std::result::Result<Wakeup, oneshot::error::RecvError> {
+        let wakeup = (&mut self.wakeup).await;
+        self.woken = true;
+        wakeup
     }
 }
 
 impl Drop for LocalWaiter<'_> {
     fn drop(&mut self) {
-        if self.told || self.cohorts.forked() {
+        if self.woken || self.cohorts.forked() {
             return;
         }
-        // First the place, then the channel: whoever finds the place finds somebody who listens.
+        // Leave the queue before the receiver is dropped, so that a queued waiter can always be
+        // woken.
         let mut state = self.cohorts.state();
         let Some(cohort) = state.cohort(self.name) else { return };
-        if let Ok(at) = cohort.queue.binary_search_by_key(&self.place, |(place, _)| *place) {
+        if let Ok(at) = cohort.queue.binary_search_by_key(&self.key, |(key, _)| *key) {
             cohort.queue.remove(at);
-            state.tidy(self.name);
+            state.remove_if_empty(self.name);
         }
     }
 }
@@ -460,12 +479,11 @@ mod tests {
     use super::*;
     use crate::{Client, Order, block_on};
 
-    /// Names used once leave nothing behind, whatever became of those who asked.
     #[test]
-    fn a_name_that_nobody_uses_is_forgotten() {
+    fn unused_name_leaves_no_cohort() {
         let client = Client::connect("memory://").unwrap();
-        let live = client.attempt().unwrap();
-        let (cohorts, env) = (&live.acquirer.cohorts, &live.runtime.env);
+        let attempt = client.attempt().unwrap();
+        let (cohorts, env) = (&attempt.acquirer.cohorts, &attempt.runtime.env);
         let names = || cohorts.state().cohorts.len();
         block_on(async {
             for index in 0..1000_u32 {
@@ -476,14 +494,14 @@ mod tests {
                 let full = lock.clone().max_queue(0).acquire().await.unwrap_err();
                 assert_eq!(full.kind(), ErrorKind::QueueFull);
                 {
-                    let (mut left, mut late) = (pin(lock.clone()), pin(lock.clone()));
-                    for waiting in [&mut left, &mut late] {
+                    let (mut first, mut second) = (pin(lock.clone()), pin(lock.clone()));
+                    for waiter in [&mut first, &mut second] {
                         let limit = BootTime::default();
-                        assert!(timeout_at(env, limit, waiting.as_mut()).await.is_none());
+                        assert!(timeout_at(env, limit, waiter.as_mut()).await.is_none());
                     }
-                    drop(left);
+                    drop(first);
                     lease.release().await;
-                    // The second is told to ask the store, and goes away.
+                    // The second waiter becomes the leader, and is then dropped.
                     assert_eq!(names(), 1);
                 }
                 assert_eq!(names(), 0, "after {index}");

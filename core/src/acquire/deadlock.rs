@@ -1,20 +1,21 @@
-//! The search for deadlocks: owners that wait for each other, in any number of processes and languages.
+//! Detects deadlocks between owners, across processes and languages.
 //!
-//! Each wait of an owner looks for itself: soon after it began, for most waits are short, and then with
-//! each heartbeat. It follows the chain from its own lock to who holds it, to what that owner waits for,
-//! and so on, until it comes back to itself. The trap is the phantom: the links are read one after
-//! another, and those read first may be gone by the end. So a cycle is read twice. A wait is one stay in
-//! a queue and a tenure is contiguous; links of the same attempts and fences that are found both times
-//! all stood together at the moment between (after Chandy and Lamport's stable properties).
+//! Every wait that has an owner runs its own check: once after a short delay, and then at each
+//! heartbeat. A check searches the wait-for graph from the awaited lock to its holders, to the
+//! locks that those owners wait for, and so on, until it returns to the waiting owner.
 //!
-//! What the store can't tell is whether the owner that looks still holds what closes the cycle: a tenure
-//! that was lost, or is being given back, stands there for a while yet and ends by itself. So a wait does
-//! not end for a tenure that this client knows to be over.
+//! Edges are read one after another, so the first may be gone before the last is read. To rule out
+//! such phantom deadlocks, a cycle is read twice. Waits and leases are uninterrupted, so edges that
+//! have the same attempt ids and fencing tokens in both reads all existed at the moment between the
+//! reads (compare Chandy and Lamport's stable properties).
 //!
-//! All who find a cycle name the same victim, for it is chosen by what lies in the store with each wait:
-//! the one with the lowest priority, of these the youngest. A choice that each program made for itself
-//! would end two waits, or none. Only that wait ends; no lock is taken from anyone. The caller then MUST
-//! release what it holds.
+//! The store still lists a lease for a while after it was lost or while it is being released. A
+//! cycle is therefore ignored if this client knows that the lease which closes it has ended.
+//!
+//! The victim is the wait with the lowest deadlock priority, and among those the most recent. The
+//! choice uses only data in the store, so all clients agree on it; otherwise two waits might fail,
+//! or none. Only the victim's wait fails, and no lock is revoked. Its caller must then release the
+//! locks that it holds.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
@@ -30,34 +31,36 @@ use crate::store::{HolderInfo, InspectQuery, LockMode, MAX_LISTED, WaitEdge, Wai
 use crate::sys::AttemptId;
 use crate::{ClientInfo, Owner, Result};
 
-/// Before the first look: a wait that ends sooner costs nothing.
-const FIRST_LOOK: Duration = Duration::from_millis(25);
-/// Clocks and timers are not more exact than that.
-const SURE: Duration = Duration::from_millis(5);
+/// The delay before the first check, so that short waits cost nothing.
+const INITIAL_CHECK_DELAY: Duration = Duration::from_millis(25);
+/// How long a victim waits for the count of blocked waiters.
+const COUNT_TIMEOUT: Duration = Duration::from_millis(25);
+/// Allows for the imprecision of clocks and timers.
+const CLOCK_MARGIN: Duration = Duration::from_millis(5);
 
-/// What the searches for deadlocks of one client's waits came to.
+/// Deadlock detection statistics of one client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct DeadlockStats {
-    /// Looks taken.
+    /// The number of checks that were started.
     pub checks: u64,
-    /// Cycles found, also those whose victim was another's wait.
+    /// The number of times a check found a cycle, including cycles whose victim was another wait.
     pub cycles_found: u64,
-    /// Waits that were ended: they were the victims.
+    /// The number of this client's waits that failed as deadlock victims.
     pub victims: u64,
-    /// Owners in the longest cycle found.
+    /// The number of owners in the longest cycle found.
     pub max_cycle_len: u64,
-    /// How severe the worst deadlock of a victim of this client was: the waits for any of its locks, in
-    /// the cycle and behind it. All of them stood still.
+    /// The most waiters blocked by a deadlock whose victim belonged to this client. It counts all
+    /// waiters for the locks in the cycle, including those outside the cycle.
     pub max_blocked_waiters: u64,
-    /// Owners in the longest chain of waits followed, cycle or not.
+    /// The number of owners in the longest chain of waits followed, whether or not it was a cycle.
     pub max_chain_len: u64,
-    /// Looks that came to no end: along a chain of [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth)
-    /// owners, or within 5 s.
+    /// The number of checks that were abandoned after 5 s or at the
+    /// [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth).
     pub truncated_checks: u64,
 }
 
-/// The same while it is counted.
+/// The live counters behind [`DeadlockStats`], and the configured search depth.
 #[derive(Default)]
 pub(super) struct DeadlockCounters {
     depth: u32,
@@ -75,199 +78,206 @@ impl DeadlockCounters {
         Self { depth, ..Self::default() }
     }
 
-    /// Said once: what is too long for one look is so for the next, with each heartbeat.
-    fn truncated_checks(&self) {
+    /// Counts an abandoned check. Only the first is logged, because it is likely to recur at every
+    /// heartbeat.
+    fn record_truncated(&self) {
         if self.truncated_checks.fetch_add(1, Ordering::Relaxed) == 0 {
             let depth = self.depth;
-            tracing::warn!(depth, "a search for deadlocks came to no end: one may go unseen");
+            tracing::warn!(
+                depth,
+                "deadlock check hit its depth or time limit and may miss a cycle"
+            );
         }
     }
 
     pub(super) fn snapshot(&self) -> DeadlockStats {
-        let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
         DeadlockStats {
-            checks: of(&self.checks),
-            cycles_found: of(&self.cycles_found),
-            victims: of(&self.victims),
-            max_cycle_len: of(&self.max_cycle_len),
-            max_blocked_waiters: of(&self.max_blocked_waiters),
-            max_chain_len: of(&self.max_chain_len),
-            truncated_checks: of(&self.truncated_checks),
+            checks: load(&self.checks),
+            cycles_found: load(&self.cycles_found),
+            victims: load(&self.victims),
+            max_cycle_len: load(&self.max_cycle_len),
+            max_blocked_waiters: load(&self.max_blocked_waiters),
+            max_chain_len: load(&self.max_chain_len),
+            truncated_checks: load(&self.truncated_checks),
         }
     }
 }
 
-/// Completes with the cycle that this wait closes, if it is to end for it; else never.
+/// Completes with a description of the cycle once this wait is the victim of a deadlock.
 pub(super) async fn detect(acquirer: &Acquirer, owner: Owner, attempt: AttemptId) -> Vec<String> {
     let Some(graph) = acquirer.context.store.wait_graph() else {
         return std::future::pending().await;
     };
     let env = &acquirer.context.runtime.env;
-    let mut pause = FIRST_LOOK;
+    let mut delay = INITIAL_CHECK_DELAY;
     loop {
-        env.sleep_until(env.now() + pause).await;
-        pause = env.jitter(HEARTBEAT_INTERVAL);
-        let look = look(graph, owner, attempt, acquirer);
-        match timeout_at(env, env.now() + REQUEST_TIMEOUT, look).await {
+        env.sleep_until(env.now() + delay).await;
+        delay = env.jitter(HEARTBEAT_INTERVAL);
+        let check = check(graph, owner, attempt, acquirer);
+        match timeout_at(env, env.now() + REQUEST_TIMEOUT, check).await {
             Some(Ok(Some(cycle))) => {
-                severity(acquirer, &cycle).await;
+                record_deadlock(acquirer, &cycle).await;
                 let now = env.timestamp().wall_us;
-                return cycle.iter().map(|link| link.told(now)).collect();
+                return cycle.iter().map(|edge| edge.describe(now)).collect();
             }
-            Some(Err(error)) => tracing::debug!(%error, "the search for a deadlock failed"),
+            Some(Err(error)) => tracing::debug!(%error, "deadlock check failed"),
             Some(Ok(None)) => {}
-            None => acquirer.deadlocks.truncated_checks(),
+            None => acquirer.deadlocks.record_truncated(),
         }
     }
 }
 
-/// One wait in a chain: who waits, and one that keeps it waiting.
+/// An edge of the wait-for graph: a waiting owner, and one holder that blocks it.
 #[derive(Clone)]
 struct Edge {
     owner: Owner,
-    want: WaitEdge,
+    wait: WaitEdge,
     holder: HolderInfo,
-    holds: Owner,
+    holder_owner: Owner,
 }
 
 impl Edge {
-    /// The links from what `owner` wants to each owner that it can't go on without.
-    fn of(owner: Owner, want: &WaitEdge) -> Vec<Self> {
-        let held = |holder: &HolderInfo| {
-            // The store keeps a tenure for a while after its holder was told of the end, and a holder believes a
-            // little less than it was told: by a thousandth of the ttl, of which the rest is a tenth at least.
-            let margin = holder.store_ttl.saturating_sub(holder.remaining_ttl) / 100 + SURE;
-            let holds = holder.owner.filter(|_| holder.remaining_ttl > margin)?;
-            Some(Self { owner, want: want.clone(), holder: holder.clone(), holds })
+    /// Returns an edge to each owner that certainly blocks `wait`.
+    fn from_wait(owner: Owner, wait: &WaitEdge) -> Vec<Self> {
+        let edge_to = |holder: &HolderInfo| {
+            // Skip a lease that its holder may already consider expired. The holder's deadline is
+            // earlier than `remaining_ttl` by a thousandth of the ttl. The lock-delay is at least a
+            // tenth of the ttl, so a hundredth of it covers that difference.
+            let margin = holder.store_ttl.saturating_sub(holder.remaining_ttl) / 100 + CLOCK_MARGIN;
+            let holder_owner = holder.owner.filter(|_| holder.remaining_ttl > margin)?;
+            Some(Self { owner, wait: wait.clone(), holder: holder.clone(), holder_owner })
         };
-        if let LockMode::Permits { .. } = want.mode {
-            // Any of several holders may make room: only who holds all of it is waited for for sure.
-            let [first, rest @ ..] = &want.holders[..] else { return Vec::new() };
+        if let LockMode::Permits { .. } = wait.mode {
+            // Any holder could free enough permits, so only a sole owner certainly blocks the wait.
+            let [first, rest @ ..] = &wait.holders[..] else { return Vec::new() };
             let sole =
-                want.holders.len() < MAX_LISTED && rest.iter().all(|it| it.owner == first.owner);
-            return if sole { held(first).into_iter().collect() } else { Vec::new() };
+                wait.holders.len() < MAX_LISTED && rest.iter().all(|it| it.owner == first.owner);
+            return if sole { edge_to(first).into_iter().collect() } else { Vec::new() };
         }
-        want.holders.iter().filter_map(held).collect()
+        wait.holders.iter().filter_map(edge_to).collect()
     }
 
-    /// Whether `other` is the same wait for the same tenure.
-    fn is(&self, other: &Self) -> bool {
-        (self.want.attempt, self.holder.fencing_token, self.holds)
-            == (other.want.attempt, other.holder.fencing_token, other.holds)
+    /// Returns whether `other` is the same wait for the same lease.
+    fn is_same(&self, other: &Self) -> bool {
+        (self.wait.attempt, self.holder.fencing_token, self.holder_owner)
+            == (other.wait.attempt, other.holder.fencing_token, other.holder_owner)
     }
 
-    /// Who goes first as the victim is the smallest.
+    /// The edge with the lowest rank is the victim.
     fn victim_rank(&self) -> (i32, Reverse<u64>, [u8; 16]) {
-        let WaitEdge { priority, client_info, attempt, .. } = &self.want;
+        let WaitEdge { priority, client_info, attempt, .. } = &self.wait;
         let priority = client_info.deadlock_priority.unwrap_or(*priority);
         (priority, Reverse(client_info.since_us), *attempt.as_bytes())
     }
 
-    fn told(&self, now_us: u64) -> String {
+    fn describe(&self, now_us: u64) -> String {
         let seconds = now_us.saturating_sub(self.holder.client_info.since_us) as f64 / 1e6;
-        let (waiter, holder) = (who(&self.want.client_info), who(&self.holder.client_info));
-        let name = &self.want.name;
-        format!("{waiter} waits for lock {name}, held by {holder} that asked {seconds:.1} s ago")
+        let (waiter, holder) =
+            (describe_client(&self.wait.client_info), describe_client(&self.holder.client_info));
+        let name = &self.wait.name;
+        format!("{waiter} waits for lock {name}, held by {holder}, requested {seconds:.1} s ago")
     }
 }
 
-fn who(client_info: &ClientInfo) -> String {
+fn describe_client(client_info: &ClientInfo) -> String {
     let ClientInfo { host, pid, language, note, .. } = client_info;
     let note = if note.is_empty() { String::new() } else { format!(" ({note})") };
     format!("{language} process {pid} on {host}{note}")
 }
 
-/// The cycle through this wait, if there is one and this wait is its victim.
-async fn look(
+/// Returns the cycle through this wait, if there is one and this wait is its victim.
+async fn check(
     graph: &dyn WaitForGraph,
     owner: Owner,
     attempt: AttemptId,
     acquirer: &Acquirer,
 ) -> Result<Option<Vec<Edge>>> {
-    let searches = &acquirer.deadlocks;
-    searches.checks.fetch_add(1, Ordering::Relaxed);
-    let Some(cycle) = find(graph, owner, attempt, searches).await? else { return Ok(None) };
-    // All at once, now that the first reading is over: each link stood before this and stands after.
-    let again = try_join_all(cycle.iter().map(|link| again(graph, link))).await?;
-    if again.contains(&false) {
+    let counters = &acquirer.deadlocks;
+    counters.checks.fetch_add(1, Ordering::Relaxed);
+    let Some(cycle) = find_cycle(graph, owner, attempt, counters).await? else { return Ok(None) };
+    // Read all edges again. If each is unchanged, they all existed when the first read ended.
+    let confirmed = try_join_all(cycle.iter().map(|edge| still_exists(graph, edge))).await?;
+    if confirmed.contains(&false) {
         return Ok(None);
     }
-    // A reader's number is the fence of the writer before it, which may have been this owner.
-    let over = |link: &Edge| {
-        link.holder.mode == LockMode::Exclusive
-            && acquirer.context.reentrancy.is_over(
-                &link.want.name,
+    // Only for exclusive holders: a reader has the token of the previous writer, which may be an
+    // ended lease of this owner.
+    let has_ended = |edge: &Edge| {
+        edge.holder.mode == LockMode::Exclusive
+            && acquirer.context.reentrancy.has_ended(
+                &edge.wait.name,
                 owner,
-                link.holder.fencing_token,
+                edge.holder.fencing_token,
             )
     };
-    if cycle.last().is_some_and(over) {
+    if cycle.last().is_some_and(has_ended) {
         return Ok(None);
     }
-    searches.cycles_found.fetch_add(1, Ordering::Relaxed);
-    searches.max_cycle_len.fetch_max(cycle.len() as u64, Ordering::Relaxed);
-    let victim = cycle.iter().min_by_key(|link| link.victim_rank());
-    if victim.is_none_or(|link| link.want.attempt != attempt) {
+    counters.cycles_found.fetch_add(1, Ordering::Relaxed);
+    counters.max_cycle_len.fetch_max(cycle.len() as u64, Ordering::Relaxed);
+    let victim = cycle.iter().min_by_key(|edge| edge.victim_rank());
+    if victim.is_none_or(|edge| edge.wait.attempt != attempt) {
         return Ok(None);
     }
-    searches.victims.fetch_add(1, Ordering::Relaxed);
+    counters.victims.fetch_add(1, Ordering::Relaxed);
     Ok(Some(cycle))
 }
 
-/// The link, if it is still found.
-async fn again(graph: &dyn WaitForGraph, link: &Edge) -> Result<bool> {
-    let wants = graph.edges(link.owner).await?;
-    let mut links = wants.iter().flat_map(|want| Edge::of(link.owner, want));
-    Ok(links.any(|it| it.is(link)))
+/// Returns whether the edge still exists.
+async fn still_exists(graph: &dyn WaitForGraph, edge: &Edge) -> Result<bool> {
+    let waits = graph.edges(edge.owner).await?;
+    let mut edges = waits.iter().flat_map(|wait| Edge::from_wait(edge.owner, wait));
+    Ok(edges.any(|it| it.is_same(edge)))
 }
 
-/// Counts and logs how many stand still because of `cycle`. The victim must not wait for that: what the
-/// store doesn't say in time is taken for the cycle's own waits.
-async fn severity(acquirer: &Acquirer, cycle: &[Edge]) {
+/// Records and logs how many waiters `cycle` blocks. To avoid delaying the victim, it falls back to
+/// the cycle's length if the store does not respond quickly.
+async fn record_deadlock(acquirer: &Acquirer, cycle: &[Edge]) {
     let env = &acquirer.context.runtime.env;
-    let waits = timeout_at(env, env.now() + FIRST_LOOK, wait_graph(acquirer, cycle)).await;
+    let waits = timeout_at(env, env.now() + COUNT_TIMEOUT, count_waiters(acquirer, cycle)).await;
     let waits = waits.and_then(Result::ok).unwrap_or_default().max(cycle.len() as u64);
     acquirer.deadlocks.max_blocked_waiters.fetch_max(waits, Ordering::Relaxed);
-    let name = &cycle[0].want.name;
-    tracing::warn!(%name, owners = cycle.len(), waits, "a deadlock: this wait is ended");
+    let name = &cycle[0].wait.name;
+    tracing::warn!(%name, owners = cycle.len(), waits, "deadlock detected; failing this wait");
 }
 
-/// How many wait for any of the locks that `cycle` waits for.
-async fn wait_graph(acquirer: &Acquirer, cycle: &[Edge]) -> Result<u64> {
-    let names: BTreeSet<_> = cycle.iter().map(|link| &link.want.name).collect();
+/// Returns the total number of waiters for the locks in `cycle`.
+async fn count_waiters(acquirer: &Acquirer, cycle: &[Edge]) -> Result<u64> {
+    let names: BTreeSet<_> = cycle.iter().map(|edge| &edge.wait.name).collect();
     let names: Vec<InspectQuery> =
         names.into_iter().map(|name| InspectQuery::Name(name.clone())).collect();
-    let views = try_join_all(names.iter().map(|name| acquirer.context.store.inspect(name))).await?;
-    Ok(views.iter().flatten().map(|view| view.waiter_count).sum())
+    let infos = try_join_all(names.iter().map(|name| acquirer.context.store.inspect(name))).await?;
+    Ok(infos.iter().flatten().map(|info| info.waiter_count).sum())
 }
 
-/// A chain of waits from this one back to its owner: the shortest.
-async fn find(
+/// Returns the shortest cycle from this wait back to its owner, by breadth-first search.
+async fn find_cycle(
     graph: &dyn WaitForGraph,
     owner: Owner,
     attempt: AttemptId,
-    searches: &DeadlockCounters,
+    counters: &DeadlockCounters,
 ) -> Result<Option<Vec<Edge>>> {
-    let mut wants = graph.edges(owner).await?;
-    wants.retain(|want| want.attempt == attempt);
+    let mut waits = graph.edges(owner).await?;
+    waits.retain(|wait| wait.attempt == attempt);
     let mut seen = HashSet::from([owner]);
-    // Chains of the same length, all that are not closed yet.
+    // The search frontier. All chains have the same length.
     let mut chains: Vec<Vec<Edge>> =
-        wants.iter().flat_map(|want| Edge::of(owner, want)).map(|link| vec![link]).collect();
-    for _ in 0..searches.depth {
-        let deep = chains.first().map_or(0, Vec::len) as u64;
-        searches.max_chain_len.fetch_max(deep, Ordering::Relaxed);
-        if let Some(index) = chains.iter().position(|chain| end(chain) == Some(owner)) {
+        waits.iter().flat_map(|wait| Edge::from_wait(owner, wait)).map(|edge| vec![edge]).collect();
+    for _ in 0..counters.depth {
+        let depth = chains.first().map_or(0, Vec::len) as u64;
+        counters.max_chain_len.fetch_max(depth, Ordering::Relaxed);
+        if let Some(index) = chains.iter().position(|chain| last_owner(chain) == Some(owner)) {
             return Ok(Some(chains.swap_remove(index)));
         }
-        let open = chains.into_iter().filter_map(|chain| Some((end(&chain)?, chain)));
+        let open = chains.into_iter().filter_map(|chain| Some((last_owner(&chain)?, chain)));
         let mut open: Vec<_> = open.filter(|(next, _)| seen.insert(*next)).collect();
         let mut longer = Vec::new();
         while !open.is_empty() {
-            // Together: on a far store the owners of a crowd, one after another, would take longer than a look may.
-            let some = open.drain(..open.len().min(MAX_LISTED));
+            // Read concurrently, because sequential reads from a remote store could time out.
+            let batch = open.drain(..open.len().min(MAX_LISTED));
             longer.extend(
-                try_join_all(some.map(|(next, chain)| on_from(graph, next, chain)))
+                try_join_all(batch.map(|(next, chain)| extend_chain(graph, next, chain)))
                     .await?
                     .into_iter()
                     .flatten(),
@@ -278,21 +288,21 @@ async fn find(
         }
         chains = longer;
     }
-    searches.truncated_checks();
+    counters.record_truncated();
     Ok(None)
 }
 
-/// `chain` with each link that follows it, from the owner `next` at its end.
-async fn on_from(
+/// Returns `chain` extended by each outgoing edge of `next`, the owner at its end.
+async fn extend_chain(
     graph: &dyn WaitForGraph,
     next: Owner,
     chain: Vec<Edge>,
 ) -> Result<Vec<Vec<Edge>>> {
-    let wants = graph.edges(next).await?;
-    let links = wants.iter().flat_map(|want| Edge::of(next, want));
-    Ok(links.map(|link| [&chain[..], &[link]].concat()).collect())
+    let waits = graph.edges(next).await?;
+    let edges = waits.iter().flat_map(|wait| Edge::from_wait(next, wait));
+    Ok(edges.map(|edge| [&chain[..], &[edge]].concat()).collect())
 }
 
-fn end(chain: &[Edge]) -> Option<Owner> {
-    chain.last().map(|link| link.holds)
+fn last_owner(chain: &[Edge]) -> Option<Owner> {
+    chain.last().map(|edge| edge.holder_owner)
 }

@@ -406,7 +406,7 @@ fn with_wait(spec: &LockSpec, wait: WaitTimeout) -> LockSpec {
 /// A cohort's lease could not be handed on while the other locks are being waited for.
 fn reject_cohorts(specs: &[LockSpec]) -> Result<()> {
     match specs.iter().find(|spec| spec.options.order == Order::Throughput) {
-        Some(spec) => Err(unsupported(&spec.name, "cannot be part of a multi-lock")),
+        Some(spec) => Err(unsupported(&spec.name, "is not supported in a multi-lock")),
         None => Ok(()),
     }
 }

@@ -1,9 +1,11 @@
-//! Cells as the kinds use them: read, changed by comparison, waited for.
+//! Key-value access for the recipes: reads, compare-and-set updates and watches, with retries.
 //!
-//! The traps are a write whose answer is lost and a push that is. A write that may have taken place is
-//! followed by another look, so whoever writes must know its own mark in the value. A watcher looks
-//! again at each heartbeat, at the cell's own end and when the connection was lost, whatever it was
-//! told; a registration that nobody renews ends by itself, so a dropped future leaves nothing behind.
+//! A write whose response is lost may have taken effect. The entry is then read again, so a writer
+//! must be able to recognize its own change in the value.
+//!
+//! Notifications can be lost too, so a watcher also polls: at each heartbeat, when the entry
+//! expires, and after a disconnect. A watch that is not refreshed expires in the store, so a
+//! dropped future leaves nothing behind.
 
 use std::ops::Deref;
 use std::pin::pin;
@@ -20,17 +22,17 @@ use crate::store::{
 use crate::sys::{BootTime, BoxFuture};
 use crate::{Error, ErrorKind, Name, Result};
 
-/// The least time that the store has to answer: who doesn't wait at all has to ask, too.
-const LEAST: Duration = Duration::from_secs(2);
-/// So often others may be first before a writer lets some time pass.
-const IN_A_ROW: u32 = 4;
-/// The most that it lets pass.
-const STEP_BACK: Duration = Duration::from_millis(20);
+/// The minimum time allowed for an operation, so that a zero wait can still send its requests.
+const MIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How many compare-and-set conflicts a writer retries immediately before it backs off.
+const IMMEDIATE_RETRIES: u32 = 4;
+/// The maximum delay after a compare-and-set conflict.
+const MAX_CONFLICT_DELAY: Duration = Duration::from_millis(20);
 
-/// The cells of one client's store.
+/// A retrying client for a store's key-value entries.
 #[derive(Clone)]
 pub(crate) struct KvClient {
-    live: Arc<ClientContext>,
+    context: Arc<ClientContext>,
     /// When the caller's wait expires, if it has one.
     until: Option<BootTime>,
 }
@@ -41,29 +43,29 @@ pub(crate) struct KvRetry {
     outage: OutageTimer,
 }
 
-/// What is to become of a cell.
+/// The decision of an [`update`](KvClient::update) callback.
 pub(crate) enum UpdateAction<T> {
-    /// It is as it should be.
+    /// Leave the entry unchanged and return this result.
     Done(T),
-    /// It is to have this value, for so long, and then the answer is this.
+    /// Write this value with this ttl, and return the result if the write succeeds.
     Write(Vec<u8>, Option<Duration>, T),
 }
 
 impl Deref for KvClient {
     type Target = ClientContext;
     fn deref(&self) -> &ClientContext {
-        &self.live
+        &self.context
     }
 }
 
 impl KvClient {
-    pub(crate) fn new(live: Arc<ClientContext>) -> Self {
-        Self { live, until: None }
+    pub(crate) fn new(context: Arc<ClientContext>) -> Self {
+        Self { context, until: None }
     }
 
     /// Returns a copy that retries during an outage until `until`, instead of for 15 s.
     pub(crate) fn until(&self, until: BootTime) -> Self {
-        Self { until: Some(until.max(self.runtime.env.now() + LEAST)), ..self.clone() }
+        Self { until: Some(until.max(self.runtime.env.now() + MIN_TIMEOUT)), ..self.clone() }
     }
 
     /// Returns fresh retry state for one operation.
@@ -82,7 +84,7 @@ impl KvClient {
         self.until.unwrap_or(BootTime::NEVER)
     }
 
-    /// The cell, if there is one.
+    /// Returns the entry, if it exists.
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<KvEntry>> {
         let mut retry = self.retry();
         loop {
@@ -93,41 +95,49 @@ impl KvClient {
         }
     }
 
-    /// The lock of the same name, as people see it.
-    pub(crate) async fn view(&self, name: &Name) -> Result<LockInfo> {
-        let (mut retry, what) = (self.retry(), InspectQuery::Name(name.clone()));
+    /// Returns a snapshot of lock `name`.
+    pub(crate) async fn inspect(&self, name: &Name) -> Result<LockInfo> {
+        let (mut retry, query) = (self.retry(), InspectQuery::Name(name.clone()));
         loop {
-            let look = self.store.inspect(&what);
-            match self.response(self.deadline(), look).await.map(|views| views.into_iter().next()) {
+            let request = self.store.inspect(&query);
+            match self
+                .response(self.deadline(), request)
+                .await
+                .map(|infos| infos.into_iter().next())
+            {
                 Err(error) => self.backoff(name, &mut retry, error).await?,
-                Ok(Some(view)) => return Ok(view),
+                Ok(Some(info)) => return Ok(info),
                 Ok(None) => {
-                    let what = format!("the store has no view of lock {name}");
-                    return Err(Error::new(ErrorKind::Internal, what));
+                    let message = format!("the store returned no snapshot of lock {name}");
+                    return Err(Error::new(ErrorKind::Internal, message));
                 }
             }
         }
     }
 
-    /// Changes the permits of the semaphore `name`; the number of the change. Asked once more for each
-    /// change that it did not know of, and where an answer was lost.
+    /// Changes the capacity of semaphore `name`, and returns the version of the change. The request
+    /// is repeated if its version was stale or its response was lost.
     pub(crate) async fn resize(&self, name: &Name, from: u32, to: u32) -> Result<u64> {
         let (mut retry, mut version) = (self.retry(), 0);
         loop {
             let change = ResizeRequest { from, to, version };
-            let asked = self.store.resize(name, &change);
-            match self.response(self.deadline(), asked).await {
+            let request = self.store.resize(name, &change);
+            match self.response(self.deadline(), request).await {
                 Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(ResizeResponse::Changed { version }) => return Ok(version),
-                Ok(ResizeResponse::Unchanged { current: used, version: last }) => {
-                    let of = |permits| LockMode::Permits { count: 0, capacity: permits };
-                    if last > 0 && used.is_some_and(|used| used.is_compatible(of(to))) {
+                Ok(ResizeResponse::Unchanged { current, version: last }) => {
+                    let with_capacity = |permits| LockMode::Permits { count: 0, capacity: permits };
+                    if last > 0
+                        && current.is_some_and(|current| current.is_compatible(with_capacity(to)))
+                    {
                         return Ok(last);
                     }
-                    if let Some(used) = used.filter(|used| !used.is_compatible(of(from))) {
-                        let from = of(from);
+                    if let Some(current) =
+                        current.filter(|current| !current.is_compatible(with_capacity(from)))
+                    {
+                        let from = with_capacity(from);
                         return Err(Error::invalid_input(format!(
-                            "lock {name} is in use as {used}, and was to be changed from {from}"
+                            "lock {name} is in use as {current}, but the resize expected {from}"
                         )));
                     }
                     (retry, version) = (self.retry(), last);
@@ -136,31 +146,32 @@ impl KvClient {
         }
     }
 
-    /// Has the cell be what `next` makes of it, which is asked again each time that another was first,
-    /// or that a write's answer was lost.
+    /// Updates the entry with a compare-and-set loop. `next` is called again after each conflict
+    /// and after each write whose response was lost.
     pub(crate) async fn update<T>(
         &self,
         name: &Name,
         mut next: impl FnMut(Option<&KvEntry>) -> Result<UpdateAction<T>>,
     ) -> Result<T> {
-        let (mut found, mut retry, mut late) = (self.get(name).await?, self.retry(), 0);
+        let (mut found, mut retry, mut conflicts) = (self.get(name).await?, self.retry(), 0);
         loop {
-            let (value, keep, then) = match next(found.as_ref())? {
+            let (value, ttl, result) = match next(found.as_ref())? {
                 UpdateAction::Done(value) => return Ok(value),
-                UpdateAction::Write(value, keep, then) => (value, keep, then),
+                UpdateAction::Write(value, ttl, result) => (value, ttl, result),
             };
             let version = found.as_ref().map_or(0, |entry| entry.version);
-            let write = self.kv()?.compare_and_set(name, version, &value, keep);
+            let write = self.kv()?.compare_and_set(name, version, &value, ttl);
             match self.response(self.deadline(), write).await {
-                Ok((true, _)) => return Ok(then),
-                Ok((false, now)) => {
+                Ok((true, _)) => return Ok(result),
+                Ok((false, current)) => {
                     retry = self.retry();
-                    found = now;
-                    late += 1;
-                    if late > IN_A_ROW {
-                        let span = (STEP_BACK / 10 * (late - IN_A_ROW)).min(STEP_BACK);
+                    found = current;
+                    conflicts += 1;
+                    if conflicts > IMMEDIATE_RETRIES {
+                        let delay = (MAX_CONFLICT_DELAY / 10 * (conflicts - IMMEDIATE_RETRIES))
+                            .min(MAX_CONFLICT_DELAY);
                         let env = &self.runtime.env;
-                        env.sleep_until(env.now() + env.jitter(span)).await;
+                        env.sleep_until(env.now() + env.jitter(delay)).await;
                     }
                 }
                 Err(error) => {
@@ -171,8 +182,9 @@ impl KvClient {
         }
     }
 
-    /// Writes `value` if the cell is still at `version`, once. False where another was first, and where
-    /// the answer was lost: whoever asks looks again then. `retry` spans the caller's loop.
+    /// Tries once to write `value` if the entry is still at `version`. Returns false after a
+    /// conflict or a lost response, and the caller must then read the entry again. `retry` spans
+    /// the caller's loop.
     pub(crate) async fn try_set(
         &self,
         retry: &mut KvRetry,
@@ -191,26 +203,27 @@ impl KvClient {
         }
     }
 
-    /// Completes when the cell is no longer at `version`, with what it is then; with none at `until`.
+    /// Waits until the entry is no longer at `version`, and returns its new state, which is
+    /// `Some(None)` if it no longer exists. Returns `None` at `until`.
     pub(crate) async fn changed(
         &self,
         name: &Name,
         version: u64,
         until: BootTime,
     ) -> Result<Option<Option<KvEntry>>> {
-        self.changed_by_looks(name, version, until, HEARTBEAT_INTERVAL).await
+        self.changed_with_poll_interval(name, version, until, HEARTBEAT_INTERVAL).await
     }
 
-    /// As [`changed`](Self::changed), but where no push comes it is looked for each `pace` only.
-    pub(crate) async fn changed_by_looks(
+    /// Like [`changed`](Self::changed), but polls at `interval` if no notification arrives.
+    pub(crate) async fn changed_with_poll_interval(
         &self,
         name: &Name,
         version: u64,
         until: BootTime,
-        pace: Duration,
+        interval: Duration,
     ) -> Result<Option<Option<KvEntry>>> {
         let shutdown = self.attempts.shutdown.token();
-        let changed = run_unless(shutdown.cancelled(), self.watch(name, version, until, pace));
+        let changed = run_unless(shutdown.cancelled(), self.watch(name, version, until, interval));
         changed.await.unwrap_or_else(|()| Err(Error::closed()))
     }
 
@@ -219,27 +232,27 @@ impl KvClient {
         name: &Name,
         version: u64,
         until: BootTime,
-        pace: Duration,
+        interval: Duration,
     ) -> Result<Option<Option<KvEntry>>> {
         let env = &self.runtime.env;
-        let waiter_ttl = WAITER_TTL.max(pace * 5 / 4);
-        let watching = self.kv_watchers.register(name);
+        let waiter_ttl = WAITER_TTL.max(interval * 5 / 4);
+        let watcher = self.kv_watchers.register(name);
         let mut retry = self.retry();
         loop {
-            // Before the look: a change after it must not be missed.
-            let mut told = pin!(watching.changed.notified());
-            told.as_mut().enable();
-            let look = self.kv()?.watch(name, version, waiter_ttl);
-            match self.response(until, look).await {
+            // Subscribe before the request, so that a change right after it is not missed.
+            let mut notified = pin!(watcher.changed.notified());
+            notified.as_mut().enable();
+            let request = self.kv()?.watch(name, version, waiter_ttl);
+            match self.response(until, request).await {
                 Ok(WatchResponse::Changed(entry)) => return Ok(Some(entry)),
-                Ok(WatchResponse::Unchanged { remaining_ttl: left }) => {
+                Ok(WatchResponse::Unchanged { remaining_ttl }) => {
                     retry = self.retry();
-                    let mut again = env.now() + env.jitter(pace);
-                    if let Some(left) = left {
-                        // Just after its end, not at it.
-                        again = again.min(env.now() + left + Duration::from_millis(1));
+                    let mut next_poll = env.now() + env.jitter(interval);
+                    if let Some(remaining) = remaining_ttl {
+                        // Poll just after the entry has expired.
+                        next_poll = next_poll.min(env.now() + remaining + Duration::from_millis(1));
                     }
-                    timeout_at(env, again.min(until), told).await;
+                    timeout_at(env, next_poll.min(until), notified).await;
                 }
                 Err(_) if env.now() >= until => {}
                 Err(error) => {

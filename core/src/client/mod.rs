@@ -1,4 +1,4 @@
-//! Access to one store.
+//! The client and its options.
 
 mod kv;
 
@@ -24,9 +24,11 @@ use crate::{ClientInfo, DeadlockStats, Error, ErrorKind, LockOptions, Name, Owne
 
 pub(crate) use kv::{KvClient, UpdateAction};
 
-/// Access to one store, made from a URL. Cheap to clone, safe to share, lazy: nothing is opened
-/// before the first request ([`ping`](Self::ping) proves the store). After `fork` the child's first
-/// use opens a connection of its own.
+/// A client for one store.
+///
+/// A client is cheap to clone and safe to share between threads. It connects on the first request;
+/// call [`ping`](Self::ping) to check the store early. After `fork`, the child opens its own
+/// connection on first use.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -39,7 +41,8 @@ struct Shared {
     audit: Option<Arc<dyn AuditSink>>,
     runtime: Option<Arc<Runtime>>,
     deadlock_search_depth: u32,
-    /// The `Once` subscribes to the store. A thread that loses the race to create this must not.
+    /// Per-process state. The `Once` subscribes to the store after initialization, so that a thread
+    /// that loses the race to initialize this field does not subscribe.
     process: ForkSafeOnce<(Arc<Acquirer>, Once)>,
     closed: AtomicBool,
 }
@@ -47,69 +50,76 @@ struct Shared {
 /// Where the store comes from.
 enum Source {
     Url(StoreUrl),
-    Given(ForkLocal<Arc<dyn Store>>),
+    Custom(ForkLocal<Arc<dyn Store>>),
 }
 
-/// How a client is made, beyond its URL.
+/// Options for creating a [`Client`].
 #[derive(Clone, Debug, Default)]
 pub struct ClientOptions {
-    /// What a lock gets that names nothing else.
+    /// The default options of this client's locks.
     pub defaults: LockOptions,
-    /// The caller's language, for people who look at a lock. Default `rust`.
+    /// The caller's language, shown when a lock is inspected. Default `rust`.
     pub language: Option<&'static str>,
-    /// Who is told of each eviction and each request to give a lock back. Default: nobody.
+    /// Receives an event for each force release and release request. Default: none.
     pub audit: Option<Arc<dyn AuditSink>>,
-    /// A runtime of its own. Default: the process's shared one.
+    /// The runtime that renews this client's leases. Default: the process-wide runtime.
     pub runtime: Option<Arc<Runtime>>,
-    /// How many owners the search for deadlocks follows from one that waits to the next: 1 to 10,000.
-    /// A longer circle is not found by this client's waits, which is counted and logged; those without a limit
-    /// then last for ever. Default 64. Clients that wait for each other should have the same.
+    /// The maximum number of owners that deadlock detection follows, from 1 to 10,000. Default 64.
+    ///
+    /// This client does not detect a longer cycle, so unbounded waits in it never end. Truncated
+    /// searches are counted in [`DeadlockStats`], and the first is logged. Clients that share locks
+    /// should use the same depth.
     pub deadlock_search_depth: Option<u32>,
 }
 
 impl Client {
-    /// A client of the store at `url`: `memory://`, `memory://name`, `sqlite:///path`,
-    /// `redis://[user:password@]host[:port][/database]`, `rediss://…`.
+    /// Creates a client for the store at `url`, such as `memory://`, `memory://name`,
+    /// `sqlite:///path`, `redis://[user:password@]host[:port][/database]`, `rediss://…` or
+    /// `etcd://host[:port]`.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for what is no URL of a store,
-    /// [`Unsupported`](ErrorKind::Unsupported) for a store that this version lacks.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if `url` is not a valid store URL, or
+    /// [`Unsupported`](ErrorKind::Unsupported) if this build does not include the store.
     pub fn connect(url: &str) -> Result<Self> {
         Self::with_options(url, ClientOptions::default())
     }
 
-    /// A client of the default store: `LEASEHOLD_URL` if it is set and not empty, else the file
-    /// `~/.local/state/leasehold/locks.db` of the effective user. Its scope is this user on this
-    /// host.
+    /// Creates a client for the default store.
+    ///
+    /// This is `LEASEHOLD_URL` if it is set and not empty. Otherwise it is the SQLite file
+    /// `~/.local/state/leasehold/locks.db` of the effective user, whose locks apply only to this
+    /// user on this host.
     ///
     /// # Errors
-    /// As [`connect`](Self::connect), and where the user has no home. Never another place instead.
+    /// The errors of [`connect`](Self::connect) and [`default_url`]. There is no fallback to
+    /// another location.
     #[cfg(feature = "sqlite")]
     pub fn connect_default() -> Result<Self> {
         Self::with_options(&default_url()?, ClientOptions::default())
     }
 
-    /// A client with options.
+    /// Creates a client for the store at `url`, with options.
     ///
     /// # Errors
-    /// As [`connect`](Self::connect), and for defaults that are out of bounds.
+    /// The errors of [`connect`](Self::connect), or [`InvalidInput`](ErrorKind::InvalidInput) if an
+    /// option is out of range.
     pub fn with_options(url: &str, options: ClientOptions) -> Result<Self> {
-        Self::of(Source::Url(StoreUrl::parse(url)?.anchored()?), options)
+        Self::from_source(Source::Url(StoreUrl::parse(url)?.into_absolute()?), options)
     }
 
-    /// A client of `store`: one of the caller's own, or one whose network is a simulator's. No other
-    /// client may use it, and a forked child can't.
+    /// Creates a client for a custom or simulated store. The store must not be shared with another
+    /// client, and a forked child cannot use it.
     ///
     /// # Errors
-    /// For defaults that are out of bounds.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if an option is out of range.
     pub fn from_store(store: Arc<dyn Store>, options: ClientOptions) -> Result<Self> {
-        Self::of(Source::Given(ForkLocal::new(store)), options)
+        Self::from_source(Source::Custom(ForkLocal::new(store)), options)
     }
 
     /// Like [`from_store`](Self::from_store), for a backend of the queue protocol.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for defaults that are out of bounds.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if an option is out of range.
     #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub fn from_queue_backend(
         backend: Arc<dyn QueueBackend>,
@@ -119,7 +129,7 @@ impl Client {
         Self::from_store(Arc::new(QueueStore::new(backend, &runtime.env)), options)
     }
 
-    fn of(source: Source, options: ClientOptions) -> Result<Self> {
+    fn from_source(source: Source, options: ClientOptions) -> Result<Self> {
         options.defaults.validate()?;
         let deadlock_search_depth =
             validate_depth(options.deadlock_search_depth.unwrap_or(DEFAULT_DEADLOCK_SEARCH_DEPTH))?;
@@ -137,16 +147,16 @@ impl Client {
         })
     }
 
-    /// Where the locks live; none for a client over a given store.
+    /// Returns the store's URL, or `None` if the client was not created from a URL.
     #[must_use]
     pub fn url(&self) -> Option<&StoreUrl> {
         match &self.shared.source {
             Source::Url(url) => Some(url),
-            Source::Given(_) => None,
+            Source::Custom(_) => None,
         }
     }
 
-    /// What a lock gets that names nothing else.
+    /// Returns the default options of this client's locks.
     #[must_use]
     pub fn defaults(&self) -> &LockOptions {
         &self.shared.defaults
@@ -156,56 +166,61 @@ impl Client {
         Arc::clone(&self.shared.defaults)
     }
 
-    /// Whether `other` is this client or a clone of it.
+    /// Returns whether `other` is this client or a clone of it.
     pub(crate) fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    /// A fresh identity, for the locks of one unit of work.
+    /// Creates a unique owner for the locks of one unit of work.
     ///
     /// # Errors
-    /// As the store can't be opened.
+    /// Fails if the client is closed or the store cannot be opened.
     pub fn new_owner(&self) -> Result<Owner> {
-        let live = self.live()?;
-        let attempt_id = live.runtime.env.attempt_id();
+        let context = self.context()?;
+        let attempt_id = context.runtime.env.attempt_id();
         Ok(Owner::from_number(u128::from_be_bytes(*attempt_id.as_bytes())))
     }
 
-    /// Proves that the store answers.
+    /// Checks that the store responds.
     ///
     /// # Errors
-    /// As the store can't be opened or doesn't answer.
+    /// Fails if the client is closed, or if the store cannot be opened or does not respond.
     pub async fn ping(&self) -> Result<()> {
-        let live = self.live()?;
-        live.request(BootTime::NEVER, live.store.ping()).await
+        let context = self.context()?;
+        context.request(BootTime::NEVER, context.store.ping()).await
     }
 
-    /// What the store can do, survive and promise.
+    /// Returns the features and guarantees of the store.
     ///
     /// # Errors
-    /// As the store can't be opened.
+    /// Fails if the client is closed or the store cannot be opened.
     pub fn capabilities(&self) -> Result<Capabilities> {
-        Ok(self.live()?.store.capabilities().clone())
+        Ok(self.context()?.store.capabilities().clone())
     }
 
-    /// One lock, as people see it.
+    /// Returns a snapshot of a lock's holders and waiters.
     ///
     /// # Errors
-    /// For a name out of bounds, and as the store fails.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name, or any store error.
     pub async fn inspect(&self, name: &str) -> Result<LockInfo> {
         let name = Name::from_caller(name)?;
-        self.live()?.await_cleanup(&name, BootTime::NEVER).await;
-        let views = self.look(&InspectQuery::Name(name.clone())).await?;
-        views.into_iter().next().ok_or_else(|| {
-            Error::new(ErrorKind::Internal, format!("the store has no view of lock {name}"))
+        self.context()?.await_cleanup(&name, BootTime::NEVER).await;
+        let infos = self.query(&InspectQuery::Name(name.clone())).await?;
+        infos.into_iter().next().ok_or_else(|| {
+            Error::new(
+                ErrorKind::Internal,
+                format!("the store returned no snapshot of lock {name}"),
+            )
         })
     }
 
-    /// Locks that are held or waited for and start with `prefix`, in order of name: at most
-    /// `limit`, only those after `after`.
+    /// Lists the locks that have holders or waiters and whose names start with `prefix`.
+    ///
+    /// Returns at most `limit` locks, sorted by name. To get the next page, pass the last name as
+    /// `after`.
     ///
     /// # Errors
-    /// As the store fails.
+    /// Any store error.
     pub async fn list(
         &self,
         prefix: &str,
@@ -214,35 +229,40 @@ impl Client {
     ) -> Result<Vec<LockInfo>> {
         let query =
             InspectQuery::Prefix { prefix: prefix.to_owned(), after: after.cloned(), limit };
-        self.look(&query).await
+        self.query(&query).await
     }
 
-    /// Ends a tenure from outside. Its holder is told `revoked` at its next renewal; until then
-    /// only the fence keeps it from harm. [`request_release`](Self::request_release) asks it first.
+    /// Ends a lease without its holder's cooperation.
+    ///
+    /// The holder learns of the loss (`revoked`) at its next renewal. Until then, only the fencing
+    /// token protects the resource. To ask the holder first, use
+    /// [`request_release`](Self::request_release).
     ///
     /// # Errors
-    /// For a name out of bounds, and as the store fails; as the client's
-    /// [`AuditSink`] fails, and nothing is ended then unless the message says so.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name, any store error, or an error
+    /// of the client's [`AuditSink`]. After an audit error, no lease was released unless the
+    /// message says so.
     pub async fn force_release(
         &self,
         name: &str,
-        reason: &ForceReleaseOptions,
+        options: &ForceReleaseOptions,
     ) -> Result<ForceReleaseResult> {
         let name = Name::from_caller(name)?;
-        let matter = AuditTarget {
+        let target = AuditTarget {
             action: AuditAction::ForceRelease,
             name: &name,
-            fencing_token: reason.fencing_token,
-            reason: &reason.reason,
+            fencing_token: options.fencing_token,
+            reason: &options.reason,
         };
-        let audit = self.audit(matter)?;
+        let audit = self.audit(target)?;
         audit.begin()?;
-        let live = self.live()?;
-        let evicted = live.request(BootTime::NEVER, live.store.force_release(&name, reason)).await;
-        if let Ok(ForceReleaseResult::Released { fencing_token, .. }) = &evicted {
-            tracing::warn!(%name, fencing_token, reason = reason.reason, "tenure ended from outside");
+        let context = self.context()?;
+        let result =
+            context.request(BootTime::NEVER, context.store.force_release(&name, options)).await;
+        if let Ok(ForceReleaseResult::Released { fencing_token, .. }) = &result {
+            tracing::warn!(%name, fencing_token, reason = options.reason, "lease force-released");
         }
-        audit.end(evicted, |evicted| match evicted {
+        audit.end(result, |result| match result {
             ForceReleaseResult::Released { fencing_token, client_info } => (
                 AuditOutcome::ForceReleased,
                 Some(*fencing_token),
@@ -252,9 +272,9 @@ impl Client {
         })
     }
 
-    /// What is to be told of an interference by this client.
-    pub(crate) fn audit(&self, matter: AuditTarget<'_>) -> Result<Audit> {
-        let AuditTarget { action, name, fencing_token, reason } = matter;
+    /// Prepares the audit record of an administrative action by this client.
+    pub(crate) fn audit(&self, target: AuditTarget<'_>) -> Result<Audit> {
+        let AuditTarget { action, name, fencing_token, reason } = target;
         let event = AuditEvent {
             at_us: 0,
             actor: self.client_info()?,
@@ -267,31 +287,31 @@ impl Client {
             outcome: AuditOutcome::Started,
             error: None,
         };
-        let env = self.live()?.runtime.env.clone();
+        let env = self.context()?.runtime.env.clone();
         Ok(Audit { env, sink: self.shared.audit.clone(), event })
     }
 
-    /// What the searches for deadlocks came to so far, of the waits of this client in this process.
+    /// Returns this client's deadlock detection statistics for the current process.
     ///
     /// # Errors
-    /// As the store can't be opened.
+    /// Fails if the client is closed or the store cannot be opened.
     pub fn deadlock_stats(&self) -> Result<DeadlockStats> {
         Ok(self.acquirer()?.deadlock_stats())
     }
 
-    /// How many leases of this client are held by this process, and how many of its attempts ask or
-    /// wait.
+    /// Returns the numbers of this client's held leases and in-flight attempts in this process.
     #[cfg(feature = "manager")]
     pub(crate) fn counts(&self) -> (usize, usize) {
-        let Some(live) = self.opened() else { return (0, 0) };
-        let held = live.runtime.watchdog.leases(|held| Arc::ptr_eq(held.store(), &live.store));
-        (held.len(), live.attempts.len())
+        let Some(context) = self.opened() else { return (0, 0) };
+        let held =
+            context.runtime.watchdog.leases(|lease| Arc::ptr_eq(lease.store(), &context.store));
+        (held.len(), context.attempts.len())
     }
 
-    /// The clock of this client.
+    /// Returns this client's clock and executor.
     #[cfg(feature = "manager")]
     pub(crate) fn env(&self) -> Result<crate::sys::Env> {
-        Ok(self.live()?.runtime.env.clone())
+        Ok(self.context()?.runtime.env.clone())
     }
 
     /// Closes this client and its clones. Waiters are cancelled, leases are reported as lost
@@ -301,12 +321,12 @@ impl Client {
     /// background, and the connections close when they have finished and the client is dropped.
     pub async fn close(&self, timeout: Duration) -> bool {
         self.shared.closed.store(true, Ordering::SeqCst);
-        let Some(live) = self.opened() else { return true };
-        let deadline = live.runtime.env.now() + timeout;
-        let done = live.runtime.end(timeout, Some(&live.store), true).await;
+        let Some(context) = self.opened() else { return true };
+        let deadline = context.runtime.env.now() + timeout;
+        let done = context.runtime.end(timeout, Some(&context.store), true).await;
         // Otherwise the remaining releases continue in the background, and need the store.
         if done {
-            timeout_at(&live.runtime.env, deadline, live.store.close()).await;
+            timeout_at(&context.runtime.env, deadline, context.store.close()).await;
         }
         done
     }
@@ -315,23 +335,23 @@ impl Client {
         self.acquirer().map(Attempt::new)
     }
 
-    /// The store's cells.
+    /// Returns a client for the store's key-value entries.
     pub(crate) fn kv_client(&self) -> Result<KvClient> {
-        self.live().map(KvClient::new)
+        self.context().map(KvClient::new)
     }
 
-    /// Who it is, now.
+    /// Returns the information that identifies this client, with the current time.
     pub(crate) fn client_info(&self) -> Result<ClientInfo> {
-        let live = self.live()?;
-        Ok(live.process.client_info(live.runtime.env.timestamp(), &self.shared.defaults))
+        let context = self.context()?;
+        Ok(context.process.client_info(context.runtime.env.timestamp(), &self.shared.defaults))
     }
 
-    async fn look(&self, query: &InspectQuery) -> Result<Vec<LockInfo>> {
-        let live = self.live()?;
-        live.request(BootTime::NEVER, live.store.inspect(query)).await
+    async fn query(&self, query: &InspectQuery) -> Result<Vec<LockInfo>> {
+        let context = self.context()?;
+        context.request(BootTime::NEVER, context.store.inspect(query)).await
     }
 
-    fn live(&self) -> Result<Arc<ClientContext>> {
+    fn context(&self) -> Result<Arc<ClientContext>> {
         Ok(Arc::clone(&self.acquirer()?.context))
     }
 
@@ -364,11 +384,11 @@ impl Client {
         let runtime = self.shared.runtime.clone().map_or_else(shared_runtime, Ok)?;
         let store = match &self.shared.source {
             Source::Url(url) => store::open(url, &runtime.env)?,
-            Source::Given(store) if store.forked() => {
+            Source::Custom(store) if store.forked() => {
                 let message = "the client's store was created before the fork";
                 return Err(Error::new(ErrorKind::Forked, message));
             }
-            Source::Given(store) => Arc::clone(store),
+            Source::Custom(store) => Arc::clone(store),
         };
         let context = Arc::new(ClientContext::new(runtime, store, self.shared.language));
         Ok(Arc::new(Acquirer::new(context, self.shared.deadlock_search_depth)))
@@ -386,12 +406,12 @@ fn shared_runtime() -> Result<Arc<Runtime>> {
 }
 
 #[cfg(feature = "sqlite")]
-static SCOPE_SAID: std::sync::Once = std::sync::Once::new();
+static DEFAULT_STORE_LOGGED: std::sync::Once = std::sync::Once::new();
 
-/// The URL of the default store.
+/// Returns `LEASEHOLD_URL` if it is set and not empty, or else [`default_sqlite_url`].
 ///
 /// # Errors
-/// Where the user has no home folder, or `LEASEHOLD_URL` is not UTF-8.
+/// Fails if `LEASEHOLD_URL` is not UTF-8, or if the home directory is needed and cannot be found.
 #[cfg(feature = "sqlite")]
 pub fn default_url() -> Result<String> {
     match std::env::var("LEASEHOLD_URL") {
@@ -403,20 +423,22 @@ pub fn default_url() -> Result<String> {
     }
 }
 
-/// The same for a program that has looked for `LEASEHOLD_URL` itself, as where a thread has an environment of its
-/// own: the database file of this user on this host.
+/// Returns the URL of the current user's default SQLite database, ignoring `LEASEHOLD_URL`.
+///
+/// This is for callers that read the variable themselves, for example because a thread has its own
+/// environment.
 ///
 /// # Errors
-/// Where the user has no home folder.
+/// [`StoreFailed`](ErrorKind::StoreFailed) if the user's home directory cannot be found.
 #[cfg(feature = "sqlite")]
 pub fn default_sqlite_url() -> Result<String> {
     let home = crate::sys::home_dir::home().map_err(|cause| {
-        let what =
-            "the default store needs the user's home folder: name another, as by LEASEHOLD_URL";
-        Error::new(ErrorKind::StoreFailed, what).with_source(cause)
+        let message = "cannot find the home directory for the default store; set LEASEHOLD_URL or \
+                       pass a store URL";
+        Error::new(ErrorKind::StoreFailed, message).with_source(cause)
     })?;
     let path = home.join(".local/state/leasehold/locks.db");
-    SCOPE_SAID.call_once(|| {
+    DEFAULT_STORE_LOGGED.call_once(|| {
         tracing::info!(path = %path.display(), "default store: locks of this user on this host");
     });
     StoreUrl::from_path(&path).map(|url| url.to_string())
@@ -426,8 +448,10 @@ impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.shared.source {
             Source::Url(url) => write!(f, "Client({url})"),
-            Source::Given(store) if store.forked() => f.write_str("Client(a parent's)"),
-            Source::Given(store) => write!(f, "Client({})", store.capabilities().store),
+            Source::Custom(store) if store.forked() => {
+                f.write_str("Client(inherited through fork)")
+            }
+            Source::Custom(store) => write!(f, "Client({})", store.capabilities().store),
         }
     }
 }

@@ -6,8 +6,8 @@ use crate::{Error, ErrorKind, Lease, Result};
 
 /// Returns a comparison that is true only while etcd has `lease`, for use in your own transaction.
 ///
-/// etcd evaluates it atomically with the transaction, so a holder that was paused cannot write late.
-/// It corresponds to `Mutex.IsOwner` in etcd's Go client.
+/// etcd evaluates it atomically with the transaction, so a holder that was paused cannot write
+/// late. It corresponds to `Mutex.IsOwner` in etcd's Go client.
 ///
 /// ```no_run
 /// # async fn example(lease: leasehold::Lease, mut etcd: etcd_client::Client) -> Result<(), Box<dyn std::error::Error>> {

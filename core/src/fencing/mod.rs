@@ -1,12 +1,12 @@
-//! Fences enforced where a write takes effect. A lease is a belief: between the moment at which a holder
-//! asks it and the moment at which its write arrives, any time may pass. What a guard keeps is the
-//! largest fence that it has seen of each resource; a write with a smaller one is refused, whatever its
-//! sender believes (Kleppmann, "How to do distributed locking", 2016).
+//! Fencing token checks for the resources that a lock protects.
 //!
-//! The trap is to compare first and write later: a holder that is paused between the two writes late
-//! all the same. So the guards of a database, of Redis and of a [`Fenced`] value do both in one step of what
-//! keeps the data: one SQL transaction, one Redis script, one mutex. A [`FencingValidator`] only compares; that no
-//! other write comes between is up to the one task that asks it.
+//! Any amount of time can pass between a holder's check of its lease and the arrival of its write.
+//! A resource therefore stores the highest fencing token that it has seen, and rejects writes with
+//! a lower one (Kleppmann, "How to do distributed locking", 2016).
+//!
+//! The comparison and the write must be atomic, or a holder that is paused between them can still
+//! write late. The [`sql`] helpers use one transaction, [`redis`] uses one script, and [`Fenced`]
+//! uses a mutex. [`FencingValidator`] only compares, so its caller must serialize the writes.
 
 #[cfg(feature = "etcd")]
 pub mod etcd;
@@ -20,21 +20,23 @@ pub use validator::{Fenced, FencingValidator};
 use crate::store::queue::rules::MAX_FENCING_TOKEN;
 use crate::{Error, Result};
 
-/// The fence, if a lock can have it. The guards here ask this themselves; before the statements of
-/// [`sql`], which you run, do it yourself.
+/// Returns `fencing_token` if a lock could have issued it.
+///
+/// The validators in this module call this themselves. Call it yourself before you run the
+/// statements from [`sql`].
 ///
 /// # Errors
-/// [`InvalidInput`](crate::ErrorKind::InvalidInput) for 0, which every lease of a store without fences
-/// has (Redis with `lua=no`): all would be admitted, for ever. And above 2^53 − 1: one such number would
-/// shut out all that come after it.
+/// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the token is 0 or above 2^53 − 1. Every
+/// lease of a store without fencing tokens (Redis with `lua=no`) has token 0, so accepting it would
+/// protect nothing. A token above the maximum would block all later holders.
 pub fn validate_token(fencing_token: u64) -> Result<u64> {
     match fencing_token {
         0 => Err(Error::invalid_input(
-            "fence 0 guards nothing: it is that of a store without fences",
+            "fencing token 0 is invalid: it comes from a store that does not issue fencing tokens",
         )),
         1..=MAX_FENCING_TOKEN => Ok(fencing_token),
         _ => Err(Error::invalid_input(format!(
-            "fence {fencing_token} is no lock's: at most {MAX_FENCING_TOKEN} is"
+            "fencing token {fencing_token} is invalid: the maximum is {MAX_FENCING_TOKEN}"
         ))),
     }
 }

@@ -1,4 +1,4 @@
-//! Guards for what has no transactions of its own: a value in this process, or whatever one task owns.
+//! In-process fencing, for resources that have no transactions of their own.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use super::validate_token;
 use crate::{Error, Result};
 
-/// A value that takes writes with a fence, and refuses those with a smaller one than it has seen.
+/// A value that rejects writes whose fencing token is lower than one it has already seen.
 ///
 /// ```
 /// let account = leasehold::fencing::Fenced::new("account:42", 100_i64);
@@ -17,66 +17,67 @@ use crate::{Error, Result};
 /// ```
 #[derive(Debug)]
 pub struct Fenced<T> {
-    what: String,
+    resource: String,
     state: Mutex<(u64, T)>,
 }
 
 impl<T> Fenced<T> {
-    /// A value that has seen no fence yet; `what` names it in errors.
-    pub fn new(what: impl Into<String>, value: T) -> Self {
-        Self { what: what.into(), state: Mutex::new((0, value)) }
+    /// Wraps a value that has seen no token yet. `resource` names it in error messages.
+    pub fn new(resource: impl Into<String>, value: T) -> Self {
+        Self { resource: resource.into(), state: Mutex::new((0, value)) }
     }
 
-    /// Runs `write` on the value unless a larger fence was seen. Comparison and write are one step, as
-    /// with a mutex; so `write` must not wait for anything.
+    /// Runs `write` on the value, unless a higher token has been seen. The comparison and the write
+    /// happen under one mutex, so `write` must not block.
     ///
     /// # Errors
-    /// [`Lost`](crate::ErrorKind::Lost) where the fence is out of date, and
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where no lock has it ([`validate_token`]); `write` did
-    /// not run then.
+    /// [`Lost`](crate::ErrorKind::Lost) if the token is stale, and
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if it fails [`validate_token`]. In both
+    /// cases `write` does not run.
     pub fn write<R>(&self, fencing_token: u64, write: impl FnOnce(&mut T) -> R) -> Result<R> {
         let fencing_token = validate_token(fencing_token)?;
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.0 > fencing_token {
-            return Err(stale(&self.what, fencing_token, state.0));
+            return Err(stale(&self.resource, fencing_token, state.0));
         }
         state.0 = fencing_token;
         Ok(write(&mut state.1))
     }
 
-    /// Looks at the value; needs no fence.
+    /// Runs `read` on the value. Reading needs no token.
     pub fn read<R>(&self, read: impl FnOnce(&T) -> R) -> R {
         read(&self.state.lock().unwrap_or_else(PoisonError::into_inner).1)
     }
 }
 
-/// The largest fence seen of each of many resources, for a task that all writes to them go through one
-/// after the other: it asks, then writes, before it takes the next. Elsewhere use [`Fenced`], or a guard
-/// of the database.
+/// Tracks the highest fencing token seen for each of many resources.
+///
+/// Use it in a task that performs all writes sequentially: validate the token, write, and only then
+/// handle the next request. Otherwise use [`Fenced`], or check the token in the database.
 #[derive(Debug, Default)]
 pub struct FencingValidator(Mutex<HashMap<String, u64>>);
 
 impl FencingValidator {
-    /// A gate that has seen nothing. What it sees it forgets with the process: a gate that must outlive
-    /// that lies in a database ([`sql`](super::sql)).
+    /// Creates an empty validator. Its state is lost when the process exits; use
+    /// [`sql`](super::sql) if it must persist.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Succeeds unless a larger fence of `resource` was admitted before.
+    /// Accepts and records the token, unless a higher one has been accepted for `resource`.
     ///
     /// # Errors
-    /// [`Lost`](crate::ErrorKind::Lost) where the fence is out of date,
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where no lock has it ([`validate_token`]).
+    /// [`Lost`](crate::ErrorKind::Lost) if the token is stale, and
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if it fails [`validate_token`].
     pub fn validate(&self, resource: &str, fencing_token: u64) -> Result<()> {
         let fencing_token = validate_token(fencing_token)?;
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match seen.get_mut(resource) {
-            Some(last) if *last > fencing_token => {
-                return Err(stale(resource, fencing_token, *last));
+            Some(highest) if *highest > fencing_token => {
+                return Err(stale(resource, fencing_token, *highest));
             }
-            Some(last) => *last = fencing_token,
+            Some(highest) => *highest = fencing_token,
             None => {
                 seen.insert(resource.to_owned(), fencing_token);
             }
@@ -84,15 +85,15 @@ impl FencingValidator {
         Ok(())
     }
 
-    /// Forgets `resource`, which is gone.
+    /// Removes the token of a resource that no longer exists.
     pub fn remove(&self, resource: &str) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(resource);
     }
 }
 
-/// The refusal of a write to `what`.
-pub(super) fn stale(what: &str, fencing_token: u64, seen: u64) -> Error {
+/// Returns the error for a write with a stale token.
+pub(super) fn stale(resource: &str, fencing_token: u64, seen: u64) -> Error {
     Error::superseded(format!(
-        "a write to {what} with fence {fencing_token} comes after one with {seen}"
+        "rejected a write to {resource}: fencing token {fencing_token} is lower than {seen}"
     ))
 }

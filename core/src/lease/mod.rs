@@ -1,4 +1,7 @@
-//! What a caller gets: one tenure of one lock, and the truth about it.
+//! The [`Lease`] handle that a holder receives.
+//!
+//! Several handles can share one [`LeaseState`], which is one lease in the store: concurrently
+//! through reentrancy, or one after another through local hand-offs within a cohort.
 
 mod context;
 mod reentrancy;
@@ -47,31 +50,34 @@ pub(crate) trait Successors: MaybeSend + MaybeSync {
     fn on_release(&self);
 }
 
-/// One tenure of a lock. Dropping it gives the lock back in the background: before the program ends, await
-/// [`release`](Self::release), or call [`release_all`](crate::release_all), or the next one may have to
-/// wait for the ttl.
+/// One grant of a lock, from acquisition until release or loss.
 ///
-/// The lease is a belief with a deadline: [`is_held`](Self::is_held) compares it with the boot
-/// clock on each call, so it is right at once even after the whole process was paused. What is done
-/// under the lock should carry the [`fencing_token`](Self::fencing_token) to where it takes effect.
-#[must_use = "dropped at once, it gives the lock back at once"]
+/// Dropping a lease releases it in the background. Before the process exits, await
+/// [`release`](Self::release) or call [`release_all`](crate::release_all). Otherwise the next
+/// holder may have to wait for the ttl.
+///
+/// A lease is valid until a local deadline, which each renewal extends. [`is_held`](Self::is_held)
+/// compares the deadline with the clock on every call, so it is correct even right after the
+/// process was paused. Pass the [`fencing_token`](Self::fencing_token) with every write to the
+/// protected resource.
+#[must_use = "the lock is released immediately if the lease is dropped"]
 pub struct Lease {
     inner: ForkLocal<Inner>,
     fencing_token: AtomicU64,
 }
 
-/// A forked child reads what never changes of it, and nothing else.
+/// A forked child may read only the immutable fields.
 struct Inner {
-    held: Arc<LeaseState>,
-    live: Arc<ClientContext>,
-    /// This lease was given back; others of the same tenure may go on.
+    state: Arc<LeaseState>,
+    context: Arc<ClientContext>,
+    /// Whether this handle was released. Other handles may still hold the same `state`.
     released: Arc<AtomicBool>,
-    /// Why there was nothing to give back any more, if only the release found that.
-    gone: OnceLock<LostReason>,
-    /// The last request to give it back that was delivered, once somebody listens for them.
-    heard: OnceLock<Arc<Mutex<SeenRequests>>>,
-    in_use: OnceLock<Arc<UsageGuard>>,
-    /// Who may have the tenure after it.
+    /// The reason for a loss that only the release discovered.
+    lost_at_release: OnceLock<LostReason>,
+    /// The release requests that were delivered. Created when the holder first watches for them.
+    seen: OnceLock<Arc<Mutex<SeenRequests>>>,
+    usage: OnceLock<Arc<UsageGuard>>,
+    /// The cohort that may take over the lease when this handle is released.
     successors: Option<Arc<dyn Successors>>,
 }
 
@@ -83,150 +89,166 @@ impl Lease {
 
     /// Creates the lease of one member of a cohort, which has its own fencing token.
     pub(crate) fn with_successors(
-        held: Arc<LeaseState>,
+        state: Arc<LeaseState>,
         context: &Arc<ClientContext>,
         fencing_token: u64,
         successors: Option<Arc<dyn Successors>>,
     ) -> Self {
-        let (released, gone, heard, in_use) = Default::default();
-        let inner =
-            Inner { held, live: Arc::clone(context), released, gone, heard, in_use, successors };
+        let (released, lost_at_release, seen, usage) = Default::default();
+        let inner = Inner {
+            state,
+            context: Arc::clone(context),
+            released,
+            lost_at_release,
+            seen,
+            usage,
+            successors,
+        };
         Self { inner: ForkLocal::new(inner), fencing_token: AtomicU64::new(fencing_token) }
     }
 
-    /// Has it counted as held until it is over, and in use until it is dropped.
+    /// Counts the lease as held until it ends, and then as idle until it is dropped.
     #[inline]
-    pub(crate) fn counted(self, in_use: Option<UsageGuard>) -> Self {
-        if let Some(in_use) = in_use {
-            in_use.becomes(UsageState::Holds);
-            let in_use = Arc::new(in_use);
-            let (lost, released) = (Arc::clone(&in_use), Arc::clone(&self.inner.released));
-            self.inner.held.on_lost(Some(released), move |_| lost.becomes(UsageState::Idle));
-            let _ = self.inner.in_use.set(in_use);
+    pub(crate) fn counted(self, usage: Option<UsageGuard>) -> Self {
+        if let Some(usage) = usage {
+            usage.set_state(UsageState::Held);
+            let usage = Arc::new(usage);
+            let (lost, released) = (Arc::clone(&usage), Arc::clone(&self.inner.released));
+            self.inner.state.on_lost(Some(released), move |_| lost.set_state(UsageState::Idle));
+            let _ = self.inner.usage.set(usage);
         }
         self
     }
 
-    /// What is needed to hear of requests to give it back, without keeping it.
-    pub(crate) fn ear(&self) -> Option<ReleaseRequestWatcher> {
-        let Inner { held, live, released, heard, .. } = &*self.inner;
+    /// Returns a watcher for release requests that does not keep the lease alive, or `None` in a
+    /// forked child.
+    pub(crate) fn release_request_watcher(&self) -> Option<ReleaseRequestWatcher> {
+        let Inner { state, context, released, seen, .. } = &*self.inner;
         (!self.inner.forked()).then(|| ReleaseRequestWatcher {
-            held: Arc::clone(held),
-            context: Arc::clone(live),
+            state: Arc::clone(state),
+            context: Arc::clone(context),
             released: Arc::clone(released),
-            heard: Arc::clone(heard.get_or_init(Arc::default)),
+            seen: Arc::clone(seen.get_or_init(Arc::default)),
         })
     }
 
-    /// The lock's name.
+    /// Returns the name of the lock.
     #[must_use]
     pub fn name(&self) -> &Name {
-        &self.inner.held.lease_ref().name
+        &self.inner.state.lease_ref().name
     }
 
-    /// The fencing token: larger than that of every tenure of this lock before, at most 2^53 − 1.
-    /// Only an [`upgrade`](Self::upgrade) changes it, also one that was never answered, and of which
-    /// [`downgrade`](Self::downgrade) learns: read it again then. Only this one is to be written with: what `inspect`
-    /// shows may be another's.
+    /// Returns the fencing token, which is at most 2^53 − 1.
     ///
-    /// Of a lease that only reads this is its [`epoch`](Self::epoch), of permits a number that no
-    /// other tenure has: neither is to be written with. 0 where the store has no fences (Redis with
-    /// `lua=no`): nothing can be guarded with it.
+    /// For an exclusive lease it is greater than the token of every earlier lease of this lock.
+    /// Write only with this token, because the one that `inspect` shows may belong to another
+    /// holder. Read it again after [`upgrade`](Self::upgrade) or [`downgrade`](Self::downgrade): an
+    /// upgrade changes it, and a downgrade can discover an upgrade whose response was lost.
+    ///
+    /// For a read lease this is the [`epoch`](Self::epoch), and for semaphore permits it is a
+    /// number that is unique to the lease. Neither may be used to fence writes. It is 0 if the
+    /// store has no fencing tokens (Redis with `lua=no`).
     #[must_use]
     pub fn fencing_token(&self) -> u64 {
         self.fencing_token.load(Ordering::Acquire)
     }
 
-    /// What a lease that only reads knows of the writers: it came after each of them whose fence is
-    /// not larger than this, and before all others. The same for all who read together.
+    /// Returns the epoch of a read lease, or `None` in other modes.
+    ///
+    /// The lease was granted after all writers whose fencing token is at most the epoch, and before
+    /// all other writers. Concurrent readers have the same epoch.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
         (self.mode() == LockMode::Shared).then(|| self.fencing_token())
     }
 
-    /// How the lock is held.
+    /// Returns the mode in which the lock is currently held.
     #[must_use]
     pub fn mode(&self) -> LockMode {
-        self.inner.held.mode()
+        self.inner.state.mode()
     }
 
-    /// The identity it was taken with.
+    /// Returns the owner that acquired the lease, if any.
     #[must_use]
     pub fn owner(&self) -> Option<Owner> {
-        self.inner.held.owner()
+        self.inner.state.owner()
     }
 
-    /// Whether the lock is this tenure's, as far as can be known here and now. Once false, false
-    /// for ever.
+    /// Returns whether the lease is still held, judging by its local deadline. It does not contact
+    /// the store. Once it has returned false, it never returns true again.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        !self.inner.forked() && !self.is_released() && self.inner.held.is_held()
+        !self.inner.forked() && !self.is_released() && self.inner.state.is_held()
     }
 
-    /// How long [`is_held`](Self::is_held) stays true without a renewal; zero when it is over.
+    /// Returns how long the lease stays valid without a renewal, or zero if it has ended.
     #[must_use]
     pub fn remaining(&self) -> Duration {
         if !self.is_held() {
             return Duration::ZERO;
         }
-        self.inner.held.deadline().since(self.runtime().env.now())
+        self.inner.state.deadline().since(self.runtime().env.now())
     }
 
-    /// Why the lease ended, if it ended before its release.
+    /// Returns why the lease was lost, or `None` if it is held or was released before any loss.
     #[must_use]
     pub fn lost_reason(&self) -> Option<LostReason> {
         if self.inner.forked() {
             return Some(LostReason::Forked);
         }
-        // Given back before the tenure was over, as far as was known: what became of it since is not this lease's.
+        // A loss after this handle's release concerns only the other handles of the same state.
         match self.is_released() {
-            true => self.inner.gone.get().copied(),
-            false => self.inner.held.lost_reason(),
+            true => self.inner.lost_at_release.get().copied(),
+            false => self.inner.state.lost_reason(),
         }
     }
 
-    /// Succeeds while at least `min_remaining` is left: what takes a second should not start with
-    /// half of one.
+    /// Checks that the lease is held and has at least `min_remaining` left. Call it before an
+    /// operation that must finish under the lock.
     ///
     /// # Errors
-    /// [`Lost`](crate::ErrorKind::Lost) where the lease is over or has less left, and
+    /// [`Lost`](crate::ErrorKind::Lost) if the lease has ended or has less time left, or
     /// [`Forked`](crate::ErrorKind::Forked) in a forked child.
     pub fn check(&self, min_remaining: Duration) -> Result<()> {
         if let Some(reason) = self.lost_reason() {
             return Err(Error::lost(self.name(), reason));
         }
-        let (name, left) = (self.name(), self.remaining());
-        if left > Duration::ZERO && left >= min_remaining {
+        let (name, remaining) = (self.name(), self.remaining());
+        if remaining > Duration::ZERO && remaining >= min_remaining {
             return Ok(());
         }
-        let what = match self.is_released() {
-            true => format!("the lease of lock {name} was given back"),
-            false => format!("the lease of lock {name} has {left:?} left, not {min_remaining:?}"),
+        let message = match self.is_released() {
+            true => format!("the lease of lock {name} was released"),
+            false => format!(
+                "the lease of lock {name} has {remaining:?} left, less than {min_remaining:?}"
+            ),
         };
-        Err(Error::new(crate::ErrorKind::Lost, what))
+        Err(Error::new(crate::ErrorKind::Lost, message))
     }
 
-    /// Completes with the reason when the lease is lost, no later than its deadline. Never
-    /// completes for a lease that is released.
+    /// Waits until the lease is lost, and returns the reason. A loss is reported no later than the
+    /// lease's deadline. Never completes if the lease is released.
     pub async fn lost(&self) -> LostReason {
         if self.inner.forked() {
             return LostReason::Forked;
         }
-        let reason = self.inner.held.lost().await;
+        let reason = self.inner.state.lost().await;
         if self.is_released() {
             std::future::pending::<()>().await;
         }
         reason
     }
 
-    /// Calls `listener` once when the lease is lost: on the lease thread, or in a request of the lease that
-    /// hears of it, or at once where it is lost already. It must not block. Not called for a lease that is
-    /// released.
+    /// Calls `listener` once when the lease is lost, or immediately if it is lost already. It is
+    /// not called for a released lease.
+    ///
+    /// The listener must not block. It runs on the watchdog thread, or on the thread that discovers
+    /// the loss.
     pub fn on_lost(&self, listener: impl FnOnce(LostReason) + MaybeSend + 'static) {
         if self.inner.forked() {
             listener(LostReason::Forked);
         } else {
-            self.inner.held.on_lost(Some(Arc::clone(&self.inner.released)), listener);
+            self.inner.state.on_lost(Some(Arc::clone(&self.inner.released)), listener);
         }
     }
 
@@ -235,31 +257,32 @@ impl Lease {
     /// that deadline is reached.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for a ttl out of bounds;
-    /// [`Lost`](crate::ErrorKind::Lost) where the lease is over; as the store fails, and the lease
-    /// then keeps the time it had, as where this future is dropped.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `ttl` is out of range,
+    /// [`Lost`](crate::ErrorKind::Lost) if the lease has ended, or any store error. After a store
+    /// error, or if the future is dropped, the lease keeps its previous ttl and deadline.
     pub async fn extend(&self, ttl: Duration) -> Result<()> {
         validate_ttl(ttl)?;
         self.check(Duration::ZERO)?;
-        let (held, runtime) = (self.state(), self.runtime());
-        let trial = held.try_ttl(ttl);
-        runtime.watchdog.renew_now(held).await?;
-        trial.succeeded();
+        let (state, runtime) = (self.state(), self.runtime());
+        let ttl_change = state.begin_ttl_change(ttl);
+        runtime.watchdog.renew_now(state).await?;
+        ttl_change.commit();
         Ok(())
     }
 
-    /// A sign of life: the `max_hold` of the options counts anew from now.
+    /// Restarts the [`max_hold`](crate::LockOptions::max_hold) timer, to signal that the holder is
+    /// making progress.
     pub fn touch(&self) {
         if !self.inner.forked() && !self.is_released() {
-            self.inner.held.touch();
-            self.runtime().watchdog.reschedule(&self.inner.held);
+            self.inner.state.touch();
+            self.runtime().watchdog.reschedule(&self.inner.state);
         }
     }
 
     /// Makes [`release_all`](crate::release_all) skip this lease, so that it expires
     /// after the process exits. Use it if the holder is a thread that may still be working at exit.
     pub fn expire_at_exit(&self) {
-        self.inner.held.set_expires_at_exit();
+        self.inner.state.set_expires_at_exit();
     }
 
     fn is_released(&self) -> bool {
@@ -267,49 +290,49 @@ impl Lease {
     }
 
     pub(crate) fn state(&self) -> &Arc<LeaseState> {
-        &self.inner.held
+        &self.inner.state
     }
 
     pub(crate) fn runtime(&self) -> &Arc<Runtime> {
-        &self.inner.live.runtime
+        &self.inner.context.runtime
     }
 
-    /// Had from another holder, it is held by who waited for it; see [`LeaseState::taken`].
-    pub(crate) fn taken(&self, max_hold: Option<Duration>) -> bool {
-        let taken = self.inner.held.taken(max_hold);
-        if taken && max_hold.is_some() {
-            self.runtime().watchdog.reschedule(&self.inner.held);
+    /// Accepts a local hand-off; see [`LeaseState::accept_handoff`].
+    pub(crate) fn accept_handoff(&self, max_hold: Option<Duration>) -> bool {
+        let accepted = self.inner.state.accept_handoff(max_hold);
+        if accepted && max_hold.is_some() {
+            self.runtime().watchdog.reschedule(&self.inner.state);
         }
-        taken
+        accepted
     }
 
     pub(crate) fn set_fencing_token(&self, fencing_token: u64) {
         self.fencing_token.store(fencing_token, Ordering::Release);
-        self.inner.held.set_fencing_token(fencing_token);
+        self.inner.state.set_fencing_token(fencing_token);
     }
 
-    /// It reads no more: it has the lock to itself, with this fence, and its owner may take it again.
-    pub(crate) fn writes(&self, fencing_token: u64) {
-        let held = self.state();
-        held.set_kind(LockMode::Exclusive);
+    /// Applies a successful upgrade: the lease becomes exclusive and reentrant, with a new token.
+    pub(crate) fn finish_upgrade(&self, fencing_token: u64) {
+        let state = self.state();
+        state.set_mode(LockMode::Exclusive);
         self.set_fencing_token(fencing_token);
         if self.owner().is_some() {
-            self.inner.live.reentrancy.holds(held);
-            held.unseal();
+            self.inner.context.reentrancy.record_upgrade(state);
+            state.unseal();
         }
     }
 
-    /// The store knows nothing of this tenure any more, whatever its holder believes.
+    /// Reports the lease as lost because the store no longer has it, and returns the error.
     pub(crate) fn lose(&self) -> Error {
-        let (held, runtime) = (self.state(), self.runtime());
-        if runtime.watchdog.lose(held, LostReason::Expired) {
-            runtime.reaper.release(held);
+        let (state, runtime) = (self.state(), self.runtime());
+        if runtime.watchdog.lose(state, LostReason::Expired) {
+            runtime.reaper.release(state);
         }
-        Error::lost(self.name(), held.lost_reason().unwrap_or(LostReason::Expired))
+        Error::lost(self.name(), state.lost_reason().unwrap_or(LostReason::Expired))
     }
 
-    /// Runs `body`; answers its result, or the reason when the lease is lost first, in which case
-    /// `body` is dropped.
+    /// Runs `body` and returns its result. If the lease is lost first, drops `body` and returns the
+    /// reason.
     pub(crate) fn while_held<T>(
         &self,
         body: impl Future<Output = T>,
@@ -318,33 +341,34 @@ impl Lease {
     }
 }
 
-/// A part of a lease that outlives it: what hears of requests to give it back.
+/// The parts of a lease that are needed to watch for release requests. It may outlive the lease.
 pub(crate) struct ReleaseRequestWatcher {
-    pub(crate) held: Arc<LeaseState>,
+    pub(crate) state: Arc<LeaseState>,
     pub(crate) context: Arc<ClientContext>,
     pub(crate) released: Arc<AtomicBool>,
-    pub(crate) heard: Arc<Mutex<SeenRequests>>,
+    pub(crate) seen: Arc<Mutex<SeenRequests>>,
 }
 
-/// What has been heard.
+/// The release requests that a watcher has delivered.
 #[derive(Default)]
 pub(crate) struct SeenRequests {
-    /// The cell's version, where all that is in there was heard.
+    /// The latest version of the key-value entry whose requests have all been delivered.
     pub(crate) version: u64,
-    /// The requests that are in there still. Not known by versions, of which a new cell begins anew.
-    pub(crate) all: Vec<String>,
+    /// The ids of the delivered requests that are still in the entry. Versions cannot identify
+    /// them, because a recreated entry restarts its version.
+    pub(crate) ids: Vec<String>,
 }
 
 impl Inner {
     fn hand_off(&self) -> bool {
-        let now = self.live.runtime.env.now();
-        self.successors.clone().is_some_and(|next| next.hand_off(&self.held, &self.live, now))
+        let now = self.context.runtime.env.now();
+        self.successors.clone().is_some_and(|next| next.hand_off(&self.state, &self.context, now))
     }
 
-    /// It is not held any more.
-    fn idle(&self) {
-        if let Some(in_use) = self.in_use.get() {
-            in_use.becomes(UsageState::Idle);
+    /// Stops counting the lease as held in the usage registry.
+    fn mark_idle(&self) {
+        if let Some(usage) = self.usage.get() {
+            usage.set_state(UsageState::Idle);
         }
     }
 }
@@ -354,18 +378,18 @@ impl Drop for Inner {
         if self.released.load(Ordering::Acquire) {
             return;
         }
-        // One that was lost is not given back by this: its listeners are still to be told.
-        self.released.store(self.held.is_held(), Ordering::SeqCst);
-        self.idle();
-        let runtime = &self.live.runtime;
-        if !self.held.leave() || self.hand_off() {
-            return self.held.tidy();
+        // A lost lease is not marked as released, because its listeners must still be notified.
+        self.released.store(self.state.is_held(), Ordering::SeqCst);
+        self.mark_idle();
+        let runtime = &self.context.runtime;
+        if !self.state.leave() || self.hand_off() {
+            return self.state.prune_listeners();
         }
-        // An exit that finds the belief ended must wait for what follows.
-        let _in_flight = runtime.reaper.track_in_flight(self.held.store());
-        if self.held.end() {
-            runtime.watchdog.unregister(&self.held);
-            runtime.reaper.release(&self.held);
+        // A shutdown that finds the lease ended must wait for the release that is enqueued below.
+        let _in_flight = runtime.reaper.track_in_flight(self.state.store());
+        if self.state.end() {
+            runtime.watchdog.unregister(&self.state);
+            runtime.reaper.release(&self.state);
             self.successors.iter().for_each(|successors| successors.on_release());
         }
     }
@@ -375,7 +399,7 @@ impl fmt::Debug for Lease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Lease")
             .field("name", self.name())
-            .field("fence", &self.fencing_token())
+            .field("fencing_token", &self.fencing_token())
             .field("held", &self.is_held())
             .finish_non_exhaustive()
     }

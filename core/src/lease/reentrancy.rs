@@ -1,8 +1,8 @@
-//! Re-entry: a second acquire of a lock by the owner that holds it.
+//! Reentrancy: acquiring a lock again as the owner that already holds it.
 //!
-//! Decided here, in one client, and never in the store: the count of a store would drift with each
-//! retry whose answer was lost (hazard 36), and two processes that were given one owner's number by
-//! mistake would both be let in. Every lease of one tenure has the same fence; the store knows of one.
+//! The client tracks this, never the store. A count in the store would drift with every retry after
+//! a lost response (hazard 36), and two processes that were given the same owner by mistake would
+//! both get the lock. All reentrant handles share one lease in the store, and one fencing token.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -14,10 +14,10 @@ use crate::sys::{BootTime, Env};
 use crate::watchdog::LeaseState;
 use crate::{Name, Owner};
 
-/// Below this many entries nothing is swept.
-const FEW: usize = 64;
+/// The table is not swept while it has fewer entries than this.
+const MIN_SWEEP_LEN: usize = 64;
 
-/// Which locks the owners of one client hold or are about to.
+/// The locks that the owners of one client hold or are acquiring.
 #[derive(Default)]
 pub(crate) struct ReentrancyTable {
     state: Mutex<State>,
@@ -31,96 +31,99 @@ struct State {
 
 #[derive(Default)]
 struct Entry {
-    held: Weak<LeaseState>,
-    /// The fence of the last tenure, if there was one. (A reader's may be 0.)
+    lease: Weak<LeaseState>,
+    /// The fencing token of the latest lease, if there was one. A reader's token may be 0.
     fencing_token: Option<u64>,
-    /// Rung when an acquire of this owner is over; there while one is under way.
+    /// Set while this owner is acquiring the lock from the store, and notified when that ends.
     in_flight: Option<Arc<Notify>>,
 }
 
-/// What an owner that asks for a lock is to do.
+/// The result of [`ReentrancyTable::enter`].
 pub(crate) enum EnterResult<'r> {
-    /// It holds the lock: this is one more lease of the tenure.
+    /// The owner holds the lock, and a new handle has been counted for this lease.
     Again(Arc<LeaseState>),
-    /// It asks the store, and tells what came of it.
+    /// The caller must acquire the lock from the store, and report a grant through the guard.
     First(FirstAcquireGuard<'r>),
-    /// Another acquire of the same owner was under way for too long.
+    /// The deadline passed while another acquire by the same owner was in flight.
     TimedOut,
 }
 
-/// An acquire that others of the same owner wait for.
+/// Makes other acquires of the same lock by the same owner wait until it is dropped.
 pub(crate) struct FirstAcquireGuard<'r> {
     reentrancy: &'r ReentrancyTable,
     key: (Name, Owner),
 }
 
 impl ReentrancyTable {
-    /// Enters the lock `name` for `owner`; at `give_up` at the latest.
+    /// Re-enters lock `name` if `owner` holds it. If another acquire by the same owner is in
+    /// flight, waits for its outcome until `deadline`.
     pub(crate) async fn enter(
         &self,
         env: &Env,
         name: &Name,
         owner: Owner,
-        give_up: BootTime,
+        deadline: BootTime,
     ) -> EnterResult<'_> {
         let key = (name.clone(), owner);
         loop {
             let known = {
                 let mut state = self.state();
                 state.sweep();
-                state.leases.get(&key).map(|entry| entry.held.clone()).unwrap_or_default()
+                state.leases.get(&key).map(|entry| entry.lease.clone()).unwrap_or_default()
             };
-            // Outside the mutex: a look can end a tenure, and then its listeners are called.
-            if let Some(held) = known.upgrade()
-                && held.enter()
+            // Outside the mutex, because checking a lease can mark it as lost and wake other tasks.
+            if let Some(lease) = known.upgrade()
+                && lease.enter()
             {
-                return EnterResult::Again(held);
+                return EnterResult::Again(lease);
             }
-            let bell = {
+            let notified = {
                 let mut state = self.state();
                 let entry = state.leases.entry(key.clone()).or_default();
                 match &entry.in_flight {
-                    Some(bell) => Arc::clone(bell).notified_owned(),
-                    // Another tenure began meanwhile.
-                    None if !entry.held.ptr_eq(&known) => continue,
+                    Some(notify) => Arc::clone(notify).notified_owned(),
+                    // The owner was granted a new lease in the meantime.
+                    None if !entry.lease.ptr_eq(&known) => continue,
                     None => {
                         entry.in_flight = Some(Arc::default());
                         return EnterResult::First(FirstAcquireGuard { reentrancy: self, key });
                     }
                 }
             };
-            if timeout_at(env, give_up, bell).await.is_none() {
+            if timeout_at(env, deadline, notified).await.is_none() {
                 return EnterResult::TimedOut;
             }
         }
     }
 
-    /// An owner's reader has the lock to itself now.
-    pub(crate) fn holds(&self, held: &Arc<LeaseState>) {
-        let Some(owner) = held.owner() else { return };
+    /// Records a lease that was upgraded to exclusive, so that its owner can re-enter it.
+    pub(crate) fn record_upgrade(&self, lease: &Arc<LeaseState>) {
+        let Some(owner) = lease.owner() else { return };
         let mut state = self.state();
         state.sweep();
-        let entry = state.leases.entry((held.lease_ref().name.clone(), owner)).or_default();
-        // The owner may have let go of it and taken the lock anew before it looked at this answer.
-        if entry.fencing_token.is_none_or(|last| last < held.fencing_token()) {
-            (entry.held, entry.fencing_token) = (Arc::downgrade(held), Some(held.fencing_token()));
+        let entry = state.leases.entry((lease.lease_ref().name.clone(), owner)).or_default();
+        // The owner may have released this lease and acquired a newer one during the upgrade.
+        if entry.fencing_token.is_none_or(|last| last < lease.fencing_token()) {
+            (entry.lease, entry.fencing_token) =
+                (Arc::downgrade(lease), Some(lease.fencing_token()));
         }
     }
 
-    /// Whether that was a tenure of `owner` here and is over, whatever the store still has of it.
-    pub(crate) fn is_over(&self, name: &Name, owner: Owner, fencing_token: u64) -> bool {
-        let held = match self.state().leases.get(&(name.clone(), owner)) {
-            Some(entry) if entry.fencing_token == Some(fencing_token) => entry.held.upgrade(),
+    /// Returns whether this client knows that the lease with `fencing_token` has ended, even if the
+    /// store still lists it.
+    pub(crate) fn has_ended(&self, name: &Name, owner: Owner, fencing_token: u64) -> bool {
+        let lease = match self.state().leases.get(&(name.clone(), owner)) {
+            Some(entry) if entry.fencing_token == Some(fencing_token) => entry.lease.upgrade(),
             _ => return false,
         };
-        // Outside the mutex: a look can end a tenure, and then its listeners are called.
-        held.is_none_or(|held| !held.is_held())
+        // Outside the mutex, because checking a lease can mark it as lost and wake other tasks.
+        lease.is_none_or(|lease| !lease.is_held())
     }
 
-    /// A tenure of `owner` was over before anybody here had it: its answer came too late.
-    pub(crate) fn was_over(&self, name: &Name, owner: Owner, fencing_token: u64) {
+    /// Records a lease that had already expired when its grant arrived.
+    pub(crate) fn record_expired(&self, name: &Name, owner: Owner, fencing_token: u64) {
         if let Some(entry) = self.state().leases.get_mut(&(name.clone(), owner)) {
-            (entry.held, entry.fencing_token) = (Weak::new(), Some(fencing_token));
+            (entry.lease, entry.fencing_token) = (Weak::new(), Some(fencing_token));
         }
     }
 
@@ -130,10 +133,10 @@ impl ReentrancyTable {
 }
 
 impl State {
-    /// Forgets what is over, each time that there is twice as much as was left the last time.
+    /// Removes the entries of dropped leases whenever the table has doubled since the last sweep.
     fn sweep(&mut self) {
-        if self.leases.len() >= self.sweep_at.max(FEW) {
-            let kept = |entry: &Entry| entry.in_flight.is_some() || entry.held.strong_count() > 0;
+        if self.leases.len() >= self.sweep_at.max(MIN_SWEEP_LEN) {
+            let kept = |entry: &Entry| entry.in_flight.is_some() || entry.lease.strong_count() > 0;
             self.leases.retain(|_, entry| kept(entry));
             self.sweep_at = self.leases.len() * 2;
         }
@@ -141,10 +144,11 @@ impl State {
 }
 
 impl FirstAcquireGuard<'_> {
-    /// The lock was granted.
-    pub(crate) fn held(self, held: &Arc<LeaseState>) {
+    /// Records the granted lease.
+    pub(crate) fn granted(self, lease: &Arc<LeaseState>) {
         if let Some(entry) = self.reentrancy.state().leases.get_mut(&self.key) {
-            (entry.held, entry.fencing_token) = (Arc::downgrade(held), Some(held.fencing_token()));
+            (entry.lease, entry.fencing_token) =
+                (Arc::downgrade(lease), Some(lease.fencing_token()));
         }
     }
 }
@@ -153,14 +157,14 @@ impl Drop for FirstAcquireGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.reentrancy.state();
         let Some(entry) = state.leases.get_mut(&self.key) else { return };
-        let bell = entry.in_flight.take();
-        // What had a tenure is kept until the next sweep: the store may know of it for a while.
+        let notify = entry.in_flight.take();
+        // Keep an entry that had a lease until the next sweep, because the store may still list it.
         if entry.fencing_token.is_none() {
             state.leases.remove(&self.key);
         }
         drop(state);
-        if let Some(bell) = bell {
-            bell.notify_waiters();
+        if let Some(notify) = notify {
+            notify.notify_waiters();
         }
     }
 }
@@ -170,9 +174,8 @@ mod tests {
     use super::*;
     use crate::runtime::{block_on, native_env};
 
-    /// Names used once leave nothing behind.
     #[test]
-    fn an_acquire_that_came_to_nothing_is_forgotten() {
+    fn failed_acquire_leaves_no_entry() {
         let (env, reentrancy) = (native_env().unwrap(), ReentrancyTable::default());
         for index in 0..1000_u32 {
             let name = Name::new(index.to_string()).unwrap();

@@ -1,7 +1,7 @@
-//! How a holder gives its lease back, and what it learns by that.
+//! Releasing leases.
 //!
-//! The trap: a release whose answer nobody waits for must still arrive, or the lock is held for nobody. So what is
-//! under way belongs to an [`ReleaseGuard`], whose end hands it to the reaper.
+//! A release must reach the store even if its caller stops waiting, or the lock would stay held
+//! until it expires. A [`ReleaseGuard`] therefore passes every unfinished release to the reaper.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -17,91 +17,100 @@ use crate::runtime::timeout_at;
 use crate::store::{LeaseRef, ReleaseResponse, RenewResponse};
 use crate::watchdog::{InFlightGuard, LeaseState, Runtime};
 
-/// A release that takes longer goes on in the background.
+/// How long a caller waits for a release before it continues in the background.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a release found.
+/// The outcome of releasing a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReleaseStatus {
-    /// This lease was given back; the lock itself is with the last lease of its tenure.
+    /// The lease was released. A reentrant lock stays held until its owner's last lease is
+    /// released.
     Released,
-    /// The store has not answered yet; the release goes on in the background until the lease's end.
+    /// The store has not confirmed the release. It is retried in the background until the lease
+    /// expires.
     Pending,
-    /// There was nothing to give back any more: the tenure was over before, whoever had it since.
+    /// The lease was lost before the release, so another holder may have had the lock since.
     Lost(LostReason),
-    /// It was given back before.
+    /// The lease had already been released.
     AlreadyReleased,
 }
 
 impl ReleaseStatus {
-    /// What the releases of several locks come to: the worst of them, if that is what a caller would
-    /// have to know. A loss first, then what is not answered yet; `Repeated` where all were.
+    /// Combines the statuses of multiple releases into the most severe one.
+    ///
+    /// The order is `Lost`, `Pending`, `Released`, `AlreadyReleased`. An empty slice gives
+    /// `Released`.
     #[must_use]
-    pub fn combine(found: &[Self]) -> Self {
-        let lost = found.iter().find(|it| matches!(it, Self::Lost(_)));
-        let background = || found.iter().find(|it| **it == Self::Pending);
-        let released = || found.iter().find(|it| **it == Self::Released);
-        let rest = if found.is_empty() { Self::Released } else { Self::AlreadyReleased };
-        *lost.or_else(background).or_else(released).unwrap_or(&rest)
+    pub fn combine(statuses: &[Self]) -> Self {
+        let lost = statuses.iter().find(|it| matches!(it, Self::Lost(_)));
+        let pending = || statuses.iter().find(|it| **it == Self::Pending);
+        let released = || statuses.iter().find(|it| **it == Self::Released);
+        let fallback = if statuses.is_empty() { Self::Released } else { Self::AlreadyReleased };
+        *lost.or_else(pending).or_else(released).unwrap_or(&fallback)
     }
 }
 
 impl Lease {
-    /// Gives the lock back and says what became of it: with the last lease of its tenure, where the
-    /// owner has several. Idempotent; touches no other's tenure. Waits
-    /// for the store at most one second and not beyond the lease's end, then goes on in the
-    /// background; so it does when this future is dropped.
+    /// Releases the lease, and returns the outcome.
+    ///
+    /// It is idempotent and never affects another holder's lease. A reentrant lock stays held until
+    /// its owner's last lease is released.
+    ///
+    /// It waits for the store for at most one second, and not past the lease's deadline. After
+    /// that, or if the future is dropped, the release continues in the background.
     pub async fn release(&self) -> ReleaseStatus {
         release_together(std::slice::from_ref(self)).await[0]
     }
 
-    /// Ends the belief. What is already clear is the error.
+    /// Ends the lease locally. Returns the final status as `Err` if no request to the store is
+    /// needed.
     fn begin_release(&self) -> std::result::Result<ReleaseGuard<'_>, ReleaseStatus> {
         if self.inner.forked() {
             return Err(ReleaseStatus::Lost(LostReason::Forked));
         }
-        let Inner { held, live, released, successors, .. } = &*self.inner;
-        let runtime = &*live.runtime;
+        let Inner { state, context, released, successors, .. } = &*self.inner;
+        let runtime = &*context.runtime;
         let now = runtime.env.now();
         if !self.is_released()
-            && let Some(reason) = held.lost_reason_at(now)
+            && let Some(reason) = state.lost_reason_at(now)
         {
             return Err(ReleaseStatus::Lost(reason));
         }
         if released.swap(true, Ordering::SeqCst) {
             return Err(self
                 .inner
-                .gone
+                .lost_at_release
                 .get()
                 .map_or(ReleaseStatus::AlreadyReleased, |it| ReleaseStatus::Lost(*it)));
         }
-        self.inner.idle();
-        if !held.leave() {
-            held.tidy();
+        self.inner.mark_idle();
+        if !state.leave() {
+            state.prune_listeners();
             return Err(ReleaseStatus::Released);
         }
         if self.inner.hand_off() {
-            held.tidy();
+            state.prune_listeners();
             return Err(ReleaseStatus::Released);
         }
-        // Before it leaves the watchdog's care: an exit gives back what is there, and waits for the rest.
-        let in_flight = runtime.reaper.track_in_flight(held.store());
-        if !held.end() {
-            let found =
-                held.lost_reason().map_or(ReleaseStatus::AlreadyReleased, ReleaseStatus::Lost);
-            self.learn(found);
-            return Err(found);
+        // Track the release before unregistering the lease, so that a shutdown finds it in one of
+        // the two places.
+        let in_flight = runtime.reaper.track_in_flight(state.store());
+        if !state.end() {
+            let status =
+                state.lost_reason().map_or(ReleaseStatus::AlreadyReleased, ReleaseStatus::Lost);
+            self.record_loss(status);
+            return Err(status);
         }
-        runtime.watchdog.unregister(held);
-        held.tidy();
+        runtime.watchdog.unregister(state);
+        state.prune_listeners();
         let successors = successors.as_deref();
-        Ok(ReleaseGuard { state: held, runtime, successors, armed: true, _in_flight: in_flight })
+        Ok(ReleaseGuard { state, runtime, successors, armed: true, _in_flight: in_flight })
     }
 
-    /// What the release found, where it knew more than the holder.
-    fn learn(&self, found: ReleaseStatus) {
-        if let ReleaseStatus::Lost(reason) = found {
-            let _ = self.inner.gone.set(reason);
+    /// Records a loss that only the release discovered.
+    fn record_loss(&self, status: ReleaseStatus) {
+        if let ReleaseStatus::Lost(reason) = status {
+            let _ = self.inner.lost_at_release.set(reason);
         }
     }
 }
@@ -151,7 +160,7 @@ pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
         batches.push(async move { indices.into_iter().zip(release_batch(batch, first.1).await) });
     }
     for (index, status) in join_all(batches).await.into_iter().flatten() {
-        leases[index].learn(status);
+        leases[index].record_loss(status);
         statuses[index] = status;
     }
     statuses

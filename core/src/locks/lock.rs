@@ -1,5 +1,4 @@
-//! What is asked for before there is a lease: one builder for all kinds, so that each option is said
-//! and checked in one place.
+//! The lock builder. All lock types share it, so each option is set and validated in one place.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +12,10 @@ use crate::{
     Client, Error, ErrorKind, Lease, LockOptions, Name, Order, Owner, ReleaseStatus, Result,
 };
 
-/// A lock to be taken, or a part of one: await it, [`acquire`](Self::acquire) it or [`with_lock`](Self::with_lock) under it.
+/// A handle on a lock, on one side of a read-write lock, or on permits of a semaphore.
+///
+/// Set its options, then await it or call [`acquire`](Self::acquire) or
+/// [`with_lock`](Self::with_lock). Options that are not set come from the client's defaults.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -30,16 +32,16 @@ pub struct Lock {
     client: Client,
     name: Result<Name, String>,
     mode: LockMode,
-    /// Those of the client, unless it has its own: a lock is moved often on its way to the store.
+    /// Shared with the client's defaults until an option is set, which keeps the handle small.
     options: Arc<LockOptions>,
-    in_use: Option<Arc<UsageGuard>>,
+    usage: Option<Arc<UsageGuard>>,
 }
 
 impl Lock {
     pub(crate) fn new(client: Client, name: Result<Name>) -> Self {
         let options = client.shared_defaults();
         let name = name.map_err(|error| error.message().to_owned());
-        Self { client, name, mode: LockMode::Exclusive, options, in_use: None }
+        Self { client, name, mode: LockMode::Exclusive, options, usage: None }
     }
 
     pub(crate) fn mode(mut self, mode: LockMode) -> Self {
@@ -47,132 +49,145 @@ impl Lock {
         self
     }
 
-    /// Has its attempts and leases counted.
+    /// Counts this lock's attempts and leases in the manager's usage registry.
     #[cfg(feature = "manager")]
-    pub(crate) fn counted(mut self, in_use: UsageGuard) -> Self {
-        self.in_use = Some(Arc::new(in_use));
+    pub(crate) fn counted(mut self, usage: UsageGuard) -> Self {
+        self.usage = Some(Arc::new(usage));
         self
     }
 
-    /// How long the lease lasts without a renewal. Default 30 s.
+    /// Sets how long the lease lasts without a renewal. Default 30 s; 10 ms to 365 days.
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.change().ttl = ttl;
+        self.options_mut().ttl = ttl;
         self
     }
 
-    /// How long to wait. Default: for ever. Zero takes no place in the queue.
+    /// Sets how long to wait for a busy lock. Default: forever. Zero tries once, without joining
+    /// the queue.
     pub fn wait(mut self, limit: Duration) -> Self {
-        self.change().wait =
+        self.options_mut().wait =
             if limit.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(limit) };
         self
     }
 
-    /// A lease that is never renewed: it ends after its ttl, whatever happens.
+    /// Disables automatic renewal, so that the lease expires after its ttl unless it is
+    /// [extended](Lease::extend).
     pub fn non_renewing(mut self) -> Self {
-        self.change().renew = false;
+        self.options_mut().renew = false;
         self
     }
 
-    /// The longest tenure, however often renewed. [`Lease::touch`] starts it anew.
+    /// Sets the maximum time to hold the lock, regardless of renewals. [`Lease::touch`] restarts
+    /// it. Default: no limit.
     pub fn max_hold(mut self, limit: Duration) -> Self {
-        self.change().max_hold = Some(limit);
+        self.options_mut().max_hold = Some(limit);
         self
     }
 
-    /// The identity for re-entry and deadlock detection. While a lease of this owner holds the lock
-    /// exclusively, another acquire by it through the same client gives one more lease of the same
-    /// tenure, with the same fence; the lock is given back with the last of them.
+    /// Sets the identity for reentrancy and deadlock detection.
+    ///
+    /// While this owner holds the lock exclusively, acquiring it again through the same client
+    /// returns another [`Lease`] with the same fencing token. The lock is released when the last of
+    /// these leases is released.
     pub fn owner(mut self, owner: Owner) -> Self {
-        self.change().owner = Some(owner);
+        self.options_mut().owner = Some(owner);
         self
     }
 
-    /// Larger goes first in the queue; equal is by arrival. Default 0. It is the default of
-    /// [`deadlock_priority`](Self::deadlock_priority), too.
+    /// Sets the priority in the queue. Higher priorities are granted first, and equal ones in
+    /// arrival order. Default 0. It is also the default of
+    /// [`deadlock_priority`](Self::deadlock_priority).
     pub fn priority(mut self, priority: i32) -> Self {
-        self.change().priority = priority;
+        self.options_mut().priority = priority;
         self
     }
 
-    /// Of the waits in a deadlock the one with the smallest is ended, of equal ones the youngest: give
-    /// a unit of work that is dear to repeat more. Has no say in the queue. Default: the priority.
+    /// Sets the priority for choosing a deadlock victim. The wait with the lowest value fails, and
+    /// among equal values the most recent one, so use a higher value for work that is expensive to
+    /// repeat. It does not affect the queue. Default: the [`priority`](Self::priority).
     pub fn deadlock_priority(mut self, priority: i32) -> Self {
-        self.change().deadlock_priority = Some(priority);
+        self.options_mut().deadlock_priority = Some(priority);
         self
     }
 
-    /// The longest queue to join: behind more waiters the attempt is refused at once with
-    /// [`QueueFull`](ErrorKind::QueueFull). Default 10,000.
+    /// Sets the number of existing waiters at which acquiring fails with
+    /// [`QueueFull`](ErrorKind::QueueFull) instead of waiting. Default 10,000.
     pub fn max_queue(mut self, waiters: u32) -> Self {
-        self.change().max_queue = waiters;
+        self.options_mut().max_queue = waiters;
         self
     }
 
-    /// In what order those who wait get the lock. Default: by arrival, whatever process they are in.
+    /// Sets the order in which waiters are granted the lock. Default [`Order::Fifo`].
     pub fn order(mut self, order: Order) -> Self {
-        self.change().order = order;
+        self.options_mut().order = order;
         self
     }
 
-    /// Free text for people who look at the lock, at most 256 bytes.
+    /// Sets free text that is shown when the lock is inspected, at most 256 bytes.
     pub fn note(mut self, note: impl Into<String>) -> Self {
-        self.change().note = note.into();
+        self.options_mut().note = note.into();
         self
     }
 
-    /// All options at once.
+    /// Replaces all options.
     pub fn options(mut self, options: LockOptions) -> Self {
         self.options = Arc::new(options);
         self
     }
 
-    fn change(&mut self) -> &mut LockOptions {
+    fn options_mut(&mut self) -> &mut LockOptions {
         Arc::make_mut(&mut self.options)
     }
 
-    /// The options as said so far.
+    /// Returns the current options.
     #[must_use]
     pub fn get_options(&self) -> &LockOptions {
         &self.options
     }
 
-    /// Takes the lock. Dropping the future gives back whatever it obtained.
+    /// Acquires the lock. Dropping the future releases anything that it obtained.
     ///
     /// # Errors
-    /// [`Timeout`](ErrorKind::Timeout) where the wait ran out, [`InvalidInput`](ErrorKind::InvalidInput)
-    /// for a wrong name or option, and as the store fails.
+    /// [`Timeout`](ErrorKind::Timeout) if the wait expires,
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name or option,
+    /// [`QueueFull`](ErrorKind::QueueFull) if there are too many waiters,
+    /// [`Deadlock`](ErrorKind::Deadlock) if this wait is the victim of a deadlock, or any store
+    /// error.
     pub async fn acquire(self) -> Result<Lease> {
-        let (attempt, request, waits) = self.begin()?;
-        match attempt.acquire(&request).await? {
-            Some(lease) => Ok(lease.counted(waits)),
+        let (attempt, spec, usage) = self.begin()?;
+        match attempt.acquire(&spec).await? {
+            Some(lease) => Ok(lease.counted(usage)),
             None => Err(Error::new(
                 ErrorKind::Timeout,
-                format!("lock {} is held by another", request.name),
+                format!("lock {} is held by another holder", spec.name),
             )),
         }
     }
 
-    /// Takes the lock if it is free now; none where another holds it.
+    /// Acquires the lock without waiting. Returns `None` if it is busy.
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire), but for the wait.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name or option, or any store error.
     pub async fn try_acquire(mut self) -> Result<Option<Lease>> {
-        self.change().wait = WaitTimeout::NoWait;
-        let (attempt, request, waits) = self.begin()?;
-        Ok(attempt.acquire(&request).await?.map(|lease| lease.counted(waits)))
+        self.options_mut().wait = WaitTimeout::NoWait;
+        let (attempt, spec, usage) = self.begin()?;
+        Ok(attempt.acquire(&spec).await?.map(|lease| lease.counted(usage)))
     }
 
-    /// Runs `body` under the lock and gives it back. When the lease is lost first, `body` is
-    /// dropped where it awaits, or what it returns is, and the loss is the error.
+    /// Acquires the lock, runs `body`, and releases the lock.
+    ///
+    /// If the lease is lost, `body` is cancelled at its current await point. If `body` has already
+    /// finished, its result is discarded.
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire); [`Lost`](ErrorKind::Lost) where the lease was lost.
+    /// [`Lost`](ErrorKind::Lost) if the lease was lost, or the errors of
+    /// [`acquire`](Self::acquire).
     pub async fn with_lock<T>(self, body: impl AsyncFnOnce(&Lease) -> T) -> Result<T> {
         let lease = self.acquire().await?;
-        let done = lease.while_held(body(&lease)).await;
-        match done {
+        let result = lease.while_held(body(&lease)).await;
+        match result {
             Ok(value) => match lease.release().await {
-                // It was over before the body was, which nobody had looked at.
+                // The lease was lost while `body` ran, and only the release found out.
                 ReleaseStatus::Lost(reason) => Err(Error::lost(lease.name(), reason)),
                 _ => Ok(value),
             },
@@ -180,74 +195,77 @@ impl Lock {
         }
     }
 
-    /// [`acquire`](Self::acquire) in this thread, with no runtime of the caller's. Not in an async task: it
-    /// blocks the thread, which the task that holds the lock may need to give it back.
+    /// Acquires the lock, blocking the current thread. It needs no async runtime.
+    ///
+    /// Do not call it from an async task, because the task that holds the lock may need the blocked
+    /// thread to release it.
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire).
+    /// The errors of [`acquire`](Self::acquire).
     #[cfg(feature = "native")]
     pub fn acquire_blocking(self) -> Result<Lease> {
         crate::block_on(self.acquire())
     }
 
-    /// Has the store know each holder by its fence, which none shares with another. An error for an order in
-    /// which it can't, and for an owner, who would have the same one again.
-    pub(crate) fn known_to_the_store(&mut self, name: &Name) -> Result<()> {
+    /// Checks that the store can identify every holder by its fencing token, as an election
+    /// requires. That rules out reentrant leases, which share a token, and local hand-offs, which
+    /// the store does not see.
+    pub(crate) fn validate_for_election(&mut self, name: &Name) -> Result<()> {
         if self.options.owner.is_some() {
-            let message = format!("{name} is an election: an owner can't lead once more");
+            let message = format!("election {name} does not support the owner option");
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
         match self.options.order {
             Order::Fifo => Ok(()),
             Order::Throughput => {
-                Err(crate::acquire::unsupported(name, "has no one holder to show"))
+                Err(crate::acquire::unsupported(name, "is not supported for elections"))
             }
         }
     }
 
-    /// Changes how many permits the semaphore of this name has.
+    /// Changes the capacity of the semaphore with this name.
     pub(crate) async fn resize(&self, from: u32, to: u32) -> Result<u64> {
         let name = self.name.clone().map_err(Error::invalid_input)?;
         self.client.kv_client()?.resize(&name, from, to).await
     }
 
-    /// The clock of its client.
+    /// Returns the client's clock and executor.
     pub(crate) fn env(&self) -> Result<Env> {
         Ok(self.client.attempt()?.runtime.env.clone())
     }
 
-    /// When a wait that begins now is over.
-    pub(crate) fn waits_until(&self, env: &Env) -> BootTime {
+    /// Returns the deadline of a wait that starts now.
+    pub(crate) fn wait_deadline(&self, env: &Env) -> BootTime {
         self.options.wait.until(env)
     }
 
-    /// The same for one that has waited for something else before, of the wait that is over at `until`.
-    pub(crate) fn for_what_is_left(mut self, until: BootTime, env: &Env) -> Self {
+    /// Shortens a finite wait to the time that remains until `until`.
+    pub(crate) fn with_remaining_wait(mut self, until: BootTime, env: &Env) -> Self {
         if let WaitTimeout::After(_) = self.options.wait {
-            self.change().wait = WaitTimeout::After(until.since(env.now()));
+            self.options_mut().wait = WaitTimeout::After(until.since(env.now()));
         }
         self
     }
 
     fn begin(mut self) -> Result<(Attempt, LockSpec, Option<UsageGuard>)> {
         if self.options.wait == WaitTimeout::After(Duration::ZERO) {
-            self.change().wait = WaitTimeout::NoWait;
+            self.options_mut().wait = WaitTimeout::NoWait;
         }
         let attempt = self.client.attempt()?;
-        let waits = self.in_use.as_ref().and_then(|it| it.waits(&attempt.runtime.env));
-        Ok((attempt, self.request()?, waits))
+        let usage = self.usage.as_ref().and_then(|it| it.new_waiter(&attempt.runtime.env));
+        Ok((attempt, self.into_spec()?, usage))
     }
 
-    /// What is asked for, if it is in order and of `client`.
-    pub(crate) fn request_of(self, client: &Client) -> Result<LockSpec> {
+    /// Validates the lock, and checks that it belongs to `client`.
+    pub(crate) fn into_spec_for(self, client: &Client) -> Result<LockSpec> {
         if !self.client.is(client) {
             let name = self.name.map_err(Error::invalid_input)?;
-            return Err(Error::invalid_input(format!("lock {name} is of another client")));
+            return Err(Error::invalid_input(format!("lock {name} belongs to another client")));
         }
-        self.request()
+        self.into_spec()
     }
 
-    fn request(self) -> Result<LockSpec> {
+    fn into_spec(self) -> Result<LockSpec> {
         self.options.validate()?;
         let name = self.name.map_err(Error::invalid_input)?;
         Ok(LockSpec { name, mode: self.mode, options: self.options })

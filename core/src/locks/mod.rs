@@ -13,23 +13,25 @@ pub use rwlock::RwLock;
 pub use semaphore::Semaphore;
 
 impl Client {
-    /// Describes a lock; awaiting or acquiring it yields a [`Lease`](crate::Lease). The name is
-    /// checked then.
+    /// Creates a handle on an exclusive lock. Awaiting or acquiring it validates the name and
+    /// returns a [`Lease`](crate::Lease).
     pub fn lock(&self, name: impl AsRef<str>) -> Lock {
         Lock::new(self.clone(), Name::from_caller(name))
     }
 
-    /// Describes a read-write lock. The name is checked when it is acquired.
+    /// Creates a handle on a read-write lock. The name is validated when it is acquired.
     pub fn rwlock(&self, name: impl AsRef<str>) -> RwLock {
         RwLock::new(self.lock(name))
     }
 
-    /// Describes a semaphore of `capacity` permits. The name is checked when permits are acquired.
+    /// Creates a handle on a semaphore with `capacity` permits. The name is validated when permits
+    /// are acquired.
     pub fn semaphore(&self, name: impl AsRef<str>, capacity: u32) -> Semaphore {
         Semaphore::new(self.lock(name), capacity)
     }
 
-    /// Describes several locks of this client, to be taken all or none. Each has its own options.
+    /// Groups locks of this client, so that either all or none are acquired. Each lock keeps its
+    /// own options, except for its wait.
     pub fn multi_lock(&self, locks: impl IntoIterator<Item = Lock>) -> MultiLock {
         MultiLock::new(self.clone(), locks.into_iter().collect())
     }

@@ -1,4 +1,4 @@
-//! Several locks as Rust users see them: taken together, held together, given back together.
+//! Multiple locks that are acquired, held and released together.
 
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,12 +11,12 @@ use crate::runtime::run_unless;
 use crate::sys::MaybeSend;
 use crate::{Client, Error, ErrorKind, Lease, Lock, LostReason, ReleaseStatus, Result};
 
-/// Locks that are taken all or none, from [`Client::multi_lock`].
+/// A group of locks that are acquired all or none, created by [`Client::multi_lock`].
 ///
-/// Those that are free are taken in one atomic step where the store can, and those that are not are
-/// waited for in the order of their names: so no two of these wait for each other, however their lists
-/// overlap. While one is waited for, the ones before it are held; where one of these is lost meanwhile, all
-/// are given back and asked for anew.
+/// Free locks are acquired in one atomic operation if the store supports it. Busy locks are waited
+/// for in name order, so two multi-locks cannot deadlock, however their lists overlap. While
+/// waiting for one lock, the caller holds those that sort before it. If one of those is lost in the
+/// meantime, all are released and acquired again.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -36,67 +36,75 @@ pub struct MultiLock {
 }
 
 impl MultiLock {
-    /// The most locks at once: they are one step of the store, which serves nobody else meanwhile.
+    /// The maximum number of locks. It bounds the atomic operation, which blocks the store's other
+    /// clients while it runs.
     pub const MAX_LOCKS: usize = 1000;
 
     pub(crate) fn new(client: Client, locks: Vec<Lock>) -> Self {
         Self { client, locks, wait: WaitTimeout::Unbounded }
     }
 
-    /// How long to wait for all of them. Default: for ever. What the single locks say of it does not
-    /// count.
+    /// Sets how long to wait for all locks in total. Default: forever. The waits of the individual
+    /// locks are ignored.
     pub fn wait(mut self, limit: Duration) -> Self {
         self.wait = if limit.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(limit) };
         self
     }
 
-    /// Takes all of them. Dropping the future gives back whatever it obtained.
+    /// Acquires all locks. Dropping the future releases anything that it obtained.
     ///
     /// # Errors
-    /// [`Timeout`](ErrorKind::Timeout) where the wait ran out; [`InvalidInput`](ErrorKind::InvalidInput)
-    /// for a wrong name or option, a name that is there twice, more than [`MAX_LOCKS`](Self::MAX_LOCKS), and a
-    /// lock of another client; as the store fails. Nothing is held then.
+    /// [`Timeout`](ErrorKind::Timeout) if the wait expires.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name or option, a duplicate name,
+    /// more than [`MAX_LOCKS`](Self::MAX_LOCKS) locks, or a lock of another client. Any store
+    /// error. No lock is held after an error.
     pub async fn acquire(self) -> Result<MultiLease> {
-        match self.take().await? {
+        match self.acquire_all().await? {
             Some(leases) => Ok(leases),
-            None => Err(Error::new(ErrorKind::Timeout, "one of the locks is held by another")),
+            None => {
+                Err(Error::new(ErrorKind::Timeout, "one of the locks is held by another holder"))
+            }
         }
     }
 
-    /// Takes all of them if all are free now; none otherwise.
+    /// Acquires all locks without waiting. Returns `None`, and holds nothing, if any is busy.
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire), but for the wait.
+    /// The errors of [`acquire`](Self::acquire), except for `Timeout`.
     pub async fn try_acquire(mut self) -> Result<Option<MultiLease>> {
         self.wait = WaitTimeout::NoWait;
-        self.take().await
+        self.acquire_all().await
     }
 
-    /// Takes those that are free now, in one request (those with an owner in one each), and says of each what came of it,
-    /// in the order of the list: the lease, none where another holds it, or the error. Collected into [`MultiLease`]
-    /// they are given back in one request, too.
+    /// Tries to acquire each lock independently, without waiting.
+    ///
+    /// Returns one result per lock, in list order: the lease, `None` if the lock is busy, or an
+    /// error. The locks share one request, except that each lock with an owner needs its own.
+    /// Collect the leases into a [`MultiLease`] to release them in one request too.
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire), where it concerns them all.
+    /// The errors of [`acquire`](Self::acquire) that affect the whole batch.
     pub async fn try_acquire_each(self) -> Result<Vec<Result<Option<Lease>>>> {
         let client = self.client.clone();
-        let (requests, _) = self.requests()?;
-        client.attempt()?.try_acquire_each(&requests).await
+        let (specs, _) = self.into_specs()?;
+        client.attempt()?.try_acquire_each(&specs).await
     }
 
-    /// Runs `body` under all of them and gives them back. When one is lost first, `body` is dropped where
-    /// it awaits, or what it returns is, and the loss is the error.
+    /// Acquires all locks, runs `body`, and releases them.
+    ///
+    /// If a lease is lost, `body` is cancelled at its current await point. If `body` has already
+    /// finished, its result is discarded.
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire); [`Lost`](ErrorKind::Lost) where a lease was lost.
+    /// [`Lost`](ErrorKind::Lost) if a lease was lost, or the errors of [`acquire`](Self::acquire).
     pub async fn with_lock<T>(self, body: impl AsyncFnOnce(&MultiLease) -> T) -> Result<T> {
         let leases = self.acquire().await?;
-        let done = run_unless(leases.lost(), body(&leases)).await;
-        match done {
+        let result = run_unless(leases.lost(), body(&leases)).await;
+        match result {
             Ok(value) => {
-                for (lease, found) in leases.iter().zip(leases.release().await) {
-                    // It was over before the body was, which nobody had looked at.
-                    if let ReleaseStatus::Lost(reason) = found {
+                for (lease, status) in leases.iter().zip(leases.release().await) {
+                    // The lease was lost while `body` ran, and only the release found out.
+                    if let ReleaseStatus::Lost(reason) = status {
                         return Err(Error::lost(lease.name(), reason));
                     }
                 }
@@ -106,82 +114,80 @@ impl MultiLock {
         }
     }
 
-    /// [`acquire`](Self::acquire) in this thread, with no runtime of the caller's. Not in an async task: see
+    /// Acquires all locks, blocking the current thread. Do not call it from an async task; see
     /// [`Lock::acquire_blocking`].
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire).
+    /// The errors of [`acquire`](Self::acquire).
     #[cfg(feature = "native")]
     pub fn acquire_blocking(self) -> Result<MultiLease> {
         crate::block_on(self.acquire())
     }
 
-    async fn take(self) -> Result<Option<MultiLease>> {
+    async fn acquire_all(self) -> Result<Option<MultiLease>> {
         let (client, wait) = (self.client.clone(), self.wait);
-        let (requests, order) = self.requests()?;
-        let leases = client.attempt()?.acquire_all(requests, &order, wait).await?;
+        let (specs, order) = self.into_specs()?;
+        let leases = client.attempt()?.acquire_all(specs, &order, wait).await?;
         Ok(leases.map(MultiLease))
     }
 
-    /// What is asked for, and the places of the list in the order of the locks' names.
-    fn requests(self) -> Result<(Vec<crate::acquire::LockSpec>, Vec<usize>)> {
-        let most = Self::MAX_LOCKS;
-        if self.locks.len() > most {
-            let found = self.locks.len();
+    /// Validates the locks, and returns them together with their indices in name order.
+    fn into_specs(self) -> Result<(Vec<crate::acquire::LockSpec>, Vec<usize>)> {
+        let (count, max) = (self.locks.len(), Self::MAX_LOCKS);
+        if count > max {
             return Err(Error::invalid_input(format!(
-                "{found} locks at once: at most {most} can be"
+                "cannot acquire {count} locks at once: at most {max} are allowed"
             )));
         }
         let client = &self.client;
-        let locks = self.locks.into_iter().map(|lock| lock.request_of(client));
-        let requests = locks.collect::<Result<Vec<_>>>()?;
-        let name = |place: &usize| &requests[*place].name;
-        let mut order: Vec<usize> = (0..requests.len()).collect();
-        order.sort_unstable_by(|one, other| name(one).cmp(name(other)));
+        let locks = self.locks.into_iter().map(|lock| lock.into_spec_for(client));
+        let specs = locks.collect::<Result<Vec<_>>>()?;
+        let name = |index: &usize| &specs[*index].name;
+        let mut order: Vec<usize> = (0..specs.len()).collect();
+        order.sort_unstable_by(|a, b| name(a).cmp(name(b)));
         match order.windows(2).find(|pair| name(&pair[0]) == name(&pair[1])) {
             Some(pair) => {
                 Err(Error::invalid_input(format!("lock {} is in the list twice", name(&pair[0]))))
             }
-            None => Ok((requests, order)),
+            None => Ok((specs, order)),
         }
     }
 }
 
-/// The leases of locks that were taken together, in the order of their list. Dropping them gives all
-/// back in the background.
+/// The leases of a [`MultiLock`], in list order. Dropping it releases them in the background.
 #[derive(Debug)]
-#[must_use = "dropped at once, they give the locks back at once"]
+#[must_use = "the locks are released immediately if the leases are dropped"]
 pub struct MultiLease(Vec<Lease>);
 
 impl MultiLease {
-    /// Whether all are held, as far as can be known here and now.
+    /// Returns whether all leases are held; see [`Lease::is_held`].
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.0.iter().all(Lease::is_held)
     }
 
-    /// For how long all of them are held without a renewal; of none, for ever.
+    /// Returns the shortest remaining time of the leases, or [`Duration::MAX`] if there are none.
     #[must_use]
     pub fn remaining(&self) -> Duration {
         self.0.iter().map(Lease::remaining).min().unwrap_or(Duration::MAX)
     }
 
-    /// Succeeds while at least `least` is left of each.
+    /// Checks that every lease is held and has at least `min_remaining` left.
     ///
     /// # Errors
-    /// [`Lost`](ErrorKind::Lost), of the first of which less is left.
-    pub fn check(&self, least: Duration) -> Result<()> {
-        self.0.iter().try_for_each(|lease| lease.check(least))
+    /// The error of [`Lease::check`] for the first lease that fails the check.
+    pub fn check(&self, min_remaining: Duration) -> Result<()> {
+        self.0.iter().try_for_each(|lease| lease.check(min_remaining))
     }
 
-    /// Why the first of them ended that did, if one ended before its release.
+    /// Returns the reason of the first lost lease in the list, if there is one.
     #[must_use]
     pub fn lost_reason(&self) -> Option<LostReason> {
         self.0.iter().find_map(Lease::lost_reason)
     }
 
-    /// Completes when one of them is lost, with its place and the reason: what needs them all must stop
-    /// then. Never completes for leases that are all released.
+    /// Waits until any lease is lost, and returns its index and the reason. Work that needs all
+    /// locks must then stop. Never completes if all leases are released.
     pub async fn lost(&self) -> (usize, LostReason) {
         let mut all: Vec<_> = self.0.iter().map(|lease| Box::pin(lease.lost())).collect();
         std::future::poll_fn(move |context| {
@@ -196,7 +202,8 @@ impl MultiLease {
         .await
     }
 
-    /// Calls `listener` once when the first of them is lost, on the lease thread: it must not block.
+    /// Calls `listener` once, when the first loss occurs. It must not block; see
+    /// [`Lease::on_lost`].
     pub fn on_lost(&self, listener: impl FnOnce(LostReason) + MaybeSend + 'static) {
         let listener = Arc::new(Mutex::new(Some(listener)));
         for lease in &self.0 {
@@ -213,7 +220,7 @@ impl MultiLease {
     /// Calls [`Lease::extend`] on each lease in turn.
     ///
     /// # Errors
-    /// As [`Lease::extend`], of the first that can't be; those before it are extended.
+    /// The first error of [`Lease::extend`]. The leases before the failed one remain extended.
     pub async fn extend(&self, ttl: Duration) -> Result<()> {
         for lease in &self.0 {
             lease.extend(ttl).await?;
@@ -221,18 +228,18 @@ impl MultiLease {
         Ok(())
     }
 
-    /// A sign of life for each of them.
+    /// Calls [`Lease::touch`] on each lease.
     pub fn touch(&self) {
         self.0.iter().for_each(Lease::touch);
     }
 
-    /// Gives all of them back, in one request of the store, and says what became of each. Waits as
-    /// [`Lease::release`] does.
+    /// Releases all leases in one batch, and returns the status of each. It waits no longer than
+    /// [`Lease::release`].
     pub async fn release(&self) -> Vec<ReleaseStatus> {
         release_together(&self.0).await
     }
 
-    /// The single leases.
+    /// Returns the individual leases.
     #[must_use]
     pub fn into_vec(self) -> Vec<Lease> {
         self.0
@@ -246,7 +253,7 @@ impl From<Lease> for MultiLease {
 }
 
 impl FromIterator<Lease> for MultiLease {
-    /// Leases that were taken each alone, to be held and given back together from now on.
+    /// Groups leases that were acquired separately, so that they are released together.
     fn from_iter<I: IntoIterator<Item = Lease>>(leases: I) -> Self {
         Self(leases.into_iter().collect())
     }

@@ -1,9 +1,8 @@
-//! The read-write lock as Rust users see it: two ways to ask for one name, and the change from one to
-//! the other without letting go.
+//! The read-write lock, and the conversion of a held lease between its two modes.
 //!
-//! The trap is a change whose answer is lost. A lease that is to become a reader's counts as one
-//! before the request is sent, and one that is to become a writer's counts as a reader's until the
-//! store has said otherwise: whatever became of the request, the lease claims no more than it has.
+//! The response to a conversion can be lost, so a lease must never claim more than the store may
+//! have granted. A downgraded lease therefore counts as shared before the request is sent, and an
+//! upgraded lease counts as shared until the store confirms the upgrade.
 
 use std::sync::Arc;
 
@@ -13,10 +12,10 @@ use crate::store::{AcquireRequest, BatchMode, LockMode, TryAcquire};
 use crate::watchdog::LeaseState;
 use crate::{Error, ErrorKind, Lease, Lock, Result};
 
-/// A lock that many may hold to read, or one to write.
+/// A lock that is held by any number of readers or by one writer.
 ///
-/// Neither readers nor writers starve: a reader that comes while a writer waits queues behind it, and
-/// when a writer ends all readers that waited go together.
+/// Neither readers nor writers starve. A reader that arrives while a writer is waiting queues
+/// behind it, and when a writer releases the lock, all waiting readers are granted together.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -40,151 +39,159 @@ impl RwLock {
         Self { lock }
     }
 
-    /// To be held together with other readers.
+    /// Returns a handle that acquires the lock in shared mode.
     pub fn read(&self) -> Lock {
         self.lock.clone().mode(LockMode::Shared)
     }
 
-    /// To be held alone; the same as [`Client::lock`](crate::Client::lock) of the name.
+    /// Returns a handle that acquires the lock in exclusive mode. It is equivalent to
+    /// [`Client::lock`](crate::Client::lock) with the same name.
     pub fn write(&self) -> Lock {
         self.lock.clone().mode(LockMode::Exclusive)
     }
 }
 
 impl Lease {
-    /// Has a writer read on, with no other writer in between: it keeps its fence, which is the epoch
-    /// of those that now read with it. Of a reader's lease this changes nothing.
+    /// Atomically converts a write lease to a read lease, so that no other writer can intervene.
+    ///
+    /// The lease keeps its fencing token, which becomes the [`epoch`](Self::epoch) of the readers
+    /// that join it. Downgrading a read lease has no effect.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for permits, while another change of it is under way,
-    /// and while its owner has taken the lock more than once; [`Lost`](ErrorKind::Lost) where the lease
-    /// is over; as the store fails, and it is then a reader's lease that may keep other readers out
-    /// until it is released or this is called again.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for semaphore permits, during another upgrade or
+    /// downgrade, or while the owner holds the lock more than once. [`Lost`](ErrorKind::Lost) if
+    /// the lease has ended. After a store error the lease is a read lease, but it may block other
+    /// readers until it is released or downgraded again.
     pub async fn downgrade(&self) -> Result<()> {
-        let mut change = self.begin_change(LockMode::Shared, "downgraded")?;
-        let held = self.state();
-        held.set_kind(LockMode::Shared);
-        let fencing_token = self.change(&mut change).await?;
-        if fencing_token != held.fencing_token().max(self.fencing_token()) && !held.may_write() {
-            // Another tenure than ours: the lease was over when the request came.
+        let mut guard = self.begin_conversion(LockMode::Shared, "downgrade")?;
+        let state = self.state();
+        state.set_mode(LockMode::Shared);
+        let fencing_token = self.convert(&mut guard).await?;
+        if fencing_token != state.fencing_token().max(self.fencing_token())
+            && !state.may_be_upgraded()
+        {
+            // The token is that of a different lease, so this one had ended when the request
+            // arrived.
             return Err(self.lose());
         }
-        // Of several that the tenure has, the one that all who read with it know.
+        // A cohort's lease has several tokens. Use the store's, which the other readers see too.
         self.set_fencing_token(fencing_token);
         Ok(())
     }
 
-    /// Has the only reader write, with a fence of its own.
+    /// Converts a read lease to a write lease with a new fencing token, if it is the only reader.
     ///
     /// # Errors
-    /// [`Deadlock`](ErrorKind::Deadlock) where others read too: two that waited for each other to
-    /// leave would wait for ever, so none may; it reads on. [`InvalidInput`](ErrorKind::InvalidInput)
-    /// for permits, and while another change of it is under way; [`Unsupported`](ErrorKind::Unsupported)
-    /// where a request of its own was never answered; [`Lost`](ErrorKind::Lost) where the lease is over;
-    /// as the store fails, and it is then still a reader's lease.
+    /// [`Deadlock`](ErrorKind::Deadlock) if there are other readers. An upgrade never waits,
+    /// because two upgrading readers would wait for each other forever.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for semaphore permits or during another upgrade or
+    /// downgrade. [`Unsupported`](ErrorKind::Unsupported) if the store does not support upgrades,
+    /// or an earlier request for this lease got no response. [`Lost`](ErrorKind::Lost) if the lease
+    /// has ended. After any other error, including a store error, the lease remains a read lease.
     pub async fn upgrade(&self) -> Result<()> {
         if self.mode() == LockMode::Exclusive {
-            // Its owner may take it again, as before.
+            // Return before sealing the lease, so that it stays reentrant.
             return self.check(std::time::Duration::ZERO);
         }
         let capabilities = self.state().store().capabilities();
         if !capabilities.upgrade {
             return Err(capabilities.unsupported("upgrades", self.name()));
         }
-        let mut change = self.begin_change(LockMode::Exclusive, "upgraded")?;
+        let mut guard = self.begin_conversion(LockMode::Exclusive, "upgrade")?;
         if self.state().is_in_doubt() {
-            // It could come after the upgrade, and undo it.
+            // The earlier request could arrive after the upgrade and undo it.
             return Err(Error::new(
                 ErrorKind::Unsupported,
                 format!(
-                    "the lease of lock {} can't be upgraded: the store never answered a request of it",
+                    "cannot upgrade lock {}: an earlier request for this lease got no response; \
+                     release the lease and acquire the write lock instead",
                     self.name()
                 ),
             ));
         }
-        let fencing_token = self.change(&mut change).await?;
-        self.writes(fencing_token);
+        let fencing_token = self.convert(&mut guard).await?;
+        self.finish_upgrade(fencing_token);
         Ok(())
     }
 
-    fn begin_change(&self, mode: LockMode, what: &str) -> Result<ConversionGuard<'_>> {
+    fn begin_conversion(&self, mode: LockMode, operation: &str) -> Result<ConversionGuard<'_>> {
         self.check(std::time::Duration::ZERO)?;
         let name = self.name();
         if matches!(self.mode(), LockMode::Permits { .. }) {
-            return Err(Error::invalid_input(format!("permits of {name} can't be {what}")));
+            return Err(Error::invalid_input(format!("cannot {operation} permits of {name}")));
         }
-        let refused =
-            |reason| Err(Error::invalid_input(format!("lock {name} can't be {what}: {reason}")));
-        let held = self.state();
-        if !held.begin_change() {
-            return refused("another change of it is under way");
+        let reject =
+            |reason| Err(Error::invalid_input(format!("cannot {operation} lock {name}: {reason}")));
+        let state = self.state();
+        if !state.begin_conversion() {
+            return reject("another upgrade or downgrade is in flight");
         }
-        let change = ConversionGuard { held, mode, unanswered: false };
-        if !held.seal() {
-            return refused("its owner has taken it more than once");
+        let guard = ConversionGuard { state, mode, in_flight: false };
+        if !state.seal() {
+            return reject("its owner has acquired it more than once");
         }
-        Ok(change)
+        Ok(guard)
     }
 
-    /// The store refused what is not held any more; why it isn't, a renewal is told.
-    pub(crate) async fn gone(&self) -> Error {
+    /// Reports the loss of a lease that the store no longer has. A renewal finds out the reason.
+    pub(crate) async fn report_loss(&self) -> Error {
         match self.runtime().watchdog.renew_now(self.state()).await {
             Err(error) if error.kind() == ErrorKind::Lost => error,
             _ => self.lose(),
         }
     }
 
-    /// Asks the store to hold the lock in another way from now on; the fence it then has.
-    async fn change(&self, change: &mut ConversionGuard<'_>) -> Result<u64> {
-        let (held, runtime) = (self.state(), self.runtime());
+    /// Converts the lease to the guard's mode in the store, and returns its fencing token.
+    async fn convert(&self, guard: &mut ConversionGuard<'_>) -> Result<u64> {
+        let (state, runtime) = (self.state(), self.runtime());
         let sent = runtime.env.now();
-        let (ttl, hold) = (held.ttl(), held.lease_ref());
+        let (ttl, lease_ref) = (state.ttl(), state.lease_ref());
         let request = AcquireRequest {
-            name: hold.name.clone(),
-            mode: change.mode,
-            attempt_id: hold.attempt_id,
+            name: lease_ref.name.clone(),
+            mode: guard.mode,
+            attempt_id: lease_ref.attempt_id,
             ttl,
             lock_delay: lock_delay(ttl),
-            auto_renew: held.renews(),
+            auto_renew: state.renews(),
             wait: None,
             owner: self.owner(),
-            // The store has the tenure's own.
+            // The store keeps the information from the original grant.
             client_info: Arc::default(),
         };
-        let limit = held.deadline().min(sent + REQUEST_TIMEOUT);
-        change.unanswered = true;
-        let convert = held.store().try_acquire(std::slice::from_ref(&request), BatchMode::Convert);
+        let deadline = state.deadline().min(sent + REQUEST_TIMEOUT);
+        guard.in_flight = true;
+        let send = state.store().try_acquire(std::slice::from_ref(&request), BatchMode::Convert);
         let mut results =
-            timeout_at(&runtime.env, limit, convert).await.ok_or_else(Error::no_response)??;
-        change.unanswered = false;
+            timeout_at(&runtime.env, deadline, send).await.ok_or_else(Error::no_response)??;
+        guard.in_flight = false;
         match results.pop() {
             Some(TryAcquire::Granted(grant)) => {
-                held.renewed(grant.valid_until);
+                state.renewed(grant.valid_until);
                 Ok(grant.fencing_token.unwrap_or(0))
             }
             Some(TryAcquire::Rejected(error)) if error.kind() == ErrorKind::Deadlock => Err(error),
-            _ => Err(self.gone().await),
+            _ => Err(self.report_loss().await),
         }
     }
 }
 
-/// A change that is under way, until the lease says what came of it. The only one of its tenure: the answers to
-/// two may be told in another order than the store gave them.
+/// Guards a conversion until its result has been applied to the lease. A lease allows only one at a
+/// time, because the responses to two could be processed out of order.
 struct ConversionGuard<'a> {
-    held: &'a LeaseState,
+    state: &'a LeaseState,
     mode: LockMode,
-    /// Whether the store was asked and has not answered: so it stays where the future is dropped.
-    unanswered: bool,
+    /// Whether the request is awaiting its response. It stays true if the future is dropped.
+    in_flight: bool,
 }
 
 impl Drop for ConversionGuard<'_> {
     fn drop(&mut self) {
-        if self.unanswered {
-            self.held.set_in_doubt();
+        if self.in_flight {
+            self.state.set_in_doubt();
             if self.mode == LockMode::Exclusive {
-                self.held.set_may_write();
+                self.state.set_may_be_upgraded();
             }
         }
-        self.held.end_change();
+        self.state.end_conversion();
     }
 }

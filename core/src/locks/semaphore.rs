@@ -1,13 +1,13 @@
-//! The semaphore as Rust users see it.
+//! The distributed semaphore.
 
 use crate::store::LockMode;
 use crate::{Lock, Result};
 
-/// So many permits, of which each holder has some for as long as its lease lasts.
+/// A counting semaphore whose permits are held under leases.
 ///
-/// How many there are is part of each request. While anyone holds permits or waits for them, a
-/// request with another number is refused; once all are free again nothing is remembered. To change the
-/// number while the semaphore is in use there is [`resize`](Self::resize).
+/// Every request includes the capacity. While the semaphore has holders or waiters, a request with
+/// a different capacity is rejected. Once it is idle, the store forgets the capacity. Use
+/// [`resize`](Self::resize) to change the capacity while the semaphore is in use.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -29,30 +29,31 @@ impl Semaphore {
         Self { lock, capacity }
     }
 
-    /// How many permits there are, as this description says.
+    /// Returns the capacity that this handle was created with.
     #[must_use]
     pub fn capacity(&self) -> u32 {
         self.capacity
     }
 
-    /// `count` permits, which are granted and given back together. Granted by arrival: while a
-    /// request doesn't fit, none behind it is granted. Acquiring fails for none and for more than
-    /// there are.
+    /// Returns a handle on `count` permits, which are granted and released together.
+    ///
+    /// Requests are granted in arrival order, so one that does not fit blocks those behind it.
+    /// Acquiring fails if `count` is 0 or exceeds the capacity.
     pub fn permits(&self, count: u32) -> Lock {
         self.lock.clone().mode(LockMode::Permits { count, capacity: self.capacity })
     }
 
-    /// Changes how many permits there are, to `permits`, if there are as many now as this object says;
-    /// answers the number of the change, which is larger than that of any before.
+    /// Changes the capacity from this handle's [`capacity`](Self::capacity) to `permits`. Returns
+    /// the version of the change, which is greater than that of any earlier change.
     ///
-    /// Those who hold permits keep them, also beyond a smaller number: nobody is granted more until
-    /// what is held fits. Those who wait go on waiting, and who fits into the larger number is granted
-    /// at once; who waits for more than there are any more is refused.
+    /// Holders keep their permits, even beyond a reduced capacity, and no request is granted until
+    /// it fits. Waiters stay in the queue. Those that fit into an increased capacity are granted
+    /// immediately, and those that need more than the new capacity are rejected.
     ///
-    /// Programs that still say the former number mean the new one from here on, so that a change needs
-    /// no restart of all at once. That is remembered until none of them has said it for half a day to a day; until
-    /// then a request with any other number is refused and names the right one, also while nobody holds
-    /// permits. After that, programs that were not brought to the new number say what they say.
+    /// Clients that are still configured with the old capacity use the new one, so they need not
+    /// all restart together. The store remembers the change until the old capacity has not been
+    /// used for 12 to 24 hours. Until then it rejects any other capacity, even if the semaphore is
+    /// idle. Afterwards, each client's configured capacity applies again.
     ///
     /// ```
     /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -67,11 +68,11 @@ impl Semaphore {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where there is another number of permits, which
-    /// it names, or the name is in use as another kind of lock, and for `permits` of 0;
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) by a store without permits. After
-    /// [`StoreUnavailable`](crate::ErrorKind::StoreUnavailable) it may have taken place; to ask again
-    /// is safe.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the current capacity differs from this
+    /// handle's, the name is in use as another lock type, or `permits` is 0.
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the store cannot resize semaphores. After
+    /// [`StoreUnavailable`](crate::ErrorKind::StoreUnavailable) the change may have taken effect,
+    /// and retrying is safe.
     pub async fn resize(&self, permits: u32) -> Result<u64> {
         self.lock.resize(self.capacity, permits).await
     }

@@ -1,5 +1,7 @@
-//! Which names go where. Checked as a whole before anything is opened: what is wrong is named with its
-//! place, and no error and no debug output shows what a URL may hold of secrets.
+//! The manager's configuration and the routing of names to stores.
+//!
+//! The whole configuration is validated before any store is opened. Errors name the offending
+//! section. Neither errors nor `Debug` output contain the credentials in a URL.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,9 +15,11 @@ use crate::options::{LockOptions, Order};
 use crate::store::redacted;
 use crate::{Error, Name, Result, StoreUrl};
 
-/// Where locks live and what they are, by name. An exact name goes before a prefix, and of several
-/// prefixes the longest counts; what neither names has the defaults. Rules don't add up: each is
-/// completed by the defaults only.
+/// Maps lock names to stores, lock types and options.
+///
+/// A rule for the exact name takes precedence over prefix rules, and the longest matching prefix
+/// wins. Rules are not merged with each other: unset fields come from the defaults only. A name
+/// that matches no rule uses the defaults.
 ///
 /// ```
 /// use leasehold::manager::{Config, LockConfig};
@@ -54,36 +58,37 @@ use crate::{Error, Name, Result, StoreUrl};
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The stores, by the names that the settings use.
+    /// The stores, keyed by the names that rules use to refer to them.
     pub stores: BTreeMap<String, StoreConfig>,
-    /// What counts where nothing else is said. Without a store here, each rule must name one and what
-    /// no rule names is refused; of one single store it needn't be said.
+    /// The values for fields that a rule leaves unset. If there are multiple stores and no default
+    /// store, every rule must specify a store, and names that match no rule are rejected.
     pub defaults: LockConfig,
-    /// Settings of single names.
+    /// Rules for exact names.
     pub name: BTreeMap<String, LockConfig>,
-    /// Settings of all names that begin so.
+    /// Rules for name prefixes.
     pub prefix: BTreeMap<String, LockConfig>,
-    /// What this program may do to the tenures of others.
+    /// The administrative actions that this application may take on other clients' leases.
     pub permissions: Permissions,
 }
 
-/// One store.
+/// The configuration of one store.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoreConfig {
-    /// As for [`Client::connect`](crate::Client::connect).
+    /// The store's URL, in the format of [`Client::connect`](crate::Client::connect).
     pub url: String,
 }
 
-/// What is permitted. It guards against mistakes, not against a program that has the store's password.
+/// The administrative actions that a manager allows. This prevents mistakes. It is not access
+/// control, because any application with the store's credentials can bypass it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Permissions {
-    /// To end a tenure from outside. Default: no.
+    /// Whether the manager may force-release leases. The default is `false`.
     pub force_release: bool,
 }
 
-/// Where one name goes.
+/// The store, lock type and options that the configuration assigns to a name.
 pub(super) struct Route<'c> {
     pub(super) store: &'c str,
     pub(super) kind: LockType,
@@ -92,62 +97,63 @@ pub(super) struct Route<'c> {
 }
 
 impl Config {
-    /// One that has nothing yet.
+    /// Creates an empty configuration.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// With a store.
+    /// Adds a store.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where there is one of that name.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if a store with that name already exists.
     pub fn store(mut self, name: impl Into<String>, url: impl Into<String>) -> Result<Self> {
         insert("store", &mut self.stores, name.into(), StoreConfig { url: url.into() })?;
         Ok(self)
     }
 
-    /// With these defaults, in the place of those before.
+    /// Replaces the defaults.
     #[must_use]
     pub fn defaults(mut self, settings: LockConfig) -> Self {
         self.defaults = settings;
         self
     }
 
-    /// With settings of one name.
+    /// Adds a rule for an exact name.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where it has some.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the name already has a rule.
     pub fn name(mut self, name: impl Into<String>, settings: LockConfig) -> Result<Self> {
         insert("name", &mut self.name, name.into(), settings)?;
         Ok(self)
     }
 
-    /// With settings of all names that begin with `prefix`.
+    /// Adds a rule for all names that start with `prefix`.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where it has some.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the prefix already has a rule.
     pub fn prefix(mut self, prefix: impl Into<String>, settings: LockConfig) -> Result<Self> {
         insert("prefix", &mut self.prefix, prefix.into(), settings)?;
         Ok(self)
     }
 
-    /// With these permissions.
+    /// Replaces the permissions.
     #[must_use]
     pub fn permissions(mut self, permissions: Permissions) -> Self {
         self.permissions = permissions;
         self
     }
 
-    /// Checks every part of it, over `base` where nothing else is said.
+    /// Validates the whole configuration. `base` supplies the options that it leaves unset.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the place and what is wrong;
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) for a store that this version lacks.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) with the offending section and the problem,
+    /// or [`Unsupported`](crate::ErrorKind::Unsupported) for a store that this build does not
+    /// include.
     pub fn validate(&self, base: &LockOptions) -> Result<()> {
         if self.stores.is_empty() {
             return Err(Error::invalid_input(
-                "the configuration has no store: [stores.NAME] with a url",
+                "the configuration has no store; add a [stores.NAME] section with a url",
             ));
         }
         for (name, store) in &self.stores {
@@ -160,94 +166,100 @@ impl Config {
         }
         self.check_settings("defaults", &LockConfig::default(), base, false)?;
         for (name, settings) in &self.name {
-            let place = format!("name {}", quote_truncated(name));
-            Name::new(name).map_err(|error| at(&place, &error))?;
-            self.check_settings(&place, settings, base, true)?;
+            let location = format!("name {}", quote_truncated(name));
+            Name::new(name).map_err(|error| with_location(&location, &error))?;
+            self.check_settings(&location, settings, base, true)?;
         }
         for (prefix, settings) in &self.prefix {
-            let place = format!("prefix {}", quote_truncated(prefix));
+            let location = format!("prefix {}", quote_truncated(prefix));
             if prefix.is_empty() {
-                let what = "it is empty: settings of all names are the defaults";
-                return Err(at(&place, &Error::invalid_input(what)));
+                let message = "a prefix cannot be empty; use the defaults to configure all names";
+                return Err(with_location(&location, &Error::invalid_input(message)));
             }
-            Name::new(prefix).map_err(|error| at(&place, &error))?;
-            self.check_settings(&place, settings, base, true)?;
+            Name::new(prefix).map_err(|error| with_location(&location, &error))?;
+            self.check_settings(&location, settings, base, true)?;
         }
         Ok(())
     }
 
     fn check_settings(
         &self,
-        place: &str,
-        own: &LockConfig,
+        location: &str,
+        rule: &LockConfig,
         base: &LockOptions,
         needs_store: bool,
     ) -> Result<()> {
-        let wrong = |what: String| Err(Error::invalid_input(format!("{place}: {what}")));
-        let all = own.or(&self.defaults);
-        let known = || {
+        let invalid = |message: String| Err(Error::invalid_input(format!("{location}: {message}")));
+        let merged = rule.or(&self.defaults);
+        let store_names = || {
             let names: Vec<String> = self.stores.keys().map(|name| quote_truncated(name)).collect();
             names.join(", ")
         };
-        match &all.store {
+        match &merged.store {
             Some(store) if !self.stores.contains_key(store) => {
                 let store = quote_truncated(&redacted(store));
-                return wrong(format!("there is no store {store}: there is {}", known()));
+                return invalid(format!(
+                    "no store {store} is defined; available: {}",
+                    store_names()
+                ));
             }
             None if needs_store && self.stores.len() > 1 => {
-                return wrong(format!("it names no store, nor do the defaults: {}", known()));
+                return invalid(format!(
+                    "no store is set here or in the defaults; choose one of {}",
+                    store_names()
+                ));
             }
             _ => {}
         }
-        let kind = all.kind.unwrap_or_default();
-        match (kind, all.capacity) {
+        let kind = merged.kind.unwrap_or_default();
+        match (kind, merged.capacity) {
             (LockType::Semaphore, None | Some(0)) => {
-                return wrong("a semaphore needs a capacity, from 1".to_owned());
+                return invalid("a semaphore needs a capacity of at least 1".to_owned());
             }
-            // Among the defaults it is that of all semaphores.
-            (LockType::Exclusive | LockType::RwLock, Some(_)) if own.capacity.is_some() => {
-                return wrong(format!(
-                    "a capacity is a semaphore's: the kind is {}",
+            // A capacity in the defaults applies only to semaphores, so it is not an error.
+            (LockType::Exclusive | LockType::RwLock, Some(_)) if rule.capacity.is_some() => {
+                return invalid(format!(
+                    "capacity applies only to semaphores, but the kind is {}",
                     kind.as_str()
                 ));
             }
             _ => {}
         }
-        // Among the defaults it is that of all exclusive locks: see `route`.
-        if own.order == Some(Order::Throughput) && kind != LockType::Exclusive {
-            return wrong(format!(
-                "the order throughput is for exclusive locks: the kind is {}",
+        // An order in the defaults applies only to exclusive locks. See `route`.
+        if rule.order == Some(Order::Throughput) && kind != LockType::Exclusive {
+            return invalid(format!(
+                "throughput order applies only to exclusive locks, but the kind is {}",
                 kind.as_str()
             ));
         }
-        all.options(base).validate().map_err(|error| at(place, &error))
+        merged.options(base).validate().map_err(|error| with_location(location, &error))
     }
 
-    /// Where `name` goes.
+    /// Returns the route for `name`.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) where no rule names it and the defaults have no
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if no rule matches and there is no default
     /// store.
     pub(super) fn route(&self, name: &Name, base: &LockOptions) -> Result<Route<'_>> {
-        let own = self.rule(name.as_str());
-        let Some(store) = self.store_of(own) else {
+        let rule = self.rule(name.as_str());
+        let Some(store) = self.store_of(rule) else {
             return Err(Error::invalid_input(format!(
-                "lock {name}: no rule of the configuration names it, and the defaults have no store"
+                "lock {name}: no rule matches this name, and there is no default store"
             )));
         };
-        let none = LockConfig::default();
-        let all = own.unwrap_or(&none).or(&self.defaults);
-        let (kind, mut options) = (all.kind.unwrap_or_default(), all.options(base));
+        let empty = LockConfig::default();
+        let merged = rule.unwrap_or(&empty).or(&self.defaults);
+        let (kind, mut options) = (merged.kind.unwrap_or_default(), merged.options(base));
         if kind != LockType::Exclusive {
-            // That of the defaults is that of all exclusive locks.
+            // An order in the defaults applies only to exclusive locks.
             options.order = Order::Fifo;
         }
-        Ok(Route { store, kind, capacity: all.capacity.unwrap_or_default(), options })
+        Ok(Route { store, kind, capacity: merged.capacity.unwrap_or_default(), options })
     }
 
-    /// The stores in which locks whose names begin with `prefix` may live, in order of name.
+    /// Returns the sorted names of the stores that can hold locks whose names start with `prefix`.
     pub(super) fn stores_of(&self, prefix: &str) -> Vec<&str> {
-        let longer = |rules: &BTreeMap<String, LockConfig>| {
+        let names_with_prefix = |rules: &BTreeMap<String, LockConfig>| {
             let from = (Bound::Included(prefix), Bound::Unbounded);
             let rules: Vec<_> = rules
                 .range::<str, _>(from)
@@ -256,12 +268,14 @@ impl Config {
                 .collect();
             rules
         };
-        let names = longer(&self.name).into_iter().filter_map(|name| self.name.get(&name));
-        let prefixes = longer(&self.prefix).into_iter().filter_map(|name| self.prefix.get(&name));
+        let names =
+            names_with_prefix(&self.name).into_iter().filter_map(|name| self.name.get(&name));
+        let prefixes =
+            names_with_prefix(&self.prefix).into_iter().filter_map(|name| self.prefix.get(&name));
         let mut stores: Vec<&str> = names
             .chain(prefixes)
             .map(Some)
-            .chain([self.longest(prefix)])
+            .chain([self.longest_prefix_rule(prefix)])
             .filter_map(|settings| self.store_of(settings))
             .collect();
         stores.sort_unstable();
@@ -270,11 +284,11 @@ impl Config {
     }
 
     fn rule(&self, name: &str) -> Option<&LockConfig> {
-        self.name.get(name).or_else(|| self.longest(name))
+        self.name.get(name).or_else(|| self.longest_prefix_rule(name))
     }
 
-    /// The settings of the longest prefix of `name`.
-    fn longest(&self, name: &str) -> Option<&LockConfig> {
+    /// Returns the rule with the longest prefix that matches `name`.
+    fn longest_prefix_rule(&self, name: &str) -> Option<&LockConfig> {
         let mut bound = name;
         loop {
             let up_to = (Bound::Unbounded, Bound::Included(bound));
@@ -282,26 +296,27 @@ impl Config {
             if name.starts_with(prefix.as_str()) {
                 return Some(settings);
             }
-            // Whatever is a prefix of `name` and comes before this one is one of what they share.
+            // Any prefix of `name` that sorts before this one is also a prefix of their common
+            // part.
             let shared = name.chars().zip(prefix.chars()).take_while(|(one, other)| one == other);
             bound = &name[..shared.map(|(one, _)| one.len_utf8()).sum()];
         }
     }
 
-    fn store_of<'c>(&'c self, own: Option<&'c LockConfig>) -> Option<&'c str> {
-        let said = own.and_then(|own| own.store.as_ref()).or(self.defaults.store.as_ref());
+    fn store_of<'c>(&'c self, rule: Option<&'c LockConfig>) -> Option<&'c str> {
+        let configured = rule.and_then(|rule| rule.store.as_ref()).or(self.defaults.store.as_ref());
         let single = || match self.stores.len() {
             1 => self.stores.keys().next(),
             _ => None,
         };
-        said.or_else(single).map(String::as_str)
+        configured.or_else(single).map(String::as_str)
     }
 }
 
 fn insert<T>(what: &str, into: &mut BTreeMap<String, T>, name: String, value: T) -> Result<()> {
     if into.contains_key(&name) {
         return Err(Error::invalid_input(format!(
-            "{what} {} is there twice",
+            "{what} {} is defined twice",
             quote_truncated(&name)
         )));
     }
@@ -309,9 +324,9 @@ fn insert<T>(what: &str, into: &mut BTreeMap<String, T>, name: String, value: T)
     Ok(())
 }
 
-/// `error` with its place.
-fn at(place: &str, error: &Error) -> Error {
-    Error::new(error.kind(), format!("{place}: {}", error.message()))
+/// Prefixes the message of `error` with its location in the configuration.
+fn with_location(location: &str, error: &Error) -> Error {
+    Error::new(error.kind(), format!("{location}: {}", error.message()))
 }
 
 impl fmt::Debug for StoreConfig {

@@ -1,32 +1,32 @@
-//! How a store is, as a health check of a service asks.
+//! Store health checks.
 
 use std::time::Duration;
 
 use crate::store::Capabilities;
 use crate::{Client, Error, StoreUrl};
 
-/// One store of a manager at one moment.
+/// The result of a health check of one store.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct StoreHealth {
-    /// Its name in the configuration.
+    /// The store's name in the configuration.
     pub store: String,
-    /// Its URL without secrets.
+    /// The store's URL, with credentials redacted.
     pub url: String,
-    /// How long it took to answer; none where it did not.
+    /// The duration of the ping, or `None` if it failed.
     pub round_trip: Option<Duration>,
-    /// What it can do; none where it can't even be opened.
+    /// The store's capabilities, or `None` if it cannot be opened.
     pub capabilities: Option<Capabilities>,
-    /// Why it did not answer.
+    /// The error, if the ping failed.
     pub error: Option<Error>,
-    /// Leases in it that this process holds through the manager.
+    /// The number of leases that this process holds in the store through the manager.
     pub held: usize,
-    /// Attempts of this process that ask or wait for locks in it.
+    /// The number of this process's acquires in the store that are in flight or waiting.
     pub waiting: usize,
 }
 
 impl StoreHealth {
-    /// Whether it answered.
+    /// Returns whether the ping succeeded.
     #[must_use]
     pub fn is_reachable(&self) -> bool {
         self.round_trip.is_some()
@@ -34,14 +34,14 @@ impl StoreHealth {
 }
 
 pub(super) async fn health_of(store: &str, client: &Client) -> StoreHealth {
-    let answered = async {
+    let ping = async {
         let env = client.env()?;
-        let asked = env.now();
+        let started = env.now();
         client.ping().await?;
-        Ok(env.now().since(asked))
+        Ok(env.now().since(started))
     };
-    let (round_trip, error) = match answered.await {
-        Ok(span) => (Some(span), None),
+    let (round_trip, error) = match ping.await {
+        Ok(elapsed) => (Some(elapsed), None),
         Err(error) => (None, Some(error)),
     };
     let (held, waiting) = client.counts();

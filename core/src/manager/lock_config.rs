@@ -1,4 +1,4 @@
-//! What a configuration says of a lock, and how it is written.
+//! The settings of one rule in a configuration, and their deserialization.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,40 +8,44 @@ use serde::{Deserialize, Deserializer};
 
 use crate::options::{LockOptions, Order, WaitTimeout, duration_from_secs, parse_duration};
 
-/// Which kind of lock a name is.
+/// The type of lock that a name refers to.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LockType {
-    /// One holder.
+    /// A lock with one holder at a time.
     #[default]
     Exclusive,
-    /// Readers and writers.
+    /// A read-write lock.
     RwLock,
-    /// So many permits.
+    /// A semaphore with a fixed number of permits.
     Semaphore,
 }
 
-/// What is said of some locks. What is left out is taken from the defaults of the configuration, and what
-/// those leave out from [`LockOptions`] and, for the kind, from [`LockType`].
+/// The settings for a name, for a prefix, or for the defaults.
+///
+/// An unset field comes from the configuration's defaults, and then from the clients' default
+/// [`LockOptions`]. The default kind is [`LockType::Exclusive`].
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LockConfig {
-    /// The store, by its name in the configuration.
+    /// The store's name in the configuration.
     pub store: Option<String>,
-    /// The kind. In TOML `exclusive`, `rwlock` or `semaphore`.
+    /// The lock type. In TOML, `exclusive`, `rwlock` or `semaphore`.
     pub kind: Option<LockType>,
-    /// How many permits there are, at least 1: of a semaphore, and of nothing else.
+    /// The number of permits, at least 1. It is required for semaphores and invalid for other
+    /// types.
     pub capacity: Option<u32>,
-    /// [`LockOptions::ttl`]. In TOML a number of seconds, or text such as `30s`; so are all durations.
-    #[serde(deserialize_with = "span")]
+    /// [`LockOptions::ttl`]. In TOML, a duration is a number of seconds or a string such as
+    /// `"30s"`.
+    #[serde(deserialize_with = "duration")]
     pub ttl: Option<Duration>,
-    /// [`LockOptions::wait`]. In TOML a duration, `forever` or `none`; zero is `none`.
-    #[serde(deserialize_with = "patience")]
+    /// [`LockOptions::wait`]. In TOML, a duration, `forever` or `none`. Zero means `none`.
+    #[serde(deserialize_with = "wait_timeout")]
     pub wait: Option<WaitTimeout>,
     /// [`LockOptions::renew`].
     pub renew: Option<bool>,
     /// [`LockOptions::max_hold`].
-    #[serde(deserialize_with = "span")]
+    #[serde(deserialize_with = "duration")]
     pub max_hold: Option<Duration>,
     /// [`LockOptions::priority`].
     pub priority: Option<i32>,
@@ -57,7 +61,7 @@ pub struct LockConfig {
 }
 
 impl LockConfig {
-    /// What is said here, and where it isn't what `defaults` say.
+    /// Returns these settings with unset fields taken from `defaults`.
     pub(super) fn or(&self, defaults: &Self) -> Self {
         let text = |own: &Option<String>, default: &Option<String>| {
             own.as_ref().or(default.as_ref()).cloned()
@@ -78,7 +82,7 @@ impl LockConfig {
         }
     }
 
-    /// The options of a lock that these settings are for.
+    /// Returns the lock options for these settings, with unset fields taken from `base`.
     pub(super) fn options(&self, base: &LockOptions) -> LockOptions {
         LockOptions {
             ttl: self.ttl.unwrap_or(base.ttl),
@@ -96,7 +100,7 @@ impl LockConfig {
 }
 
 impl LockType {
-    /// The word for it in a configuration.
+    /// Returns the type's name as it is written in a configuration.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -107,60 +111,62 @@ impl LockType {
     }
 }
 
-fn span<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration>, D::Error> {
-    match from.deserialize_any(DurationValue)? {
-        DurationVisitor::Span(span) => Ok(Some(span)),
-        DurationVisitor::Word(text) => {
-            parse_duration("it", &text).map(Some).map_err(D::Error::custom)
+fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    match deserializer.deserialize_any(DurationVisitor)? {
+        DurationValue::Seconds(duration) => Ok(Some(duration)),
+        DurationValue::Text(text) => {
+            parse_duration("the duration", &text).map(Some).map_err(D::Error::custom)
         }
     }
 }
 
-fn patience<'de, D: Deserializer<'de>>(from: D) -> Result<Option<WaitTimeout>, D::Error> {
-    let span = match from.deserialize_any(DurationValue)? {
-        DurationVisitor::Word(as_str) if as_str == "forever" => {
+fn wait_timeout<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<WaitTimeout>, D::Error> {
+    let duration = match deserializer.deserialize_any(DurationVisitor)? {
+        DurationValue::Text(text) if text == "forever" => {
             return Ok(Some(WaitTimeout::Unbounded));
         }
-        DurationVisitor::Word(as_str) if as_str == "none" => return Ok(Some(WaitTimeout::NoWait)),
-        DurationVisitor::Word(text) => parse_duration("it", &text).map_err(D::Error::custom)?,
-        DurationVisitor::Span(span) => span,
+        DurationValue::Text(text) if text == "none" => return Ok(Some(WaitTimeout::NoWait)),
+        DurationValue::Text(text) => parse_duration("wait", &text).map_err(D::Error::custom)?,
+        DurationValue::Seconds(duration) => duration,
     };
-    Ok(Some(if span.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(span) }))
+    Ok(Some(if duration.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(duration) }))
 }
 
-fn order<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Order>, D::Error> {
-    let as_str = String::deserialize(from)?;
-    Order::named(&as_str).map(Some).map_err(D::Error::custom)
+fn order<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Order>, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    Order::named(&text).map(Some).map_err(D::Error::custom)
 }
 
-/// A number of seconds, or text.
-struct DurationValue;
+/// Accepts a number of seconds or a string.
+struct DurationVisitor;
 
-enum DurationVisitor {
-    Span(Duration),
-    Word(String),
+enum DurationValue {
+    Seconds(Duration),
+    Text(String),
 }
 
-impl Visitor<'_> for DurationValue {
-    type Value = DurationVisitor;
+impl Visitor<'_> for DurationVisitor {
+    type Value = DurationValue;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a number of seconds, or text such as \"30s\"")
     }
 
-    fn visit_i64<E: serde::de::Error>(self, value: i64) -> Result<DurationVisitor, E> {
+    fn visit_i64<E: serde::de::Error>(self, value: i64) -> Result<DurationValue, E> {
         self.visit_f64(value as f64)
     }
 
-    fn visit_u64<E: serde::de::Error>(self, value: u64) -> Result<DurationVisitor, E> {
+    fn visit_u64<E: serde::de::Error>(self, value: u64) -> Result<DurationValue, E> {
         self.visit_f64(value as f64)
     }
 
-    fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<DurationVisitor, E> {
-        duration_from_secs("it", value).map(DurationVisitor::Span).map_err(E::custom)
+    fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<DurationValue, E> {
+        duration_from_secs("the duration", value).map(DurationValue::Seconds).map_err(E::custom)
     }
 
-    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<DurationVisitor, E> {
-        Ok(DurationVisitor::Word(text.to_owned()))
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<DurationValue, E> {
+        Ok(DurationValue::Text(text.to_owned()))
     }
 }

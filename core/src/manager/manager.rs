@@ -1,8 +1,8 @@
-//! Locks by name. What a name is, and where it lives, is said once, so that no two parts of a program
-//! can disagree on it.
+//! The lock manager. A name's store and lock type are configured once, so different parts of an
+//! application cannot disagree about them.
 //!
-//! The trap is a client that gets out: with it a lock could be taken as another kind, in another store,
-//! or ended without leave. So the manager keeps its clients to itself.
+//! The manager does not expose its clients. With a client, a caller could use a name as another
+//! type or in another store, or force-release it without permission.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -26,8 +26,9 @@ use crate::{
 };
 use crate::{RequestReleaseOptions, RequestReleaseResult};
 
-/// Locks by name, of the stores and kinds that one [`Config`] says. Cheap to clone, safe to share; a
-/// store is opened with the first lock in it.
+/// Creates locks by name, with the stores, types and options of a [`Config`].
+///
+/// A manager is cheap to clone and safe to share. Each store is opened on first use.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -41,7 +42,7 @@ use crate::{RequestReleaseOptions, RequestReleaseResult};
 /// let lease = manager.lock("invoice:42")?.await?;
 /// assert!(manager.is_locked("invoice:42").await?);
 /// let permit = manager.semaphore("workers")?.permits(1).await?;
-/// // The configuration says what it is.
+/// The configuration defines this name as a semaphore.
 /// assert!(manager.lock("workers").is_err());
 /// # drop(permit); lease.release().await;
 /// # Ok(()) }) }
@@ -58,23 +59,23 @@ struct Shared {
     registry: ForkSafeOnce<Arc<UsageRegistry>>,
 }
 
-/// What came of taking a lock away.
+/// The result of [`Manager::revoke`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RevokeResult {
-    /// No one held the lock, or not with that fence.
+    /// The lock was not held, or not with the given fencing token.
     NotHeld,
-    /// The tenure was over before it had to be ended.
+    /// The lease ended without a force release.
     Released {
-        /// Its fence; of several, that of the first.
+        /// The lease's fencing token, or the lowest one if there were multiple holders.
         fencing_token: u64,
-        /// Who held it.
+        /// The former holder.
         client_info: Arc<ClientInfo>,
     },
-    /// The holder held on, and its tenure was ended.
+    /// The holder did not release the lock in time, so its lease was force-released.
     ForceReleased {
-        /// Its fence; of several, that of the first.
+        /// The lease's fencing token, or the lowest one if multiple leases were force-released.
         fencing_token: u64,
-        /// Who held it.
+        /// The former holder.
         client_info: Arc<ClientInfo>,
     },
 }
@@ -84,24 +85,25 @@ pub enum RevokeResult {
 pub struct StoreLockInfo {
     /// The store's name in the configuration.
     pub store: String,
-    /// The lock.
+    /// The lock's state.
     pub view: LockInfo,
 }
 
 impl Manager {
-    /// A manager of what `config` says.
+    /// Creates a manager with default client options.
     ///
     /// # Errors
-    /// As [`Config::check`].
+    /// The errors of [`Config::validate`].
     pub fn new(config: Config) -> Result<Self> {
         Self::with_options(config, ClientOptions::default())
     }
 
-    /// A manager whose clients are made with `options`. Their defaults count where the configuration
-    /// says nothing; their [audit sink](ClientOptions::audit) is also told of what was refused.
+    /// Creates a manager whose clients use `options`. Their lock defaults apply to anything that
+    /// the configuration leaves unset. Their [audit sink](ClientOptions::audit) also records denied
+    /// force releases.
     ///
     /// # Errors
-    /// As [`Config::check`].
+    /// The errors of [`Config::validate`].
     pub fn with_options(config: Config, options: ClientOptions) -> Result<Self> {
         config.validate(&options.defaults)?;
         let base = options.defaults.clone();
@@ -113,85 +115,88 @@ impl Manager {
         Ok(Self { shared: Arc::new(Shared { config, base, clients, registry }) })
     }
 
-    /// A manager of what a TOML text says.
+    /// Creates a manager from a TOML configuration.
     ///
     /// # Errors
-    /// As [`Config::from_toml`] and [`Config::check`].
+    /// The errors of [`Config::from_toml`] and [`Config::validate`].
     pub fn from_toml(text: &str) -> Result<Self> {
         Self::new(Config::from_toml(text)?)
     }
 
-    /// A manager of what a TOML file says.
+    /// Creates a manager from a TOML file.
     ///
     /// # Errors
-    /// As [`Config::from_file`] and [`Config::check`].
+    /// The errors of [`Config::from_file`] and [`Config::validate`].
     #[cfg(feature = "native")]
     pub fn from_file(path: impl AsRef<std::path::Path>) -> Result<Self> {
         Self::new(Config::from_file(path)?)
     }
 
-    /// What it was made from.
+    /// Returns the manager's configuration.
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.shared.config
     }
 
-    /// Describes a lock that one may hold, with the settings of its name.
+    /// Creates a handle on an exclusive lock, with the options configured for `name`.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for a name out of bounds, one that the configuration
-    /// sends nowhere, and one that it says to be of another kind.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the name is invalid, has no store, or is
+    /// configured as another lock type.
     pub fn lock(&self, name: &str) -> Result<Lock> {
         Ok(self.describe(name, LockType::Exclusive)?.0)
     }
 
-    /// Describes a read-write lock, with the settings of its name.
+    /// Creates a handle on a read-write lock, with the options configured for `name`.
     ///
     /// # Errors
-    /// As [`lock`](Self::lock).
+    /// The errors of [`lock`](Self::lock).
     pub fn rwlock(&self, name: &str) -> Result<RwLock> {
         Ok(RwLock::new(self.describe(name, LockType::RwLock)?.0))
     }
 
-    /// Describes a semaphore of the capacity that the configuration says, with the settings of its name.
+    /// Creates a handle on a semaphore, with the capacity and options configured for `name`.
     ///
     /// # Errors
-    /// As [`lock`](Self::lock).
+    /// The errors of [`lock`](Self::lock).
     pub fn semaphore(&self, name: &str) -> Result<Semaphore> {
         let (lock, capacity) = self.describe(name, LockType::Semaphore)?;
         Ok(Semaphore::new(lock, capacity))
     }
 
-    /// Whether anyone holds the lock, in any way.
+    /// Returns whether the lock is held in any mode.
     ///
     /// # Errors
-    /// As [`inspect`](Self::inspect).
+    /// The errors of [`inspect`](Self::inspect).
     pub async fn is_locked(&self, name: &str) -> Result<bool> {
         Ok(self.inspect(name).await?.holder_count > 0)
     }
 
-    /// Who holds the lock: host, process, language, since when, with which note. Of several one.
+    /// Returns the lock's holder, or one of them if there are multiple.
     ///
     /// # Errors
-    /// As [`inspect`](Self::inspect).
+    /// The errors of [`inspect`](Self::inspect).
     pub async fn holder(&self, name: &str) -> Result<Option<HolderInfo>> {
         Ok(self.inspect(name).await?.holder)
     }
 
-    /// The lock, as people see it.
+    /// Returns a snapshot of the lock's state.
     ///
     /// # Errors
-    /// For a name out of bounds or one that the configuration sends nowhere, and as its store fails.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the name is invalid or has no store, or any
+    /// store error.
     pub async fn inspect(&self, name: &str) -> Result<LockInfo> {
         self.client_of(&Name::new(name)?)?.inspect(name).await
     }
 
-    /// Locks that are held or waited for and start with `prefix`, in order of name: at most `limit`,
-    /// only those after `after`. Looked for in each store that the configuration may send such a name
-    /// to; what a store has besides under a name that belongs elsewhere is left out.
+    /// Lists the locks that have a holder or a waiter and whose names start with `prefix`. Returns
+    /// at most `limit` locks, sorted by name, starting after `after`.
+    ///
+    /// This queries every store to which the configuration can route such a name. It omits locks
+    /// that are found in a different store from the one configured for them.
     ///
     /// # Errors
-    /// As one of the stores fails.
+    /// Any error of one of the stores.
     pub async fn list(
         &self,
         prefix: &str,
@@ -199,8 +204,8 @@ impl Manager {
         limit: u32,
     ) -> Result<Vec<StoreLockInfo>> {
         let stores = self.shared.config.stores_of(prefix);
-        let looks = stores.iter().map(|store| self.list_in(store, prefix, after, limit));
-        let mut found: Vec<_> = try_join_all(looks).await?.into_iter().flatten().collect();
+        let lists = stores.iter().map(|store| self.list_in(store, prefix, after, limit));
+        let mut found: Vec<_> = try_join_all(lists).await?.into_iter().flatten().collect();
         found.sort_by(|one, other| one.view.name.cmp(&other.view.name));
         found.truncate(limit as usize);
         Ok(found)
@@ -220,22 +225,23 @@ impl Manager {
             let page = client.list(prefix, last.as_ref(), limit).await?;
             let Some(end) = page.last() else { break };
             last = Some(end.name.clone());
-            let whole = page.len() < limit as usize;
+            let is_last_page = page.len() < limit as usize;
             found.extend(page.into_iter().filter_map(|view| {
-                let here = config.route(&view.name, base).is_ok_and(|route| route.store == store);
-                here.then(|| StoreLockInfo { store: store.to_owned(), view })
+                let routed_here =
+                    config.route(&view.name, base).is_ok_and(|route| route.store == store);
+                routed_here.then(|| StoreLockInfo { store: store.to_owned(), view })
             }));
-            if whole {
+            if is_last_page {
                 break;
             }
         }
         Ok(found)
     }
 
-    /// Asks whoever holds the lock to give it back, as [`Client::request_release`] does.
+    /// Asks the lock's holders to release it. See [`Client::request_release`].
     ///
     /// # Errors
-    /// As [`inspect`](Self::inspect) and [`Client::request_release`].
+    /// The errors of [`inspect`](Self::inspect) and [`Client::request_release`].
     pub async fn request_release(
         &self,
         name: &str,
@@ -244,29 +250,30 @@ impl Manager {
         self.client_of(&Name::new(name)?)?.request_release(name, request).await
     }
 
-    /// Ends a tenure from outside, as [`Client::force_release`] does, where the configuration permits it.
+    /// Force-releases a lease, if the configuration permits it. See [`Client::force_release`].
     ///
     /// # Errors
-    /// [`Unsupported`](ErrorKind::Unsupported) where it doesn't; else as [`inspect`](Self::inspect) and
-    /// [`Client::force_release`].
+    /// [`Unsupported`](ErrorKind::Unsupported) if `permissions.force_release` is not set, and the
+    /// errors of [`inspect`](Self::inspect) and [`Client::force_release`].
     pub async fn force_release(
         &self,
         name: &str,
-        reason: &ForceReleaseOptions,
+        options: &ForceReleaseOptions,
     ) -> Result<ForceReleaseResult> {
         let name = Name::new(name)?;
         let client = self.client_of(&name)?;
-        self.may_evict(client, &name, reason)?;
-        client.force_release(name.as_str(), reason).await
+        self.check_force_release_allowed(client, &name, options)?;
+        client.force_release(name.as_str(), options).await
     }
 
-    /// Takes a lock away: asks for it back first, and ends those tenures that are not given back within
-    /// the grace, one for each fence. Nobody is asked where the configuration doesn't permit the rest.
+    /// Asks the lock's holders to release it, then force-releases the leases that remain after the
+    /// grace period. If the configuration does not permit force releases, no request is sent.
     ///
     /// # Errors
-    /// As [`request_release`](Self::request_release) and [`force_release`](Self::force_release);
-    /// [`Unsupported`](ErrorKind::Unsupported) for a tenure of another library, which has no fence: only
-    /// [`force_release`](Self::force_release) with `foreign` ends it.
+    /// The errors of [`request_release`](Self::request_release) and
+    /// [`force_release`](Self::force_release). [`Unsupported`](ErrorKind::Unsupported) if another
+    /// library holds the lock, because its lease has no fencing token; use
+    /// [`force_release`](Self::force_release) with `foreign` instead.
     pub async fn revoke(
         &self,
         name: &str,
@@ -278,7 +285,7 @@ impl Manager {
             fencing_token: request.fencing_token,
             ..ForceReleaseOptions::because(&request.reason)
         };
-        self.may_evict(client, &name, &reason)?;
+        self.check_force_release_allowed(client, &name, &reason)?;
         let (fencing_token, client_info, others) =
             match client.request_release(name.as_str(), request).await? {
                 RequestReleaseResult::NotHeld => return Ok(RevokeResult::NotHeld),
@@ -289,31 +296,40 @@ impl Manager {
                     (fencing_token, client_info, others)
                 }
             };
-        let mut ended = None;
-        for asked in [fencing_token].into_iter().chain(others) {
-            // By its fence: not whoever came after the one that was asked.
-            let reason = ForceReleaseOptions { fencing_token: Some(asked), ..reason.clone() };
+        let mut revoked = None;
+        for target in [fencing_token].into_iter().chain(others) {
+            // Specify the token, so that a later holder is not affected.
+            let reason = ForceReleaseOptions { fencing_token: Some(target), ..reason.clone() };
             if let ForceReleaseResult::Released { fencing_token, client_info } =
                 client.force_release(name.as_str(), &reason).await?
             {
-                ended = ended.or(Some(RevokeResult::ForceReleased { fencing_token, client_info }));
+                revoked =
+                    revoked.or(Some(RevokeResult::ForceReleased { fencing_token, client_info }));
             }
         }
-        match ended {
-            Some(ended) => Ok(ended),
+        match revoked {
+            Some(revoked) => Ok(revoked),
             None if self
                 .holder(name.as_str())
                 .await?
                 .is_some_and(|it| it.fencing_token == fencing_token) =>
             {
-                let what = format!("lock {name} is held without a fence, by another library");
-                Err(Error::new(ErrorKind::Unsupported, what))
+                let message = format!(
+                    "cannot revoke lock {name}: another library holds it without a fencing token; \
+                     use force_release with `foreign`"
+                );
+                Err(Error::new(ErrorKind::Unsupported, message))
             }
             None => Ok(RevokeResult::Released { fencing_token, client_info }),
         }
     }
 
-    fn may_evict(&self, client: &Client, name: &Name, reason: &ForceReleaseOptions) -> Result<()> {
+    fn check_force_release_allowed(
+        &self,
+        client: &Client,
+        name: &Name,
+        reason: &ForceReleaseOptions,
+    ) -> Result<()> {
         if self.shared.config.permissions.force_release {
             return Ok(());
         }
@@ -323,28 +339,32 @@ impl Manager {
             client.audit(AuditTarget { action, name, fencing_token: *fencing_token, reason })?;
         Err(audit.refuse(Error::new(
             ErrorKind::Unsupported,
-            format!("lock {name} can't be evicted: the configuration does not permit it"),
+            format!(
+                "cannot force-release lock {name}: the configuration does not permit it; \
+                 set permissions.force_release"
+            ),
         )))
     }
 
-    /// How each store is, asked all at once: within the 5 s that a request may take, whatever they do.
+    /// Pings all stores concurrently. Returns within the request timeout of 5 s.
     pub async fn health(&self) -> Vec<StoreHealth> {
         join_all(self.shared.clients.iter().map(|(name, client)| health_of(name, client))).await
     }
 
-    /// How this process uses `name` through this manager; none where it doesn't at this moment.
+    /// Returns this process's usage of `name` through this manager, or `None` if it is not in use.
     #[must_use]
     pub fn usage(&self, name: &str) -> Option<LockUsage> {
         self.registry().usage(&Name::new(name).ok()?)
     }
 
-    /// How this process uses each name that it uses, in order of name.
+    /// Returns this process's usage of every name that is in use, sorted by name.
     #[must_use]
     pub fn list_usage(&self) -> Vec<LockUsage> {
         self.registry().list_usage()
     }
 
-    /// Ends the clients of all stores, as [`Client::close`] does, at once and within `timeout`.
+    /// Closes the clients of all stores concurrently, and returns whether all of them finished
+    /// within `timeout`. See [`Client::close`].
     pub async fn close(&self, timeout: Duration) -> bool {
         let closes = self.shared.clients.values().map(|client| client.close(timeout));
         !join_all(closes).await.contains(&false)
@@ -352,12 +372,12 @@ impl Manager {
 
     fn describe(&self, name: &str, kind: LockType) -> Result<(Lock, u32)> {
         let name = Name::new(name)?;
-        let Route { store, kind: said, capacity, options } =
+        let Route { store, kind: configured, capacity, options } =
             self.shared.config.route(&name, &self.shared.base)?;
-        if kind != said {
-            let (asked, said) = (kind.as_str(), said.as_str());
+        if kind != configured {
+            let (requested, configured) = (kind.as_str(), configured.as_str());
             return Err(Error::invalid_input(format!(
-                "lock {name} is of kind {said} by the configuration, and was asked for as {asked}"
+                "lock {name} is configured as {configured} but was requested as {requested}"
             )));
         }
         let lock = self.client(store)?.lock(&name).options(options);
@@ -369,15 +389,14 @@ impl Manager {
     }
 
     fn client(&self, store: &str) -> Result<&Client> {
-        self.shared
-            .clients
-            .get(store)
-            .ok_or_else(|| Error::new(ErrorKind::Internal, format!("store {store:?} was not made")))
+        self.shared.clients.get(store).ok_or_else(|| {
+            Error::new(ErrorKind::Internal, format!("no client for store {store:?}"))
+        })
     }
 
     fn registry(&self) -> Arc<UsageRegistry> {
-        let made = self.shared.registry.get_or_try_init(|| Ok::<_, Infallible>(Arc::default()));
-        let Ok(registry) = made;
+        let result = self.shared.registry.get_or_try_init(|| Ok::<_, Infallible>(Arc::default()));
+        let Ok(registry) = result;
         Arc::clone(&registry)
     }
 }

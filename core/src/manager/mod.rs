@@ -1,5 +1,5 @@
-//! Locks by name: one configuration says for each name which store it lives in, which kind of lock it
-//! is, and with which settings it is taken.
+//! Configuration-driven locks. One configuration maps each lock name to a store, a lock type and
+//! options.
 
 mod config;
 mod health;

@@ -1,54 +1,53 @@
-//! A configuration as TOML text, or as JSON.
+//! Parses a configuration from TOML or JSON.
 //!
-//! The trap is the error. That of the parser shows the line in which it is, or the text that stood where
-//! something else should: and either may be a URL with its password. So it says line and column and what
-//! was expected, and never what was found.
+//! Parser errors quote the offending line or value, which may be a URL with a password. The errors
+//! here give the position and what was expected, but omit the string that was found.
 
 use super::Config;
 use crate::{Error, Result};
 
 impl Config {
-    /// Reads `text`. What the words mean together is checked by [`check`](Self::check), which
-    /// [`Manager::new`](super::Manager::new) does.
+    /// Parses a TOML configuration. This checks only syntax and types. The rest is checked by
+    /// [`validate`](Self::validate), which [`Manager::new`](super::Manager::new) calls.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) with line and column, for what is no TOML,
-    /// for unknown keys, and for values of the wrong type.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput), with the line and column, for invalid
+    /// TOML, an unknown key or a value of the wrong type.
     pub fn from_toml(text: &str) -> Result<Self> {
         ::toml::from_str(text).map_err(|error| {
-            let place = error.span().map_or(String::new(), |span| place(text, span.start));
+            let location = error.span().map_or(String::new(), |span| position(text, span.start));
             Error::invalid_input(format!(
-                "the configuration{place}: {}",
-                without_text(error.message())
+                "the configuration{location}: {}",
+                redact(error.message())
             ))
         })
     }
 
-    /// Reads `text`, which says the same as JSON: the form in which a program of another language has its
-    /// configuration.
+    /// Parses a JSON configuration with the same structure as the TOML one. The language bindings
+    /// pass their configuration in this form.
     ///
     /// # Errors
-    /// As [`from_toml`](Self::from_toml), but with the key, such as `defaults.ttl`, where there is one: who
-    /// has the configuration as a value never saw the text.
+    /// The errors of [`from_toml`](Self::from_toml). Where possible they give the key, such as
+    /// `defaults.ttl`, instead of a position, because the caller may never have seen the JSON text.
     pub fn from_json(text: &str) -> Result<Self> {
         let mut json = serde_json::Deserializer::from_str(text);
         let config = serde_path_to_error::deserialize(&mut json)
-            .map_err(|error| wrong_json(&error.path().to_string(), error.inner()))?;
-        json.end().map_err(|error| wrong_json(".", &error))?;
+            .map_err(|error| json_error(&error.path().to_string(), error.inner()))?;
+        json.end().map_err(|error| json_error(".", &error))?;
         Ok(config)
     }
 
-    /// Reads the file at `path`.
+    /// Reads and parses the TOML file at `path`.
     ///
     /// # Errors
-    /// [`StoreFailed`](crate::ErrorKind::StoreFailed) for a file that can't be read; else as
+    /// [`StoreFailed`](crate::ErrorKind::StoreFailed) if the file cannot be read, and the errors of
     /// [`from_toml`](Self::from_toml).
     #[cfg(feature = "native")]
     pub fn from_file(path: impl AsRef<std::path::Path>) -> Result<Self> {
         let path = path.as_ref();
         let text = std::fs::read_to_string(path).map_err(|cause| {
-            let what = format!("the configuration {} can't be read", path.display());
-            Error::new(crate::ErrorKind::StoreFailed, what).with_source(cause)
+            let message = format!("cannot read the configuration file {}", path.display());
+            Error::new(crate::ErrorKind::StoreFailed, message).with_source(cause)
         })?;
         Self::from_toml(&text).map_err(|error| {
             Error::invalid_input(format!("{}: {}", path.display(), error.message()))
@@ -56,34 +55,34 @@ impl Config {
     }
 }
 
-/// `key` is that of the value that is wrong, `.` where it is none.
-fn wrong_json(key: &str, error: &serde_json::Error) -> Error {
-    let place = match key {
+/// Converts a JSON error. `key` is the path of the invalid value, or `.` if there is none.
+fn json_error(key: &str, error: &serde_json::Error) -> Error {
+    let location = match key {
         "." => format!("line {}, column {}", error.line(), error.column()),
-        key => without_text(key),
+        key => redact(key),
     };
     let message = error.to_string();
-    // It ends with the place in words of its own.
+    // Remove the position that serde_json appends.
     let message = message.rsplit_once(" at line ").map_or(&*message, |(before, _)| before);
-    Error::invalid_input(format!("the configuration, {place}: {}", without_text(message)))
+    Error::invalid_input(format!("the configuration, {location}: {}", redact(message)))
 }
 
-/// `, line 3, column 7`.
-fn place(text: &str, at: usize) -> String {
-    let before = text.get(..at).unwrap_or(text);
+/// Formats a byte offset as `, line 3, column 7`.
+fn position(text: &str, offset: usize) -> String {
+    let before = text.get(..offset).unwrap_or(text);
     let line = before.matches('\n').count() + 1;
     let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
     format!(", line {line}, column {column}")
 }
 
-/// `message` without the text that was found: serde quotes it as `string "…"`, with each quote in it
-/// escaped. Whatever else looks like a URL goes too.
-fn without_text(message: &str) -> String {
+/// Removes string values from `message`, and masks any word that looks like a URL. Serde quotes a
+/// value as `string "…"`, with inner quotes escaped.
+fn redact(message: &str) -> String {
     let mut rest = message;
-    let mut plain = String::new();
+    let mut redacted = String::new();
     while let Some((before, found)) = rest.split_once("string \"") {
-        plain.push_str(before);
-        plain.push_str("text");
+        redacted.push_str(before);
+        redacted.push_str("text");
         let mut escaped = false;
         let end = found.find(|c: char| {
             let ends = c == '"' && !escaped;
@@ -92,11 +91,11 @@ fn without_text(message: &str) -> String {
         });
         rest = end.map_or("", |end| &found[end + 1..]);
     }
-    plain.push_str(rest);
-    let shown: Vec<&str> = plain
+    redacted.push_str(rest);
+    let words: Vec<&str> = redacted
         .lines()
         .flat_map(|line| line.split(' '))
         .map(|word| if word.contains("://") || word.contains('@') { "***" } else { word })
         .collect();
-    shown.join(" ")
+    words.join(" ")
 }

@@ -1,8 +1,8 @@
-//! Who interfered with whose tenure, why, and what came of it.
+//! Audit events for force releases and release requests.
 //!
-//! The trap is an interference that leaves no trace: one whose answer was lost, whose future was
-//! dropped, or whose log could not be written. So what is about to be done is told first, and is not
-//! done where that fails; what came of it is told afterwards.
+//! Every action must leave a trace, even if its response is lost or its future is dropped. An event
+//! is therefore recorded before the action, and the action is skipped if that fails. A second event
+//! records the outcome.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,73 +12,73 @@ use serde::Serialize;
 use crate::sys::{Env, MaybeSend, MaybeSync};
 use crate::{ClientInfo, ErrorKind, Name, Result};
 
-/// What is done to a tenure from outside.
+/// An administrative action on another client's lease.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum AuditAction {
-    /// It is ended.
+    /// The lease is force-released.
     ForceRelease,
-    /// Its holder is asked to end it.
+    /// The holder is asked to release the lease.
     RequestRelease,
 }
 
-/// What came of it.
+/// The outcome of an audited action.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum AuditOutcome {
-    /// It is about to be done. Another event follows with what came of it; where none does, that is
-    /// not known.
+    /// The action is about to start. A second event follows with the outcome. If that event is
+    /// missing, the outcome is unknown.
     Started,
-    /// It was not permitted, and nothing was done.
+    /// The action was not permitted, and nothing was done.
     Denied,
-    /// Nobody held the lock, or not with that fence.
+    /// The lock was not held, or not with the given fencing token.
     NotHeld,
-    /// The tenure was ended.
+    /// The lease was force-released.
     ForceReleased,
-    /// The holder was asked, and the tenure was over in time.
+    /// The holder was asked, and the lease ended within the grace period.
     Released,
     /// The holder was asked, and still holds the lock.
     StillHeld,
-    /// It failed. A request that was not answered may have taken place.
+    /// The action failed. If the store did not respond, it may still have taken effect.
     Failed,
 }
 
-/// One interference with a tenure. It holds no token and no password.
+/// One entry of the audit log. It contains no attempt id and no credentials.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct AuditEvent {
-    /// When, in microseconds since 1970 by the wall clock.
+    /// The wall-clock time of the event, in microseconds since the Unix epoch.
     pub at_us: u64,
-    /// Who does it: host, process, language, and the note of the client's defaults.
+    /// The client that performs the action: its host, process, language and default note.
     pub actor: ClientInfo,
-    /// What is done.
+    /// The action.
     pub action: AuditAction,
-    /// The store, as its URL without secrets; empty for a client over a given store.
+    /// The store's URL, with credentials redacted. Empty if the client was not created from a URL.
     pub store: String,
-    /// The lock.
+    /// The lock's name.
     pub lock: String,
-    /// The fence that was meant or met, if one is known.
+    /// The fencing token of the affected lease, or else the one that the caller specified.
     pub fencing_token: Option<u64>,
-    /// The reason, as the caller said it.
+    /// The reason that the caller gave.
     pub reason: String,
-    /// Whose tenure it is, where that is known.
+    /// The holder of the affected lease, if known.
     pub holder: Option<ClientInfo>,
-    /// What came of it.
+    /// The outcome.
     pub outcome: AuditOutcome,
-    /// Of what failed or was refused, the error's one line.
+    /// The error message, if the action failed or was denied.
     pub error: Option<String>,
 }
 
-/// Receives each [`AuditEvent`] of a client, in the caller's own task: it should be quick.
+/// Receives the [`AuditEvent`]s of a client. It runs in the caller's task, so it should be fast.
 ///
-/// A closure that takes `&AuditEvent` is one.
+/// Closures that take `&AuditEvent` implement this trait.
 pub trait AuditSink: MaybeSend + MaybeSync {
-    /// Keeps `event`.
+    /// Records `event`.
     ///
     /// # Errors
-    /// Where it can't be kept: what was about to be done is then not done, and what was done fails
-    /// with that error all the same.
+    /// Return an error if the event cannot be recorded. An action that has not started is then
+    /// skipped. An action that has already been performed is reported to its caller as an error.
     fn record(&self, event: &AuditEvent) -> Result<()>;
 }
 
@@ -94,14 +94,14 @@ impl fmt::Debug for dyn AuditSink {
     }
 }
 
-/// One interference on its way, where someone wants to know of it.
+/// Records the events of one action. Does nothing if there is no sink.
 pub(crate) struct Audit {
     pub(crate) env: Env,
     pub(crate) sink: Option<Arc<dyn AuditSink>>,
     pub(crate) event: AuditEvent,
 }
 
-/// What is interfered with.
+/// The action to audit, and the lease that it targets.
 pub(crate) struct AuditTarget<'a> {
     pub(crate) action: AuditAction,
     pub(crate) name: &'a Name,
@@ -110,34 +110,34 @@ pub(crate) struct AuditTarget<'a> {
 }
 
 impl Audit {
-    /// Tells that it is about to be done.
+    /// Records that the action is about to start.
     pub(crate) fn begin(&self) -> Result<()> {
-        self.tell(self.event.clone())
+        self.emit(self.event.clone())
     }
 
-    /// Tells that it was not permitted; the error to answer with.
+    /// Records that the action was denied, and returns the error for the caller.
     #[cfg(feature = "manager")]
     pub(crate) fn refuse(&self, error: crate::Error) -> crate::Error {
-        let told = self.tell(AuditEvent {
+        let recorded = self.emit(AuditEvent {
             outcome: AuditOutcome::Denied,
             error: Some(error.message().to_owned()),
             ..self.event.clone()
         });
-        match told {
+        match recorded {
             Ok(()) => error,
             Err(cause) => error.with_source(cause),
         }
     }
 
-    /// Tells what came of it, which is what the caller gets, unless that can't be told.
+    /// Records the outcome and returns `result`, or an error if the outcome cannot be recorded.
     pub(crate) fn end<T>(
         &self,
-        done: Result<T>,
-        seen: impl FnOnce(&T) -> (AuditOutcome, Option<u64>, Option<ClientInfo>),
+        result: Result<T>,
+        describe: impl FnOnce(&T) -> (AuditOutcome, Option<u64>, Option<ClientInfo>),
     ) -> Result<T> {
-        let event = match &done {
-            Ok(done) => {
-                let (outcome, fencing_token, holder) = seen(done);
+        let event = match &result {
+            Ok(value) => {
+                let (outcome, fencing_token, holder) = describe(value);
                 let fencing_token = fencing_token.or(self.event.fencing_token);
                 AuditEvent { outcome, fencing_token, holder, ..self.event.clone() }
             }
@@ -148,23 +148,22 @@ impl Audit {
             },
         };
         let outcome = event.outcome;
-        match (done, self.tell(event)) {
-            (done, Ok(())) => done,
+        match (result, self.emit(event)) {
+            (result, Ok(())) => result,
             (Err(error), Err(cause)) => Err(error.with_source(cause)),
             (Ok(_), Err(cause)) => {
-                let what = format!("lock {}: {outcome:?}, but that could not be audited", {
-                    crate::name::quote_truncated(&self.event.lock)
-                });
-                Err(crate::Error::new(ErrorKind::StoreFailed, what).with_source(cause))
+                let lock = crate::name::quote_truncated(&self.event.lock);
+                let message = format!("lock {lock}: the outcome {outcome:?} could not be audited");
+                Err(crate::Error::new(ErrorKind::StoreFailed, message).with_source(cause))
             }
         }
     }
 
-    fn tell(&self, mut event: AuditEvent) -> Result<()> {
+    fn emit(&self, mut event: AuditEvent) -> Result<()> {
         let Some(sink) = &self.sink else { return Ok(()) };
         event.at_us = self.env.timestamp().wall_us;
         sink.record(&event).inspect_err(|error| {
-            tracing::error!(%error, lock = event.lock, "an audit event could not be kept");
+            tracing::error!(%error, lock = event.lock, "could not record an audit event");
         })
     }
 }

@@ -1,9 +1,9 @@
-//! The audit file: one JSON document a line.
+//! An audit sink that writes JSON Lines to a file.
 //!
-//! The traps are lines of two processes that mix, a file that was rotated away, and a disk that was full:
-//! it may have taken a line without its end, and the next event would be lost in the same line. Each event
-//! is one write to a file opened for appending, which the kernel doesn't split among writers; the file is
-//! opened anew for each, for they are rare; and what landed behind a part of a line is written once more.
+//! Each event is a single write in append mode, so the lines of different processes do not
+//! interleave. The file is reopened for each event, which supports log rotation and is cheap
+//! because events are rare. A full disk can leave a partial line, which corrupts the next event; in
+//! that case the event is written again.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Seek, Write};
@@ -13,47 +13,51 @@ use std::path::{Path, PathBuf};
 use super::{AuditEvent, AuditSink};
 use crate::{Error, ErrorKind, Result};
 
-/// Appends each event to a file, as one line of JSON, and has it on the disk before it goes on. Several
-/// processes of one host may use the same file. It is made with mode 0600 where there is none.
+/// Appends each event to a file as one line of JSON, and syncs the file before returning.
+///
+/// Multiple processes on one host can share the file. If it does not exist, it is created with mode
+/// 0600.
 #[derive(Clone, Debug)]
 pub struct AuditFile {
     path: PathBuf,
 }
 
 impl AuditFile {
-    /// The file at `path`. Opens it once, so that one that can't be written is found now.
+    /// Creates a sink for the file at `path`. Opens the file once, to detect problems early.
     ///
     /// # Errors
-    /// [`StoreFailed`](ErrorKind::StoreFailed) where it can't be opened for appending.
+    /// [`StoreFailed`](ErrorKind::StoreFailed) if the file cannot be opened for appending, and
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if `path` cannot be made absolute.
     pub fn open(path: impl AsRef<Path>) -> Result<Self> {
         let path = std::path::absolute(path.as_ref()).map_err(|cause| {
-            Error::invalid_input(format!("the path of the audit file {}", path.as_ref().display()))
+            Error::invalid_input(format!("invalid audit file path {:?}", path.as_ref()))
                 .with_source(cause)
         })?;
         let file = Self { path };
-        file.opened()?;
+        file.open_for_append()?;
         Ok(file)
     }
 
-    fn opened(&self) -> Result<File> {
+    fn open_for_append(&self) -> Result<File> {
         let file = OpenOptions::new().append(true).create(true).mode(0o600).open(&self.path);
-        file.map_err(|cause| self.failed("can't be opened", cause))
+        file.map_err(|cause| self.io_error("open", cause))
     }
 
     fn append(&self, file: &mut File, line: &[u8]) -> Result<()> {
-        let written = file.write(line).map_err(|cause| self.failed("can't be written", cause))?;
+        let written = file.write(line).map_err(|cause| self.io_error("write to", cause))?;
         if written < line.len() {
-            // The rest in a second write could land behind another's line.
+            // Writing the rest separately could place it after another process's line.
             let cause = std::io::Error::from(std::io::ErrorKind::WriteZero);
-            return Err(self.failed("took only a part of a line", cause));
+            return Err(self.io_error("write a complete line to", cause));
         }
         Ok(())
     }
 
-    /// Whether the line of this length that was just written stands behind a part of one. Before the write
-    /// nobody can tell: what has no end yet may be another's line that is being written. Pipes and devices
-    /// have no place to look at; and a file that may not be read is taken as it is.
-    fn follows_a_part(&self, file: &mut File, length: usize) -> bool {
+    /// Returns whether the line of `length` bytes that was just written follows a partial line.
+    ///
+    /// This cannot be checked before the write, because an unterminated line may be another
+    /// process's write in progress. Returns `false` for pipes, devices and unreadable files.
+    fn follows_partial_line(&self, file: &mut File, length: usize) -> bool {
         if !file.metadata().is_ok_and(|it| it.is_file()) {
             return false;
         }
@@ -64,8 +68,8 @@ impl AuditFile {
         read.is_ok() && last != [b'\n']
     }
 
-    fn failed(&self, what: &str, cause: std::io::Error) -> Error {
-        let message = format!("the audit file {} {what}", self.path.display());
+    fn io_error(&self, operation: &str, cause: std::io::Error) -> Error {
+        let message = format!("cannot {operation} the audit file {}", self.path.display());
         Error::new(ErrorKind::StoreFailed, message).with_source(cause)
     }
 }
@@ -73,15 +77,15 @@ impl AuditFile {
 impl AuditSink for AuditFile {
     fn record(&self, event: &AuditEvent) -> Result<()> {
         let mut line = serde_json::to_vec(event).map_err(|cause| {
-            Error::new(ErrorKind::Internal, "an audit event can't be written").with_source(cause)
+            Error::new(ErrorKind::Internal, "cannot serialize an audit event").with_source(cause)
         })?;
         line.push(b'\n');
-        let mut file = self.opened()?;
+        let mut file = self.open_for_append()?;
         self.append(&mut file, &line)?;
-        if self.follows_a_part(&mut file, line.len()) {
-            // That line no reader understands; it has an end now.
+        if self.follows_partial_line(&mut file, line.len()) {
+            // The first copy is unparsable, but it has terminated the partial line.
             self.append(&mut file, &line)?;
         }
-        file.sync_data().map_err(|cause| self.failed("can't be brought to the disk", cause))
+        file.sync_data().map_err(|cause| self.io_error("sync", cause))
     }
 }

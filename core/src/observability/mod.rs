@@ -1,4 +1,4 @@
-//! What people and tools are told of: who did what to whom.
+//! The audit log of force releases and release requests.
 
 mod audit;
 #[cfg(feature = "native")]

@@ -1,10 +1,9 @@
-//! A ttl and a wait from a lock's own history.
+//! Estimates a ttl and a wait timeout from a lock's recent history.
 //!
-//! A ttl that is too long has a crashed holder keep the others out; one that is too short is lost by a
-//! holder that is merely slow, where nothing renews it. Both are guesses until the lock was held a few
-//! times. The trap is the average: a lock that is held for 10 ms a hundred times and for 5 s once is not
-//! a lock of 60 ms. So it goes by a high quantile of the latest holds, and old ones are forgotten: after a
-//! change, fifty holds are all that count.
+//! If the ttl is too long, a crashed holder blocks other clients for longer than necessary. If it
+//! is too short, a slow holder loses a lease that is not renewed. The mean hold time is a poor
+//! guide: a lock that is held for 10 ms a hundred times and for 5 s once has a mean of 60 ms. The
+//! estimate therefore uses a high quantile of the last 50 holds.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -14,18 +13,20 @@ use std::time::Duration;
 use crate::options::DEFAULT_TTL;
 use crate::{ErrorKind, Lease, Lock, Result};
 
-/// Holds and waits that count.
+/// The number of hold times, and of wait times, that are kept.
 const WINDOW: usize = 50;
-/// Fewer holds than this say nothing.
-const FEW: usize = 5;
-/// The part of holds that the ttl is to be longer than.
+/// With fewer samples than this, the estimate is the default ttl.
+const MIN_SAMPLES: usize = 5;
+/// The fraction of holds that the ttl must cover.
 const QUANTILE: f64 = 0.95;
-/// What a ttl has beyond the quantile, and once more of it where every acquire has to wait: a loaded
-/// system is slower than its history.
+/// The safety margin, as a fraction of the quantile. It grows with contention, up to twice this
+/// value, because a loaded system is slower than its history suggests.
 const MARGIN: f64 = 0.5;
 
-/// A ttl and a wait that follow how long a lock was held and waited for. Shared by all who take the lock
-/// in this process; each lock, or each group of locks that are used alike, has its own.
+/// Adapts a lock's ttl and wait timeout to its recent hold and wait times.
+///
+/// Use one instance per lock, or per group of locks with similar usage, and share it among the
+/// tasks of the process.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -43,104 +44,105 @@ pub struct AdaptiveTtl(Mutex<History>);
 
 #[derive(Debug, Default)]
 struct History {
-    samples: VecDeque<Duration>,
+    holds: VecDeque<Duration>,
     waits: VecDeque<Duration>,
 }
 
-/// What was chosen, and from what. Says so in words where it is displayed.
+/// A recommended ttl and wait timeout, with the statistics behind them. `Display` prints a summary.
 #[derive(Clone, Copy, PartialEq, Debug)]
 #[non_exhaustive]
 pub struct TtlEstimate {
-    /// The lease's length: 30 s until enough is known, from then on 1 s to 30 s.
+    /// The recommended ttl, from 1 s to 30 s. It is 30 s until five holds have been recorded.
     pub ttl: Duration,
-    /// How long to wait, 1 s to 30 s as well; no less than the ttl.
+    /// The recommended wait timeout, from 1 s to 30 s. It is never less than the ttl.
     pub wait: Duration,
-    /// How many of the latest holds it goes by, at most 50.
+    /// The number of recent holds that the estimate is based on, at most 50.
     pub samples: usize,
-    /// What 95 % of them were not longer than.
+    /// The 95th percentile of the recent hold times.
     pub hold_p95: Duration,
-    /// What 95 % of the latest waits were not longer than.
+    /// The 95th percentile of the recent wait times.
     pub waited: Duration,
-    /// The part of the latest acquires that had to wait, 0 to 1.
+    /// The fraction of recent acquires that had to wait, from 0 to 1.
     pub contention: f64,
 }
 
 impl AdaptiveTtl {
-    /// The shortest ttl and wait that are chosen.
+    /// The lower bound of the estimated ttl and wait timeout.
     pub const MIN_TTL: Duration = Duration::from_secs(1);
-    /// The longest ttl and wait that are chosen.
+    /// The upper bound of the estimated ttl and wait timeout.
     pub const MAX_TTL: Duration = Duration::from_secs(30);
-    /// Who waited less than this did not wait: it is a slow answer.
+    /// A wait shorter than this counts as request latency, not as contention.
     pub const CONTENTION_THRESHOLD: Duration = Duration::from_millis(10);
 
-    /// One that knows nothing yet.
+    /// Creates an estimator with an empty history.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Notes how long the lock was held.
-    pub fn held(&self, span: Duration) {
-        note(&mut self.history().samples, span);
+    /// Records how long the lock was held.
+    pub fn held(&self, duration: Duration) {
+        push_sample(&mut self.history().holds, duration);
     }
 
-    /// Notes how long it was waited for.
-    pub fn waited(&self, span: Duration) {
-        note(&mut self.history().waits, span);
+    /// Records how long an acquire waited.
+    pub fn waited(&self, duration: Duration) {
+        push_sample(&mut self.history().waits, duration);
     }
 
-    /// What to ask for now.
+    /// Returns the current estimate.
     #[must_use]
     pub fn estimate(&self) -> TtlEstimate {
         let history = self.history();
-        let (samples, hold_p95) = (history.samples.len(), quantile(&history.samples));
+        let (samples, hold_p95) = (history.holds.len(), quantile(&history.holds));
         let waited = quantile(&history.waits);
-        let slow = history.waits.iter().filter(|wait| **wait >= Self::CONTENTION_THRESHOLD).count();
-        let contention = slow as f64 / history.waits.len().max(1) as f64;
-        let of = |span: Duration, known: usize| {
-            if known < FEW {
+        let contended =
+            history.waits.iter().filter(|wait| **wait >= Self::CONTENTION_THRESHOLD).count();
+        let contention = contended as f64 / history.waits.len().max(1) as f64;
+        let with_margin = |duration: Duration, sample_count: usize| {
+            if sample_count < MIN_SAMPLES {
                 return DEFAULT_TTL;
             }
-            let span = span.as_secs_f64() * (1.0 + MARGIN + MARGIN * contention);
-            // What is longer than the longest is that in any case.
-            let span = Duration::try_from_secs_f64(span).unwrap_or(Self::MAX_TTL);
-            span.clamp(Self::MIN_TTL, Self::MAX_TTL)
+            let duration = duration.as_secs_f64() * (1.0 + MARGIN + MARGIN * contention);
+            // A value that overflows `Duration` is above the upper bound anyway.
+            let duration = Duration::try_from_secs_f64(duration).unwrap_or(Self::MAX_TTL);
+            duration.clamp(Self::MIN_TTL, Self::MAX_TTL)
         };
-        let ttl = of(hold_p95, samples);
-        // Whoever meets a holder waits for its end, also where nobody had to until now.
-        let wait = of(waited, history.waits.len()).max(ttl);
+        let ttl = with_margin(hold_p95, samples);
+        // A waiter may have to outlast a whole hold, even if no acquire has waited so far.
+        let wait = with_margin(waited, history.waits.len()).max(ttl);
         TtlEstimate { ttl, wait, samples, hold_p95, waited, contention }
     }
 
-    /// Runs `body` under `lock` with the ttl and the wait that are chosen now, and notes how long it
-    /// waited and held. As [`Lock::run`], with the lock's other options.
+    /// Runs `body` under `lock` with the estimated ttl and wait timeout, and records the wait and
+    /// hold times. The lock's other options are unchanged.
     ///
     /// # Errors
-    /// As [`Lock::run`].
+    /// The errors of [`Lock::with_lock`].
     pub async fn run<T>(&self, lock: Lock, body: impl AsyncFnOnce(&Lease) -> T) -> Result<T> {
         let TtlEstimate { ttl, wait, .. } = self.estimate();
         let env = lock.env()?;
-        let begun = env.now();
+        let started = env.now();
         let mut granted = None;
-        let done = lock
+        let result = lock
             .ttl(ttl)
             .wait(wait)
             .with_lock(async |lease| {
                 let at = env.now();
                 granted = Some(at);
-                self.waited(at.since(begun));
+                self.waited(at.since(started));
                 body(lease).await
             })
             .await;
-        match (granted, &done) {
-            // Also where it was lost: it took that long at least.
+        match (granted, &result) {
+            // If the lease was lost, the elapsed time is still a lower bound on the hold time.
             (Some(at), _) => self.held(env.now().since(at)),
             (None, Err(error)) if error.kind() == ErrorKind::Timeout => {
-                self.waited(env.now().since(begun));
+                self.waited(env.now().since(started));
             }
             _ => {}
         }
-        done
+        result
     }
 
     fn history(&self) -> std::sync::MutexGuard<'_, History> {
@@ -151,33 +153,33 @@ impl AdaptiveTtl {
 impl fmt::Display for TtlEstimate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { ttl, wait, samples, hold_p95, waited, contention } = self;
-        if *samples < FEW {
+        if *samples < MIN_SAMPLES {
             return write!(
                 f,
-                "ttl {ttl:?}: the lock was held {samples} times, which says nothing yet"
+                "ttl {ttl:?} (default): not enough samples ({samples} of {MIN_SAMPLES} holds)"
             );
         }
         let percent = contention * 100.0;
         write!(
             f,
-            "ttl {ttl:.1?}, wait {wait:.1?}: of the last {samples} holds 95 % took {hold_p95:.1?} at most, of the \
-             waits {waited:.1?}, and {percent:.0} % had to wait"
+            "ttl {ttl:.1?}, wait {wait:.1?}: hold p95 {hold_p95:.1?} over {samples} samples, \
+             wait p95 {waited:.1?}, contention {percent:.0} %"
         )
     }
 }
 
-fn note(spans: &mut VecDeque<Duration>, span: Duration) {
-    if spans.len() == WINDOW {
-        spans.pop_front();
+fn push_sample(window: &mut VecDeque<Duration>, duration: Duration) {
+    if window.len() == WINDOW {
+        window.pop_front();
     }
-    spans.push_back(span);
+    window.push_back(duration);
 }
 
-fn quantile(spans: &VecDeque<Duration>) -> Duration {
-    let mut sorted: Vec<_> = spans.iter().copied().collect();
+fn quantile(window: &VecDeque<Duration>) -> Duration {
+    let mut sorted: Vec<_> = window.iter().copied().collect();
     sorted.sort_unstable();
-    let place = (sorted.len() as f64 * QUANTILE).ceil() as usize;
-    sorted.get(place.saturating_sub(1)).copied().unwrap_or_default()
+    let rank = (sorted.len() as f64 * QUANTILE).ceil() as usize;
+    sorted.get(rank.saturating_sub(1)).copied().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -188,72 +190,72 @@ mod tests {
         Duration::from_millis(number)
     }
 
-    fn fed(samples: impl IntoIterator<Item = Duration>) -> AdaptiveTtl {
+    fn with_holds(samples: impl IntoIterator<Item = Duration>) -> AdaptiveTtl {
         let adaptive = AdaptiveTtl::new();
-        samples.into_iter().for_each(|hold_p95| adaptive.held(hold_p95));
+        samples.into_iter().for_each(|hold| adaptive.held(hold));
         adaptive
     }
 
     #[test]
-    fn nothing_known_is_the_default() {
-        let choice = fed([millis(1); FEW - 1]).estimate();
-        assert_eq!((choice.ttl, choice.wait), (DEFAULT_TTL, DEFAULT_TTL));
-        assert!(choice.to_string().contains("says nothing yet"), "{choice}");
-        assert_eq!(fed([millis(1); FEW]).estimate().ttl, AdaptiveTtl::MIN_TTL);
+    fn too_few_samples_give_the_default() {
+        let estimate = with_holds([millis(1); MIN_SAMPLES - 1]).estimate();
+        assert_eq!((estimate.ttl, estimate.wait), (DEFAULT_TTL, DEFAULT_TTL));
+        assert!(estimate.to_string().contains("not enough samples"), "{estimate}");
+        assert_eq!(with_holds([millis(1); MIN_SAMPLES]).estimate().ttl, AdaptiveTtl::MIN_TTL);
     }
 
     #[test]
     fn one_slow_hold_in_ten_counts_and_one_in_a_hundred_does_not() {
-        let slow =
-            |each: usize| fed((1..=200).map(|it| millis(if it % each == 0 { 8000 } else { 10 })));
+        let slow = |period: usize| {
+            with_holds((1..=200).map(|it| millis(if it % period == 0 { 8000 } else { 10 })))
+        };
         assert_eq!(slow(10).estimate().ttl, millis(12_000));
         assert_eq!(slow(100).estimate().ttl, AdaptiveTtl::MIN_TTL);
     }
 
-    /// The first that has to wait meets a whole hold.
+    /// The first acquire that has to wait may have to outlast a whole hold.
     #[test]
     fn a_wait_is_no_shorter_than_a_hold() {
-        let adaptive = fed([millis(10_000); 10]);
+        let adaptive = with_holds([millis(10_000); 10]);
         (0..10).for_each(|_| adaptive.waited(Duration::ZERO));
-        let choice = adaptive.estimate();
-        assert_eq!((choice.ttl, choice.wait), (millis(15_000), millis(15_000)));
+        let estimate = adaptive.estimate();
+        assert_eq!((estimate.ttl, estimate.wait), (millis(15_000), millis(15_000)));
     }
 
     #[test]
-    fn a_change_is_followed_within_fifty_holds_either_way() {
-        let adaptive = fed([millis(4000); 500]);
+    fn the_estimate_adapts_in_both_directions_within_fifty_holds() {
+        let adaptive = with_holds([millis(4000); 500]);
         assert_eq!(adaptive.estimate().ttl, millis(6000));
         (0..50).for_each(|_| adaptive.held(millis(1000)));
         assert_eq!(adaptive.estimate().ttl, millis(1500));
-        // Longer holds count at once: three of fifty are more than 5 %.
+        // Longer holds take effect quickly, because three of fifty exceed 5 %.
         (0..3).for_each(|_| adaptive.held(millis(10_000)));
         assert_eq!(adaptive.estimate().ttl, millis(15_000));
     }
 
     #[test]
-    fn a_loaded_lock_is_given_more_room() {
-        let adaptive = fed([millis(4000); 50]);
+    fn contention_increases_the_margin() {
+        let adaptive = with_holds([millis(4000); 50]);
         (0..10).for_each(|it| adaptive.waited(millis(if it < 5 { 0 } else { 6000 })));
-        let choice = adaptive.estimate();
-        assert!((choice.contention - 0.5).abs() < 1e-9, "{choice:?}");
-        assert_eq!((choice.ttl, choice.wait), (millis(7000), millis(10_500)));
+        let estimate = adaptive.estimate();
+        assert!((estimate.contention - 0.5).abs() < 1e-9, "{estimate:?}");
+        assert_eq!((estimate.ttl, estimate.wait), (millis(7000), millis(10_500)));
         assert_eq!(
-            choice.to_string(),
-            "ttl 7.0s, wait 10.5s: of the last 50 holds 95 % took 4.0s at most, of the waits 6.0s, and 50 % \
-             had to wait"
+            estimate.to_string(),
+            "ttl 7.0s, wait 10.5s: hold p95 4.0s over 50 samples, wait p95 6.0s, contention 50 %"
         );
     }
 
     #[test]
-    fn whatever_the_history_the_choice_is_in_bounds() {
-        for hold_p95 in [Duration::ZERO, millis(1), millis(29_999), Duration::MAX] {
-            let adaptive = fed([hold_p95; 50]);
-            (0..50).for_each(|_| adaptive.waited(hold_p95));
-            let choice = adaptive.estimate();
-            for span in [choice.ttl, choice.wait] {
+    fn the_estimate_is_always_within_bounds() {
+        for sample in [Duration::ZERO, millis(1), millis(29_999), Duration::MAX] {
+            let adaptive = with_holds([sample; 50]);
+            (0..50).for_each(|_| adaptive.waited(sample));
+            let estimate = adaptive.estimate();
+            for duration in [estimate.ttl, estimate.wait] {
                 assert!(
-                    (AdaptiveTtl::MIN_TTL..=AdaptiveTtl::MAX_TTL).contains(&span),
-                    "{choice:?}"
+                    (AdaptiveTtl::MIN_TTL..=AdaptiveTtl::MAX_TTL).contains(&duration),
+                    "{estimate:?}"
                 );
             }
         }

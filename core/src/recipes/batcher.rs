@@ -1,11 +1,10 @@
-//! Many callers at once as one request.
+//! Combines the acquires of concurrent callers into one store request.
 //!
-//! A thousand tasks that each take a lock of their own make a thousand requests in the time of one. The
-//! trap is who sends the common one: were it the first caller, all would hang when that one is
-//! dropped. So it is a task of its own, and a caller only waits for its part of the answer: a lease
-//! that finds its caller gone is dropped, and so given back. The other trap is a caller that waits for
-//! its lock: it would keep the others waiting. So nothing in a batch waits; who is to wait does so
-//! afterwards, alone, in the lock's queue.
+//! A separate task sends the batch. If the first caller sent it, cancelling that caller would leave
+//! the others hanging. A lease whose caller has been cancelled is dropped, which releases it.
+//!
+//! Requests in a batch never wait for a lock, because that would delay the whole batch. A caller
+//! whose lock is busy joins the lock's queue afterwards, with a request of its own.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -22,9 +21,10 @@ use crate::sys::BootTime;
 use crate::sys::ForkSafeOnce;
 use crate::{Client, Error, ErrorKind, Lease, Lock, MultiLock, Result};
 
-/// Collects the requests of concurrent callers: as many as its size, or those of its flush interval,
-/// whichever comes first, travel together. An interval costs each caller that time at most, and saves
-/// the store a request for each but one of a batch. Clones collect together.
+/// Sends the acquires of concurrent callers to the store as one request.
+///
+/// A batch is sent when it is full or when its flush interval has elapsed, whichever comes first.
+/// Batching delays each caller by at most that interval. Clones add to the same batch.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -45,7 +45,7 @@ pub struct Batcher {
 struct Inner {
     client: Client,
     size: usize,
-    flush: Duration,
+    flush_interval: Duration,
     pending: ForkSafeOnce<Pending>,
 }
 
@@ -55,72 +55,73 @@ struct Pending(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    number: u64,
+    batch_id: u64,
     callers: Vec<Caller>,
 }
 
 struct Caller {
     spec: LockSpec,
-    to: oneshot::Sender<Result<Option<Lease>>>,
+    sender: oneshot::Sender<Result<Option<Lease>>>,
 }
 
 impl Batcher {
-    /// Batches of at most `size`, 1 to 1,000, each sent `flush` after its first caller came at the
-    /// latest. Zero sends what came in the same instant.
+    /// Creates a batcher whose batches hold at most `size` requests. A batch is sent at most
+    /// `flush_interval` after its first request. An interval of zero batches only the requests that
+    /// arrive before the sending task runs.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for another size.
-    pub fn new(client: &Client, size: usize, flush: Duration) -> Result<Self> {
-        let most = MultiLock::MAX_LOCKS;
-        if !(1..=most).contains(&size) {
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if `size` is not between 1 and 1,000.
+    pub fn new(client: &Client, size: usize, flush_interval: Duration) -> Result<Self> {
+        let max = MultiLock::MAX_LOCKS;
+        if !(1..=max).contains(&size) {
             return Err(Error::invalid_input(format!(
-                "batches of {size}: they can be of 1 to {most}"
+                "batch size must be between 1 and {max}, got {size}"
             )));
         }
         let (client, pending) = (client.clone(), ForkSafeOnce::new());
-        Ok(Self { inner: Arc::new(Inner { client, size, flush, pending }) })
+        Ok(Self { inner: Arc::new(Inner { client, size, flush_interval, pending }) })
     }
 
-    /// Takes `lock` if it is free when the batch is sent; none where another holds it. Dropping the
-    /// future gives back whatever it obtained.
+    /// Acquires `lock` if it is free when the batch is sent. Returns `None` if it is busy. Dropping
+    /// the future releases anything that it acquired.
     ///
     /// # Errors
-    /// As [`Lock::try_acquire`], and [`InvalidInput`](ErrorKind::InvalidInput) for a lock of another
-    /// client. What is wrong with one request of a batch concerns no other.
+    /// The errors of [`Lock::try_acquire`], and [`InvalidInput`](ErrorKind::InvalidInput) if the
+    /// lock belongs to another client. An invalid request does not affect the rest of its batch.
     pub async fn try_acquire(&self, lock: Lock) -> Result<Option<Lease>> {
-        let spec = lock.clone().request_of(&self.inner.client)?;
-        // An owner's own lock is no obstacle, and a turn within this process none either: which only the
-        // way of a single one knows.
+        let spec = lock.clone().into_spec_for(&self.inner.client)?;
+        // Only the single-lock path implements reentrancy and local hand-off.
         if spec.options.owner.is_some() || spec.options.order == Order::Throughput {
             return lock.try_acquire().await;
         }
         self.inner.collect(spec).await
     }
 
-    /// Takes `lock`, and waits for it as it says where another holds it: in its queue, and no longer
-    /// with the batch. Dropping the future gives back whatever it obtained.
+    /// Acquires `lock`. If it is busy when the batch is sent, waits in the lock's queue as its
+    /// `wait` option specifies. Dropping the future releases anything that it acquired.
     ///
     /// # Errors
-    /// As [`Lock::acquire`], and [`InvalidInput`](ErrorKind::InvalidInput) for a lock of another
-    /// client.
+    /// The errors of [`Lock::acquire`], and [`InvalidInput`](ErrorKind::InvalidInput) if the lock
+    /// belongs to another client.
     pub async fn acquire(&self, lock: Lock) -> Result<Lease> {
-        let (env, spec) = (lock.env()?, lock.clone().request_of(&self.inner.client)?);
-        let (began, patience) = (env.now(), spec.options.wait);
-        // The time that a batch is collected in doesn't count; and who doesn't wait has the batch's own limit.
-        let until = match patience {
-            WaitTimeout::After(span) => began + self.inner.flush + span,
+        let (env, spec) = (lock.env()?, lock.clone().into_spec_for(&self.inner.client)?);
+        let (started, wait) = (env.now(), spec.options.wait);
+        // The flush interval does not count against this deadline. A caller that does not wait is
+        // bounded by the batch's request timeout.
+        let deadline = match wait {
+            WaitTimeout::After(timeout) => started + self.inner.flush_interval + timeout,
             WaitTimeout::NoWait | WaitTimeout::Unbounded => BootTime::NEVER,
         };
         let attempt = self.inner.client.attempt()?;
         let may_retry = || {
-            let wait_left = match patience {
-                WaitTimeout::After(span) => env.now() < began + span,
+            let wait_left = match wait {
+                WaitTimeout::After(timeout) => env.now() < started + timeout,
                 other => other == WaitTimeout::Unbounded,
             };
             wait_left && attempt.store.availability().was_reached()
         };
-        let tried = timeout_at(&env, until, self.try_acquire(lock.clone())).await;
-        match tried {
+        let result = timeout_at(&env, deadline, self.try_acquire(lock.clone())).await;
+        match result {
             Some(Ok(Some(lease))) => return Ok(lease),
             // The single acquire below retries for as long as the caller waits.
             Some(Err(error)) if error.kind() == ErrorKind::StoreUnavailable && may_retry() => {}
@@ -128,10 +129,10 @@ impl Batcher {
             Some(Ok(None)) => {}
             None => return Err(attempt.wait_expired(&spec.name)),
         }
-        match patience {
+        match wait {
             WaitTimeout::Unbounded => lock.acquire().await,
-            WaitTimeout::After(span) => {
-                lock.wait(span.saturating_sub(env.now().since(began))).acquire().await
+            WaitTimeout::After(timeout) => {
+                lock.wait(timeout.saturating_sub(env.now().since(started))).acquire().await
             }
             WaitTimeout::NoWait => lock.wait(Duration::ZERO).acquire().await,
         }
@@ -143,31 +144,31 @@ impl Inner {
         let attempt = self.client.attempt()?;
         let env = attempt.runtime.env.clone();
         let Ok(pending) = self.pending.get_or_try_init(|| Ok::<_, Infallible>(Pending::default()));
-        let gone = ended(&spec);
-        let (to, response) = oneshot::channel();
-        let (first, number, full) = {
+        let closed = closed_error(&spec);
+        let (sender, response) = oneshot::channel();
+        let (first, batch_id, full) = {
             let mut state = pending.state();
-            state.callers.push(Caller { spec, to });
+            state.callers.push(Caller { spec, sender });
             let full = state.callers.len() >= self.size;
             let first = state.callers.len() == 1;
-            (first, state.number, full.then(|| state.take()))
+            (first, state.batch_id, full.then(|| state.take()))
         };
         if let Some(callers) = full {
             env.spawn(Box::pin(send(attempt, callers)));
         } else if first {
-            let flush_at = env.now() + self.flush;
-            let task_sys = env.clone();
+            let flush_at = env.now() + self.flush_interval;
+            let task_env = env.clone();
             env.spawn(Box::pin(async move {
-                task_sys.sleep_until(flush_at).await;
+                task_env.sleep_until(flush_at).await;
                 let callers = {
                     let mut state = pending.state();
-                    // It may have become full, and another begun.
-                    if state.number == number { state.take() } else { Vec::new() }
+                    // The batch may have filled up and been sent already.
+                    if state.batch_id == batch_id { state.take() } else { Vec::new() }
                 };
                 send(attempt, callers).await;
             }));
         }
-        response.await.unwrap_or(Err(gone))
+        response.await.unwrap_or(Err(closed))
     }
 }
 
@@ -178,40 +179,44 @@ impl Pending {
 }
 
 impl State {
-    /// What was collected; the next batch begins.
+    /// Returns the collected callers and starts the next batch.
     fn take(&mut self) -> Vec<Caller> {
-        self.number += 1;
+        self.batch_id += 1;
         std::mem::take(&mut self.callers)
     }
 }
 
-/// Asks for all whose callers are still there, and gives each its answer.
+/// Sends the requests of the callers that are still waiting, and delivers each response.
 async fn send(attempt: Attempt, mut callers: Vec<Caller>) {
-    callers.retain(|caller| !caller.to.is_closed());
+    callers.retain(|caller| !caller.sender.is_closed());
     if callers.is_empty() {
         return;
     }
-    let (specs, to): (Vec<_>, Vec<_>) =
-        callers.into_iter().map(|caller| (caller.spec, caller.to)).unzip();
+    let (specs, senders): (Vec<_>, Vec<_>) =
+        callers.into_iter().map(|caller| (caller.spec, caller.sender)).unzip();
     match attempt.try_acquire_each(&specs).await {
-        // One that nobody receives is dropped: a lease is given back by that.
-        Ok(responses) => to.into_iter().zip(responses).for_each(|(to, one)| drop(to.send(one))),
+        Ok(responses) => {
+            for (sender, response) in senders.into_iter().zip(responses) {
+                // If the caller is gone, the lease is dropped, which releases it.
+                drop(sender.send(response));
+            }
+        }
         Err(error) => {
-            for to in to {
+            for sender in senders {
                 let copy = Error::new(error.kind(), error.message());
-                let _ = to.send(Err(copy.with_source(error.causes().join(": "))));
+                let _ = sender.send(Err(copy.with_source(error.causes().join(": "))));
             }
         }
     }
 }
 
-fn ended(spec: &LockSpec) -> Error {
-    let message = format!("the client was shut down while lock {} was asked for", spec.name);
+fn closed_error(spec: &LockSpec) -> Error {
+    let message = format!("the client was closed while acquiring lock {}", spec.name);
     Error::new(ErrorKind::ShutDown, message)
 }
 
 impl fmt::Debug for Batcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Batcher(at most {}, {:?})", self.inner.size, self.inner.flush)
+        write!(f, "Batcher(at most {}, {:?})", self.inner.size, self.inner.flush_interval)
     }
 }

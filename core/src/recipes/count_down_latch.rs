@@ -1,9 +1,10 @@
-//! The latch as Rust users see it: a count that goes down to zero once, and those who wait for that.
+//! A distributed count-down latch.
 //!
-//! The trap is a count whose answer is lost: counted again it would open the latch too early, left out
-//! it might never open. So the latch remembers of each [`CountDownLatch`] that counted which of its calls was
-//! the last, and a call whose answer is lost looks there. Not the calls themselves: there may be many,
-//! and how long each must be remembered nobody knows. What is remembered goes when it opens.
+//! A count-down must take effect exactly once, even if its response is lost. Applied twice, it
+//! would open the latch early; skipped, it could leave the latch closed forever. The record
+//! therefore stores the sequence number of the last call of each [`CountDownLatch`] handle, and a
+//! retry checks it. Storing every call instead would take unbounded space, with no safe time to
+//! discard an entry. The sequence numbers are removed when the latch opens.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::{record, until};
+use super::{deadline_after, record};
 use crate::client::KvClient;
 use crate::client::UpdateAction;
 use crate::options::MAX_WAIT;
@@ -24,13 +25,15 @@ use crate::sys::ForkSafeOnce;
 use crate::{Client, Error, ErrorKind, Name, Result};
 
 pub(super) const RECORD_TAG: &str = "latch";
-/// How long an open latch is kept, unless its users say otherwise.
-const KEEP: Duration = Duration::from_secs(3600);
-/// The least: a call whose answer was lost looks again for 20 s, and must not find a new latch.
-const LEAST_KEEP: Duration = Duration::from_secs(60);
+/// How long an open latch is kept by default.
+const DEFAULT_RETENTION: Duration = Duration::from_secs(3600);
+/// This is longer than a call retries after a lost response, so a retry cannot find a new latch.
+const MIN_RETENTION: Duration = Duration::from_secs(60);
 
-/// A latch: waited for until so many have counted down. It opens once and stays open; some time
-/// later its name is free for a new one.
+/// A latch that blocks waiters until its count reaches zero.
+///
+/// It opens once and stays open. After the [retention](Self::retention) period, its name can be
+/// used for a new latch.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -47,11 +50,11 @@ pub struct CountDownLatch {
     name: Result<Name, String>,
     count: u64,
     retention: Duration,
-    /// A forked child counts in its own name.
+    /// A forked child gets its own identity.
     member: Arc<ForkSafeOnce<Member>>,
 }
 
-/// In whose name a [`CountDownLatch`] counts.
+/// The identity under which a [`CountDownLatch`] and its clones count down.
 struct Member {
     id: String,
     calls: Mutex<Calls>,
@@ -66,12 +69,14 @@ struct Seen {
     at: BootTime,
 }
 
-/// One goes after the other: of two at once the later would hide the earlier.
+/// Serializes a member's calls. If a later call were applied first, its sequence number would make
+/// the earlier call look as if it had been applied too.
 #[derive(Default)]
 struct Calls {
     last: u64,
-    /// Completes when the last one is over; with why, where the store failed it.
-    over: Option<oneshot::Receiver<String>>,
+    /// Completes when the last call finishes. Carries the error message if the store was
+    /// unavailable.
+    last_done: Option<oneshot::Receiver<String>>,
 }
 
 impl Member {
@@ -82,8 +87,8 @@ impl Member {
 
     /// Records what a read returned, and fails if the closed latch that was `expected` is gone.
     ///
-    /// A missing record proves nothing: the latch may have opened and expired, or the store may have
-    /// lost it. After the error, later calls treat the name as a new latch.
+    /// A missing record proves nothing: the latch may have opened and expired, or the store may
+    /// have lost it. After the error, later calls treat the name as a new latch.
     fn observe(
         &self,
         name: &Name,
@@ -105,26 +110,27 @@ impl Member {
         }
     }
 
-    /// The next call's number, the end of the one before it, and what is to be told or dropped at its own end.
+    /// Returns the next sequence number, a receiver for the previous call if that is still in
+    /// flight, and the sender that signals the completion of the new call.
     fn next_call(&self) -> (u64, Option<oneshot::Receiver<String>>, oneshot::Sender<String>) {
-        let (end, over) = oneshot::channel();
+        let (done, receiver) = oneshot::channel();
         let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
         calls.last += 1;
-        // What became of one that is over by now says nothing of this one.
-        let before = calls.over.replace(over);
-        let goes_on = |it: &mut oneshot::Receiver<_>| it.try_recv() == Err(TryRecvError::Empty);
-        (calls.last, before.and_then(|mut it| goes_on(&mut it).then_some(it)), end)
+        // The outcome of a call that has already finished does not affect this one.
+        let previous = calls.last_done.replace(receiver);
+        let in_flight = |it: &mut oneshot::Receiver<_>| it.try_recv() == Err(TryRecvError::Empty);
+        (calls.last, previous.and_then(|mut it| in_flight(&mut it).then_some(it)), done)
     }
 }
 
-/// What is in the cell.
+/// The latch's state in the KV store.
 #[derive(Serialize, Deserialize)]
 struct LatchRecord {
     /// Distinguishes this latch from earlier and later ones with the same name.
     id: u64,
     count: u64,
     left: u64,
-    /// The last call of each member that counted; of an open latch nobody's.
+    /// The sequence number of each member's last applied call. Empty once the latch is open.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     calls: BTreeMap<String, u64>,
 }
@@ -132,63 +138,74 @@ struct LatchRecord {
 impl CountDownLatch {
     pub(crate) fn new(client: Client, name: Result<Name>, count: u64) -> Self {
         let name = name.map_err(|error| error.message().to_owned());
-        Self { client, name, count, retention: KEEP, member: Arc::new(ForkSafeOnce::new()) }
+        Self {
+            client,
+            name,
+            count,
+            retention: DEFAULT_RETENTION,
+            member: Arc::new(ForkSafeOnce::new()),
+        }
     }
 
-    /// How long it is kept once it is open, a minute to a year. Default one hour. A latch that never
-    /// opens is kept.
+    /// Sets how long the latch is kept after it opens, from 1 minute to 365 days. The default is 1
+    /// hour. A latch that never opens does not expire.
     #[must_use]
     pub fn retention(mut self, retention: Duration) -> Self {
         self.retention = retention;
         self
     }
 
-    /// Counts down by `count`, not below zero, and answers what is left. Each call counts once, also
-    /// where the answer to its request is lost; one whose future is dropped, or that fails because the
-    /// store did, may have counted or not.
+    /// Decreases the count by `count`, stopping at zero, and returns the remaining count.
+    ///
+    /// A successful call takes effect exactly once, even if a response is lost. A call that is
+    /// cancelled, or that fails with a store error, may or may not have taken effect.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for zero, a wrong name or option, a latch that has
-    /// another count, a name that another kind uses, and where more than some 2,000 of these objects
-    /// have counted; [`Unsupported`](ErrorKind::Unsupported) for a store without cells;
-    /// [`StateLost`](ErrorKind::StateLost) if the latch that this object saw is gone and was not seen
-    /// to open; [`StoreUnavailable`](ErrorKind::StoreUnavailable) after an outage of 15 s.
+    /// * [`InvalidInput`](ErrorKind::InvalidInput) if `count` is zero, the name or an option is
+    ///   invalid, the latch exists with a different initial count, another recipe uses the name, or
+    ///   more than about 2,000 handles have counted down.
+    /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support.
+    /// * [`StateLost`](ErrorKind::StateLost) if the latch that this handle saw is gone and was not
+    ///   seen to open.
+    /// * [`StoreUnavailable`](ErrorKind::StoreUnavailable) after an outage of 15 s.
     pub async fn count_down(&self, count: u64) -> Result<u64> {
-        let (name, kv_client) = self.open()?;
+        let (name, kv_client) = self.prepare()?;
         if count == 0 {
-            return Err(Error::invalid_input(format!("latch {name} can't be counted down by 0")));
+            return Err(Error::invalid_input(format!("cannot count down latch {name} by 0")));
         }
         let member = self.member(&kv_client)?;
-        let (call, before, over) = member.next_call();
-        let (latch, (tell, left)) = (self.clone(), oneshot::channel());
-        let (env, begun) = (kv_client.runtime.env.clone(), kv_client.runtime.env.now());
-        // A task of its own: a future that is there but not polled would keep the next call from going.
+        let (call, previous, done) = member.next_call();
+        let (latch, (sender, result)) = (self.clone(), oneshot::channel());
+        let (env, started) = (kv_client.runtime.env.clone(), kv_client.runtime.env.now());
+        // Run in a separate task, because a future that is not polled would block the next call.
         kv_client.runtime.env.spawn(Box::pin(async move {
-            let failed = match before {
-                Some(before) => before.await.ok(),
+            let previous_failure = match previous {
+                Some(previous) => previous.await.ok(),
                 None => None,
             };
-            let left = match failed {
-                // Each of a long queue would take as long again.
-                Some(reason) if env.now().since(begun) >= MAX_OUTAGE => {
+            let result = match previous_failure {
+                // Fail immediately, or each queued call would wait out the outage again.
+                Some(reason) if env.now().since(started) >= MAX_OUTAGE => {
                     Err(Error::new(ErrorKind::StoreUnavailable, reason))
                 }
-                _ => latch.count_one(&member, call, count).await,
+                _ => latch.apply_count_down(&member, call, count).await,
             };
-            if let Err(error) = &left
+            if let Err(error) = &result
                 && error.kind() == ErrorKind::StoreUnavailable
             {
-                let _ = over.send(error.message().to_owned());
+                let _ = done.send(error.message().to_owned());
             }
-            let _ = tell.send(left);
+            let _ = sender.send(result);
         }));
-        let ended =
-            |_| Error::new(ErrorKind::ShutDown, format!("the process ended before latch {name}"));
-        left.await.map_err(ended)?
+        let shut_down = |_| {
+            let message = format!("the runtime shut down while counting down latch {name}");
+            Error::new(ErrorKind::ShutDown, message)
+        };
+        result.await.map_err(shut_down)?
     }
 
-    async fn count_one(&self, member: &Member, call: u64, count: u64) -> Result<u64> {
-        let (name, kv_client) = self.open()?;
+    async fn apply_count_down(&self, member: &Member, call: u64, count: u64) -> Result<u64> {
+        let (name, kv_client) = self.prepare()?;
         let env = &kv_client.runtime.env;
         // After the retention the name may be in use for a new latch, which this call counts down.
         let mut expected =
@@ -196,7 +213,7 @@ impl CountDownLatch {
         let update = kv_client.update(&name, |entry| {
             let found = self.read(&name, entry)?;
             member.observe(&name, &mut expected, found.as_ref(), env.now())?;
-            let mut latch = found.unwrap_or_else(|| self.fresh(&kv_client));
+            let mut latch = found.unwrap_or_else(|| self.new_record(&kv_client));
             let counted = latch.calls.get(&member.id).is_some_and(|last| *last >= call);
             if counted || latch.left == 0 {
                 return Ok(UpdateAction::Done(latch));
@@ -213,9 +230,10 @@ impl CountDownLatch {
             latch.calls.insert(member.id.clone(), call);
             let value = record::write(RECORD_TAG, &latch, b"")?;
             if value.len() > KvEntry::MAX_VALUE {
-                let many = latch.calls.len();
-                let what = format!("latch {name} can't tell the calls of {many} members apart");
-                return Err(Error::invalid_input(what));
+                let handles = latch.calls.len();
+                return Err(Error::invalid_input(format!(
+                    "too many handles ({handles}) have counted down latch {name}; reuse handles"
+                )));
             }
             Ok(UpdateAction::Write(value, None, latch))
         });
@@ -224,12 +242,12 @@ impl CountDownLatch {
         Ok(latch.left)
     }
 
-    /// What is left: zero once it is open.
+    /// Returns the remaining count, which is zero once the latch is open.
     ///
     /// # Errors
-    /// As [`count_down`](Self::count_down).
+    /// The errors of [`count_down`](Self::count_down).
     pub async fn count(&self) -> Result<u64> {
-        let (name, kv_client) = self.open()?;
+        let (name, kv_client) = self.prepare()?;
         let member = self.member(&kv_client)?;
         let mut expected = member.seen_closed();
         let found = self.read(&name, kv_client.get(&name).await?.as_ref())?;
@@ -237,15 +255,15 @@ impl CountDownLatch {
         Ok(found.map_or(self.count, |found| found.left))
     }
 
-    /// Waits until it is open, at most `limit`; none: for ever.
+    /// Waits until the latch is open, for at most `limit`. `None` waits forever.
     ///
     /// # Errors
     /// [`Timeout`](ErrorKind::Timeout) if the wait expires, and the errors of
     /// [`count_down`](Self::count_down). An outage is retried until the wait expires.
     pub async fn wait(&self, limit: Option<Duration>) -> Result<()> {
-        let (name, kv_client) = self.open()?;
-        let until = until(&kv_client.runtime.env, limit)?;
-        let kv_client = kv_client.until(until);
+        let (name, kv_client) = self.prepare()?;
+        let deadline = deadline_after(&kv_client.runtime.env, limit)?;
+        let kv_client = kv_client.until(deadline);
         let member = self.member(&kv_client)?;
         let mut expected = member.seen_closed();
         let mut entry = kv_client.get(&name).await?;
@@ -256,7 +274,7 @@ impl CountDownLatch {
                 return Ok(());
             }
             let version = entry.as_ref().map_or(0, |entry| entry.version);
-            let Some(changed) = kv_client.changed(&name, version, until).await? else {
+            let Some(changed) = kv_client.changed(&name, version, deadline).await? else {
                 return Err(
                     kv_client.wait_expired(&name, format!("timed out waiting for latch {name}"))
                 );
@@ -265,15 +283,18 @@ impl CountDownLatch {
         }
     }
 
-    fn open(&self) -> Result<(Name, KvClient)> {
+    fn prepare(&self) -> Result<(Name, KvClient)> {
         let name = self.name.clone().map_err(Error::invalid_input)?;
         if self.count == 0 {
-            return Err(Error::invalid_input(format!("latch {name} has a count of 0")));
-        }
-        if !(LEAST_KEEP..=MAX_WAIT).contains(&self.retention) {
-            let (retention, least) = (self.retention, LEAST_KEEP);
             return Err(Error::invalid_input(format!(
-                "latch {name} is kept {retention:?}: at least {least:?}, at most 365 days"
+                "latch {name} has a count of 0; the count must be at least 1"
+            )));
+        }
+        if !(MIN_RETENTION..=MAX_WAIT).contains(&self.retention) {
+            let retention = self.retention;
+            return Err(Error::invalid_input(format!(
+                "the retention of latch {name} must be at least {MIN_RETENTION:?} and at most \
+                 365 days, got {retention:?}"
             )));
         }
         Ok((name, self.client.kv_client()?))
@@ -281,14 +302,14 @@ impl CountDownLatch {
 
     fn member(&self, kv_client: &KvClient) -> Result<Arc<Member>> {
         self.member.get_or_try_init(|| {
-            // Eight bytes: a stranger's is hit by none of millions.
+            // 64 random bits make a collision unlikely even among millions of members.
             let attempt_id = kv_client.runtime.env.attempt_id();
             let id = attempt_id.as_bytes()[..8].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(Member { id, calls: Mutex::default(), seen: Mutex::default() })
         })
     }
 
-    fn fresh(&self, kv_client: &KvClient) -> LatchRecord {
+    fn new_record(&self, kv_client: &KvClient) -> LatchRecord {
         let id = u128::from_be_bytes(*kv_client.runtime.env.attempt_id().as_bytes()) as u64;
         LatchRecord { id, count: self.count, left: self.count, calls: BTreeMap::new() }
     }
@@ -300,9 +321,9 @@ impl CountDownLatch {
         if found.count == self.count {
             return Ok(Some(found));
         }
-        let (theirs, ours) = (found.count, self.count);
+        let (stored, requested) = (found.count, self.count);
         Err(Error::invalid_input(format!(
-            "latch {name} has a count of {theirs} and was asked for with {ours}"
+            "latch {name} exists with a count of {stored} but was requested with {requested}"
         )))
     }
 }
@@ -310,10 +331,10 @@ impl CountDownLatch {
 impl fmt::Debug for CountDownLatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, count, retention, .. } = self;
-        f.debug_struct("Latch")
+        f.debug_struct("CountDownLatch")
             .field("name", name)
             .field("count", count)
-            .field("keep", retention)
+            .field("retention", retention)
             .finish()
     }
 }

@@ -1,11 +1,13 @@
-//! The double barrier as Rust users see it: none goes in before all have come, none out before all
-//! have left.
+//! A distributed double barrier: no member enters until all have arrived, and none finishes leaving
+//! until all have left.
 //!
-//! Each member holds one permit of as many as there are parties, so one that dies is gone at its ttl
-//! like any holder. The cell of the name says who came in which round, by the numbers of their permits,
-//! which no other tenure ever has. The trap is the next round: a permit that was given back is taken
-//! by one who must not pass for a member of the round before. So who comes while a round is full waits
-//! until all of that are gone, and only then begins the next.
+//! Each member holds one permit of a semaphore whose capacity is the number of parties, so a
+//! crashed member expires like any other holder. A KV record lists the members of the current
+//! generation by the fencing tokens of their permits, which are unique.
+//!
+//! A released permit can go to a newcomer, which must not count as a member of the previous
+//! generation. A newcomer that finds a full generation therefore waits until all of its members are
+//! gone, and then starts the next one.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +15,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{record, until};
+use super::{deadline_after, record};
 use crate::Semaphore;
 use crate::client::KvClient;
 use crate::client::UpdateAction;
@@ -24,19 +26,20 @@ use crate::sys::BootTime;
 use crate::{Client, Error, ErrorKind, Lease, LockOptions, Name, ReleaseStatus, Result};
 
 pub(super) const RECORD_TAG: &str = "barrier";
-/// How long a member that does not wait for the others waits until they are told.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a leaving member waits for its removal from the record before it continues that in the
+/// background. `leave` waits longer if its own timeout allows.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A double barrier for so many parties, to be used again and again.
+/// A reusable double barrier for a fixed number of parties.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
 /// let client = leasehold::Client::connect("memory://")?;
 /// let step = client.double_barrier("step", 1);
 /// let inside = step.enter(None).await?;
-/// // All are in.
+/// All parties have entered.
 /// inside.leave(None).await?;
-/// // All have left.
+/// All parties have left.
 /// # Ok(()) }) }
 /// ```
 #[derive(Clone, Debug)]
@@ -47,122 +50,137 @@ pub struct DoubleBarrier {
     options: LockOptions,
 }
 
-/// A member between the two barriers. Dropping it leaves in the background.
-#[must_use = "dropped at once, it leaves at once"]
+/// Membership in a barrier, between entering and leaving. Dropping it leaves in the background.
+#[must_use = "dropping the guard leaves the barrier immediately"]
 pub struct BarrierGuard {
     lease: Lease,
     kv_client: KvClient,
-    /// The round that was full; none while it enters.
-    round: Option<GenerationId>,
+    /// The generation that this member entered with, or `None` while it is still entering.
+    generation: Option<GenerationId>,
     left: AtomicBool,
     /// Whether all members are known to have left.
     completed: AtomicBool,
 }
 
-/// What is in the cell: a round that gathers, or is full.
+/// The barrier's state in the KV store: one generation, either filling up or full.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct BarrierGeneration {
     id: GenerationId,
     parties: u32,
     full: bool,
-    /// Who came and has not left, dead or alive.
+    /// The fencing tokens of the members that have arrived and not left, including crashed ones.
     members: Vec<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct GenerationId {
-    /// The `number` of the round that created the record. Later rounds inherit it, so it changes
-    /// only if the record expired or was lost.
+    /// The `number` of the generation that created the record. Later generations inherit it, so it
+    /// changes only if the record expired or was lost.
     epoch: u64,
-    /// The permit number of the member that began the round, which no other round has.
+    /// The fencing token of the member that started the generation, which makes it unique.
     number: u64,
 }
 
-/// Who lives of a round.
+/// The members of a generation that still hold their permits.
 struct LiveMembers {
     members: Vec<u64>,
-    /// When the first of them is dead unless it renews.
-    look_at: BootTime,
-    /// Who has a permit at all.
-    all: Vec<u64>,
+    /// When the first of their permits expires, unless it is renewed.
+    recheck_at: BootTime,
+    /// The fencing tokens of all permit holders, whether or not they are members.
+    holders: Vec<u64>,
 }
 
 impl DoubleBarrier {
-    /// The most parties: so many holders of one lock a store lists.
+    /// The maximum number of parties. It equals the number of holders that a store lists per lock.
     pub const MAX_PARTIES: u32 = MAX_LISTED as u32;
 
     pub(crate) fn new(client: Client, name: Result<Name>, parties: u32) -> Self {
         let name = name.map_err(|error| error.message().to_owned());
-        // The other defaults are for locks: a longest tenure would end a wait, a loose order can't be had.
+        // The client's other defaults do not suit a barrier: `max_hold` would cut a wait short, and
+        // permits do not support throughput order.
         let LockOptions { ttl, note, .. } = client.defaults().clone();
         Self { client, name, parties, options: LockOptions { ttl, note, ..LockOptions::default() } }
     }
 
-    /// How long a member counts as there without a sign of life. Default 30 s.
+    /// Sets how long a member counts as present without renewing its lease. The default is the
+    /// client's default ttl (30 s unless configured).
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.options.ttl = ttl;
         self
     }
 
-    /// Free text for people who look at the members, at most 256 bytes.
+    /// Sets a diagnostic note that is shown when the members are inspected, at most 256 bytes.
     #[must_use]
     pub fn note(mut self, note: impl Into<String>) -> Self {
         self.options.note = note.into();
         self
     }
 
-    /// Comes, and waits until all have, at most `limit`; none: for ever. Dropping the future goes away
-    /// again; where this fails it has gone away, unless the store can't be reached.
+    /// Joins the barrier and waits until all parties have arrived, for at most `limit`. `None`
+    /// waits forever.
+    ///
+    /// Dropping the future withdraws from the barrier. A call that fails has also withdrawn, unless
+    /// the store is unreachable.
     ///
     /// # Errors
-    /// [`Timeout`](ErrorKind::Timeout) where the wait ran out; [`InvalidInput`](ErrorKind::InvalidInput)
-    /// for a wrong name or option, no parties or more than [`MAX_PARTIES`](Self::MAX_PARTIES), another number of
-    /// parties than the others', and a name that another kind uses; [`Unsupported`](ErrorKind::Unsupported)
-    /// for a store without permits or cells; [`Lost`](ErrorKind::Lost) where the lease ended meanwhile;
-    /// [`StateLost`](ErrorKind::StateLost) if the store lost the barrier's state; or any store error.
+    /// * [`Timeout`](ErrorKind::Timeout) if the wait expires.
+    /// * [`InvalidInput`](ErrorKind::InvalidInput) if the name or an option is invalid, the number
+    ///   of parties is zero, exceeds [`MAX_PARTIES`](Self::MAX_PARTIES) or differs from that of the
+    ///   other members, or another recipe uses the name.
+    /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no semaphore or KV support.
+    /// * [`Lost`](ErrorKind::Lost) if the member's lease was lost while it waited.
+    /// * [`StateLost`](ErrorKind::StateLost) if the store lost the barrier's state.
+    /// * Any store error.
     pub async fn enter(&self, limit: Option<Duration>) -> Result<BarrierGuard> {
         let name = self.name.clone().map_err(Error::invalid_input)?;
-        let (parties, most) = (self.parties, Self::MAX_PARTIES);
-        if !(1..=most).contains(&parties) {
+        let (parties, max) = (self.parties, Self::MAX_PARTIES);
+        if !(1..=max).contains(&parties) {
             return Err(Error::invalid_input(format!(
-                "barrier {name} has {parties} parties: 1 to {most}"
+                "barrier {name} has {parties} parties; the number must be between 1 and {max}"
             )));
         }
         let kv_client = self.client.kv_client()?;
         let env = &kv_client.runtime.env;
-        let until = until(env, limit)?;
-        // Another kind's name is to be refused before the wait.
+        let deadline = deadline_after(env, limit)?;
+        // Reject a name that another recipe uses before waiting.
         record::read::<BarrierGeneration>(
             RECORD_TAG,
             &name,
-            kv_client.until(until).get(&name).await?.as_ref(),
+            kv_client.until(deadline).get(&name).await?.as_ref(),
         )?;
-        let left = |_| WaitTimeout::After(until.since(env.now()));
-        let wait = limit.map_or(WaitTimeout::Unbounded, left);
+        let remaining = |_| WaitTimeout::After(deadline.since(env.now()));
+        let wait = limit.map_or(WaitTimeout::Unbounded, remaining);
         let permit = Semaphore::new(self.client.lock(name.as_str()), parties).permits(1);
         let lease = permit.options(LockOptions { wait, ..self.options.clone() }).acquire().await?;
         record::keep_alive(&lease, |entry| Ok(entry.map(|entry| entry.value.clone())));
         let (left, completed) = (AtomicBool::new(false), AtomicBool::new(false));
-        let mut inside = BarrierGuard { lease, kv_client, round: None, left, completed };
-        // The end of its client, or the process's, loses it: the others must not wait for its permit's end.
-        let (kv_client, me) = (inside.kv_client.clone(), inside.lease.fencing_token());
-        inside.lease.on_lost({
+        let mut guard = BarrierGuard { lease, kv_client, generation: None, left, completed };
+        // If the lease is lost, for example at shutdown, leave the generation so that the other
+        // members do not have to wait for the permit to expire.
+        let (kv_client, member_id) = (guard.kv_client.clone(), guard.lease.fencing_token());
+        guard.lease.on_lost({
             let name = name.clone();
             move |reason| {
-                go_in_background(kv_client, name, me, reason == crate::LostReason::Shutdown);
+                leave_in_background(
+                    kv_client,
+                    name,
+                    member_id,
+                    reason == crate::LostReason::Shutdown,
+                );
             }
         });
-        match inside.lease.while_held(inside.come(parties, until)).await {
-            Ok(Ok(round)) => {
-                inside.round = Some(round);
-                Ok(inside)
+        match guard.lease.while_held(guard.arrive(parties, deadline)).await {
+            Ok(Ok(generation)) => {
+                guard.generation = Some(generation);
+                Ok(guard)
             }
             Ok(Err(error)) => {
-                // Whoever comes once this is told must not be let in with it. Where the store fails, in the
-                // background: it would only be waited for once more.
+                // Withdraw before returning, so that a later arrival does not count this member.
+                // During an outage, the guard's drop does it in the background to avoid waiting
+                // again.
                 if error.kind() != ErrorKind::StoreUnavailable {
-                    inside.release().await;
+                    guard.release().await;
                 }
                 Err(error)
             }
@@ -172,182 +190,202 @@ impl DoubleBarrier {
 }
 
 impl BarrierGuard {
-    /// The lease that it is there by.
+    /// Returns the lease on this member's permit.
     pub fn lease(&self) -> &Lease {
         &self.lease
     }
 
-    /// Leaves, and waits until all have, at most `limit`; none: for ever. Whoever died counts as having
-    /// left once its lease is over. Also where this fails this member has left, unless the `limit` is
-    /// out of bounds; it may be called again, to wait once more.
+    /// Leaves the barrier and waits until all parties have left, for at most `limit`. `None` waits
+    /// forever. A crashed member counts as having left once its lease expires.
+    ///
+    /// This member leaves even if the call fails, unless `limit` is invalid. Call it again to
+    /// continue waiting.
     ///
     /// # Errors
-    /// [`Timeout`](ErrorKind::Timeout) where the others are still in, [`Lost`](ErrorKind::Lost) where
-    /// the lease ended before, so that the others went on without this member;
-    /// [`StateLost`](ErrorKind::StateLost) if the barrier's state is gone; or any store error.
+    /// * [`Timeout`](ErrorKind::Timeout) if other members have not left in time.
+    /// * [`Lost`](ErrorKind::Lost) if the lease was lost earlier, so that the other members
+    ///   continued without this one.
+    /// * [`StateLost`](ErrorKind::StateLost) if the barrier's state is gone.
+    /// * Any store error.
     pub async fn leave(&self, limit: Option<Duration>) -> Result<()> {
         let env = &self.kv_client.runtime.env;
-        let until = until(env, limit)?;
+        let deadline = deadline_after(env, limit)?;
         let name = self.lease.name();
-        if let ReleaseStatus::Lost(reason) = self.go_out(until.max(env.now() + PATIENCE)).await {
+        if let ReleaseStatus::Lost(reason) =
+            self.leave_and_release(deadline.max(env.now() + LEAVE_TIMEOUT)).await
+        {
             return Err(Error::lost(name, reason));
         }
         if !self.completed.load(Ordering::Acquire) {
-            self.await_others(until).await?;
+            self.await_others(deadline).await?;
             self.completed.store(true, Ordering::Release);
         }
         Ok(())
     }
 
-    /// Waits until every member of this round has left or lost its permit.
-    async fn await_others(&self, until: BootTime) -> Result<()> {
-        let (kv_client, name) = (self.kv_client.until(until), self.lease.name());
+    /// Waits until every member of this generation has left or lost its permit.
+    async fn await_others(&self, deadline: BootTime) -> Result<()> {
+        let (kv_client, name) = (self.kv_client.until(deadline), self.lease.name());
         loop {
             let entry = kv_client.get(name).await?;
-            let round = record::read::<BarrierGeneration>(RECORD_TAG, name, entry.as_ref())?
-                .map(|(round, _)| round);
-            let round = round
-                .filter(|round| self.round.is_some_and(|own| own.epoch == round.id.epoch))
+            let generation = record::read::<BarrierGeneration>(RECORD_TAG, name, entry.as_ref())?
+                .map(|(generation, _)| generation);
+            let generation = generation
+                .filter(|generation| {
+                    self.generation.is_some_and(|own| own.epoch == generation.id.epoch)
+                })
                 .ok_or_else(|| record::vanished(RECORD_TAG, name))?;
-            // A new round begins only after all members of the previous one are gone.
-            if Some(round.id) != self.round || round.members.is_empty() {
+            // A new generation starts only after all members of the previous one are gone.
+            if Some(generation.id) != self.generation || generation.members.is_empty() {
                 return Ok(());
             }
-            let living = living(&kv_client, name, &round).await?;
+            let live = live_members(&kv_client, name, &generation).await?;
             let version = entry.map_or(0, |entry| entry.version);
-            if living.members.is_empty() {
-                // The permits would also be missing if the store lost its data after the first read.
+            if live.members.is_empty() {
+                // The permits would also be missing if the store lost its data since the read.
                 if kv_client.get(name).await?.is_some_and(|entry| entry.version == version) {
                     return Ok(());
                 }
                 continue;
             }
-            kv_client.changed(name, version, until.min(living.look_at)).await?;
-            if kv_client.runtime.env.now() >= until {
+            kv_client.changed(name, version, deadline.min(live.recheck_at)).await?;
+            if kv_client.runtime.env.now() >= deadline {
                 let message = format!("timed out waiting for all parties to leave barrier {name}");
                 return Err(kv_client.wait_expired(name, message));
             }
         }
     }
 
-    /// Leaves, and does not wait for the others. Idempotent. Waits for the store as
-    /// [`Lease::release`] does; where it is not told to the others meanwhile, they see it at the end
-    /// of the permit.
+    /// Leaves the barrier without waiting for the other members. This method is idempotent.
+    ///
+    /// It waits up to 1 s to update the barrier's record, and then as long as [`Lease::release`]
+    /// does. If the update fails, the other members notice when the permit would have expired.
     pub async fn release(&self) -> ReleaseStatus {
         let env = &self.kv_client.runtime.env;
-        self.go_out(env.now() + PATIENCE).await
+        self.leave_and_release(env.now() + LEAVE_TIMEOUT).await
     }
 
-    async fn go_out(&self, limit: BootTime) -> ReleaseStatus {
+    async fn leave_and_release(&self, limit: BootTime) -> ReleaseStatus {
         if !self.left.load(Ordering::Acquire) && self.lease.is_held() {
             let (env, name) = (&self.kv_client.runtime.env, self.lease.name());
-            match timeout_at(env, limit, go(&self.kv_client, name, self.lease.fencing_token()))
-                .await
+            match timeout_at(
+                env,
+                limit,
+                remove_member(&self.kv_client, name, self.lease.fencing_token()),
+            )
+            .await
             {
                 Some(Ok(())) => self.left.store(true, Ordering::Release),
-                Some(Err(error)) => see_it_go(name, &error),
-                None => self.go_in_background(),
+                Some(Err(error)) => log_leave_failure(name, &error),
+                None => self.leave_in_background(),
             }
         }
         self.lease.release().await
     }
 
-    /// Waits until a round with this member is full; its number.
-    async fn come(&self, parties: u32, until: BootTime) -> Result<GenerationId> {
-        let (env, name, me) =
+    /// Waits until a generation that includes this member is full, and returns its id.
+    async fn arrive(&self, parties: u32, deadline: BootTime) -> Result<GenerationId> {
+        let (env, name, member_id) =
             (&self.kv_client.runtime.env, self.lease.name(), self.lease.fencing_token());
-        let error = match self.gather(&self.kv_client.until(until), parties, until).await {
-            Err(error) if error.kind() == ErrorKind::Timeout => error,
-            done => return done,
-        };
-        // The last one may have come just now, and be inside.
-        match take_out(&self.kv_client.until(env.now()), name, me, false).await {
-            Ok(Some(round)) => return Ok(round),
+        let error =
+            match self.join_and_wait(&self.kv_client.until(deadline), parties, deadline).await {
+                Err(error) if error.kind() == ErrorKind::Timeout => error,
+                result => return result,
+            };
+        // The last party may have just arrived and entered, counting this member.
+        match remove_member_if(&self.kv_client.until(env.now()), name, member_id, false).await {
+            Ok(Some(generation)) => return Ok(generation),
             Ok(None) => self.left.store(true, Ordering::Release),
             Err(_) => {}
         }
         Err(error)
     }
 
-    fn go_in_background(&self) {
+    fn leave_in_background(&self) {
         let name = self.lease.name().clone();
-        go_in_background(self.kv_client.clone(), name, self.lease.fencing_token(), true);
+        leave_in_background(self.kv_client.clone(), name, self.lease.fencing_token(), true);
     }
 
-    async fn gather(
+    async fn join_and_wait(
         &self,
         kv_client: &KvClient,
         parties: u32,
-        until: BootTime,
+        deadline: BootTime,
     ) -> Result<GenerationId> {
-        let (env, name, me) =
+        let (env, name, member_id) =
             (&kv_client.runtime.env, self.lease.name(), self.lease.fencing_token());
         let (mut retry, mut joined_epoch) = (kv_client.retry(), None);
         loop {
-            // The cell first: who is in it was granted before, and is seen in the view if it lives.
+            // Read the record before the holders. Every member in the record got its permit
+            // earlier, so it is listed as a holder unless it is gone.
             let entry = kv_client.get(name).await?;
             let found = record::read::<BarrierGeneration>(RECORD_TAG, name, entry.as_ref())?
-                .map(|(round, _)| round);
-            let epoch = found.as_ref().map(|round| round.id.epoch);
+                .map(|(generation, _)| generation);
+            let epoch = found.as_ref().map(|generation| generation.id.epoch);
             if joined_epoch.is_some() && epoch != joined_epoch {
                 return Err(record::vanished(RECORD_TAG, name));
             }
-            if let Some(round) = found.as_ref().filter(|round| round.members.contains(&me)) {
-                if round.full {
-                    return Ok(round.id);
+            if let Some(generation) =
+                found.as_ref().filter(|generation| generation.members.contains(&member_id))
+            {
+                if generation.full {
+                    return Ok(generation.id);
                 }
                 joined_epoch = epoch;
             }
-            let living = match &found {
-                Some(round) => living(kv_client, name, round).await?,
-                None => {
-                    LiveMembers { members: Vec::new(), look_at: BootTime::NEVER, all: vec![me] }
-                }
+            let live = match &found {
+                Some(generation) => live_members(kv_client, name, generation).await?,
+                None => LiveMembers {
+                    members: Vec::new(),
+                    recheck_at: BootTime::NEVER,
+                    holders: vec![member_id],
+                },
             };
-            if !living.all.contains(&me) {
-                // The store ended the permit, and others go on without this member: it must not gather them.
-                return Err(self.lease.gone().await);
+            if !live.holders.contains(&member_id) {
+                // The store no longer has this member's permit, so the member must not be counted.
+                return Err(self.lease.report_loss().await);
             }
-            if let Some(BarrierGeneration { parties: theirs, .. }) = &found
-                && *theirs != parties
-                && !living.members.is_empty()
+            if let Some(BarrierGeneration { parties: stored, .. }) = &found
+                && *stored != parties
+                && !live.members.is_empty()
             {
                 return Err(Error::invalid_input(format!(
-                    "barrier {name} is for {theirs} parties and was asked for with {parties}"
+                    "barrier {name} is in use with {stored} parties but was requested with \
+                     {parties}"
                 )));
             }
             let version = entry.as_ref().map_or(0, |entry| entry.version);
-            let mut look_at = until;
+            let mut recheck_at = deadline;
             let next = match &found {
-                Some(round) if round.full && !living.members.is_empty() => {
-                    // Those of the round before are to leave, or to die.
-                    look_at = until.min(living.look_at);
-                    round.clone()
+                Some(generation) if generation.full && !live.members.is_empty() => {
+                    // Wait for the members of the previous generation to leave or expire.
+                    recheck_at = deadline.min(live.recheck_at);
+                    generation.clone()
                 }
-                Some(round) if !round.full && !living.members.is_empty() => {
-                    let mut members = living.members;
-                    if !members.contains(&me) {
-                        members.push(me);
+                Some(generation) if !generation.full && !live.members.is_empty() => {
+                    let mut members = live.members;
+                    if !members.contains(&member_id) {
+                        members.push(member_id);
                     }
-                    // Each store lists them otherwise, and a change wakes all.
+                    // Stores list holders in different orders, and every write wakes all members.
                     members.sort_unstable();
                     let full = members.len() == parties as usize;
-                    BarrierGeneration { full, members, ..round.clone() }
+                    BarrierGeneration { full, members, ..generation.clone() }
                 }
                 _ => {
-                    let id = GenerationId { epoch: epoch.unwrap_or(me), number: me };
-                    BarrierGeneration { id, parties, full: parties == 1, members: vec![me] }
+                    let id = GenerationId { epoch: epoch.unwrap_or(member_id), number: member_id };
+                    BarrierGeneration { id, parties, full: parties == 1, members: vec![member_id] }
                 }
             };
             if found.as_ref() != Some(&next) {
                 let value = record::write(RECORD_TAG, &next, b"")?;
                 let ttl = record::ttl(self.lease.state().ttl(), entry.as_ref());
                 kv_client.try_set(&mut retry, name, version, &value, ttl).await?;
-                // Whether it was written or not: what there is now shows it.
+                // The next read shows whether the write succeeded.
                 continue;
             }
-            kv_client.changed(name, version, look_at).await?;
-            if env.now() >= until {
+            kv_client.changed(name, version, recheck_at).await?;
+            if env.now() >= deadline {
                 let message = format!("timed out waiting for all parties to enter barrier {name}");
                 return Err(kv_client.wait_expired(name, message));
             }
@@ -357,86 +395,92 @@ impl BarrierGuard {
 
 impl Drop for BarrierGuard {
     fn drop(&mut self) {
-        // One that is lost, or a parent's, is seen to be gone by its permit.
+        // A lost lease is handled by its loss callback, and an inherited one by the parent process.
         if !self.left.load(Ordering::Acquire) && self.lease.is_held() {
-            self.go_in_background();
+            self.leave_in_background();
         }
     }
 }
 
-/// Who of the round holds its permit still.
-async fn living(
+/// Returns the members of `generation` that still hold their permits.
+async fn live_members(
     kv_client: &KvClient,
     name: &Name,
-    round: &BarrierGeneration,
+    generation: &BarrierGeneration,
 ) -> Result<LiveMembers> {
-    let view = kv_client.view(name).await?;
+    let view = kv_client.inspect(name).await?;
     let now = kv_client.runtime.env.now();
-    let (mut members, mut look_at) = (Vec::new(), BootTime::NEVER);
+    let (mut members, mut recheck_at) = (Vec::new(), BootTime::NEVER);
     for holder in view.holder.iter().chain(&view.others) {
-        if round.members.contains(&holder.fencing_token) {
+        if generation.members.contains(&holder.fencing_token) {
             members.push(holder.fencing_token);
-            look_at = look_at.min(now + holder.store_ttl + Duration::from_millis(1));
+            recheck_at = recheck_at.min(now + holder.store_ttl + Duration::from_millis(1));
         }
     }
-    let all = view.holder.iter().chain(&view.others).map(|holder| holder.fencing_token).collect();
-    Ok(LiveMembers { members, look_at, all })
+    let holders =
+        view.holder.iter().chain(&view.others).map(|holder| holder.fencing_token).collect();
+    Ok(LiveMembers { members, recheck_at, holders })
 }
 
-/// Takes member `me` out of the round. Where it is `awaited`, the end of the process waits for it, as for a
-/// release.
-fn go_in_background(kv_client: KvClient, name: Name, me: u64, awaited: bool) {
+/// Removes a member from the generation in a background task. If `track_in_flight` is set, shutdown
+/// waits for the task, as it does for a release.
+fn leave_in_background(kv_client: KvClient, name: Name, member_id: u64, track_in_flight: bool) {
     let env = kv_client.runtime.env.clone();
-    let in_flight = awaited.then(|| kv_client.runtime.reaper.track_in_flight(&kv_client.store));
+    let in_flight =
+        track_in_flight.then(|| kv_client.runtime.reaper.track_in_flight(&kv_client.store));
     env.spawn(Box::pin(async move {
-        if let Err(error) = go(&kv_client, &name, me).await {
-            see_it_go(&name, &error);
+        if let Err(error) = remove_member(&kv_client, &name, member_id).await {
+            log_leave_failure(&name, &error);
         }
         drop(in_flight);
     }));
 }
 
-fn see_it_go(name: &Name, error: &Error) {
-    tracing::debug!(%name, %error, "the others will see that the permit is gone");
+fn log_leave_failure(name: &Name, error: &Error) {
+    tracing::debug!(%name, %error, "could not leave the barrier; members will notice at expiry");
 }
 
-/// Takes member `me` out of the round.
-async fn go(kv_client: &KvClient, name: &Name, me: u64) -> Result<()> {
-    take_out(kv_client, name, me, true).await.map(drop)
+/// Removes a member from the generation, even if that is full.
+async fn remove_member(kv_client: &KvClient, name: &Name, member_id: u64) -> Result<()> {
+    remove_member_if(kv_client, name, member_id, true).await.map(drop)
 }
 
-/// Takes member `me` out of the round; unless `also_full` only where that isn't full, whose number it answers
-/// else. The empty round stays until it expires, as proof that all members left.
-async fn take_out(
+/// Removes a member from the generation. If the generation is full and `even_if_full` is not set,
+/// changes nothing and returns the generation's id.
+///
+/// An empty generation stays until it expires, as proof that all members left.
+async fn remove_member_if(
     kv_client: &KvClient,
     name: &Name,
-    me: u64,
-    also_full: bool,
+    member_id: u64,
+    even_if_full: bool,
 ) -> Result<Option<GenerationId>> {
     kv_client
         .update(name, |entry| {
-            let Some((mut round, _)) = record::read::<BarrierGeneration>(RECORD_TAG, name, entry)?
+            let Some((mut generation, _)) =
+                record::read::<BarrierGeneration>(RECORD_TAG, name, entry)?
             else {
                 return Ok(UpdateAction::Done(None));
             };
-            let Some(place) = round.members.iter().position(|member| *member == me) else {
+            let Some(index) = generation.members.iter().position(|member| *member == member_id)
+            else {
                 return Ok(UpdateAction::Done(None));
             };
-            if round.full && !also_full {
-                return Ok(UpdateAction::Done(Some(round.id)));
+            if generation.full && !even_if_full {
+                return Ok(UpdateAction::Done(Some(generation.id)));
             }
-            round.members.remove(place);
-            let keep = Some(record::ttl(Duration::ZERO, entry));
-            Ok(UpdateAction::Write(record::write(RECORD_TAG, &round, b"")?, keep, None))
+            generation.members.remove(index);
+            let ttl = Some(record::ttl(Duration::ZERO, entry));
+            Ok(UpdateAction::Write(record::write(RECORD_TAG, &generation, b"")?, ttl, None))
         })
         .await
 }
 
 impl fmt::Debug for BarrierGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Inside")
+        f.debug_struct("BarrierGuard")
             .field("lease", &self.lease)
-            .field("round", &self.round.map(|id| id.number))
+            .field("generation", &self.generation.map(|id| id.number))
             .finish_non_exhaustive()
     }
 }

@@ -1,8 +1,8 @@
-//! Leader election as Rust users see it: a lock whose holder says something to all.
+//! Leader election: a lock whose holder publishes a value.
 //!
-//! The lock decides who leads, the cell of its name holds what the leader says, under the leader's
-//! fence. Neither alone is believed: a leader is shown where the fence in the cell is that of the
-//! lock's holder, so a value that comes late, from a leader that is none any more, is shown to nobody.
+//! The lock decides who the leader is. A KV record under the same name holds the leader's value and
+//! fencing token. An observer reports a leader only if the record's token matches the lock
+//! holder's, so a delayed write by a former leader is never reported.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,10 +23,11 @@ use crate::{
 };
 
 pub(super) const RECORD_TAG: &str = "election";
-/// How long a resignation waits until it is told to those who observe.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long `resign` waits for the resignation to be recorded.
+const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An election: one leader at a time, for as long as its lease lasts, and all may know who it is.
+/// A leader election. There is one leader at a time, for as long as its lease lasts, and any client
+/// can observe it.
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
@@ -34,8 +35,9 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// let election = client.election("primary");
 /// let leadership = election.campaign().value("10.0.0.7:5432").await?;
 /// let mut observer = election.observe();
-/// let leader = observer.next().await?.expect("there is one");
-/// assert_eq!((leader.value.as_slice(), leader.fencing_token), (&b"10.0.0.7:5432"[..], leadership.fencing_token()));
+/// let leader = observer.next().await?.expect("a leader was elected");
+/// assert_eq!(leader.value, b"10.0.0.7:5432");
+/// assert_eq!(leader.fencing_token, leadership.fencing_token());
 /// leadership.resign().await;
 /// assert!(observer.next().await?.is_none());
 /// # Ok(()) }) }
@@ -47,7 +49,7 @@ pub struct Election {
     name: Result<Name, String>,
 }
 
-/// A candidacy to be: await it, or [`acquire`](Self::acquire) it.
+/// A builder for a campaign. Await it, or call [`acquire`](Self::acquire), to become the leader.
 #[derive(Clone, Debug)]
 #[must_use = "a campaign does nothing until it is awaited"]
 pub struct Campaign {
@@ -56,8 +58,8 @@ pub struct Campaign {
     value: Vec<u8>,
 }
 
-/// The lead, for as long as its lease lasts. Dropping it resigns in the background.
-#[must_use = "dropped at once, it resigns at once"]
+/// Leadership of an election, valid while its lease is held. Dropping it resigns in the background.
+#[must_use = "dropping the leadership resigns immediately"]
 pub struct Leadership {
     lease: Lease,
     kv_client: KvClient,
@@ -65,42 +67,43 @@ pub struct Leadership {
     proclaimed: Arc<Mutex<Vec<u8>>>,
 }
 
-/// Who leads.
+/// The leader of an election, as an observer sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Leader {
-    /// The fence of its lease: larger than that of every leader before.
+    /// The fencing token of the leader's lease, greater than that of every earlier leader.
     pub fencing_token: u64,
-    /// What it said last.
+    /// The value that the leader last proclaimed.
     pub value: Vec<u8>,
-    /// Who it is, and since when it has campaigned.
+    /// The leader's process, and the time at which it started to campaign.
     pub client_info: Arc<ClientInfo>,
 }
 
-/// Tells who leads, whenever that changes. A clone goes on from the same place.
+/// Reports changes of an election's leader. A clone continues from the same position.
 #[derive(Clone)]
 pub struct LeaderObserver {
     client: Client,
     name: Result<Name, String>,
-    /// The largest fence seen so far.
-    newest: u64,
-    shown: Option<Option<Leader>>,
-    /// The cell that was looked at last, and until when what was seen then is to be believed.
-    seen: Option<(u64, BootTime)>,
-    /// The earliest time at which the shown leader's record can expire.
+    /// The highest fencing token seen so far.
+    highest_token: u64,
+    last_reported: Option<Option<Leader>>,
+    /// The version of the record that was last read, and the time at which to read again even if it
+    /// has not changed.
+    watch: Option<(u64, BootTime)>,
+    /// The earliest time at which the reported leader's record can expire.
     record_expiry: BootTime,
 }
 
-/// What is in the cell, before the value.
+/// The header of the KV record, which precedes the leader's value.
 #[derive(Serialize, Deserialize)]
 struct LeaderRecord {
     fencing_token: u64,
-    /// That leader resigned.
+    /// Whether this leader has resigned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     over: bool,
 }
 
 impl Election {
-    /// The longest value of a leader, in bytes.
+    /// The maximum size of a leader's value, in bytes.
     pub const MAX_VALUE: usize = 60 << 10;
 
     pub(crate) fn new(client: Client, lock: Lock, name: Result<Name>) -> Self {
@@ -108,110 +111,130 @@ impl Election {
         Self { client, lock, name }
     }
 
-    /// To lead: waits until nobody else does.
+    /// Creates a campaign, which waits to become the leader when it is awaited.
     pub fn campaign(&self) -> Campaign {
         Campaign { election: self.clone(), lock: self.lock.clone(), value: Vec::new() }
     }
 
-    /// Who leads now, if anyone does.
+    /// Returns the current leader, or `None` if there is none.
     ///
     /// # Errors
-    /// As the [`LeaderObserver`]'s.
+    /// The errors of [`LeaderObserver::next`].
     pub async fn leader(&self) -> Result<Option<Leader>> {
         self.observe().next().await
     }
 
-    /// Watches who leads.
+    /// Returns an observer that reports changes of leader.
     #[must_use]
     pub fn observe(&self) -> LeaderObserver {
         let (client, name) = (self.client.clone(), self.name.clone());
         let record_expiry = BootTime::default();
-        LeaderObserver { client, name, newest: 0, shown: None, seen: None, record_expiry }
+        LeaderObserver {
+            client,
+            name,
+            highest_token: 0,
+            last_reported: None,
+            watch: None,
+            record_expiry,
+        }
     }
 }
 
 impl Campaign {
-    /// What all are told while this candidate leads, at most 60 KiB. Default empty.
+    /// Sets the value that observers see while this candidate leads, at most 60 KiB. The default is
+    /// empty.
     pub fn value(mut self, value: impl Into<Vec<u8>>) -> Self {
         self.value = value.into();
         self
     }
 
-    /// How long the lease lasts without a renewal. Default 30 s.
+    /// Sets how long the lease lasts without a renewal. The default is the client's default ttl (30
+    /// s unless configured).
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.lock = self.lock.ttl(ttl);
         self
     }
 
-    /// How long to wait for the lead. Default: for ever.
+    /// Sets how long to wait for leadership. The default is the client's default wait (forever
+    /// unless configured).
     pub fn wait(mut self, limit: Duration) -> Self {
         self.lock = self.lock.wait(limit);
         self
     }
 
-    /// Free text for people who look at the lock, at most 256 bytes.
+    /// Sets a diagnostic note that is shown when the lock is inspected, at most 256 bytes.
     pub fn note(mut self, note: impl Into<String>) -> Self {
         self.lock = self.lock.note(note);
         self
     }
 
-    /// All options of the lease at once.
+    /// Replaces all options of the underlying lock.
     pub fn options(mut self, options: LockOptions) -> Self {
         self.lock = self.lock.options(options);
         self
     }
 
-    /// Waits for the lead, takes it and proclaims the value. Dropping the future gives back whatever
-    /// it obtained.
+    /// Waits to become the leader, then proclaims the value. Dropping the future releases anything
+    /// that it acquired.
     ///
     /// # Errors
-    /// As [`Lock::acquire`]; [`InvalidInput`](ErrorKind::InvalidInput) for a value that is too long
-    /// and a name that another kind uses, [`Unsupported`](ErrorKind::Unsupported) for a store without
-    /// cells, [`Lost`](ErrorKind::Lost) where the lease ended before the value was proclaimed.
+    /// * The errors of [`Lock::acquire`].
+    /// * [`InvalidInput`](ErrorKind::InvalidInput) if the value is too long or another recipe uses
+    ///   the name.
+    /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or the options
+    ///   specify an owner or throughput order.
+    /// * [`Lost`](ErrorKind::Lost) if the lease was lost before the value was proclaimed.
     pub async fn acquire(self) -> Result<Leadership> {
         let name = self.election.name.clone();
-        match self.take(false).await? {
+        match self.run(false).await? {
             Some(leadership) => Ok(leadership),
             None => Err(Error::new(
                 ErrorKind::Timeout,
-                format!("{} is led by another", name.map_err(Error::invalid_input)?),
+                format!("election {} already has a leader", name.map_err(Error::invalid_input)?),
             )),
         }
     }
 
-    /// Takes the lead if nobody has it; none where another does.
+    /// Becomes the leader without waiting. Returns `None` if there is another leader.
     ///
     /// # Errors
-    /// As [`acquire`](Self::acquire), but for the wait.
+    /// The errors of [`acquire`](Self::acquire), except that it does not time out waiting for the
+    /// lock.
     pub async fn try_acquire(self) -> Result<Option<Leadership>> {
-        self.take(true).await
+        self.run(true).await
     }
 
-    async fn take(mut self, at_once: bool) -> Result<Option<Leadership>> {
+    async fn run(mut self, no_wait: bool) -> Result<Option<Leadership>> {
         let name = self.election.name.map_err(Error::invalid_input)?;
-        check(&name, &self.value)?;
-        if at_once {
+        check_value_len(&name, &self.value)?;
+        if no_wait {
             self.lock = self.lock.wait(Duration::ZERO);
         }
-        self.lock.known_to_the_store(&name)?;
+        self.lock.validate_for_election(&name)?;
         let kv_client = self.election.client.kv_client()?;
-        // Another kind's name is to be refused before the wait.
+        // Reject a name that another recipe uses before waiting.
         let env = &kv_client.runtime.env;
-        let until = self.lock.waits_until(env);
+        let until = self.lock.wait_deadline(env);
         let entry = kv_client.until(until).get(&name).await?;
         record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
-        let lease = if at_once {
+        let lease = if no_wait {
             match self.lock.try_acquire().await? {
                 Some(lease) => lease,
                 None => return Ok(None),
             }
         } else {
-            self.lock.for_what_is_left(until, env).acquire().await?
+            self.lock.with_remaining_wait(until, env).acquire().await?
         };
-        // The end of its client, or the process's, loses it: those who observe must not wait for its lease's end.
-        let (told, fencing_token) = (kv_client.clone(), lease.fencing_token());
+        // If the lease is lost, for example at shutdown, mark the record so that observers do not
+        // have to wait for the lease to expire.
+        let (callback_client, fencing_token) = (kv_client.clone(), lease.fencing_token());
         lease.on_lost(move |reason| {
-            drop(say_it_is_over(told, name, fencing_token, reason == LostReason::Shutdown));
+            drop(spawn_mark_resigned(
+                callback_client,
+                name,
+                fencing_token,
+                reason == LostReason::Shutdown,
+            ));
         });
         let leadership = Leadership { lease, kv_client, proclaimed: Arc::default() };
         let first_write = leadership.kv_client.until(until);
@@ -230,29 +253,30 @@ impl IntoFuture for Campaign {
 }
 
 impl Leadership {
-    /// The lease that the lead is. Who acts as the leader should carry its fence.
+    /// Returns the underlying lease. Writes made as the leader should carry its fencing token.
     pub fn lease(&self) -> &Lease {
         &self.lease
     }
 
-    /// The lease's fence.
+    /// Returns the lease's fencing token.
     #[must_use]
     pub fn fencing_token(&self) -> u64 {
         self.lease.fencing_token()
     }
 
-    /// Whether it still leads, as far as can be known here and now. Once false, false for ever.
+    /// Returns whether the lease is still held, without contacting the store. Once it returns
+    /// `false`, it never returns `true` again.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.lease.is_held()
     }
 
-    /// Has all be told `value` from now on.
+    /// Replaces the value that observers see.
     ///
     /// # Errors
-    /// [`Lost`](ErrorKind::Lost) where it leads no more, [`InvalidInput`](ErrorKind::InvalidInput) for
-    /// more than 60 KiB, and as the store fails; it leads on then, and which of its values is told is
-    /// not known.
+    /// [`Lost`](ErrorKind::Lost) if leadership has ended, [`InvalidInput`](ErrorKind::InvalidInput)
+    /// if the value exceeds 60 KiB, or any store error. After a store error the caller is still the
+    /// leader, and observers may see either the old or the new value.
     pub async fn proclaim(&self, value: impl Into<Vec<u8>>) -> Result<()> {
         self.write(&self.kv_client, &value.into()).await
     }
@@ -263,7 +287,7 @@ impl Leadership {
         record::keep_alive(&self.lease, move |entry| {
             Ok(match record::read::<LeaderRecord>(RECORD_TAG, &name, entry)? {
                 None => Some(proclaimed.lock().unwrap_or_else(PoisonError::into_inner).clone()),
-                Some((led, _)) if led.fencing_token == fencing_token && !led.over => {
+                Some((record, _)) if record.fencing_token == fencing_token && !record.over => {
                     entry.map(|it| it.value.clone())
                 }
                 Some(_) => None,
@@ -273,20 +297,20 @@ impl Leadership {
 
     async fn write(&self, kv_client: &KvClient, value: &[u8]) -> Result<()> {
         let (name, fencing_token) = (self.lease.name(), self.lease.fencing_token());
-        check(name, value)?;
+        check_value_len(name, value)?;
         self.lease.check(Duration::ZERO)?;
         let encoded =
             record::write(RECORD_TAG, &LeaderRecord { fencing_token, over: false }, value)?;
-        let said = kv_client.update(name, |found| {
+        let update = kv_client.update(name, |found| {
             match record::read::<LeaderRecord>(RECORD_TAG, name, found)? {
-                Some((led, _))
-                    if led.fencing_token > fencing_token
-                        || (led.fencing_token == fencing_token && led.over) =>
+                Some((record, _))
+                    if record.fencing_token > fencing_token
+                        || (record.fencing_token == fencing_token && record.over) =>
                 {
                     Err(Error::lost(name, LostReason::Superseded))
                 }
-                // Perhaps our own write, whose answer was lost.
-                Some((led, old)) if led.fencing_token == fencing_token && old == value => {
+                // This may be an earlier try of this write, whose response was lost.
+                Some((record, old)) if record.fencing_token == fencing_token && old == value => {
                     Ok(UpdateAction::Done(()))
                 }
                 _ => {
@@ -295,10 +319,10 @@ impl Leadership {
                 }
             }
         });
-        match self.lease.while_held(said).await {
+        match self.lease.while_held(update).await {
             Ok(Err(error)) if error.lost_reason() == Some(LostReason::Superseded) => {
-                // Its holder need not wait for the next renewal to hear.
-                self.lease.gone().await;
+                // Report the loss now instead of at the next renewal.
+                self.lease.report_loss().await;
                 Err(error)
             }
             Ok(Err(error)) => Err(error),
@@ -310,21 +334,21 @@ impl Leadership {
         }
     }
 
-    /// Ends the lead. Idempotent. Those who observe are told; that may go on in the background, as the
-    /// release may.
+    /// Gives up leadership and notifies observers. This method is idempotent. If the store is slow,
+    /// the release and the notification continue in the background.
     pub async fn resign(&self) -> ReleaseStatus {
-        // Also where it was given back before: the lease's own release tells nobody.
-        let told = self.lease.lost_reason().is_none().then(|| self.say_it_is_over());
+        // Do this even if the lease was already released, which does not notify observers.
+        let marked = self.lease.lost_reason().is_none().then(|| self.spawn_mark_resigned());
         let released = self.lease.release().await;
-        if let Some(told) = told {
+        if let Some(marked) = marked {
             let env = &self.kv_client.runtime.env;
-            timeout_at(env, env.now() + PATIENCE, told).await;
+            timeout_at(env, env.now() + RESIGN_TIMEOUT, marked).await;
         }
         released
     }
 
-    fn say_it_is_over(&self) -> oneshot::Receiver<()> {
-        say_it_is_over(
+    fn spawn_mark_resigned(&self) -> oneshot::Receiver<()> {
+        spawn_mark_resigned(
             self.kv_client.clone(),
             self.lease.name().clone(),
             self.lease.fencing_token(),
@@ -335,114 +359,120 @@ impl Leadership {
 
 impl Drop for Leadership {
     fn drop(&mut self) {
-        // Whoever resigned, lost it or is a forked child has nothing to tell.
+        // There is nothing to do after a resignation or a loss, or in a forked child.
         if self.lease.is_held() {
-            drop(self.say_it_is_over());
+            drop(self.spawn_mark_resigned());
         }
     }
 }
 
-/// In the background, whatever becomes of who asked for it; completes when it is done. Where it is `awaited`,
-/// the end of the process waits for it, as for a release.
-fn say_it_is_over(
+/// Runs [`mark_resigned`] in a background task, and returns a receiver that completes with it. If
+/// `track_in_flight` is set, shutdown waits for the task, as it does for a release.
+fn spawn_mark_resigned(
     kv_client: KvClient,
     name: Name,
     fencing_token: u64,
-    awaited: bool,
+    track_in_flight: bool,
 ) -> oneshot::Receiver<()> {
-    let (done, told) = oneshot::channel();
+    let (done, marked) = oneshot::channel();
     let env = kv_client.runtime.env.clone();
-    let in_flight = awaited.then(|| kv_client.runtime.reaper.track_in_flight(&kv_client.store));
+    let in_flight =
+        track_in_flight.then(|| kv_client.runtime.reaper.track_in_flight(&kv_client.store));
     env.spawn(Box::pin(async move {
-        tell_the_end(&kv_client, &name, fencing_token).await;
+        mark_resigned(&kv_client, &name, fencing_token).await;
         let _ = done.send(());
         drop(in_flight);
     }));
-    told
+    marked
 }
 
-/// Takes the leader's value away. That it led is remembered for a while, lest a write of its own that
-/// is still on its way be the last word.
-async fn tell_the_end(kv_client: &KvClient, name: &Name, fencing_token: u64) {
-    let told = kv_client.update(name, |found| {
+/// Removes the leader's value. The record stays for a while, marked as resigned, so that a write
+/// that the leader still has in flight cannot restore the value.
+async fn mark_resigned(kv_client: &KvClient, name: &Name, fencing_token: u64) {
+    let update = kv_client.update(name, |found| {
         match record::read::<LeaderRecord>(RECORD_TAG, name, found)? {
-            Some((led, _)) if led.fencing_token == fencing_token && !led.over => {
-                let led = LeaderRecord { fencing_token, over: true };
+            Some((record, _)) if record.fencing_token == fencing_token && !record.over => {
+                let record = LeaderRecord { fencing_token, over: true };
                 let ttl = record::ttl(Duration::ZERO, found);
-                Ok(UpdateAction::Write(record::write(RECORD_TAG, &led, b"")?, Some(ttl), ()))
+                Ok(UpdateAction::Write(record::write(RECORD_TAG, &record, b"")?, Some(ttl), ()))
             }
             _ => Ok(UpdateAction::Done(())),
         }
     });
-    if let Err(error) = told.await {
-        tracing::debug!(%name, %error, "those who observe will look at the lease's end");
+    if let Err(error) = update.await {
+        tracing::debug!(%name, %error, "could not record resignation; observers wait for expiry");
     }
 }
 
 impl LeaderObserver {
-    /// At the first call who leads now, at each later one as soon as that or what the leader says has
-    /// changed: the leader, or none while nobody leads. Of several changes in a row only the last may
-    /// be seen; the fences of those shown only grow.
+    /// Returns the leader, or `None` if there is no leader. The first call returns the current
+    /// state. Later calls wait until the leader or its value changes.
     ///
-    /// A leader that resigned or was followed by another is told of at once; one that died or was
-    /// evicted, when its lease was to end, or when the next leads. Dropping the future loses nothing:
-    /// the next call goes on where it was.
+    /// Of several rapid changes, only the last may be reported. The reported fencing tokens never
+    /// decrease. A resignation or a new leader is reported immediately. A crash or a force release
+    /// is reported when the lease would have expired, or when the next leader is elected.
+    ///
+    /// This method is cancel safe: if the future is dropped, the next call misses nothing.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for a name that is none or another kind's,
-    /// [`Unsupported`](ErrorKind::Unsupported) for a store without cells;
-    /// [`StateLost`](ErrorKind::StateLost) if the store lost the current leader's lock and value, so
-    /// that the leader may still be acting; [`StoreUnavailable`](ErrorKind::StoreUnavailable) after
-    /// an outage of 15 s. The observer can be used again after either of the last two.
+    /// * [`InvalidInput`](ErrorKind::InvalidInput) if the name is invalid or another recipe uses
+    ///   it.
+    /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support.
+    /// * [`StateLost`](ErrorKind::StateLost) if the store lost the current leader's lock and value,
+    ///   so that the leader may still be acting.
+    /// * [`StoreUnavailable`](ErrorKind::StoreUnavailable) after an outage of 15 s.
+    ///
+    /// The observer can be used again after either of the last two.
     pub async fn next(&mut self) -> Result<Option<Leader>> {
         let name = self.name.clone().map_err(Error::invalid_input)?;
         let kv_client = self.client.kv_client()?;
         loop {
-            if let Some((version, until)) = self.seen {
+            if let Some((version, until)) = self.watch {
                 kv_client.changed(&name, version, until).await?;
             }
-            let found = self.look(&kv_client, &name).await?;
-            if self.shown.as_ref() != Some(&found) {
-                self.shown = Some(found.clone());
+            let found = self.read_leader(&kv_client, &name).await?;
+            if self.last_reported.as_ref() != Some(&found) {
+                self.last_reported = Some(found.clone());
                 return Ok(found);
             }
         }
     }
 
-    async fn look(&mut self, kv_client: &KvClient, name: &Name) -> Result<Option<Leader>> {
-        // The cell first: a holder that is seen later may be newer than it, and is then not shown.
+    async fn read_leader(&mut self, kv_client: &KvClient, name: &Name) -> Result<Option<Leader>> {
+        // Read the record first. If the holder is newer than the record, it is not reported yet.
         let read_at = kv_client.runtime.env.now();
         let entry = kv_client.get(name).await?;
-        let led = record::read::<LeaderRecord>(RECORD_TAG, name, entry.as_ref())?;
+        let record = record::read::<LeaderRecord>(RECORD_TAG, name, entry.as_ref())?;
         let sent = kv_client.runtime.env.now();
-        let view = kv_client.view(name).await?;
+        let view = kv_client.inspect(name).await?;
         let holder = view.holder.filter(|holder| holder.mode == LockMode::Exclusive);
-        let token_count = [
-            led.as_ref().map(|(led, _)| led.fencing_token),
+        let tokens = [
+            record.as_ref().map(|(record, _)| record.fencing_token),
             holder.as_ref().map(|it| it.fencing_token),
         ];
-        self.newest = token_count.into_iter().flatten().fold(self.newest, u64::max);
+        self.highest_token = tokens.into_iter().flatten().fold(self.highest_token, u64::max);
         let until = holder.as_ref().map_or(BootTime::NEVER, |holder| {
-            // Just after its end, not at it; never sooner than the request took.
+            // Read again just after the lease expires. Counting from the response avoids being
+            // early.
             kv_client.runtime.env.now().max(sent) + holder.store_ttl + Duration::from_millis(1)
         });
-        self.seen = Some((entry.as_ref().map_or(0, |entry| entry.version), until));
+        self.watch = Some((entry.as_ref().map_or(0, |entry| entry.version), until));
         let expiry = entry.and_then(|entry| entry.remaining_ttl).map(|left| read_at + left);
         let expected_until = std::mem::replace(&mut self.record_expiry, expiry.unwrap_or_default());
-        if let (None, Some(Some(leader))) = (&led, &self.shown) {
+        if let (None, Some(Some(leader))) = (&record, &self.last_reported) {
             if holder.as_ref().is_some_and(|holder| holder.fencing_token == leader.fencing_token) {
                 // The lock decides who leads, and the leader restores its record.
                 self.record_expiry = expected_until;
                 return Ok(Some(leader.clone()));
             }
             if sent < expected_until {
-                (self.shown, self.seen) = (None, None);
+                (self.last_reported, self.watch) = (None, None);
                 return Err(record::vanished(RECORD_TAG, name));
             }
         }
-        Ok(match (led, holder) {
+        Ok(match (record, holder) {
             (Some((LeaderRecord { fencing_token, over: false }, value)), Some(holder))
-                if fencing_token == holder.fencing_token && fencing_token == self.newest =>
+                if fencing_token == holder.fencing_token && fencing_token == self.highest_token =>
             {
                 Some(Leader { fencing_token, value, client_info: holder.client_info })
             }
@@ -451,14 +481,14 @@ impl LeaderObserver {
     }
 }
 
-fn check(name: &Name, value: &[u8]) -> Result<()> {
-    let (long, most) = (value.len(), Election::MAX_VALUE);
-    debug_assert!(most < KvEntry::MAX_VALUE);
-    if long <= most {
+fn check_value_len(name: &Name, value: &[u8]) -> Result<()> {
+    let (len, max) = (value.len(), Election::MAX_VALUE);
+    debug_assert!(max < KvEntry::MAX_VALUE);
+    if len <= max {
         return Ok(());
     }
     Err(Error::invalid_input(format!(
-        "the value for {name} has {long} bytes: at most {most} are allowed"
+        "the value for election {name} has {len} bytes; the maximum is {max}"
     )))
 }
 
@@ -470,6 +500,6 @@ impl fmt::Debug for Leadership {
 
 impl fmt::Debug for LeaderObserver {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Observer").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("LeaderObserver").field("name", &self.name).finish_non_exhaustive()
     }
 }

@@ -21,16 +21,16 @@ pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 
-/// The kinds that keep a state in the cell of their name, by their words there.
-const WITH_STATE: [&str; 4] = [
+/// The type tags of the recipes that keep state in the KV store.
+const RECORD_TAGS: [&str; 4] = [
     release_request::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,
     count_down_latch::RECORD_TAG,
 ];
 
-/// When a wait of at most `limit` that begins now is over.
-fn until(env: &Env, limit: Option<Duration>) -> Result<BootTime> {
+/// Returns the deadline of a wait that starts now and lasts at most `limit`.
+fn deadline_after(env: &Env, limit: Option<Duration>) -> Result<BootTime> {
     match limit {
         None => Ok(BootTime::NEVER),
         Some(limit) if limit <= MAX_WAIT => Ok(env.now() + limit),
@@ -41,18 +41,22 @@ fn until(env: &Env, limit: Option<Duration>) -> Result<BootTime> {
 }
 
 impl Client {
-    /// Describes an election. The name is checked when someone campaigns or observes.
+    /// Creates a handle on a leader election. The name is validated on first use.
     pub fn election(&self, name: impl AsRef<str>) -> Election {
         Election::new(self.clone(), self.lock(&name), Name::from_caller(name))
     }
 
-    /// Describes a latch that opens once it was counted down by `count`. The name is checked when it is
-    /// used. Who counts down several times should keep the object: the latch remembers each.
+    /// Creates a handle on a latch that opens after it has been counted down by `count`. The name
+    /// is validated on first use.
+    ///
+    /// Reuse the handle to count down multiple times, because the latch stores an entry for every
+    /// handle that has counted down.
     pub fn count_down_latch(&self, name: impl AsRef<str>, count: u64) -> CountDownLatch {
         CountDownLatch::new(self.clone(), Name::from_caller(name), count)
     }
 
-    /// Describes a double barrier for so many parties. The name is checked when it is used.
+    /// Creates a handle on a double barrier for `parties` participants. The name is validated on
+    /// first use.
     pub fn double_barrier(&self, name: impl AsRef<str>, parties: u32) -> DoubleBarrier {
         DoubleBarrier::new(self.clone(), Name::from_caller(name), parties)
     }

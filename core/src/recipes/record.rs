@@ -1,7 +1,8 @@
-//! What a kind keeps in the cell of its name: its own word, a line of JSON, then bytes of the caller's.
+//! The KV record in which a recipe keeps its state: a type tag, one line of JSON, then the caller's
+//! bytes.
 //!
-//! The word is there for two programs that use one name for different kinds: the second must be told,
-//! and not take the first one's state for damage, or worse, write over it.
+//! The tag detects two applications that use one name for different recipes. The second gets a
+//! clear error, instead of reporting the first one's state as corrupt or overwriting it.
 
 use std::time::Duration;
 
@@ -21,48 +22,51 @@ const MIN_RETENTION: Duration = Duration::from_secs(60);
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What `state` and `value` look like in a cell.
-pub(super) fn write(kind: &str, state: &impl Serialize, value: &[u8]) -> Result<Vec<u8>> {
-    let mut bytes = format!("{kind} ").into_bytes();
+/// Encodes `state` and `value` as a record.
+pub(super) fn write(tag: &str, state: &impl Serialize, value: &[u8]) -> Result<Vec<u8>> {
+    let mut bytes = format!("{tag} ").into_bytes();
     serde_json::to_writer(&mut bytes, state).map_err(|cause| {
-        Error::new(ErrorKind::Internal, "a state can't be written").with_source(cause)
+        Error::new(ErrorKind::Internal, format!("cannot serialize {tag} state")).with_source(cause)
     })?;
     bytes.push(b'\n');
     bytes.extend_from_slice(value);
     Ok(bytes)
 }
 
-/// The state and the value in `entry`, if there is one.
+/// Decodes the state and the value in `entry`. Returns `None` if there is no entry.
 ///
 /// # Errors
-/// [`InvalidInput`](ErrorKind::InvalidInput) where another kind uses the name,
-/// [`StoreFailed`](ErrorKind::StoreFailed) for what is no state at all.
+/// [`InvalidInput`](ErrorKind::InvalidInput) if another recipe uses the name, and
+/// [`StoreFailed`](ErrorKind::StoreFailed) if the entry is not a valid record.
 pub(super) fn read<T: DeserializeOwned>(
-    kind: &str,
+    tag: &str,
     name: &Name,
     entry: Option<&KvEntry>,
 ) -> Result<Option<(T, Vec<u8>)>> {
     let Some(KvEntry { value, .. }) = entry else { return Ok(None) };
     let end = value.iter().position(|byte| *byte == b'\n').unwrap_or(value.len());
     let line = std::str::from_utf8(&value[..end]).unwrap_or_default();
-    let (word, state) = line.split_once(' ').unwrap_or_default();
-    if word != kind && super::WITH_STATE.contains(&word) {
-        let what = format!("{name} is in use as a kind \"{word}\" and was asked for as \"{kind}\"");
-        return Err(Error::invalid_input(what));
+    let (found_tag, state) = line.split_once(' ').unwrap_or_default();
+    if found_tag != tag && super::RECORD_TAGS.contains(&found_tag) {
+        return Err(Error::invalid_input(format!(
+            "{name} is in use as \"{found_tag}\" but was requested as \"{tag}\"; use another name"
+        )));
     }
-    let broken =
-        || Error::new(ErrorKind::StoreFailed, format!("what is kept for {name} is not ours"));
-    if word != kind {
-        return Err(broken());
+    let malformed = || {
+        let message = format!("the stored value of {name} is not a valid {tag} record");
+        Error::new(ErrorKind::StoreFailed, message)
+    };
+    if found_tag != tag {
+        return Err(malformed());
     }
-    let state = serde_json::from_str(state).map_err(|cause| broken().with_source(cause))?;
+    let state = serde_json::from_str(state).map_err(|cause| malformed().with_source(cause))?;
     Ok(Some((state, value.get(end + 1..).unwrap_or_default().to_vec())))
 }
 
 /// Returns the error for a record that the caller had seen and that the store no longer has.
-pub(super) fn vanished(kind: &str, name: &Name) -> Error {
+pub(super) fn vanished(tag: &str, name: &Name) -> Error {
     let message = format!(
-        "the outcome of {kind} {name} is unknown: its state expired, or the store lost its data"
+        "the outcome of {tag} {name} is unknown: its state expired, or the store lost its data"
     );
     Error::new(ErrorKind::StateLost, message)
 }
@@ -83,24 +87,28 @@ pub(super) fn keep_alive(
     lease: &Lease,
     value: impl Fn(Option<&KvEntry>) -> Result<Option<Vec<u8>>> + MaybeSend + MaybeSync + 'static,
 ) {
-    let Some(ReleaseRequestWatcher { held, context, released, .. }) = lease.ear() else { return };
+    let Some(ReleaseRequestWatcher { state, context, released, .. }) =
+        lease.release_request_watcher()
+    else {
+        return;
+    };
     let kv_client = crate::client::KvClient::new(context);
     lease.runtime().env.spawn(Box::pin(async move {
-        let (env, name) = (&kv_client.runtime.env, &held.lease_ref().name);
+        let (env, name) = (&kv_client.runtime.env, &state.lease_ref().name);
         let refresh = |current: Option<&KvEntry>| {
             // Every write wakes the record's watchers, so write only when a third has elapsed.
-            let threshold = ttl(held.ttl(), None) * 2 / 3;
+            let threshold = ttl(state.ttl(), None) * 2 / 3;
             if current.is_some_and(|entry| entry.remaining_ttl.is_some_and(|left| left > threshold))
             {
                 return Ok(UpdateAction::Done(()));
             }
-            let keep = Some(ttl(held.ttl(), current));
+            let new_ttl = Some(ttl(state.ttl(), current));
             Ok(value(current)?
-                .map_or(UpdateAction::Done(()), |value| UpdateAction::Write(value, keep, ())))
+                .map_or(UpdateAction::Done(()), |value| UpdateAction::Write(value, new_ttl, ())))
         };
         let refresh_forever = async {
             loop {
-                let interval = (held.ttl() / 3).clamp(MIN_REFRESH_INTERVAL, MAX_REFRESH_INTERVAL);
+                let interval = (state.ttl() / 3).clamp(MIN_REFRESH_INTERVAL, MAX_REFRESH_INTERVAL);
                 env.sleep_until(env.now() + env.jitter(interval)).await;
                 if let Err(error) = kv_client.update(name, &refresh).await {
                     tracing::debug!(%name, %error, "could not refresh the record; retrying");
@@ -108,6 +116,6 @@ pub(super) fn keep_alive(
             }
         };
         let _: std::result::Result<(), ()> =
-            run_unless(held.over(&released), refresh_forever).await;
+            run_unless(state.ended(&released), refresh_forever).await;
     }));
 }

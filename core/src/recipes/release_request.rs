@@ -1,15 +1,21 @@
-//! Asking for a lock back: the holder is asked first, and decides.
+//! Cooperative release requests: a client asks the holder to release a lock, and the holder
+//! decides.
 //!
-//! The request is a cell whose name has the fence in it, so one that comes late is found by nobody: the
-//! next tenure listens for a cell of its own. (Readers with one epoch are one in this, and so are those of a
-//! process who hold one tenure in turn. The epoch is the fence of the writer before them: what he was asked
-//! is not for them.) It lives as long as the patience of who asks, and is taken away before that when it is no
-//! longer needed. Only who listens looks for it: once, and then at the pace of the renewals; in between the
-//! store pushes the news.
+//! A request is a KV entry whose key contains the holder's fencing token, so a delayed request
+//! never reaches a later holder. Readers of one epoch share a key, as do the local holders of one
+//! store lease in throughput order. A reader's epoch is the previous writer's token, so readers
+//! ignore the requests that were addressed to that writer.
 //!
-//! Two traps. Two that ask at once must not take each other's request away, nor lend it their own grace: the
-//! cell has both, each knows its own, and one that met another's leaves the cell to its end. And a name of
-//! 1,024 bytes must fit with more beside it: the cell has the name's digest, and the name itself is compared.
+//! The entry expires after the grace period, and the requester removes it earlier if it is no
+//! longer needed. Only a holder that listens reads the entry: once, then about as often as it
+//! renews. Between reads, the store pushes changes.
+//!
+//! Concurrent requesters must not remove each other's requests or change each other's grace
+//! periods. The entry therefore holds a list of requests with ids, and a requester that finds
+//! another request there leaves the entry to expire.
+//!
+//! A lock name can be as long as a key, so the key contains a digest of the name. The record
+//! contains the full name, which the holder compares.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -30,76 +36,77 @@ use crate::sys::{BootTime, MaybeSend};
 use crate::{Client, ClientInfo, Error, ErrorKind, Lease, Name, Result};
 
 pub(super) const RECORD_TAG: &str = "ask-back";
-/// A holder whose push was lost looks at least this often, however long its lease.
-const SLOWEST: Duration = Duration::from_secs(60);
-/// A request stands so much longer than its grace: whoever made it then finds it, and takes it away.
-const LINGER: Duration = Duration::from_secs(1);
-/// So many requests are in a cell at most: the latest.
-const MOST: usize = 16;
-/// Who asks looks this soon whether the lock was given back, then half as often each time.
-const FIRST_LOOK: Duration = Duration::from_millis(10);
+/// A holder polls at least this often, whatever its ttl, in case a notification was lost.
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a request outlives its grace period, so that the requester still finds it to remove it.
+const EXTRA_RETENTION: Duration = Duration::from_secs(1);
+/// The maximum number of requests in one entry. The oldest are discarded first.
+const MAX_REQUESTS: usize = 16;
+/// The delay before the requester first checks for the release. It doubles after each check.
+const INITIAL_POLL_DELAY: Duration = Duration::from_millis(10);
 
-/// How a lock is asked for back.
+/// Options for [`Client::request_release`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RequestReleaseOptions {
-    /// The reason, which the holder is told: at most 256 bytes.
+    /// The reason that is passed to the holder, at most 256 bytes.
     pub reason: String,
-    /// How long the holder has to give it back; 10 ms to 365 days.
+    /// How long the holder has to release the lock, from 10 ms to 365 days.
     pub grace_period: Duration,
-    /// Ask only who holds it with this fence, as [`inspect`](Client::inspect) shows it: those of one client
-    /// who hold it in turn have one fence there, not each its own. Without it all holders are asked.
+    /// If set, only the holder with this fencing token is asked; otherwise all holders are. Use the
+    /// token that [`inspect`](Client::inspect) reports. In throughput order, consecutive holders
+    /// within one client share that token.
     pub fencing_token: Option<u64>,
 }
 
-/// A request to give the lock back, as its holder gets it.
+/// A request to release a lock, as its holder receives it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReleaseRequest {
-    /// Who asks.
+    /// The client that made the request.
     pub requester: ClientInfo,
-    /// The reason.
+    /// The reason that the requester gave.
     pub reason: String,
-    /// What is left of the time that the holder has. Whoever asks may end the lease then.
+    /// The remaining grace period. The requester may force-release the lease after it.
     pub grace_period: Duration,
 }
 
-/// What a request to give a lock back came to.
+/// The result of [`Client::request_release`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RequestReleaseResult {
-    /// No one held the lock, or not with that fence.
+    /// The lock was not held, or not with the given fencing token.
     NotHeld,
-    /// The tenure was over in time: given back, or ended otherwise.
+    /// The lease ended within the grace period, by release or otherwise.
     Released {
-        /// Its fence; of several, that of the first.
+        /// The lease's fencing token, or the lowest one if there were multiple holders.
         fencing_token: u64,
-        /// Who held it.
+        /// The former holder.
         client_info: Arc<ClientInfo>,
     },
-    /// The grace is over, and the lock is still held.
+    /// The grace period has elapsed and the lock is still held.
     StillHeld {
-        /// The fence of the tenure; of several, that of the first that is left.
+        /// The lease's fencing token, or the lowest one if multiple holders remain.
         fencing_token: u64,
-        /// Who holds it.
+        /// The holder.
         client_info: Arc<ClientInfo>,
-        /// The fences of those that were asked besides and hold it too.
+        /// The fencing tokens of the other holders that were asked and still hold the lock.
         others: Vec<u64>,
     },
 }
 
-/// What is in the cell: one or several, the latest last.
+/// One request. A KV entry holds a list of these, oldest first.
 #[derive(Clone, Serialize, Deserialize)]
 struct ReleaseRequestRecord {
-    /// The request, which its maker knows again.
+    /// A random id by which the requester recognizes its own request.
     id: String,
     lock: String,
     requester: ClientInfo,
     reason: String,
-    /// Whether readers are asked.
+    /// Whether the request is addressed to readers.
     readers: bool,
-    /// For so long the cell stays after the grace.
+    /// How long the entry outlives this request's grace period.
     beyond: Duration,
 }
 
-/// One who holds the lock.
+/// A holder to which a request is addressed.
 #[derive(Clone)]
 struct TargetHolder {
     mode: LockMode,
@@ -108,35 +115,39 @@ struct TargetHolder {
 }
 
 impl Client {
-    /// Asks whoever holds a lock to give it back, and waits at most `request.grace_period` until it is given back.
-    /// The holder hears of it where it listens ([`Lease::release_requests`]), and may hold on; then
-    /// [`force_release`](Self::force_release) is what is left. Of many holders the first 100 are asked, and while more hold
-    /// the lock they count as holding it too: the store shows no more. Readers who come while others of the
-    /// same epoch are asked are asked too.
+    /// Asks the holders of a lock to release it, and waits up to `request.grace_period` for them.
     ///
-    /// Whoever wants the lock should wait for it meanwhile: the release hands it over. Where this future
-    /// is dropped, the request stands until its grace is over.
+    /// A holder receives the request only if it listens with [`Lease::release_requests`], and it
+    /// may ignore the request. In that case, use [`force_release`](Self::force_release).
+    ///
+    /// The store lists at most 100 holders, so only those are asked. While there are more holders
+    /// than that, the ones that were asked are assumed to still hold the lock. Readers that join
+    /// the same epoch while the request is active receive it too.
+    ///
+    /// To obtain the lock, wait for it concurrently, so that the release hands it over. If this
+    /// future is dropped, the request stays active until its grace period ends.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for a name or a value out of bounds;
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) for a store without cells; as the store fails
-    /// for longer than 15 s, and as the client's [`AuditSink`](crate::AuditSink) does.
+    /// * [`InvalidInput`](ErrorKind::InvalidInput) if the name or an option is invalid.
+    /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support.
+    /// * A store error after an outage of 15 s, or an error of the client's
+    ///   [`AuditSink`](crate::AuditSink).
     pub async fn request_release(
         &self,
         name: &str,
         request: &RequestReleaseOptions,
     ) -> Result<RequestReleaseResult> {
         let name = Name::from_caller(name)?;
-        request.check()?;
-        let matter = AuditTarget {
+        request.validate()?;
+        let target = AuditTarget {
             action: AuditAction::RequestRelease,
             name: &name,
             fencing_token: request.fencing_token,
             reason: &request.reason,
         };
-        let audit = self.audit(matter)?;
+        let audit = self.audit(target)?;
         audit.begin()?;
-        let found = self.ask_and_wait(&name, request).await;
+        let found = self.send_request_and_wait(&name, request).await;
         audit.end(found, |found| match found {
             RequestReleaseResult::NotHeld => (AuditOutcome::NotHeld, None, None),
             RequestReleaseResult::Released { fencing_token, client_info } => {
@@ -150,47 +161,56 @@ impl Client {
         })
     }
 
-    async fn ask_and_wait(
+    async fn send_request_and_wait(
         &self,
         name: &Name,
         options: &RequestReleaseOptions,
     ) -> Result<RequestReleaseResult> {
         let kv_client = self.kv_client()?;
         let env = kv_client.runtime.env.clone();
-        let asked = holders(&kv_client.view(name).await?, options.fencing_token);
-        let Some(TargetHolder { fencing_token, client_info, .. }) = asked.first().cloned() else {
+        let targets = holders(&kv_client.inspect(name).await?, options.fencing_token);
+        let Some(TargetHolder { fencing_token, client_info, .. }) = targets.first().cloned() else {
             return Ok(RequestReleaseResult::NotHeld);
         };
         let requester = self.client_info()?;
         let id = env.attempt_id().as_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
         let (lock, reason) = (name.as_str().to_owned(), options.reason.clone());
-        let request =
-            ReleaseRequestRecord { id, lock, requester, reason, readers: false, beyond: LINGER };
-        // At the same time, and the grace counts from then: the last of many is to have all of it, too.
-        let put =
-            asked.chunk_by(|one, next| one.fencing_token == next.fencing_token).map(async |same| {
+        let request = ReleaseRequestRecord {
+            id,
+            lock,
+            requester,
+            reason,
+            readers: false,
+            beyond: EXTRA_RETENTION,
+        };
+        // Write the requests concurrently and start the grace period afterwards, so that every
+        // holder gets all of it.
+        let writes = targets.chunk_by(|one, next| one.fencing_token == next.fencing_token).map(
+            async |same| {
                 let request = ReleaseRequestRecord {
                     readers: same[0].mode == LockMode::Shared,
                     ..request.clone()
                 };
-                let entry = cell_of(name, same[0].fencing_token)?;
-                let alone = put(&kv_client, &entry, &request, options.grace_period).await?;
-                Ok::<_, Error>(alone.then_some(entry))
-            });
-        let ours: Vec<_> = try_join_all(put).await?.into_iter().flatten().collect();
-        let until = env.now() + options.grace_period;
-        let found = until_over(&kv_client, name, &asked, until).await;
-        let removals = join_all(ours.iter().map(|entry| take_away(&kv_client, entry, &request)));
+                let key = request_key(name, same[0].fencing_token)?;
+                let is_only_request =
+                    write_request(&kv_client, &key, &request, options.grace_period).await?;
+                Ok::<_, Error>(is_only_request.then_some(key))
+            },
+        );
+        let removable: Vec<_> = try_join_all(writes).await?.into_iter().flatten().collect();
+        let deadline = env.now() + options.grace_period;
+        let found = await_release(&kv_client, name, &targets, deadline).await;
+        let removals =
+            join_all(removable.iter().map(|key| remove_request(&kv_client, key, &request)));
         if let Some(error) = removals.await.into_iter().find_map(Result::err) {
-            // It ends by itself.
-            tracing::debug!(%name, %error, "a request to give the lock back is left to its end");
+            tracing::debug!(%name, %error, "could not remove the release request; it will expire");
         }
-        let mut left = found?;
-        left.dedup_by_key(|whose| whose.fencing_token);
-        let mut left = left.into_iter();
-        Ok(match left.next() {
+        let mut remaining = found?;
+        remaining.dedup_by_key(|holder| holder.fencing_token);
+        let mut remaining = remaining.into_iter();
+        Ok(match remaining.next() {
             Some(TargetHolder { fencing_token, client_info, .. }) => {
-                let others = left.map(|whose| whose.fencing_token).collect();
+                let others = remaining.map(|holder| holder.fencing_token).collect();
                 RequestReleaseResult::StillHeld { fencing_token, client_info, others }
             }
             None => RequestReleaseResult::Released { fencing_token, client_info },
@@ -199,50 +219,51 @@ impl Client {
 }
 
 impl Lease {
-    /// Completes with the next request to give the lock back; with none when the lease is over. Whether
-    /// to follow it is the holder's choice: nothing happens by itself.
+    /// Waits for the next request to release this lease. Returns `None` when the lease ends. The
+    /// holder decides whether to comply; nothing is released automatically.
     ///
-    /// It hears of requests from before it was called too, as long as they stand. While this future
-    /// exists it looks at a third of the ttl, as the renewals do, but once a second at the most and
-    /// once a minute at the least; in between the store tells of a request at once.
+    /// Requests made before this call are returned too, if they are still active. The store pushes
+    /// new requests immediately. As a fallback, the future also polls at a third of the ttl,
+    /// limited to between 1 s and 1 minute.
     ///
     /// # Errors
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) for a store without cells; as the store fails, if
-    /// trying again can't help.
+    /// [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or any store error
+    /// that is not retryable.
     pub async fn release_requests(&self) -> Result<Option<ReleaseRequest>> {
-        match self.ear() {
-            Some(ear) => ear.next().await,
+        match self.release_request_watcher() {
+            Some(watcher) => watcher.next().await,
             None => Ok(None),
         }
     }
 
-    /// Calls `listener` with each request to give the lock back, in leasehold's I/O pool: it must not
-    /// block. It costs what [`release_requests`](Self::release_requests) costs, as long as the lease is held.
+    /// Calls `listener` with each request to release this lease. The listener runs in leasehold's
+    /// I/O pool and must not block. Until the lease ends, this polls the store as
+    /// [`release_requests`](Self::release_requests) does.
     pub fn on_release_requested(
         &self,
         mut listener: impl FnMut(ReleaseRequest) + MaybeSend + 'static,
     ) {
-        let Some(ear) = self.ear() else { return };
-        // What others of this lease have heard, this one hears too.
-        let ear = ReleaseRequestWatcher { heard: Arc::default(), ..ear };
+        let Some(watcher) = self.release_request_watcher() else { return };
+        // Each listener receives every request, including those that other listeners have seen.
+        let watcher = ReleaseRequestWatcher { seen: Arc::default(), ..watcher };
         let env = self.runtime().env.clone();
         let log = env.clone();
         env.spawn(Box::pin(async move {
             loop {
-                match ear.next().await {
+                match watcher.next().await {
                     Ok(Some(request)) => {
-                        // One that panics hears of the next request all the same.
+                        // A listener that panics still receives the next request.
                         if catch_unwind(AssertUnwindSafe(|| listener(request))).is_err() {
-                            let name = ear.held.lease_ref().name.clone();
+                            let name = watcher.state.lease_ref().name.clone();
                             log.log(move || {
-                                tracing::error!(%name, "a listener for requests panicked");
+                                tracing::error!(%name, "a release request listener panicked");
                             });
                         }
                     }
                     Ok(None) => return,
                     Err(error) => {
-                        let name = &ear.held.lease_ref().name;
-                        tracing::warn!(%name, %error, "requests to give the lock back go unheard");
+                        let name = &watcher.state.lease_ref().name;
+                        tracing::warn!(%name, %error, "stopped watching for release requests");
                         return;
                     }
                 }
@@ -253,10 +274,10 @@ impl Lease {
 
 impl ReleaseRequestWatcher {
     async fn next(&self) -> Result<Option<ReleaseRequest>> {
-        let over = self.held.over(&self.released);
-        match run_unless(over, self.request()).await {
+        let ended = self.state.ended(&self.released);
+        match run_unless(ended, self.request()).await {
             Ok(Ok(request)) => Ok(Some(request)),
-            // The end of the client is the lease's, which is told of it a moment later.
+            // Closing the client also ends the lease, which is notified a moment later.
             Ok(Err(error)) if error.kind() != ErrorKind::ShutDown => Err(error),
             Ok(Err(_)) | Err(()) => Ok(None),
         }
@@ -264,18 +285,21 @@ impl ReleaseRequestWatcher {
 
     async fn request(&self) -> Result<ReleaseRequest> {
         let kv_client = KvClient::new(Arc::clone(&self.context));
-        let (env, name) = (&self.context.runtime.env, &self.held.lease_ref().name);
-        let mut heard = self.heard().version;
+        let (env, name) = (&self.context.runtime.env, &self.state.lease_ref().name);
+        let mut version = self.seen_requests().version;
         loop {
-            let pace = (self.held.ttl() / 3).clamp(HEARTBEAT_INTERVAL, SLOWEST);
-            // A reader that writes now has another fence.
-            let entry = cell_of(name, self.held.fencing_token())?;
-            // One look, and then nothing but the push until this is over.
-            let until = env.now() + env.jitter(pace);
-            let found = match kv_client.changed_by_looks(&entry, heard, until, 2 * pace).await {
+            let interval = (self.state.ttl() / 3).clamp(HEARTBEAT_INTERVAL, MAX_POLL_INTERVAL);
+            // An upgrade changes the fencing token, so compute the key each time.
+            let key = request_key(name, self.state.fencing_token())?;
+            // Read once, then rely on notifications until the deadline.
+            let deadline = env.now() + env.jitter(interval);
+            let found = match kv_client
+                .changed_with_poll_interval(&key, version, deadline, 2 * interval)
+                .await
+            {
                 Ok(Some(found)) => found,
                 Ok(None) => continue,
-                // Whether the lease is over is for the watchdog to say.
+                // The watchdog decides whether the lease is lost.
                 Err(error) if error.kind().is_retryable() => {
                     env.sleep_until(env.now() + env.jitter(HEARTBEAT_INTERVAL)).await;
                     continue;
@@ -283,68 +307,70 @@ impl ReleaseRequestWatcher {
                 Err(error) => return Err(error),
             };
             let Some(found) = found else {
-                heard = 0;
+                version = 0;
                 continue;
             };
-            let left = found.remaining_ttl.unwrap_or_default();
+            let remaining_ttl = found.remaining_ttl.unwrap_or_default();
             let reader = LockMode::Shared;
-            let always_read = (self.held.lease_ref().mode, self.held.mode()) == (reader, reader);
-            let mut asked = asked_in(&entry, Some(&found))?;
-            asked.retain(|asked| {
-                let for_it = asked.lock == name.as_str() && (asked.readers || !always_read);
-                for_it && asked.stands(left)
+            let always_shared =
+                (self.state.lease_ref().mode, self.state.mode()) == (reader, reader);
+            let mut requests = decode_requests(&key, Some(&found))?;
+            requests.retain(|request| {
+                let addressed =
+                    request.lock == name.as_str() && (request.readers || !always_shared);
+                addressed && request.is_active(remaining_ttl)
             });
-            let mut known = self.heard();
-            known.all.retain(|id| asked.iter().any(|asked| asked.id == *id));
-            asked.retain(|asked| !known.all.contains(&asked.id));
-            if asked.len() < 2 {
-                known.version = found.version;
+            let mut seen = self.seen_requests();
+            seen.ids.retain(|id| requests.iter().any(|request| request.id == *id));
+            requests.retain(|request| !seen.ids.contains(&request.id));
+            if requests.len() < 2 {
+                seen.version = found.version;
             }
             if let Some(ReleaseRequestRecord { id, requester, reason, beyond, .. }) =
-                asked.into_iter().next()
+                requests.into_iter().next()
             {
-                known.all.push(id);
+                seen.ids.push(id);
                 return Ok(ReleaseRequest {
                     requester,
                     reason,
-                    grace_period: left.saturating_sub(beyond),
+                    grace_period: remaining_ttl.saturating_sub(beyond),
                 });
             }
-            heard = found.version;
+            version = found.version;
         }
     }
 
-    fn heard(&self) -> MutexGuard<'_, SeenRequests> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+    fn seen_requests(&self) -> MutexGuard<'_, SeenRequests> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl ReleaseRequestRecord {
-    /// Whether it is not over in a cell that has so much left.
-    fn stands(&self, left: Duration) -> bool {
-        self.beyond < left + LINGER
+    /// Returns whether this request is still active, given the remaining ttl of its entry.
+    fn is_active(&self, remaining_ttl: Duration) -> bool {
+        self.beyond < remaining_ttl + EXTRA_RETENTION
     }
 }
 
 impl RequestReleaseOptions {
-    fn check(&self) -> Result<()> {
-        let (grace_period, long) = (self.grace_period, self.reason.len());
+    fn validate(&self) -> Result<()> {
+        let (grace_period, len) = (self.grace_period, self.reason.len());
         if !(MIN_TTL..=MAX_WAIT).contains(&grace_period) {
             return Err(Error::invalid_input(format!(
-                "grace is {grace_period:?}: 10 ms to 365 days are allowed"
+                "the grace period must be between 10 ms and 365 days, got {grace_period:?}"
             )));
         }
-        if long > ClientInfo::MAX_NOTE {
-            let most = ClientInfo::MAX_NOTE;
+        if len > ClientInfo::MAX_NOTE {
+            let max = ClientInfo::MAX_NOTE;
             return Err(Error::invalid_input(format!(
-                "the reason has {long} bytes: at most {most} are allowed"
+                "the reason has {len} bytes; the maximum is {max}"
             )));
         }
         Ok(())
     }
 }
 
-/// The tenures of `view` with `fencing_token`, or all.
+/// Returns the holders in `view`, sorted by fencing token and filtered by `fencing_token` if set.
 fn holders(view: &LockInfo, fencing_token: Option<u64>) -> Vec<TargetHolder> {
     let all = view.holder.iter().chain(&view.others);
     let mut found: Vec<_> = all
@@ -357,82 +383,84 @@ fn holders(view: &LockInfo, fencing_token: Option<u64>) -> Vec<TargetHolder> {
             client_info: Arc::clone(&holder.client_info),
         })
         .collect();
-    found.sort_by_key(|whose| whose.fencing_token);
+    found.sort_by_key(|holder| holder.fencing_token);
     found
 }
 
-/// Those of `asked` that still hold the lock at `until`; none as soon as none does.
-async fn until_over(
+/// Returns the `targets` that still hold the lock at `deadline`. Returns an empty list as soon as
+/// none does.
+async fn await_release(
     kv_client: &KvClient,
     name: &Name,
-    asked: &[TargetHolder],
-    until: BootTime,
+    targets: &[TargetHolder],
+    deadline: BootTime,
 ) -> Result<Vec<TargetHolder>> {
     let env = &kv_client.runtime.env;
-    let mut pause = FIRST_LOOK;
+    let mut delay = INITIAL_POLL_DELAY;
     loop {
-        env.sleep_until((env.now() + pause).min(until)).await;
-        let last = env.now() >= until;
-        let view = kv_client.view(name).await?;
-        let mut left = holders(&view, None);
-        // Any of them may be among those that are not shown.
-        if view.holder_count > left.len() as u64 {
-            left = asked.to_vec();
+        env.sleep_until((env.now() + delay).min(deadline)).await;
+        let last = env.now() >= deadline;
+        let view = kv_client.inspect(name).await?;
+        let mut remaining = holders(&view, None);
+        // If the list is truncated, any target may be among the unlisted holders.
+        if view.holder_count > remaining.len() as u64 {
+            remaining = targets.to_vec();
         }
-        // A reader that writes now has another fence; and readers have that of the writer before them. Permits keep theirs,
-        // and those that were asked for together may have one profile.
-        left.retain(|whose| {
-            asked.iter().any(|other| {
-                (other.fencing_token, other.mode) == (whose.fencing_token, whose.mode)
-                    || !matches!(whose.mode, LockMode::Permits { .. })
-                        && other.client_info == whose.client_info
+        // An upgraded reader has a new token, so also match by client info. Readers share the
+        // previous writer's token, so compare the mode too. Permits match by token only, because
+        // they keep their tokens and those acquired in one batch can have the same client info.
+        remaining.retain(|holder| {
+            targets.iter().any(|other| {
+                (other.fencing_token, other.mode) == (holder.fencing_token, holder.mode)
+                    || !matches!(holder.mode, LockMode::Permits { .. })
+                        && other.client_info == holder.client_info
             })
         });
-        if left.is_empty() || last {
-            return Ok(left);
+        if remaining.is_empty() || last {
+            return Ok(remaining);
         }
-        pause = (pause * 2).min(HEARTBEAT_INTERVAL);
+        delay = (delay * 2).min(HEARTBEAT_INTERVAL);
     }
 }
 
-/// Writes the request; whether it is the only one.
-async fn put(
+/// Adds the request to the entry. Returns whether it is the only active request there.
+async fn write_request(
     kv_client: &KvClient,
-    entry: &Name,
+    key: &Name,
     request: &ReleaseRequestRecord,
     grace_period: Duration,
 ) -> Result<bool> {
-    let mut alone = true;
+    let mut is_only_request = true;
     kv_client
-        .update(entry, |found| {
-            let mut asked = asked_in(entry, found)?;
-            if asked.iter().any(|asked| asked.id == request.id) {
+        .update(key, |found| {
+            let mut requests = decode_requests(key, found)?;
+            if requests.iter().any(|it| it.id == request.id) {
                 return Ok(UpdateAction::Done(()));
             }
-            let theirs = found.and_then(|entry| entry.remaining_ttl).unwrap_or_default();
-            asked.retain(|asked| asked.stands(theirs));
-            alone = asked.is_empty();
-            asked.drain(..asked.len().saturating_sub(MOST - 1));
-            let keep = theirs.max(grace_period + LINGER);
-            asked.iter_mut().for_each(|asked| asked.beyond += keep - theirs);
-            asked.push(ReleaseRequestRecord { beyond: keep - grace_period, ..request.clone() });
-            Ok(UpdateAction::Write(record::write(RECORD_TAG, &asked, b"")?, Some(keep), ()))
+            let remaining = found.and_then(|entry| entry.remaining_ttl).unwrap_or_default();
+            requests.retain(|it| it.is_active(remaining));
+            is_only_request = requests.is_empty();
+            requests.drain(..requests.len().saturating_sub(MAX_REQUESTS - 1));
+            let ttl = remaining.max(grace_period + EXTRA_RETENTION);
+            requests.iter_mut().for_each(|it| it.beyond += ttl - remaining);
+            requests.push(ReleaseRequestRecord { beyond: ttl - grace_period, ..request.clone() });
+            Ok(UpdateAction::Write(record::write(RECORD_TAG, &requests, b"")?, Some(ttl), ()))
         })
         .await?;
-    Ok(alone)
+    Ok(is_only_request)
 }
 
-/// Takes the request away, unless another has come over it.
-async fn take_away(
+/// Deletes the entry if it holds only this request.
+async fn remove_request(
     kv_client: &KvClient,
-    entry: &Name,
+    key: &Name,
     request: &ReleaseRequestRecord,
 ) -> Result<()> {
     kv_client
-        .update(entry, |found| {
-            let asked = asked_in(entry, found)?;
-            Ok(match &asked[..] {
-                [asked] if asked.id == request.id => {
+        .update(key, |found| {
+            let requests = decode_requests(key, found)?;
+            Ok(match &requests[..] {
+                [only] if only.id == request.id => {
                     UpdateAction::Write(Vec::new(), Some(Duration::ZERO), ())
                 }
                 _ => UpdateAction::Done(()),
@@ -441,12 +469,12 @@ async fn take_away(
         .await
 }
 
-fn asked_in(entry: &Name, found: Option<&KvEntry>) -> Result<Vec<ReleaseRequestRecord>> {
-    Ok(record::read(RECORD_TAG, entry, found)?.map_or_else(Vec::new, |(asked, _)| asked))
+fn decode_requests(key: &Name, found: Option<&KvEntry>) -> Result<Vec<ReleaseRequestRecord>> {
+    Ok(record::read(RECORD_TAG, key, found)?.map_or_else(Vec::new, |(requests, _)| requests))
 }
 
-/// The cell for requests to the tenure of `name` with `fencing_token`.
-fn cell_of(name: &Name, fencing_token: u64) -> Result<Name> {
+/// Returns the key of the requests for the lease on `name` with `fencing_token`.
+fn request_key(name: &Name, fencing_token: u64) -> Result<Name> {
     let digest = sha1_smol::Sha1::from(name.as_str()).digest();
     Name::new(format!("{}{RECORD_TAG}:{fencing_token}:{digest}", Name::RESERVED_PREFIX))
 }

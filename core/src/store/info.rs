@@ -1,4 +1,4 @@
-//! What people and tools see of a lock, and how they end a tenure from outside.
+//! Snapshots of locks for inspection, and the types for a force release.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,105 +8,110 @@ use crate::store::queue::rules::{LeaseRecord, WaiterRecord};
 use crate::sys::BootTime;
 use crate::{ClientInfo, Name, Owner};
 
-/// How many holders and how many waiters of a lock an inspection lists.
+/// The maximum number of holders, and of waiters, that a [`LockInfo`] lists.
 pub const MAX_LISTED: usize = 100;
 
-/// Which locks to show.
+/// Selects the locks to inspect.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum InspectQuery {
-    /// This one, held, waited for or not.
+    /// One lock, which is returned even if it is free.
     Name(Name),
-    /// Those that are held or waited for and whose names start with `prefix`, in order of name.
+    /// A page of the locks that are held or waited for, ordered by name.
     Prefix {
-        /// Empty for all.
+        /// The prefix that names must start with. An empty prefix matches every name.
         prefix: String,
-        /// Only names after this one: the last of the previous page.
+        /// If set, only later names are returned. Pass the last name of the previous page.
         after: Option<Name>,
-        /// How many.
+        /// The maximum number of locks to return.
         limit: u32,
     },
 }
 
-/// One lock.
+/// A snapshot of one lock's holders and waiters.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LockInfo {
-    /// Its name.
+    /// The lock's name.
     pub name: Name,
-    /// Who holds it; of several, one.
+    /// The holder, or one of them if there are several. `None` if the lock is free.
     pub holder: Option<HolderInfo>,
-    /// Who holds it besides: the other readers, or holders of permits; at most 99.
+    /// Up to 99 further holders, which are readers or holders of permits.
     pub others: Vec<HolderInfo>,
-    /// How many hold it in all.
+    /// The total number of holders, including those that are not listed.
     pub holder_count: u64,
-    /// Who waits, first in line first, but readers after all others; at most 100.
+    /// Up to 100 waiters in queue order, except that readers are listed last.
     pub waiters: Vec<WaiterInfo>,
-    /// How many wait in all.
+    /// The total number of waiters, including those that are not listed.
     pub waiter_count: u64,
 }
 
-/// The holder of a lock.
+/// A snapshot of one holder of a lock.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HolderInfo {
-    /// How it holds the lock.
+    /// The mode in which the lock is held.
     pub mode: LockMode,
-    /// The fence of the tenure; of a reader its epoch, of permits their number.
+    /// The lease's fencing token. Readers that hold the lock together have the same one. It is 0 if
+    /// the holder has none.
     pub fencing_token: u64,
-    /// What is left of the lease as the holder was told.
+    /// The time until the lease expires, excluding the lock-delay.
     pub remaining_ttl: Duration,
-    /// What is left of it in the store.
+    /// The time until the store frees the lock, including the lock-delay.
     pub store_ttl: Duration,
-    /// Granted by hand-off and not yet confirmed by the holder.
+    /// Whether the lease was granted by hand-off and the holder has not yet confirmed it.
     pub provisional: bool,
-    /// Its identity for re-entry and deadlock detection, if it gave one.
+    /// The holder's identity for reentrancy and deadlock detection, if it specified one.
     pub owner: Option<Owner>,
-    /// Who it is.
+    /// The client that made the request.
     pub client_info: Arc<ClientInfo>,
 }
 
-/// One waiter of a lock.
+/// A snapshot of one waiter for a lock.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WaiterInfo {
-    /// How it wants to hold the lock.
+    /// The requested mode.
     pub mode: LockMode,
-    /// What is left until it counts as dead, unless it asks again.
+    /// The time until the store considers the waiter dead, unless it sends a heartbeat.
     pub waiter_ttl: Duration,
-    /// Who it is.
+    /// The client that made the request.
     pub client_info: Arc<ClientInfo>,
 }
 
-/// Why a tenure is ended from outside. Logged with the eviction.
+/// Options for a force release, which ends other clients' leases.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ForceReleaseOptions {
-    /// The reason.
+    /// The reason to log with the force release.
     pub reason: String,
-    /// End only what has this fence, as [`inspect`](crate::Client::inspect) shows it: no one else's tenure
-    /// by mistake. Those of one client who hold it in turn have one fence there, not each its own, and readers that
-    /// of the writer before them. Without it all holders go.
+    /// If set, only leases with this fencing token are released, which avoids ending a later
+    /// holder's lease by mistake. By default, all holders are released.
+    ///
+    /// Use the token that [`inspect`](crate::Client::inspect) reports. It can differ from the
+    /// holder's own, because a cohort that hands the lock off locally has a single token in the
+    /// store. Readers that hold the lock together also share one token.
     pub fencing_token: Option<u64>,
-    /// Also deletes a Redis key that leasehold did not write. Such a key may be another library's lock, or
-    /// application data with the same name, and leasehold cannot distinguish the two. Default false.
+    /// Also deletes a Redis key that leasehold did not write. Such a key may be another library's
+    /// lock, or application data with the same name, and leasehold cannot distinguish the two.
+    /// Defaults to `false`.
     pub foreign: bool,
 }
 
 impl ForceReleaseOptions {
-    /// A force release of all of leasehold's holders, for `reason`.
+    /// Returns options that release all of leasehold's holders and log `reason`.
     #[must_use]
     pub fn because(reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), ..Self::default() }
     }
 }
 
-/// What an eviction did.
+/// The result of a force release.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ForceReleaseResult {
-    /// This tenure was ended.
+    /// At least one lease was released. The fields describe the first.
     Released {
-        /// Its fence; 0 where another library held the lock.
+        /// The lease's fencing token, or 0 if another library held the lock.
         fencing_token: u64,
-        /// Who held it.
+        /// The client that held the lease.
         client_info: Arc<ClientInfo>,
     },
-    /// No one held the lock, or not with that fence.
+    /// The lock was free, or no holder had the given fencing token.
     NotHeld,
 }
 
@@ -126,7 +131,8 @@ impl LockInfo {
         self.holder.is_some() || self.waiter_count > 0
     }
 
-    /// The view of a lock with these live tenures and waiters, of which only the first may be shown.
+    /// Creates a snapshot from live leases and waiters, each with their total count. Only the first
+    /// [`MAX_LISTED`] of each are listed.
     #[must_use]
     pub fn of<'t>(
         name: &Name,
@@ -152,7 +158,7 @@ impl LockInfo {
 }
 
 impl WaitEdge {
-    /// What `waiter` of lock `name` waits for, which these hold.
+    /// Creates the edge from `waiter` to the `leases` that hold the lock `name`.
     #[must_use]
     pub fn of<'t>(
         name: &Name,
@@ -190,7 +196,7 @@ impl HolderInfo {
         }
     }
 
-    /// `lease` as seen at `now`.
+    /// Creates a snapshot of `lease` at `now`.
     #[must_use]
     pub fn of(lease: &LeaseRecord, now: BootTime) -> Self {
         Self {
@@ -206,7 +212,7 @@ impl HolderInfo {
 }
 
 impl WaiterInfo {
-    /// `waiter` as seen at `now`.
+    /// Creates a snapshot of `waiter` at `now`.
     #[must_use]
     pub fn of(waiter: &WaiterRecord, now: BootTime) -> Self {
         Self {

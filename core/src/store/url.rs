@@ -1,4 +1,4 @@
-//! The URL of a store: parsed once, strictly, and never shown with its password.
+//! Strict parsing of store URLs. Credentials never appear in output or error messages.
 
 use std::fmt;
 
@@ -9,17 +9,17 @@ use crate::store::etcd::EtcdUrl;
 use crate::store::redis::RedisUrl;
 use crate::{Error, ErrorKind, Result};
 
-/// Where the locks live.
+/// A parsed store URL. Its `Display` and `Debug` output hides credentials.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum StoreUrl {
-    /// `memory://`: private to the client; `memory://name`: shared within the process.
+    /// `memory://` is private to one client, and `memory://name` is shared within the process.
     Memory {
-        /// The shared store's name.
+        /// The shared store's name, or `None` for a private store.
         name: Option<String>,
     },
     /// `sqlite:///absolute/path` or `sqlite:relative/path`: one database file on this host.
     Sqlite {
-        /// The path as given.
+        /// The percent-decoded path of the database file.
         path: String,
     },
     /// `redis://[user:password@]host[:port][/database]`, `rediss://` for TLS: one server.
@@ -28,104 +28,111 @@ pub enum StoreUrl {
     Etcd(EtcdUrl),
 }
 
-/// Schemes that the design has and this version has not.
-const PLANNED: [&str; 6] =
+/// Schemes of stores that are planned but not implemented.
+const PLANNED_SCHEMES: [&str; 6] =
     ["redis+sentinel", "redis+cluster", "redlock", "postgres", "mysql", "zookeeper"];
 
-/// What a path may not show as it is.
-const SPECIAL: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
+/// The characters that are percent-encoded when a path is displayed.
+const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
 
 impl StoreUrl {
-    /// Parses `text`.
+    /// Parses a store URL.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for what is no URL of a store, naming the part
-    /// that is wrong; [`Unsupported`](ErrorKind::Unsupported) for a store this version lacks.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the URL is malformed, with a message that names
+    /// the invalid part. [`Unsupported`](ErrorKind::Unsupported) if the store is not implemented in
+    /// this version.
     pub fn parse(text: &str) -> Result<Self> {
         match text.split_once(':') {
-            Some(("memory", rest)) => memory(text, rest),
-            Some(("sqlite", rest)) => sqlite(text, rest),
-            Some(("redis" | "rediss", _)) => RedisUrl::read(&authority(text)?).map(StoreUrl::Redis),
+            Some(("memory", rest)) => parse_memory(text, rest),
+            Some(("sqlite", rest)) => parse_sqlite(text, rest),
+            Some(("redis" | "rediss", _)) => {
+                RedisUrl::from_url(&parse_with_host(text)?).map(StoreUrl::Redis)
+            }
             Some(("etcd", _)) => EtcdUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Etcd),
-            Some((scheme, _)) if PLANNED.contains(&scheme) => Err(planned(text, scheme)),
+            Some((scheme, _)) if PLANNED_SCHEMES.contains(&scheme) => {
+                Err(unsupported_scheme(text, scheme))
+            }
             // Without the slashes, the text before the colon may be a user name.
             Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
                 Err(Error::invalid_input(format!(
-                    "unknown scheme {} in the store URL {}: this version has memory, sqlite, redis and etcd",
+                    "unknown scheme {} in the store URL {}: expected memory, sqlite, redis or etcd",
                     quote_truncated(scheme),
                     quote_truncated(&redacted(text))
                 )))
             }
             _ => Err(Error::invalid_input(format!(
-                "{} is not a store URL: it has no scheme, as in redis://host or sqlite:///path",
+                "{} is not a store URL: it has no scheme; expected a URL such as \
+                 redis://host or sqlite:///path",
                 quote_truncated(&redacted(text))
             ))),
         }
     }
 }
 
-fn memory(text: &str, rest: &str) -> Result<StoreUrl> {
+fn parse_memory(text: &str, rest: &str) -> Result<StoreUrl> {
     let Some(name) = rest.strip_prefix("//") else {
         return Err(Error::invalid_input(format!(
-            "{}: write memory:// or memory://name",
+            "{} is not a valid memory URL: write memory:// or memory://name",
             quote_truncated(&redacted(text))
         )));
     };
-    let odd = |c: char| !(c.is_ascii_alphanumeric() || "-_.".contains(c));
-    if name.contains(odd) {
+    let is_invalid = |c: char| !(c.is_ascii_alphanumeric() || "-_.".contains(c));
+    if name.contains(is_invalid) {
         return Err(Error::invalid_input(format!(
-            "the memory store's name in {} may have letters, digits, '-', '_' and '.' only",
+            "the memory store's name in {} may contain only letters, digits, '-', '_' and '.'",
             quote_truncated(&redacted(text))
         )));
     }
     Ok(StoreUrl::Memory { name: (!name.is_empty()).then(|| name.to_owned()) })
 }
 
-/// The path is taken after percent-decoding, so that any file name can be written.
-fn sqlite(text: &str, rest: &str) -> Result<StoreUrl> {
-    let wrong =
+/// Parses a SQLite URL. The path is percent-decoded, so that it can contain any character.
+fn parse_sqlite(text: &str, rest: &str) -> Result<StoreUrl> {
+    let invalid =
         |what: &str| Error::invalid_input(format!("{}: {what}", quote_truncated(&redacted(text))));
     let path = match rest.strip_prefix("//") {
         Some(absolute) if absolute.starts_with('/') => absolute,
-        Some("") => return Err(wrong("the database path is missing")),
+        Some("") => return Err(invalid("the database path is missing")),
         Some(_) => {
-            return Err(wrong(
-                "a host has no place in a sqlite URL: write sqlite:///absolute/path or sqlite:relative/path",
+            return Err(invalid(
+                "a sqlite URL cannot have a host: write sqlite:///absolute/path or sqlite:relative/path",
             ));
         }
         None => rest,
     };
     if path.contains(['?', '#']) {
-        return Err(wrong("a sqlite URL takes no parameters (write %3F for a '?' in the path)"));
+        return Err(invalid("a sqlite URL takes no parameters (write %3F for a '?' in the path)"));
     }
     let path = percent_encoding::percent_decode_str(path)
         .decode_utf8()
         .ok()
         .map(std::borrow::Cow::into_owned)
-        .ok_or_else(|| wrong("the path is not UTF-8 after percent-decoding"))?;
+        .ok_or_else(|| invalid("the path is not UTF-8 after percent-decoding"))?;
     if path.is_empty() {
-        return Err(wrong("the database path is missing"));
+        return Err(invalid("the database path is missing"));
     }
     if path.contains('\0') {
-        return Err(wrong("the database path has a NUL character"));
+        return Err(invalid("the database path contains a NUL character"));
     }
     Ok(StoreUrl::Sqlite { path })
 }
 
-fn planned(text: &str, scheme: &str) -> Error {
-    match authority(text) {
+fn unsupported_scheme(text: &str, scheme: &str) -> Error {
+    match parse_with_host(text) {
         Err(error) => error,
         Ok(_) => Error::new(
             ErrorKind::Unsupported,
             format!(
-                "the {scheme} store is not in this version: it has memory, sqlite, redis and etcd"
+                "the {scheme} store is not supported in this version: use memory, sqlite, redis \
+                 or etcd"
             ),
         ),
     }
 }
 
-/// A URL with a host.
-fn authority(text: &str) -> Result<url::Url> {
+/// Parses a URL that must have a host.
+fn parse_with_host(text: &str) -> Result<url::Url> {
     let invalid = |problem: &str| {
         let hint = if text.contains('@') {
             ": in the user and the password write / as %2F, ? as %3F, # as %23 and % as %25, and \
@@ -137,8 +144,8 @@ fn authority(text: &str) -> Result<url::Url> {
     };
     match url::Url::parse(text) {
         Err(cause) => Err(invalid("is not a URL").with_source(cause)),
-        // An unescaped delimiter ends the authority early. Parts of the password would then be taken
-        // for the host, path or query, and be shown in later messages.
+        // An unescaped delimiter ends the authority early. Parts of the password would then be
+        // parsed as the host, path or query, and appear in later messages.
         Ok(url) if url[url::Position::BeforePath..].contains('@') => Err(invalid("is ambiguous")),
         Ok(url) if url.host_str().is_none_or(str::is_empty) => Err(Error::invalid_input(format!(
             "the store URL {} has no host",
@@ -155,9 +162,9 @@ fn split_hosts(text: &str) -> Result<Vec<url::Url>> {
     let start = text[start..end].rfind('@').map_or(start, |index| start + index + 1);
     if text[end..].contains('@') {
         // What looks like hosts may be part of a password.
-        return authority(text).map(|url| vec![url]);
+        return parse_with_host(text).map(|url| vec![url]);
     }
-    let with_host = |host| authority(&[&text[..start], host, &text[end..]].concat());
+    let with_host = |host| parse_with_host(&[&text[..start], host, &text[end..]].concat());
     text[start..end].split(',').map(with_host).collect()
 }
 
@@ -174,9 +181,9 @@ pub(super) fn credentials(url: &url::Url, store: &str) -> Result<(Option<String>
     Ok((user, url.password().map(|text| decode("password", text)).transpose()?))
 }
 
-/// Returns `text` for an error message, with everything after the scheme hidden if it could contain a
-/// credential. A malformed URL cannot be split reliably, because an unescaped password may contain
-/// any delimiter.
+/// Returns `text` for an error message, with everything after the scheme hidden if it could contain
+/// a credential. A malformed URL cannot be split reliably, because an unescaped password may
+/// contain any delimiter.
 pub(crate) fn redacted(text: &str) -> String {
     let (scheme, rest) = match text.split_once("://") {
         Some((scheme, _)) if is_scheme(scheme) => text.split_at(scheme.len() + 3),
@@ -196,7 +203,7 @@ impl fmt::Display for StoreUrl {
             Self::Memory { name } => write!(f, "memory://{}", name.as_deref().unwrap_or_default()),
             Self::Sqlite { path } => {
                 let root = if path.starts_with('/') { "//" } else { "" };
-                write!(f, "sqlite:{root}{}", utf8_percent_encode(path, SPECIAL))
+                write!(f, "sqlite:{root}{}", utf8_percent_encode(path, PATH_ESCAPES))
             }
             Self::Redis(url) => fmt::Display::fmt(url, f),
             Self::Etcd(url) => fmt::Display::fmt(url, f),
@@ -221,10 +228,10 @@ impl StoreUrl {
         }
     }
 
-    /// The URL of the database file at `path`.
+    /// Returns the URL of the SQLite database at `path`.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for a path that is not UTF-8.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the path is not UTF-8.
     pub fn from_path(path: &std::path::Path) -> Result<Self> {
         let text = path.to_str().ok_or_else(|| {
             Error::invalid_input(format!("the database path {} is not UTF-8", path.display()))
@@ -232,14 +239,17 @@ impl StoreUrl {
         Ok(Self::Sqlite { path: text.to_owned() })
     }
 
-    /// With a relative path made absolute: the store is opened later, and the process may have
-    /// changed its folder by then.
-    pub(crate) fn anchored(self) -> Result<Self> {
+    /// Makes a relative database path absolute. The store is opened lazily, and the working
+    /// directory may have changed by then.
+    pub(crate) fn into_absolute(self) -> Result<Self> {
         match self {
             Self::Sqlite { path } => {
                 let absolute = std::path::absolute(&path).map_err(|cause| {
-                    Error::invalid_input(format!("the database path {}", quote_truncated(&path)))
-                        .with_source(cause)
+                    Error::invalid_input(format!(
+                        "cannot make the database path {} absolute",
+                        quote_truncated(&path)
+                    ))
+                    .with_source(cause)
                 })?;
                 Self::from_path(&absolute)
             }
@@ -253,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn good_urls() {
+    fn parses_valid_urls() {
         let sqlite = |path: &str| StoreUrl::Sqlite { path: path.to_owned() };
         for (text, url) in [
             ("memory://", StoreUrl::Memory { name: None }),
@@ -266,9 +276,9 @@ mod tests {
         }
     }
 
-    /// The shown URL must lead back to the same file, whatever its name.
+    /// A displayed URL must refer to the same file, whatever characters its path contains.
     #[test]
-    fn a_shown_url_parses_to_itself() {
+    fn displayed_url_round_trips() {
         for path in ["/a b", "/a?b#c", "/100%", "/%41", "/ä/日本", "rel/x.db"] {
             let url = StoreUrl::Sqlite { path: path.to_owned() };
             assert_eq!(StoreUrl::parse(&url.to_string()).unwrap(), url, "{url}");
@@ -276,17 +286,17 @@ mod tests {
     }
 
     #[test]
-    fn bad_urls_are_named_with_their_reason() {
-        for (text, kind, words) in [
+    fn errors_name_the_invalid_part() {
+        for (text, kind, fragment) in [
             ("", ErrorKind::InvalidInput, "no scheme"),
             ("locks.db", ErrorKind::InvalidInput, "no scheme"),
             ("carrier-pigeon://x", ErrorKind::InvalidInput, "unknown scheme \"carrier-pigeon\""),
             ("redis://", ErrorKind::InvalidInput, "no host"),
             ("redis:///0", ErrorKind::InvalidInput, "no host"),
             ("redis://h/database", ErrorKind::InvalidInput, "database"),
-            ("mysql://localhost", ErrorKind::Unsupported, "mysql store is not in this version"),
+            ("mysql://localhost", ErrorKind::Unsupported, "mysql store is not supported"),
             ("memory://a/b", ErrorKind::InvalidInput, "name"),
-            ("sqlite://host/path", ErrorKind::InvalidInput, "host has no place"),
+            ("sqlite://host/path", ErrorKind::InvalidInput, "cannot have a host"),
             ("sqlite://", ErrorKind::InvalidInput, "path is missing"),
             ("sqlite:", ErrorKind::InvalidInput, "path is missing"),
             ("sqlite:///a?timeout=1", ErrorKind::InvalidInput, "no parameters"),
@@ -295,7 +305,7 @@ mod tests {
         ] {
             let error = StoreUrl::parse(text).expect_err(text);
             assert_eq!(error.kind(), kind, "{text}: {error:?}");
-            assert!(error.message().contains(words), "{text}: {error:?}");
+            assert!(error.message().contains(fragment), "{text}: {error:?}");
         }
     }
 

@@ -1,6 +1,8 @@
-//! A child process that does not outlive us: the command's child must not go on working when the
-//! one that renews its lease was killed. And what a program must ask of signals and the terminal to
-//! stand between its own parent and that child without being felt.
+//! Process control for running a command under a lock.
+//!
+//! The command must not keep running after the process that renews its lease has been killed. The
+//! signal and terminal helpers let that process sit between a shell and the command without
+//! disturbing job control.
 
 #![allow(unsafe_code)]
 
@@ -10,9 +12,9 @@ use std::process::Command;
 
 use rustix::process::{Pid, Signal};
 
-/// Starts `command` in a process group of its own, and, on Linux, has the kernel kill it when the
-/// calling *thread* ends (prctl(2), PR_SET_PDEATHSIG): so call it from a thread that stays.
-/// On macOS there is no such signal; the group is all there is.
+/// Makes `command` start in its own process group. On Linux, the kernel also kills it when the
+/// calling *thread* exits (`PR_SET_PDEATHSIG` in prctl(2)), so spawn it from a long-lived thread.
+/// macOS has no equivalent.
 pub fn bind_to_parent(command: &mut Command) {
     command.process_group(0);
     #[cfg(target_os = "linux")]
@@ -34,34 +36,40 @@ pub fn bind_to_parent(command: &mut Command) {
     }
 }
 
-/// Makes this process the parent of whatever its descendants leave behind, where the system has such a thing: the
-/// container's first process may be none that takes note of their ends, and what ended would seem to live on.
+/// Makes this process the parent of its orphaned descendants, on Linux. A container's init process
+/// may not reap them, and their zombies would look like running processes.
 pub fn adopt_orphans() {
     #[cfg(target_os = "linux")]
-    // Refused by kernels before 3.4 only.
+    // This fails only on kernels before 3.4.
     let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
 }
 
-/// Takes note of the end of all children but `own`, whose ends others wait for.
+/// Reaps exited children. Stops at the first one that is in `own`, because other code waits for
+/// those.
 pub fn reap_orphans(own: &[Pid]) {
-    let look = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
+    let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
     loop {
-        // SAFETY: a zeroed siginfo_t is valid and says that no child has ended; waitid writes into it.
-        let ended = unsafe {
-            let mut seen: libc::siginfo_t = std::mem::zeroed();
-            if libc::waitid(libc::P_ALL, 0, &mut seen, look) < 0 {
+        // SAFETY: a zeroed siginfo_t is valid and means that no child has exited; waitid writes
+        // into it.
+        let exited = unsafe {
+            let mut info: libc::siginfo_t = std::mem::zeroed();
+            if libc::waitid(libc::P_ALL, 0, &mut info, options) < 0 {
                 return;
             }
-            seen.si_pid()
+            info.si_pid()
         };
-        let Some(ended) = Pid::from_raw(ended).filter(|ended| !own.contains(ended)) else { return };
-        let _ = rustix::process::waitpid(Some(ended), rustix::process::WaitOptions::NOHANG);
+        let Some(exited) = Pid::from_raw(exited).filter(|exited| !own.contains(exited)) else {
+            return;
+        };
+        let _ = rustix::process::waitpid(Some(exited), rustix::process::WaitOptions::NOHANG);
     }
 }
 
-/// Has `command` tell who watches it, before it becomes the program: in the child, for the parent
-/// may be stopped or killed right after the start. Written to `to` in one piece: the child's process
-/// number, which is its group's with [`bind_to_parent`], in eight bytes, little-endian, then `tail`.
+/// Makes `command` report its pid to `to` before exec. The child does this itself, because the
+/// parent may be stopped or killed right after the spawn.
+///
+/// The message is a single write: the pid as eight little-endian bytes, then `tail`. With
+/// [`bind_to_parent`], the pid is also the process group id.
 pub fn announce(command: &mut Command, to: OwnedFd, tail: [u8; 8]) {
     // SAFETY: getpid and write are async-signal-safe and nothing is allocated.
     unsafe {
@@ -76,8 +84,8 @@ pub fn announce(command: &mut Command, to: OwnedFd, tail: [u8; 8]) {
     }
 }
 
-/// Has `command` ignore `signals` from its very start: that survives exec, and the program itself
-/// could do so only a moment later.
+/// Makes `command` ignore `signals` from the start. The disposition survives exec, whereas the
+/// program itself could set it only after a delay.
 pub fn start_ignoring(command: &mut Command, signals: &'static [Signal]) {
     // SAFETY: signal is async-signal-safe, nothing is allocated, and SIG_IGN is a valid action.
     unsafe {
@@ -90,34 +98,35 @@ pub fn start_ignoring(command: &mut Command, signals: &'static [Signal]) {
     }
 }
 
-/// Has `command` start in the foreground of `terminal`. Done in the child, before it becomes the
-/// program: the parent alone would be too late for one that looks at the terminal at once. Its
-/// group must be its own: call [`bind_to_parent`] too.
+/// Makes `command` start in the foreground of `terminal`. The child does this before exec, because
+/// the parent could be too late for a program that uses the terminal immediately. The command needs
+/// its own process group, so call [`bind_to_parent`] too.
 pub fn start_in_foreground(command: &mut Command, terminal: OwnedFd) {
     // SAFETY: sigaction, signal, pthread_sigmask, getpid and ioctl are async-signal-safe and
     // nothing is allocated.
     unsafe {
         command.pre_exec(move || {
-            // From now on Ctrl-C comes here only, and the parent's handler, which is in place until
-            // exec, would swallow it. It may swallow Ctrl-Z: the parent waits for exec, and would
-            // wait for ever for a child that is stopped before.
+            // From now on only the child receives Ctrl-C, and the handler inherited from the parent
+            // would swallow it until exec. Swallowing Ctrl-Z is intended: the parent waits for the
+            // exec, and would hang if the child stopped before it.
             for signal in [Signal::INT, Signal::QUIT] {
                 if !ignores(signal) {
                     restore_default(signal);
                 }
             }
-            // A terminal that has gone away meanwhile is no reason not to run.
+            // Run the command even if the terminal has gone away.
             let _ = set_foreground(&terminal, rustix::process::getpid());
             Ok(())
         });
     }
 }
 
-/// Makes `group` the foreground process group of `terminal`. From the background, where the kernel
-/// would stop the caller for it with SIGTTOU, that signal is blocked meanwhile.
+/// Makes `group` the foreground process group of `terminal`. SIGTTOU is blocked during the call,
+/// because it would stop a caller that is in the background.
 ///
 /// # Errors
-/// As tcsetpgrp(3): the terminal is not this session's, or the group is gone.
+/// The errors of tcsetpgrp(3): the terminal does not belong to this session, or the group no longer
+/// exists.
 pub fn set_foreground(terminal: impl AsFd, group: Pid) -> std::io::Result<()> {
     // SAFETY: both sets are plain data, initialised by sigemptyset and pthread_sigmask.
     unsafe {
@@ -132,23 +141,25 @@ pub fn set_foreground(terminal: impl AsFd, group: Pid) -> std::io::Result<()> {
     }
 }
 
-/// Asks for `terminal` as a program does that may use it only from the foreground: from the background the kernel stops
-/// the whole process group with SIGTTOU, until a shell brings it to the front (tcdrain(3)). False where no shell would do
-/// that: the group is orphaned, and the kernel stops nobody.
+/// Waits until this process group is in the foreground of `terminal`.
+///
+/// From the background, tcdrain(3) makes the kernel stop the group with SIGTTOU until a shell
+/// brings it to the foreground. Returns `false` if the group is orphaned, in which case the kernel
+/// does not stop it.
 pub fn ask_for_terminal(terminal: impl AsFd) -> bool {
-    // SAFETY: a zeroed action is the default one, and the old one is put back as it was.
+    // SAFETY: a zeroed action is the default action, and the previous one is restored unchanged.
     unsafe {
         let default: libc::sigaction = std::mem::zeroed();
         let mut before: libc::sigaction = std::mem::zeroed();
         libc::sigaction(libc::SIGTTOU, &default, &mut before);
-        let asked = rustix::termios::tcdrain(terminal);
+        let result = rustix::termios::tcdrain(terminal);
         libc::sigaction(libc::SIGTTOU, &before, std::ptr::null_mut());
-        asked != Err(rustix::io::Errno::IO)
+        result != Err(rustix::io::Errno::IO)
     }
 }
 
-/// Whether this process ignores `signal`: `nohup` and a shell's `&` start programs that way, and
-/// who installs a handler then, breaks their promise.
+/// Returns whether this process ignores `signal`. `nohup` and a shell's `&` start programs with
+/// ignored signals, and installing a handler would override that.
 #[must_use]
 pub fn ignores(signal: Signal) -> bool {
     // SAFETY: a null new action only reads the old one, into valid memory.
@@ -159,8 +170,8 @@ pub fn ignores(signal: Signal) -> bool {
     }
 }
 
-/// Gives `signal` its default action again, for a program that is about to end by it: a shell tells
-/// "ended by Ctrl-C" only from that, not from an exit code.
+/// Restores the default action of `signal`, so that the process can terminate by it. A shell
+/// recognizes an interrupt only from death by signal, not from an exit code.
 pub fn restore_default(signal: Signal) {
     // SAFETY: SIG_DFL is a valid action for every signal; failure leaves things as they are.
     unsafe {
@@ -168,19 +179,20 @@ pub fn restore_default(signal: Signal) {
     }
 }
 
-/// Stops this process as Ctrl-Z does, with `group` all of its process group; returns when it goes
-/// on. By SIGTSTP with its default action: SIGSTOP would tell whoever waits for this process that
-/// someone stopped it, and not the job. Returns at once where no shell is there to continue the
-/// group: the kernel stops nobody then.
+/// Stops this process as Ctrl-Z does, or its whole process group if `group` is set. Returns when
+/// the process is continued, or immediately if the group is orphaned.
 ///
-/// To be called from the main thread, which the kernel prefers for what is sent to a whole process.
+/// This uses SIGTSTP with its default action. SIGSTOP would tell the parent that this one process
+/// was stopped, not the job.
+///
+/// Call it from the main thread, to which the kernel prefers to deliver process-directed signals.
 pub fn stop_as_job(group: bool) {
-    // SAFETY: a zeroed action is the default one, and the old one is put back as it was.
+    // SAFETY: a zeroed action is the default action, and the previous one is restored unchanged.
     unsafe {
         let default: libc::sigaction = std::mem::zeroed();
         let mut before: libc::sigaction = std::mem::zeroed();
         libc::sigaction(libc::SIGTSTP, &default, &mut before);
-        // Neither can fail for one's own process and group.
+        // Neither call can fail for the caller's own process or group.
         if group {
             let _ = rustix::process::kill_current_process_group(Signal::TSTP);
         } else {

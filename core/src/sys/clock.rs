@@ -26,23 +26,23 @@ impl BootTime {
         self.0
     }
 
-    /// The time from `earlier` to `self`; zero where `earlier` is later.
+    /// Returns the time from `earlier` to `self`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// The point before `self` by `span`, not before boot.
+    /// Subtracts `duration`, saturating at boot.
     #[must_use]
-    pub fn before(self, span: Duration) -> Self {
-        Self(self.0.saturating_sub(nanos(span)))
+    pub fn before(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub(nanos(duration)))
     }
 }
 
 impl Add<Duration> for BootTime {
     type Output = Self;
-    fn add(self, span: Duration) -> Self {
-        Self(self.0.saturating_add(nanos(span)))
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(nanos(duration)))
     }
 }
 
@@ -53,16 +53,15 @@ impl Sub for BootTime {
     }
 }
 
-fn nanos(span: Duration) -> u64 {
-    u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
+fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// One reading of both clocks: boot time decides, wall time only numbers fences and labels people's
-/// views.
+/// A reading of both clocks. The wall time is used only for fencing tokens and diagnostics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timestamp {
-    /// Boot time: all expiry is counted on it.
+    /// The boot time, on which all expiry is based.
     pub now: BootTime,
-    /// Microseconds since 1970 by the wall clock; may step.
+    /// Wall-clock microseconds since the Unix epoch. This can jump in either direction.
     pub wall_us: u64,
 }

@@ -1,4 +1,4 @@
-//! The bundle of clock, randomness and executor that a client carries.
+//! The clock, random number generator and executor that a client uses.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::{AttemptId, BootTime, Clock, Executor, Rng, Timestamp};
 
-/// Time, randomness and spawning, as one cheap handle.
+/// A cheaply cloneable handle on a clock, a random number generator and an executor.
 #[derive(Clone)]
 pub struct Env {
     clock: Arc<dyn Clock>,
@@ -17,7 +17,7 @@ pub struct Env {
 }
 
 impl Env {
-    /// A system of the caller's own parts: a simulator, a test, a WebAssembly host.
+    /// Creates an environment from custom parts, for a simulator, a test or a WebAssembly host.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, random: Arc<dyn Rng>, executor: Arc<dyn Executor>) -> Self {
         let mut seed = [0; 8];
@@ -26,19 +26,19 @@ impl Env {
         Self { clock, random, executor, jitter }
     }
 
-    /// Boot time.
+    /// Returns the boot time.
     #[must_use]
     pub fn now(&self) -> BootTime {
         self.clock.now()
     }
 
-    /// Boot time and wall time.
+    /// Returns the boot time and the wall time.
     #[must_use]
     pub fn timestamp(&self) -> Timestamp {
         self.clock.timestamp()
     }
 
-    /// A fresh secret token.
+    /// Generates a random attempt id.
     #[must_use]
     pub fn attempt_id(&self) -> AttemptId {
         let mut bytes = [0; 16];
@@ -46,17 +46,19 @@ impl Env {
         AttemptId::from_bytes(bytes)
     }
 
-    /// `span` changed by up to ten percent either way, so that many clients don't move in step. No
-    /// secret, so it asks the operating system only once, for a seed (SplitMix64; Steele, Lea and
-    /// Flood, OOPSLA 2014).
+    /// Returns `duration` changed randomly by up to 10 % in either direction, so that clients do
+    /// not synchronize.
+    ///
+    /// Jitter does not need to be unpredictable, so it uses SplitMix64 (Steele, Lea and Flood,
+    /// OOPSLA 2014), seeded once.
     #[must_use]
-    pub fn jitter(&self, span: Duration) -> Duration {
+    pub fn jitter(&self, duration: Duration) -> Duration {
         const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
         let mut mixed = self.jitter.fetch_add(STEP, Ordering::Relaxed);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        let share = (mixed >> 40) as f64 / (1_u64 << 24) as f64;
-        span.mul_f64(0.9 + 0.2 * share)
+        let fraction = (mixed >> 40) as f64 / (1_u64 << 24) as f64;
+        duration.mul_f64(0.9 + 0.2 * fraction)
     }
 
     /// Runs `task` in the background.
@@ -64,15 +66,15 @@ impl Env {
         self.executor.spawn(task);
     }
 
-    /// Runs `task` on the lease thread.
+    /// Runs `task` on the watchdog thread.
     pub fn spawn_watchdog(&self, task: super::BoxFuture<'static, ()>) {
         self.executor.spawn_watchdog(task);
     }
 
-    /// Has the program's log told something. A log may block, or panic where it can't be written: nothing that others
-    /// wait for may do so, or end with it.
-    pub(crate) fn log(&self, tell: impl FnOnce() + super::MaybeSend + 'static) {
-        self.executor.log(Box::pin(async move { tell() }));
+    /// Runs `emit`, which writes a log message, through [`Executor::log`]. The application's logger
+    /// may block or panic, which must not affect tasks that others wait for.
+    pub(crate) fn log(&self, emit: impl FnOnce() + super::MaybeSend + 'static) {
+        self.executor.log(Box::pin(async move { emit() }));
     }
 
     /// Completes at `until`.
@@ -81,12 +83,12 @@ impl Env {
         self.executor.sleep_until(until)
     }
 
-    /// The host's name and the process id.
+    /// Returns the host name and the process id.
     pub(crate) fn process(&self) -> (String, u32) {
         self.executor.process()
     }
 
-    /// The parts, for a store that must read time in its own transaction.
+    /// Returns the clock, for a store that reads the time inside its transactions.
     #[must_use]
     pub fn clock(&self) -> Arc<dyn Clock> {
         Arc::clone(&self.clock)
@@ -95,6 +97,6 @@ impl Env {
 
 impl fmt::Debug for Env {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Sys")
+        f.write_str("Env")
     }
 }

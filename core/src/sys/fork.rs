@@ -1,16 +1,17 @@
-//! What survives `fork`: nothing that this crate may touch.
+//! Fork safety. A forked child never uses the state that this crate had in the parent.
 //!
-//! A forked child has one thread: a mutex that another thread held stays locked for ever, a
-//! runtime has no workers, a connection is shared with the parent. So every long-lived part is
-//! stamped with the fork generation. In a child the stamp no longer fits: the part is forgotten
-//! (never dropped, which would join dead threads or close the parent's files) and made anew.
-//! The child handler does only what is async-signal-safe: add one, and close the lock files whose
-//! `flock` the child would otherwise keep alive after the parent's death.
+//! A forked child has only one thread. A mutex that another thread held stays locked forever, the
+//! runtime has no workers, and connections are shared with the parent. Every long-lived object
+//! therefore records the fork generation in which it was created. In a child the generation
+//! differs, so the object is leaked and created again. Dropping it would join threads that do not
+//! exist, or close the parent's files.
 //!
-//! What a library underneath keeps in its own globals can't be forgotten that way. SQLite's table
-//! of open files makes a child believe that it has locks which only its parent has
-//! (sqlite.org/howtocorrupt.html, 2.6), so the parent closes its databases before each fork:
-//! [`before_fork`].
+//! The child handler is async-signal-safe. It increments the generation and closes the registered
+//! descriptors, such as lock files whose `flock` would otherwise outlive the parent.
+//!
+//! The global state of a dependency cannot be abandoned that way. SQLite's table of open files
+//! makes a child assume that it holds its parent's locks (sqlite.org/howtocorrupt.html, 2.6), so
+//! the parent closes its databases before each fork. See [`before_fork`].
 
 #![allow(unsafe_code)]
 
@@ -25,68 +26,68 @@ use std::time::Duration;
 static GENERATION: AtomicU64 = AtomicU64::new(0);
 static HOOK: Once = Once::new();
 
-/// How many forks lie between this process and the one that loaded the library.
+/// Returns the number of forks between this process and the one that first used the library.
 #[must_use]
 pub fn generation() -> u64 {
-    // `Once` is done before any fork that matters: nothing is stamped earlier.
+    // Earlier forks do not matter, because nothing has recorded a generation yet.
     HOOK.call_once(|| {
-        // SAFETY: the handlers live for ever; `in_child` is async-signal-safe (atomics and close
-        // only).
-        unsafe { libc::pthread_atfork(Some(before), Some(in_parent), Some(in_child)) };
+        // SAFETY: the handlers are static functions, and `in_child` is async-signal-safe (atomics
+        // and close only).
+        unsafe { libc::pthread_atfork(Some(prepare), Some(in_parent), Some(in_child)) };
     });
     GENERATION.load(Ordering::Acquire)
 }
 
-/// Forks under way: two threads may fork at once.
+/// The number of forks in progress. Multiple threads can fork concurrently.
 static FORKING: AtomicUsize = AtomicUsize::new(0);
-static PASSES: AtomicUsize = AtomicUsize::new(0);
+static BLOCKERS: AtomicUsize = AtomicUsize::new(0);
 static QUIESCE: OnceLock<fn()> = OnceLock::new();
-/// A fork waits this long for work that must not be cut in two, then goes on regardless.
-const FORK_PATIENCE: Duration = Duration::from_secs(6);
-const FORK_PAUSE: Duration = Duration::from_micros(50);
+/// How long a fork waits for [`ForkBlocker`]s before it proceeds anyway.
+const MAX_FORK_DELAY: Duration = Duration::from_secs(6);
+const BLOCKER_POLL_INTERVAL: Duration = Duration::from_micros(50);
 
-/// Has `quiesce` called in the forking thread before each fork, when no [`ForkBlocker`] is out. It must be
-/// quick. One per process.
+/// Registers `quiesce` to run in the forking thread before each fork, after waiting for all
+/// [`ForkBlocker`]s. It must be fast. Only the first registration in a process takes effect.
 pub fn before_fork(quiesce: fn()) {
     let _ = generation();
     let _ = QUIESCE.set(quiesce);
 }
 
-/// Leave to do work that a fork must not cut in two. Dropped when the work is done.
+/// A guard that delays forks until it is dropped, once [`before_fork`] has been called.
 #[derive(Debug)]
 pub struct ForkBlocker(u64);
 
-/// Waits while a fork is under way, then holds off the next one. The work must be short, and never
-/// run user code.
+/// Waits for any fork in progress, then delays further forks until the guard is dropped. The
+/// guarded work must be short and must not run user code.
 #[must_use]
 pub fn block_fork() -> ForkBlocker {
     loop {
-        PASSES.fetch_add(1, Ordering::SeqCst);
+        BLOCKERS.fetch_add(1, Ordering::SeqCst);
         if FORKING.load(Ordering::SeqCst) == 0 {
             return ForkBlocker(generation());
         }
-        PASSES.fetch_sub(1, Ordering::SeqCst);
+        BLOCKERS.fetch_sub(1, Ordering::SeqCst);
         std::thread::yield_now();
     }
 }
 
 impl Drop for ForkBlocker {
     fn drop(&mut self) {
-        // In a forked child the count began anew.
+        // In a forked child the count was reset.
         if self.0 == GENERATION.load(Ordering::Acquire) {
-            PASSES.fetch_sub(1, Ordering::SeqCst);
+            BLOCKERS.fetch_sub(1, Ordering::SeqCst);
         }
     }
 }
 
 #[allow(clippy::disallowed_methods, reason = "a fork handler has no executor to wait with")]
-extern "C" fn before() {
+extern "C" fn prepare() {
     FORKING.fetch_add(1, Ordering::SeqCst);
     let Some(quiesce) = QUIESCE.get() else { return };
     let mut waited = Duration::ZERO;
-    while PASSES.load(Ordering::SeqCst) > 0 && waited < FORK_PATIENCE {
-        std::thread::sleep(FORK_PAUSE);
-        waited += FORK_PAUSE;
+    while BLOCKERS.load(Ordering::SeqCst) > 0 && waited < MAX_FORK_DELAY {
+        std::thread::sleep(BLOCKER_POLL_INTERVAL);
+        waited += BLOCKER_POLL_INTERVAL;
     }
     quiesce();
 }
@@ -97,18 +98,18 @@ extern "C" fn in_parent() {
 
 extern "C" fn in_child() {
     GENERATION.fetch_add(1, Ordering::AcqRel);
-    PASSES.store(0, Ordering::SeqCst);
+    BLOCKERS.store(0, Ordering::SeqCst);
     FORKING.store(0, Ordering::SeqCst);
-    let mut at = SLOTS.load(Ordering::Acquire);
+    let mut cursor = SLOTS.load(Ordering::Acquire);
     // SAFETY: slots are leaked boxes, pushed once and never freed, so `at` is valid or null.
-    while let Some(slot) = unsafe { at.as_ref() } {
+    while let Some(slot) = unsafe { cursor.as_ref() } {
         let fd = slot.fd.swap(-1, Ordering::AcqRel);
         if fd >= 0 {
-            // SAFETY: close(2) is async-signal-safe; the descriptor's owner in this process is
-            // inherited and therefore never used or dropped again.
+            // SAFETY: close(2) is async-signal-safe. The descriptor's owner was inherited from the
+            // parent, so this process never uses or closes the descriptor again.
             unsafe { libc::close(fd) };
         }
-        at = slot.next;
+        cursor = slot.next;
     }
 }
 
@@ -119,8 +120,10 @@ struct Slot {
 
 static SLOTS: AtomicPtr<Slot> = AtomicPtr::new(ptr::null_mut());
 
-/// A file whose descriptor a forked child closes at birth. A `flock` belongs to the open file, not
-/// to the process: a child that kept its copy would hold the lock on after the parent was killed.
+/// An owned descriptor that a forked child closes immediately.
+///
+/// A `flock` belongs to the open file, not to the process. A child that kept its copy would keep
+/// holding the lock after the parent was killed.
 #[derive(Debug)]
 pub struct CloseOnForkFd {
     file: ManuallyDrop<OwnedFd>,
@@ -128,14 +131,14 @@ pub struct CloseOnForkFd {
 }
 
 impl CloseOnForkFd {
-    /// Takes `file` under watch.
+    /// Takes ownership of `file` and registers it to be closed in forked children.
     #[must_use]
     pub fn new(file: OwnedFd) -> Self {
         let slot = claim_slot(file.as_raw_fd());
         Self { file: ManuallyDrop::new(file), slot }
     }
 
-    /// The file.
+    /// Returns the descriptor.
     #[must_use]
     pub fn file(&self) -> &OwnedFd {
         &self.file
@@ -144,7 +147,7 @@ impl CloseOnForkFd {
 
 impl Drop for CloseOnForkFd {
     fn drop(&mut self) {
-        // Whoever takes the descriptor out of the slot closes it: here, or `in_child`.
+        // The code that takes the descriptor out of the slot closes it: this method or `in_child`.
         if self.slot.swap(-1, Ordering::AcqRel) >= 0 {
             // SAFETY: dropped once, here, and not used again.
             unsafe { ManuallyDrop::drop(&mut self.file) };
@@ -152,9 +155,10 @@ impl Drop for CloseOnForkFd {
     }
 }
 
-/// Marks a descriptor that another object owns: a forked child closes its copy at birth. A copy of a
-/// socket would keep the other side believing in a process that is gone. Must be dropped before the
-/// owner closes the descriptor.
+/// Makes forked children close a descriptor that another object owns. A child's copy of a socket
+/// would keep the connection open after the parent has died.
+///
+/// The guard must be dropped before the owner closes the descriptor.
 #[derive(Debug)]
 pub struct CloseOnForkGuard {
     fd: RawFd,
@@ -162,7 +166,7 @@ pub struct CloseOnForkGuard {
 }
 
 impl CloseOnForkGuard {
-    /// Marks `fd`.
+    /// Registers `fd` to be closed in forked children.
     #[must_use]
     pub fn new(fd: BorrowedFd<'_>) -> Self {
         let fd = fd.as_raw_fd();
@@ -172,20 +176,20 @@ impl CloseOnForkGuard {
 
 impl Drop for CloseOnForkGuard {
     fn drop(&mut self) {
-        // In a forked child the slot was emptied, and may be another's by now.
+        // In a forked child the slot was emptied, and may since have been reused.
         let _ = self.slot.compare_exchange(self.fd, -1, Ordering::AcqRel, Ordering::Relaxed);
     }
 }
 
 fn claim_slot(fd: RawFd) -> &'static AtomicI32 {
     let _ = generation();
-    let mut at = SLOTS.load(Ordering::Acquire);
+    let mut cursor = SLOTS.load(Ordering::Acquire);
     // SAFETY: as in `in_child`.
-    while let Some(slot) = unsafe { at.as_ref() } {
+    while let Some(slot) = unsafe { cursor.as_ref() } {
         if slot.fd.compare_exchange(-1, fd, Ordering::AcqRel, Ordering::Relaxed).is_ok() {
             return &slot.fd;
         }
-        at = slot.next;
+        cursor = slot.next;
     }
     let slot = Box::leak(Box::new(Slot { fd: AtomicI32::new(fd), next: ptr::null_mut() }));
     let this: *mut Slot = slot;
@@ -194,14 +198,15 @@ fn claim_slot(fd: RawFd) -> &'static AtomicI32 {
         // SAFETY: not yet published, so this is the only reference.
         unsafe { (*this).next = head };
         match SLOTS.compare_exchange(head, this, Ordering::AcqRel, Ordering::Acquire) {
-            // SAFETY: leaked above, valid for ever.
+            // SAFETY: the slot was leaked above, so it is valid forever.
             Ok(_) => return unsafe { &(*this).fd },
             Err(newer) => head = newer,
         }
     }
 }
 
-/// A value of this process only: in a forked child it is neither reachable nor dropped.
+/// A value that belongs to the process that created it. A forked child leaks it instead of dropping
+/// it, and must check [`forked`](Self::forked) before using it.
 #[derive(Debug)]
 pub struct ForkLocal<T> {
     generation: u64,
@@ -209,13 +214,13 @@ pub struct ForkLocal<T> {
 }
 
 impl<T> ForkLocal<T> {
-    /// Stamps `value` with this process.
+    /// Wraps `value` and records the current fork generation.
     #[must_use]
     pub fn new(value: T) -> Self {
         Self { generation: generation(), value: ManuallyDrop::new(value) }
     }
 
-    /// Whether a fork lies between the value and this process.
+    /// Returns whether the value was inherited through a fork.
     #[must_use]
     pub fn forked(&self) -> bool {
         self.generation != generation()
@@ -245,21 +250,21 @@ pub(crate) mod tests {
     use super::*;
     use crate::sys::ForkSafeOnce;
 
-    /// Runs `body` in a forked child; whether it was true there, within some seconds.
+    /// Runs `body` in a forked child, and returns whether it returned `true` within 20 s.
     pub(crate) fn in_forked_child(body: impl FnOnce() -> bool) -> bool {
-        // SAFETY: the child only runs `body`, which takes no lock of another thread, and ends.
+        // SAFETY: the child only runs `body`, which takes no lock of another thread, and exits.
         match unsafe { libc::fork() } {
             0 => {
-                // SAFETY: ends a child that waits for what only its parent has.
+                // SAFETY: alarm has no preconditions. It kills a child that hangs.
                 unsafe { libc::alarm(20) };
                 let code = i32::from(!body());
-                // SAFETY: ends the child without the parent's exit handlers.
+                // SAFETY: exits the child without running the parent's exit handlers.
                 unsafe { libc::_exit(code) }
             }
             child => {
                 assert!(child > 0, "fork failed");
                 let mut status = 0;
-                // SAFETY: waits for the child just made.
+                // SAFETY: `status` is valid for writes.
                 let waited = unsafe { libc::waitpid(child, &mut status, 0) };
                 waited == child && libc::WIFEXITED(status) && libc::WEXITSTATUS(status) == 0
             }
@@ -267,14 +272,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_child_sees_another_generation_and_the_parent_does_not() {
+    fn fork_increments_the_generation_only_in_the_child() {
         let before = generation();
         assert!(in_forked_child(|| generation() == before + 1));
         assert_eq!(generation(), before);
     }
 
     #[test]
-    fn a_slot_is_empty_in_a_child_and_full_in_the_parent() {
+    fn fork_safe_once_is_reset_only_in_the_child() {
         let slot = ForkSafeOnce::new();
         let make = |value| slot.get_or_try_init(|| Ok::<_, ()>(value));
         assert_eq!(make(1).as_deref(), Ok(&1));
@@ -302,19 +307,19 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_child_is_born_without_the_lock_files_and_the_slot_is_used_again() {
+    fn a_child_closes_registered_descriptors_and_slots_are_reused() {
         let open = || OwnedFd::from(std::fs::File::open("/dev/null").unwrap());
-        let watched = CloseOnForkFd::new(open());
-        let fd = watched.file().as_raw_fd();
-        // SAFETY: asks for a descriptor's flags only.
+        let file = CloseOnForkFd::new(open());
+        let fd = file.file().as_raw_fd();
+        // SAFETY: F_GETFD only reads the descriptor's flags.
         let is_open = move || unsafe { libc::fcntl(fd, libc::F_GETFD) } >= 0;
         assert!(is_open());
         assert!(in_forked_child(|| !is_open()));
         assert!(is_open());
-        let slot = std::ptr::from_ref(watched.slot);
-        drop(watched);
+        let slot = std::ptr::from_ref(file.slot);
+        drop(file);
         assert!(!is_open());
-        let again: Vec<_> = (0..3).map(|_| CloseOnForkFd::new(open())).collect();
-        assert!(again.iter().any(|other| std::ptr::eq(other.slot, slot)));
+        let reopened: Vec<_> = (0..3).map(|_| CloseOnForkFd::new(open())).collect();
+        assert!(reopened.iter().any(|other| std::ptr::eq(other.slot, slot)));
     }
 }

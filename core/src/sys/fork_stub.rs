@@ -1,25 +1,25 @@
-//! The same names as `fork.rs` for a host that can't fork: each is the plain thing.
+//! No-op replacements for the items of `fork.rs`, for hosts that cannot fork.
 
 use std::ops::Deref;
 
-/// Always 0: there is one process.
+/// Always returns 0.
 #[must_use]
 pub fn generation() -> u64 {
     0
 }
 
-/// A value of this process.
+/// A transparent wrapper around a value.
 #[derive(Debug)]
 pub struct ForkLocal<T>(T);
 
 impl<T> ForkLocal<T> {
-    /// Keeps `value`.
+    /// Wraps `value`.
     #[must_use]
     pub fn new(value: T) -> Self {
         Self(value)
     }
 
-    /// Never.
+    /// Always returns `false`.
     #[must_use]
     pub fn forked(&self) -> bool {
         false

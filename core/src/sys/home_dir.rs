@@ -1,5 +1,7 @@
-//! The effective user's home by the password database: `$HOME` may be another user's under `sudo`,
-//! and two homes would mean two databases, so no exclusion.
+//! Looks up the effective user's home directory in the password database.
+//!
+//! Under `sudo`, `$HOME` may belong to another user. Two processes that disagreed about the
+//! directory would use different lock databases and would not exclude each other.
 
 #![allow(unsafe_code)]
 
@@ -7,10 +9,10 @@ use std::ffi::{CStr, OsStr};
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-/// The home folder of the effective uid.
+/// Returns the home directory of the effective uid.
 ///
 /// # Errors
-/// Where the password database has no entry for the uid, or can't be read.
+/// Fails if the password database cannot be read or has no entry for the uid.
 pub fn home() -> std::io::Result<PathBuf> {
     let uid = rustix::process::geteuid().as_raw();
     let mut buffer = vec![0; 1024];
@@ -32,7 +34,7 @@ pub fn home() -> std::io::Result<PathBuf> {
         if found.is_null() || entry.pw_dir.is_null() {
             return Err(std::io::Error::new(
                 std::io::ErrorKind::NotFound,
-                format!("the password database has no home for uid {uid}"),
+                format!("the password database has no home directory for uid {uid}"),
             ));
         }
         // SAFETY: pw_dir points to a NUL-terminated string inside `buffer`.

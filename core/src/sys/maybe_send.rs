@@ -1,7 +1,7 @@
-//! `Send` where there are threads, nothing where there are none.
+//! `Send` and `Sync` bounds that apply only on targets with threads.
 //!
-//! A JavaScript host is single-threaded and its futures are not `Send`; demanding it there would
-//! shut WebAssembly out, leaving it out elsewhere would shut tokio out.
+//! Tokio requires `Send` futures, but the futures of a single-threaded JavaScript host are not
+//! `Send`.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,12 +1,12 @@
-//! The real clock and threads of Linux and macOS.
+//! The clock, random numbers and threads of Linux and macOS.
 
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::{BootTime, Clock, Rng, Timestamp};
 
-/// CLOCK_BOOTTIME on Linux; on macOS CLOCK_MONOTONIC, which counts sleep there
-/// (`mach_continuous_time`, unlike CLOCK_UPTIME_RAW).
+/// The system's boot clock. It is CLOCK_BOOTTIME on Linux. On macOS it is CLOCK_MONOTONIC, which
+/// includes suspend there (like `mach_continuous_time`, unlike CLOCK_UPTIME_RAW).
 #[derive(Clone, Copy, Debug)]
 pub struct BootClock;
 
@@ -34,7 +34,7 @@ pub(crate) struct OsRandom;
 impl Rng for OsRandom {
     #[allow(clippy::disallowed_methods, reason = "the native implementation of randomness")]
     fn fill(&self, bytes: &mut [u8]) {
-        // Predictable attempt ids would let another client release the lock, so there is no fallback.
+        // There is no fallback, because a predictable id would let another client release the lock.
         getrandom::fill(bytes).expect("the operating system provides random bytes");
     }
 }
@@ -42,16 +42,17 @@ impl Rng for OsRandom {
 /// Starts a named thread.
 ///
 /// # Errors
-/// As the operating system refuses it.
+/// Fails if the operating system cannot create the thread.
 #[allow(clippy::disallowed_methods, reason = "the one place that starts threads")]
 pub fn thread(name: &str, body: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
     std::thread::Builder::new().name(name.to_owned()).spawn(body).map(drop)
 }
 
-/// Names this boot of this machine: boot times of different boots can't be compared.
+/// Returns an id for the current boot of this machine. Boot times are comparable only within one
+/// boot.
 ///
 /// # Errors
-/// Where the operating system doesn't tell.
+/// Fails if the id cannot be read from the operating system.
 pub fn boot_id() -> std::io::Result<&'static str> {
     static BOOT: OnceLock<String> = OnceLock::new();
     if let Some(id) = BOOT.get() {
@@ -75,7 +76,7 @@ fn read_boot_id() -> std::io::Result<String> {
     if id.is_empty() { Err(std::io::Error::other("kern.bootsessionuuid is empty")) } else { Ok(id) }
 }
 
-/// This machine's name, for people who look at a lock.
+/// Returns this machine's host name, for diagnostics.
 #[must_use]
 pub fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()

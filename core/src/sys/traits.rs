@@ -1,13 +1,14 @@
-//! The three things the core may not take from a global: time, randomness, spawning.
+//! The services that the core gets by injection instead of from globals: time, randomness and
+//! spawning.
 
 use super::{BootTime, BoxFuture, MaybeSend, MaybeSync, Timestamp};
 
 /// Reads the clocks.
 pub trait Clock: MaybeSend + MaybeSync {
-    /// Boot time and wall time, read together.
+    /// Returns the boot time and the wall time, read together.
     fn timestamp(&self) -> Timestamp;
 
-    /// Boot time alone.
+    /// Returns the boot time.
     fn now(&self) -> BootTime {
         self.timestamp().now
     }
@@ -19,16 +20,16 @@ pub trait Rng: MaybeSend + MaybeSync {
     fn fill(&self, bytes: &mut [u8]);
 }
 
-/// Runs futures and wakes them in time.
+/// Runs futures and provides timers.
 pub trait Executor: MaybeSend + MaybeSync {
-    /// Runs `task` to its end in the background.
+    /// Runs `task` to completion in the background.
     fn spawn(&self, task: BoxFuture<'static, ()>);
 
     /// Runs `task` where user code, store traffic and other tasks can't delay it.
     fn spawn_watchdog(&self, task: BoxFuture<'static, ()>);
 
-    /// Runs `line`, which writes to the program's log, where it delays nothing else though it may block or panic. It may
-    /// be left out.
+    /// Runs `line`, which writes to the application's log, where it can block or panic without
+    /// affecting other tasks. The executor may drop it instead.
     fn log(&self, line: BoxFuture<'static, ()>) {
         self.spawn(line);
     }
@@ -37,8 +38,9 @@ pub trait Executor: MaybeSend + MaybeSync {
     /// suspended.
     fn sleep_until(&self, until: BootTime) -> BoxFuture<'static, ()>;
 
-    /// The host's name and the id of the process that tasks run in, for people who look at a lock: the operating
-    /// system's, where there is one. They are sent with each ask, so a simulator has its own.
+    /// Returns the host name and process id that are shown when a lock is inspected. The default
+    /// asks the operating system, if there is one. A simulator overrides it, because the values are
+    /// sent with every acquire request.
     fn process(&self) -> (String, u32) {
         cfg_select! {
             feature = "native" => (super::host_name(), std::process::id()),

@@ -1,7 +1,7 @@
-//! Gives back what nobody waits for any more: dropped leases, abandoned attempts, failed releases.
+//! Releases dropped leases and cancelled attempts in the background, and retries failed releases.
 //!
-//! A destructor may not block, await or need a runtime, so it only sends here. What could not be
-//! given back by its deadline is left to expire in the store, with one line in the log.
+//! A destructor must not block, await or depend on a runtime, so it only enqueues a job here. A
+//! release that keeps failing is logged, and its lease is left to expire in the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,8 +19,8 @@ use crate::{ErrorKind, Name};
 
 const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(50);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
-/// Holds released by one request.
-const BATCH: usize = 1000;
+/// The maximum number of leases in one release request.
+const MAX_BATCH: usize = 1000;
 /// The longest that a call is delayed by earlier background releases of the same lock.
 pub(crate) const MAX_FLUSH_WAIT: Duration = Duration::from_millis(500);
 
@@ -35,12 +35,12 @@ pub(super) struct ReleaseJob {
     pub(super) in_doubt: bool,
     /// False for an attempt that is not known to have been granted.
     pub(super) granted: bool,
-    /// After this long, the store has expired it.
+    /// How long to retry. After that, the lease has expired in the store.
     pub(super) retry_for: Duration,
 }
 
 impl ReleaseJob {
-    pub(super) fn of(lease: &LeaseState) -> Self {
+    pub(super) fn other(lease: &LeaseState) -> Self {
         Self {
             store: Arc::clone(lease.store()),
             lease: lease.lease_ref().clone(),
@@ -51,7 +51,7 @@ impl ReleaseJob {
     }
 }
 
-/// The sending half; cheap to clone.
+/// A handle for enqueuing background releases. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Reaper {
     shared: Arc<Shared>,
@@ -59,8 +59,8 @@ pub(crate) struct Reaper {
 
 struct Shared {
     env: Env,
-    send: mpsc::UnboundedSender<Job>,
-    receive: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
+    sender: mpsc::UnboundedSender<Job>,
+    receiver: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
     /// The number of releases in flight, by the address of their store.
     in_flight: Mutex<BTreeMap<usize, usize>>,
     idle: Notify,
@@ -73,11 +73,11 @@ struct Shared {
 impl Reaper {
     #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub(crate) fn new(env: Env) -> Self {
-        let (send, receive) = mpsc::unbounded_channel();
+        let (sender, receiver) = mpsc::unbounded_channel();
         let shared = Shared {
             env,
-            send,
-            receive: Mutex::new(Some(receive)),
+            sender,
+            receiver: Mutex::new(Some(receiver)),
             in_flight: Mutex::default(),
             idle: Notify::new(),
             next_job: AtomicU64::new(0),
@@ -87,21 +87,22 @@ impl Reaper {
         Self { shared: Arc::new(shared) }
     }
 
-    /// Starts the receiving half. Called before the first attempt, never from a destructor.
+    /// Spawns the task that runs the jobs. Called before the first attempt, never from a
+    /// destructor.
     pub(crate) fn start(&self) {
-        let receive = self.shared.receive.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if let Some(receive) = receive {
-            self.shared.env.spawn(Box::pin(run(Arc::clone(&self.shared), receive)));
+        let receiver = self.shared.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(receiver) = receiver {
+            self.shared.env.spawn(Box::pin(run(Arc::clone(&self.shared), receiver)));
         }
     }
 
-    /// Sends `job` to be done.
+    /// Enqueues a release without blocking.
     pub(super) fn enqueue(&self, job: ReleaseJob) {
         self.shared.begin(address(&job.store));
         let sequence = self.shared.next_job.fetch_add(1, Ordering::AcqRel);
         let key = (address(&job.store), job.lease.name.clone(), sequence);
         self.shared.untried().insert(key.clone());
-        if let Err(mpsc::error::SendError((key, _))) = self.shared.send.send((key, job)) {
+        if let Err(mpsc::error::SendError((key, _))) = self.shared.sender.send((key, job)) {
             self.shared.done(key.0, 1);
             self.shared.mark_tried([key]);
         }
@@ -109,7 +110,7 @@ impl Reaper {
 
     /// Releases a lease in the background.
     pub(crate) fn release(&self, lease: &LeaseState) {
-        self.enqueue(ReleaseJob::of(lease));
+        self.enqueue(ReleaseJob::other(lease));
     }
 
     /// Waits until each release of lock `name` that is queued now has been tried once. Gives up at
@@ -130,7 +131,8 @@ impl Reaper {
         timeout_at(env, until.min(env.now() + MAX_FLUSH_WAIT), flushed).await;
     }
 
-    /// Has [`Self::idle`] wait for something that another gives back, until it is dropped.
+    /// Makes [`idle`](Self::idle) wait until the guard is dropped, for a release that the caller
+    /// performs or is about to enqueue.
     pub(crate) fn track_in_flight(&self, store: &Arc<dyn Store>) -> InFlightGuard {
         self.shared.begin(address(store));
         InFlightGuard(Arc::clone(&self.shared), address(store))
@@ -156,8 +158,8 @@ impl Reaper {
     }
 }
 
-/// A release that its caller waits for. The process must not end between the belief's end and the
-/// store's answer.
+/// Counts a release as in flight, so that a shutdown cannot finish after a lease has ended locally
+/// but before the store has responded.
 pub(crate) struct InFlightGuard(Arc<Shared>, usize);
 
 impl Drop for InFlightGuard {
@@ -202,20 +204,20 @@ impl Shared {
     }
 }
 
-async fn run(shared: Arc<Shared>, mut receive: mpsc::UnboundedReceiver<Job>) {
+async fn run(shared: Arc<Shared>, mut receiver: mpsc::UnboundedReceiver<Job>) {
     let mut batch = Vec::new();
     loop {
-        let count = receive.recv_many(&mut batch, BATCH).await;
+        let count = receiver.recv_many(&mut batch, MAX_BATCH).await;
         if count == 0 {
             return;
         }
-        // In the order in which they came: the simulator's runs are to be the same each time.
+        // Keep the arrival order, so that simulations are reproducible.
         let mut groups: Vec<((usize, bool, bool), Vec<Job>)> = Vec::new();
         for (key, job) in batch.drain(..) {
-            let alike = (key.0, job.in_doubt, job.granted);
-            match groups.iter_mut().find(|(of, _)| *of == alike) {
+            let group_key = (key.0, job.in_doubt, job.granted);
+            match groups.iter_mut().find(|(other, _)| *other == group_key) {
                 Some((_, group)) => group.push((key, job)),
-                None => groups.push((alike, vec![(key, job)])),
+                None => groups.push((group_key, vec![(key, job)])),
             }
         }
         for ((store, ..), group) in groups {

@@ -1,8 +1,8 @@
-//! One tenure as its holder sees it, shared by the lease and the watchdog.
+//! The local state of a lease, shared by its handles and the watchdog.
 //!
-//! The belief is computed from the deadline on each look and never from a flag alone: after a pause
-//! of the whole process the very first look must say that the lease is gone, though no thread of
-//! ours has run yet. Once gone, always gone, even if a late renewal succeeds.
+//! Validity is computed from the deadline on every check, never from a flag alone. After a pause of
+//! the whole process, the first check must report the loss even though the watchdog has not run
+//! yet. A lost lease stays lost, even if a late renewal succeeds.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
@@ -18,10 +18,10 @@ use crate::{LockOptions, LostReason, Owner};
 
 const HELD: u8 = 0;
 const RELEASED: u8 = 1;
-/// Plus the reason's number.
+/// A lost lease's state is `LOST` plus the number of its [`LostReason`].
 const LOST: u8 = 2;
 
-/// Beside the number of leases: no more may enter.
+/// A flag in the handle count that forbids reentrancy and local hand-offs.
 const SEALED: u32 = 1 << 31;
 
 #[cfg(not(feature = "wasm"))]
@@ -29,58 +29,63 @@ type LostCallback = Box<dyn FnOnce(LostReason) + Send>;
 #[cfg(feature = "wasm")]
 type LostCallback = Box<dyn FnOnce(LostReason)>;
 
-/// Who is told of the loss.
+/// A callback for the loss of the lease.
 struct Listener {
-    tell: LostCallback,
-    /// Whether the lease that it listens for was given back; none for one of the tenure itself.
+    callback: LostCallback,
+    /// The `released` flag of the handle that registered it, or `None` if it is not tied to a
+    /// handle.
     released: Option<Arc<AtomicBool>>,
 }
 
 impl Listener {
-    fn is_over(&self) -> bool {
+    fn is_released(&self) -> bool {
         self.released.as_ref().is_some_and(|released| released.load(Ordering::Acquire))
     }
 }
 
-/// A tenure that this process holds or held.
+/// A lease that this process holds or has held. Times and durations are stored in nanoseconds.
 pub(crate) struct LeaseState {
     id: u64,
+    /// The deadline that follows from the ttl.
     deadline: AtomicU64,
-    limit: AtomicU64,
+    /// The deadline that follows from `max_hold` or from a pending local hand-off.
+    hold_deadline: AtomicU64,
     ttl: AtomicU64,
     state: AtomicU8,
+    /// Whether the last renewal failed.
     unreachable: AtomicBool,
     renew: AtomicBool,
     /// Whether the exit hook must leave this lease to expire instead of releasing it.
     expires_at_exit: AtomicBool,
-    /// Whether a lock that one or many may hold is held alone.
-    alone: AtomicBool,
-    /// Leases of this tenure: more than one by re-entry.
-    leases: AtomicU32,
+    /// Whether the lease is currently exclusive. An upgrade or downgrade changes it.
+    exclusive: AtomicBool,
+    /// The number of unreleased handles, plus the `SEALED` flag. Reentrancy makes it exceed one.
+    handles: AtomicU32,
     store: Arc<dyn Store>,
     lease_ref: LeaseRef,
     env: Env,
     owner: Option<Owner>,
-    /// As the store knows it.
+    /// The token that the store has on record. For a cohort, it is the last token of the block.
     fencing_token: AtomicU64,
-    /// In nanoseconds; 0 for none.
+    /// 0 means no limit.
     max_hold: AtomicU64,
-    /// The longest that it was asked to be kept for: a store never shortens a tenure.
-    longest: AtomicU64,
-    /// The longest of those that it is known to have had.
-    confirmed: AtomicU64,
+    /// The longest ttl ever requested. A store never shortens a lease.
+    longest_ttl: AtomicU64,
+    /// The longest ttl that the store has confirmed.
+    confirmed_ttl: AtomicU64,
     in_doubt: AtomicBool,
-    /// Whether an upgrade was never answered.
-    may_write: AtomicBool,
-    /// Whether a reader is to become a writer just now, or the other way round.
-    changing: AtomicBool,
+    /// Whether an upgrade request got no response.
+    may_be_upgraded: AtomicBool,
+    /// Whether an upgrade or downgrade is in flight.
+    converting: AtomicBool,
     lost: Notify,
-    /// Whether somebody looks at one of its leases, and is to be told of its release. Written before the release
-    /// is looked for, and read after it is written, both in the one order that all threads agree on.
+    /// Whether a task in [`ended`](Self::ended) must be woken when a handle is released. The task
+    /// writes this and then reads `released`, and a release does the reverse. Both use `SeqCst`, so
+    /// at least one of them sees the other's write.
     watched: AtomicBool,
     listeners: Mutex<Vec<Listener>>,
-    /// Whether any of them listens for one lease.
-    listened: AtomicBool,
+    /// Whether any listener was ever tied to a handle.
+    has_handle_listeners: AtomicBool,
 }
 
 impl LeaseState {
@@ -92,8 +97,9 @@ impl LeaseState {
         grant: &Grant,
         options: &LockOptions,
     ) -> Self {
-        let alone = lease_ref.mode == LockMode::Exclusive;
-        let limit = options.max_hold.map_or(BootTime::NEVER, |span| env.now() + span);
+        let exclusive = lease_ref.mode == LockMode::Exclusive;
+        let hold_deadline =
+            options.max_hold.map_or(BootTime::NEVER, |duration| env.now() + duration);
         let max_hold = AtomicU64::new(options.max_hold.map_or(0, nanos));
         Self {
             id,
@@ -106,21 +112,21 @@ impl LeaseState {
             expires_at_exit: AtomicBool::new(false),
             max_hold,
             in_doubt: AtomicBool::new(grant.in_doubt),
-            may_write: AtomicBool::new(false),
-            changing: AtomicBool::new(false),
-            alone: AtomicBool::new(alone),
-            leases: AtomicU32::new(1),
+            may_be_upgraded: AtomicBool::new(false),
+            converting: AtomicBool::new(false),
+            exclusive: AtomicBool::new(exclusive),
+            handles: AtomicU32::new(1),
             ttl: AtomicU64::new(nanos(options.ttl)),
-            longest: AtomicU64::new(nanos(options.ttl)),
-            confirmed: AtomicU64::new(nanos(options.ttl)),
+            longest_ttl: AtomicU64::new(nanos(options.ttl)),
+            confirmed_ttl: AtomicU64::new(nanos(options.ttl)),
             deadline: AtomicU64::new(grant.valid_until.as_nanos()),
-            limit: AtomicU64::new(limit.as_nanos()),
+            hold_deadline: AtomicU64::new(hold_deadline.as_nanos()),
             state: AtomicU8::new(HELD),
             unreachable: AtomicBool::new(false),
             lost: Notify::new(),
             watched: AtomicBool::new(false),
             listeners: Mutex::default(),
-            listened: AtomicBool::new(false),
+            has_handle_listeners: AtomicBool::new(false),
         }
     }
 
@@ -136,7 +142,6 @@ impl LeaseState {
         &self.lease_ref
     }
 
-    /// Whose it is, if its leases have an owner.
     pub(crate) fn owner(&self) -> Option<Owner> {
         self.owner
     }
@@ -149,7 +154,7 @@ impl LeaseState {
         self.fencing_token.store(fencing_token, Ordering::Release);
     }
 
-    /// Whether a request of this tenure was never answered, and could still change it.
+    /// Returns whether a request for this lease got no response and may still take effect.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.in_doubt.load(Ordering::Acquire)
     }
@@ -158,66 +163,67 @@ impl LeaseState {
         self.in_doubt.store(true, Ordering::Release);
     }
 
-    /// Whether the store may have it write, with another fence, though it counts as a reader here.
-    pub(crate) fn may_write(&self) -> bool {
-        self.may_write.load(Ordering::Acquire)
+    /// Returns whether the store may have upgraded the lease and given it a new token, although it
+    /// counts as shared here.
+    pub(crate) fn may_be_upgraded(&self) -> bool {
+        self.may_be_upgraded.load(Ordering::Acquire)
     }
 
-    pub(crate) fn set_may_write(&self) {
-        self.may_write.store(true, Ordering::Release);
+    pub(crate) fn set_may_be_upgraded(&self) {
+        self.may_be_upgraded.store(true, Ordering::Release);
     }
 
-    /// False where another change is under way.
-    pub(crate) fn begin_change(&self) -> bool {
-        !self.changing.swap(true, Ordering::AcqRel)
+    /// Starts an upgrade or downgrade. Returns false if another one is in flight.
+    pub(crate) fn begin_conversion(&self) -> bool {
+        !self.converting.swap(true, Ordering::AcqRel)
     }
 
-    pub(crate) fn end_change(&self) {
-        self.changing.store(false, Ordering::Release);
+    pub(crate) fn end_conversion(&self) {
+        self.converting.store(false, Ordering::Release);
     }
 
-    /// How the lock is held: a writer may have become a reader, or a reader a writer.
+    /// Returns the current mode, which reflects upgrades and downgrades.
     pub(crate) fn mode(&self) -> LockMode {
-        match (self.lease_ref.mode, self.alone.load(Ordering::Acquire)) {
+        match (self.lease_ref.mode, self.exclusive.load(Ordering::Acquire)) {
             (LockMode::Permits { count, capacity }, _) => LockMode::Permits { count, capacity },
             (_, true) => LockMode::Exclusive,
             (_, false) => LockMode::Shared,
         }
     }
 
-    pub(crate) fn set_kind(&self, mode: LockMode) {
-        self.alone.store(mode == LockMode::Exclusive, Ordering::Release);
+    pub(crate) fn set_mode(&self, mode: LockMode) {
+        self.exclusive.store(mode == LockMode::Exclusive, Ordering::Release);
     }
 
-    /// One more lease of this tenure; false where it is over or may have no more.
+    /// Adds a reentrant handle. Returns false if the lease has ended or is sealed.
     pub(crate) fn enter(&self) -> bool {
-        let one_more = |leases: u32| {
-            (leases > 0 && leases & SEALED == 0 && leases + 1 < SEALED).then_some(leases + 1)
+        let increment = |handles: u32| {
+            (handles > 0 && handles & SEALED == 0 && handles + 1 < SEALED).then_some(handles + 1)
         };
         self.is_held()
-            && self.leases.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more).is_ok()
+            && self.handles.fetch_update(Ordering::AcqRel, Ordering::Acquire, increment).is_ok()
     }
 
-    /// One lease less; whether it was the last. Wakes those who look at it until it is
-    /// [over](Self::over).
+    /// Removes a handle, and returns whether it was the last. Wakes the tasks in
+    /// [`ended`](Self::ended).
     pub(crate) fn leave(&self) -> bool {
-        let last = self.leases.fetch_sub(1, Ordering::AcqRel) & !SEALED == 1;
+        let last = self.handles.fetch_sub(1, Ordering::AcqRel) & !SEALED == 1;
         if self.watched.load(Ordering::SeqCst) {
             self.lost.notify_waiters();
         }
         last
     }
 
-    /// Has no more leases enter; false where there are several.
+    /// Forbids further handles. Returns false unless there is exactly one.
     pub(crate) fn seal(&self) -> bool {
-        let seal = |leases: u32| (leases & !SEALED == 1).then_some(1 | SEALED);
-        self.leases.fetch_update(Ordering::AcqRel, Ordering::Acquire, seal).is_ok()
+        let seal = |handles: u32| (handles & !SEALED == 1).then_some(1 | SEALED);
+        self.handles.fetch_update(Ordering::AcqRel, Ordering::Acquire, seal).is_ok()
     }
 
-    /// Has them enter again. Not where the tenure may go from hand to hand: the fences for that are of its
-    /// first kind.
+    /// Allows further handles again. It must not be called on a cohort's lease, whose reserved
+    /// tokens are valid only for the original grant.
     pub(crate) fn unseal(&self) {
-        self.leases.fetch_and(!SEALED, Ordering::AcqRel);
+        self.handles.fetch_and(!SEALED, Ordering::AcqRel);
     }
 
     pub(crate) fn renews(&self) -> bool {
@@ -241,41 +247,42 @@ impl LeaseState {
         Duration::from_nanos(self.ttl.load(Ordering::Acquire))
     }
 
-    /// For how long the store may keep it from its last renewal on, however that was answered.
+    /// Returns the longest that the store may keep the lease after its last renewal request.
     pub(crate) fn max_store_ttl(&self) -> Duration {
-        let longest = Duration::from_nanos(self.longest.load(Ordering::Acquire));
-        longest + crate::options::lock_delay(longest)
+        let longest_ttl = Duration::from_nanos(self.longest_ttl.load(Ordering::Acquire));
+        longest_ttl + crate::options::lock_delay(longest_ttl)
     }
 
-    /// Whether a request that was not answered may have made it longer in the store than its holder knows.
+    /// Returns whether a request without a response may have extended the lease in the store beyond
+    /// the local deadline.
     pub(crate) fn may_be_longer(&self) -> bool {
         self.unreachable.load(Ordering::Acquire)
             || self.is_in_doubt()
-            || self.longest.load(Ordering::Acquire) > self.confirmed.load(Ordering::Acquire)
+            || self.longest_ttl.load(Ordering::Acquire) > self.confirmed_ttl.load(Ordering::Acquire)
     }
 
-    /// The length that the store has confirmed; none from now on, until [`confirm`](Self::confirm) says.
+    /// Returns the confirmed ttl, and resets it to zero until [`confirm`](Self::confirm) is called.
     pub(crate) fn take_confirmed_ttl(&self) -> Duration {
-        Duration::from_nanos(self.confirmed.swap(0, Ordering::AcqRel))
+        Duration::from_nanos(self.confirmed_ttl.swap(0, Ordering::AcqRel))
     }
 
     pub(crate) fn confirm(&self, ttl: Duration) {
-        self.confirmed.store(nanos(ttl), Ordering::Release);
+        self.confirmed_ttl.store(nanos(ttl), Ordering::Release);
     }
 
-    /// Asks for another length of the lease from now on; dropped before it succeeded, for the old one again.
-    pub(crate) fn try_ttl(&self, ttl: Duration) -> TtlChangeGuard<'_> {
-        let before = Some(self.ttl());
+    /// Changes the ttl of later renewals. Dropping the guard without a commit restores the old ttl.
+    pub(crate) fn begin_ttl_change(&self, ttl: Duration) -> TtlChangeGuard<'_> {
+        let previous = Some(self.ttl());
         self.set_ttl(ttl);
-        TtlChangeGuard { held: self, before }
+        TtlChangeGuard { lease: self, previous }
     }
 
     fn set_ttl(&self, ttl: Duration) {
-        self.longest.fetch_max(nanos(ttl), Ordering::AcqRel);
+        self.longest_ttl.fetch_max(nanos(ttl), Ordering::AcqRel);
         self.ttl.store(nanos(ttl), Ordering::Release);
     }
 
-    /// The renewal request for this tenure.
+    /// Returns the request that renews this lease.
     pub(crate) fn request(&self) -> LeaseRef {
         let ttl = self.ttl();
         LeaseRef {
@@ -286,54 +293,56 @@ impl LeaseState {
         }
     }
 
-    /// When the belief ends: the lease's deadline, or the longest tenure if that is sooner.
+    /// Returns when the lease stops being valid: the earlier of its ttl and `max_hold` deadlines.
     pub(crate) fn deadline(&self) -> BootTime {
-        self.ttl_deadline().min(self.limit())
+        self.ttl_deadline().min(self.hold_deadline())
     }
 
-    /// The lease's own deadline, whatever limit the tenure has besides.
+    /// Returns the deadline that follows from the ttl, ignoring `max_hold`.
     pub(crate) fn ttl_deadline(&self) -> BootTime {
         BootTime::from_nanos(self.deadline.load(Ordering::Acquire))
     }
 
-    fn limit(&self) -> BootTime {
-        BootTime::from_nanos(self.limit.load(Ordering::Acquire))
+    fn hold_deadline(&self) -> BootTime {
+        BootTime::from_nanos(self.hold_deadline.load(Ordering::Acquire))
     }
 
-    /// A sign of life: `max_hold` counts anew.
+    /// Restarts the `max_hold` timer.
     pub(crate) fn touch(&self) {
-        let span = self.max_hold.load(Ordering::Acquire);
-        if span > 0 && self.is_held() {
-            let limit = self.env.now() + Duration::from_nanos(span);
-            self.limit.store(limit.as_nanos(), Ordering::Release);
+        let duration = self.max_hold.load(Ordering::Acquire);
+        if duration > 0 && self.is_held() {
+            let hold_deadline = self.env.now() + Duration::from_nanos(duration);
+            self.hold_deadline.store(hold_deadline.as_nanos(), Ordering::Release);
         }
     }
 
-    /// Goes on under another lease, once its last one was left: for as long as a hand-off by the store lasts,
-    /// unless that one is [taken](Self::taken). False where the tenure is over at `now`, or was sealed.
+    /// Starts a local hand-off after the last handle was released. The lease ends after
+    /// [`HANDOFF_TTL`] unless the next holder [accepts](Self::accept_handoff) it. Returns false if
+    /// the lease has ended at `now` or is sealed.
     pub(crate) fn begin_handoff(&self, now: BootTime) -> bool {
         if self.state.load(Ordering::Acquire) != HELD || now >= self.deadline() {
             return false;
         }
-        self.limit.store((now + HANDOFF_TTL).as_nanos(), Ordering::Release);
-        self.leases.compare_exchange(0, 1, Ordering::AcqRel, Ordering::Acquire).is_ok()
+        self.hold_deadline.store((now + HANDOFF_TTL).as_nanos(), Ordering::Release);
+        self.handles.compare_exchange(0, 1, Ordering::AcqRel, Ordering::Acquire).is_ok()
     }
 
-    /// Whoever it was handed on to has it, and knows; `max_hold` is that one's own. False where it took too
-    /// long: a future may be there and not be polled, and would keep the lock from all others.
-    pub(crate) fn taken(&self, max_hold: Option<Duration>) -> bool {
+    /// Accepts a local hand-off, and applies the new holder's `max_hold`. Returns false if it is
+    /// too late. The time limit stops a future that is no longer polled from blocking other
+    /// waiters.
+    pub(crate) fn accept_handoff(&self, max_hold: Option<Duration>) -> bool {
         if !self.is_held() {
             return false;
         }
         self.max_hold.store(max_hold.map_or(0, nanos), Ordering::Release);
-        let limit = max_hold.map_or(BootTime::NEVER, |span| self.env.now() + span);
-        self.limit.store(limit.as_nanos(), Ordering::Release);
-        // The watchdog may have looked between the first line and the last.
+        let hold_deadline = max_hold.map_or(BootTime::NEVER, |duration| self.env.now() + duration);
+        self.hold_deadline.store(hold_deadline.as_nanos(), Ordering::Release);
+        // The watchdog may have marked the lease as lost since the check above.
         self.state.load(Ordering::Acquire) == HELD
     }
 
-    /// Whether the tenure is believed. The first look past the deadline ends it for good: a
-    /// renewal that succeeds a moment later must not make a `false` true again.
+    /// Returns whether the lease is valid. The first check past the deadline marks it as lost, so
+    /// that a late renewal cannot make it valid again.
     pub(crate) fn is_held(&self) -> bool {
         self.is_held_at(self.env.now())
     }
@@ -345,22 +354,23 @@ impl LeaseState {
         if now < self.deadline() {
             return true;
         }
-        // Only marked: whoever looks may hold a mutex that a listener wants. The watchdog tells them.
-        self.mark(self.expiry_reason());
+        // Only mark it, because the caller may hold a mutex that a listener needs. The watchdog
+        // calls the listeners.
+        self.mark_lost(self.expiry_reason());
         false
     }
 
-    /// Whether the tenure was seen to be lost, with no new look.
+    /// Returns whether the lease is marked as lost, without checking the clock.
     pub(crate) fn is_marked(&self) -> bool {
         self.state.load(Ordering::Acquire) >= LOST
     }
 
-    /// Why the tenure is over, if it is and was not released.
+    /// Returns why the lease was lost, or `None` if it is held or was released.
     pub(crate) fn lost_reason(&self) -> Option<LostReason> {
         self.lost_reason_at(self.env.now())
     }
 
-    /// The same for one who has just looked at the clock.
+    /// Like [`lost_reason`](Self::lost_reason), for a caller that has just read the clock.
     pub(crate) fn lost_reason_at(&self, now: BootTime) -> Option<LostReason> {
         self.is_held_at(now);
         match self.state.load(Ordering::Acquire) {
@@ -369,9 +379,9 @@ impl LeaseState {
         }
     }
 
-    /// The reason for a deadline that passed.
+    /// Returns the reason to report when the deadline has passed.
     pub(crate) fn expiry_reason(&self) -> LostReason {
-        if self.env.now() >= self.limit() {
+        if self.env.now() >= self.hold_deadline() {
             LostReason::MaxHold
         } else if self.unreachable.load(Ordering::Acquire) {
             LostReason::StoreUnreachable
@@ -380,23 +390,23 @@ impl LeaseState {
         }
     }
 
-    /// A renewal sent at `sent` succeeded. False if it came too late to count.
+    /// Extends the deadline to `until` after a renewal. Returns false if the lease has ended.
     pub(crate) fn renewed(&self, until: BootTime) -> bool {
         self.unreachable.store(false, Ordering::Release);
         if !self.is_held() {
             return false;
         }
         self.deadline.fetch_max(until.as_nanos(), Ordering::AcqRel);
-        // Someone may have looked between the two lines above, and seen the end.
+        // Another thread may have marked the lease as lost since the check above.
         self.state.load(Ordering::Acquire) == HELD
     }
 
-    /// A renewal failed without an answer about the tenure.
+    /// Records a failed renewal, after which the lease's state in the store is unknown.
     pub(crate) fn renewal_failed(&self) {
         self.unreachable.store(true, Ordering::Release);
     }
 
-    /// Ends the tenure as given back by its holder. False if it was over already.
+    /// Marks the lease as released. Returns false if it had already ended.
     pub(crate) fn end(&self) -> bool {
         self.is_held()
             && self
@@ -405,41 +415,43 @@ impl LeaseState {
                 .is_ok()
     }
 
-    /// Ends the tenure as lost, and tells. False if it was over already.
+    /// Marks the lease as lost, and calls its listeners. Returns false if it had already ended.
     pub(crate) fn lose(&self, reason: LostReason) -> bool {
-        let first = self.mark(reason);
+        let first = self.mark_lost(reason);
         let code = self.state.load(Ordering::Acquire);
         let Some(reason) = code.checked_sub(LOST).and_then(LostReason::from_number) else {
             return first;
         };
         let listeners = std::mem::take(&mut *self.listeners());
-        for Listener { tell, .. } in listeners.into_iter().filter(|it| !it.is_over()) {
-            // One that panics must end neither the watchdog, which keeps all other leases, nor the others' news.
-            if catch_unwind(AssertUnwindSafe(|| tell(reason))).is_err() {
+        for Listener { callback, .. } in listeners.into_iter().filter(|it| !it.is_released()) {
+            // A panic must not stop the watchdog or skip the remaining listeners.
+            if catch_unwind(AssertUnwindSafe(|| callback(reason))).is_err() {
                 let name = self.lease_ref.name.clone();
                 self.env.log(move || {
-                    tracing::error!(%name, "a listener for the loss of a lease panicked");
+                    tracing::error!(%name, "an on_lost listener panicked");
                 });
             }
         }
         first
     }
 
-    /// Ends the tenure as lost. False if it was over already.
-    fn mark(&self, reason: LostReason) -> bool {
+    /// Marks the lease as lost without calling its listeners. Returns false if it had already
+    /// ended.
+    fn mark_lost(&self, reason: LostReason) -> bool {
         let code = LOST + reason.number();
         let swapped = self.state.compare_exchange(HELD, code, Ordering::AcqRel, Ordering::Acquire);
         if swapped.is_ok() && catch_unwind(AssertUnwindSafe(|| self.lost.notify_waiters())).is_err()
         {
-            // A waker of a program's own executor, which may have ended.
+            // A waker can panic if the application's executor has shut down.
             let name = self.lease_ref.name.clone();
-            self.env
-                .log(move || tracing::error!(%name, "who waited for a loss could not be woken"));
+            self.env.log(
+                move || tracing::error!(%name, "a waker panicked while reporting a lost lease"),
+            );
         }
         swapped.is_ok()
     }
 
-    /// Completes with the reason when the tenure is lost; never, if it is released.
+    /// Waits until the lease is lost, and returns the reason. Never completes if it is released.
     pub(crate) async fn lost(&self) -> LostReason {
         loop {
             let notified = self.lost.notified();
@@ -450,8 +462,8 @@ impl LeaseState {
         }
     }
 
-    /// Completes when the tenure is not held any more, or when the lease that was `released` isn't.
-    pub(crate) async fn over(&self, released: &AtomicBool) {
+    /// Waits until the lease has ended, or the handle that owns the `released` flag is released.
+    pub(crate) async fn ended(&self, released: &AtomicBool) {
         self.watched.store(true, Ordering::SeqCst);
         loop {
             let notified = self.lost.notified();
@@ -462,8 +474,8 @@ impl LeaseState {
         }
     }
 
-    /// Calls `listener` once when the tenure is lost: at once if it is already. Not for a lease that was
-    /// `released` by then.
+    /// Calls `listener` once when the lease is lost, or immediately if it is lost already. It is
+    /// skipped if `released` is set by then.
     pub(crate) fn on_lost(
         &self,
         released: Option<Arc<AtomicBool>>,
@@ -472,8 +484,8 @@ impl LeaseState {
         let mut listeners = self.listeners();
         match self.state.load(Ordering::Acquire) {
             HELD => {
-                self.listened.fetch_or(released.is_some(), Ordering::AcqRel);
-                listeners.push(Listener { tell: Box::new(listener), released });
+                self.has_handle_listeners.fetch_or(released.is_some(), Ordering::AcqRel);
+                listeners.push(Listener { callback: Box::new(listener), released });
             }
             RELEASED => {}
             code => {
@@ -487,13 +499,14 @@ impl LeaseState {
         }
     }
 
-    /// Forgets who listened for leases that were given back: an owner may take its lock again for ever.
-    pub(crate) fn tidy(&self) {
-        if !self.listened.load(Ordering::Acquire) {
+    /// Removes the listeners of released handles, which reentrancy could otherwise accumulate
+    /// without bound.
+    pub(crate) fn prune_listeners(&self) {
+        if !self.has_handle_listeners.load(Ordering::Acquire) {
             return;
         }
-        // Dropped after the mutex was let go: what they own is the caller's.
-        let _over: Vec<_> = self.listeners().extract_if(.., |it| it.is_over()).collect();
+        // Dropped after the mutex is unlocked, because their destructors run user code.
+        let _removed: Vec<_> = self.listeners().extract_if(.., |it| it.is_released()).collect();
     }
 
     fn listeners(&self) -> std::sync::MutexGuard<'_, Vec<Listener>> {
@@ -501,26 +514,26 @@ impl LeaseState {
     }
 }
 
-/// A length of the lease that the store has not confirmed.
+/// Restores the previous ttl when dropped, unless the change was committed.
 pub(crate) struct TtlChangeGuard<'h> {
-    held: &'h LeaseState,
-    before: Option<Duration>,
+    lease: &'h LeaseState,
+    previous: Option<Duration>,
 }
 
 impl TtlChangeGuard<'_> {
-    pub(crate) fn succeeded(mut self) {
-        self.before = None;
+    pub(crate) fn commit(mut self) {
+        self.previous = None;
     }
 }
 
 impl Drop for TtlChangeGuard<'_> {
     fn drop(&mut self) {
-        if let Some(before) = self.before {
-            self.held.set_ttl(before);
+        if let Some(previous) = self.previous {
+            self.lease.set_ttl(previous);
         }
     }
 }
 
-fn nanos(span: Duration) -> u64 {
-    u64::try_from(span.as_nanos()).unwrap_or(u64::MAX)
+fn nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -280,7 +280,7 @@ fn what_has_no_cohort_is_refused() {
     let refused = |lock: Lock| {
         let error = stage.world.run(lock.order(Order::Throughput).acquire()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
-        assert!(error.message().contains("order throughput of lock \"hot\""), "{error}");
+        assert!(error.message().contains("order=throughput on lock \"hot\""), "{error}");
     };
     refused(client.rwlock("hot").read());
     refused(client.semaphore("hot", 2).permits(1));

@@ -126,7 +126,7 @@ fn a_fence_that_no_lock_has_is_refused_and_shuts_nobody_out() {
         let refused = [gate.validate("log", wrong), account.write(wrong, |balance| *balance = 0)];
         for error in refused.map(|it| it.expect_err("no lock has it")) {
             assert_eq!(error.kind(), ErrorKind::InvalidInput);
-            assert!(error.message().contains(&format!("fence {wrong} ")), "{error}");
+            assert!(error.message().contains(&format!("fencing token {wrong} ")), "{error}");
         }
     }
     for fence in [1, (1 << 53) - 1] {
@@ -169,7 +169,7 @@ fn a_dialect_and_a_style_are_found_by_their_names() {
     for wrong in ["", "SQLite", "postgres ", "oracle"] {
         let error = wrong.parse::<Dialect>().expect_err(wrong);
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
-        assert!(error.message().contains("sqlite, postgresql, mysql are"), "{error}");
+        assert!(error.message().contains("one of sqlite, postgresql, mysql"), "{error}");
         wrong.parse::<ParamStyle>().expect_err(wrong);
     }
 }

@@ -345,9 +345,9 @@ fn wrong_lists_are_refused_before_anything_is_asked() {
         (all(client, &["a", "b", "a"]), "lock \"a\" is in the list twice"),
         (
             client.multi_lock([client.lock("a"), stage.other.lock("b")]),
-            "lock \"b\" is of another client",
+            "lock \"b\" belongs to another client",
         ),
-        (client.multi_lock(many), "1001 locks at once: at most 1000 can be"),
+        (client.multi_lock(many), "1001 locks at once: at most 1000 are allowed"),
         (client.multi_lock([client.lock("a"), client.lock("")]), "name"),
         (client.multi_lock([client.lock("a"), client.lock("b").ttl(millis(1))]), "ttl is 1ms"),
     ];

@@ -125,7 +125,7 @@ fn a_file_in_the_way_is_refused() {
     let folder = folder("disk").expect("a folder");
     let file = folder.path().join("file");
     std::fs::write(&file, "x").expect("a file");
-    assert_refused(&file.join("locks.db"), "can't be");
+    assert_refused(&file.join("locks.db"), "cannot be");
 }
 
 fn a_newer_format_is_refused() {
@@ -223,7 +223,7 @@ fn a_mounted_file_is_refused() -> Result<Completion, Failed> {
     let script = "mkdir \"$DISK/in\"; touch \"$DISK/file\" \"$DISK/in/locks.db\"
         mount --bind \"$DISK/file\" \"$DISK/in/locks.db\" || exit 77
         \"$HOLDER\" \"sqlite://$DISK/in/locks.db\" x 30000; true";
-    judge(script, "mounted by itself")
+    judge(script, "mounted as a single file")
 }
 
 /// Runs `script` in a mount namespace of its own, with $DISK a folder to mount on and $HOLDER the

@@ -1,10 +1,10 @@
-//! The same without a table of its own.
+//! Fencing with a column in the protected table.
 
 use super::{Dialect, bounds, identifier};
 use crate::Result;
 
-/// For a row that has a column of its own for the fence: parts of the statements that change it. An update
-/// that changes no row was refused, or there is no such row.
+/// SQL fragments for a table that stores the fencing token in each row. If an update changes no
+/// row, either the token was stale or the row does not exist.
 ///
 /// ```
 /// use leasehold::fencing::sql::{FencingColumn, Dialect};
@@ -17,9 +17,9 @@ use crate::Result;
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct FencingColumn {
-    /// For `CREATE TABLE account (id …, {definition_sql})`. On MySQL that is two columns, of which the second
-    /// counts writes: without it a holder that writes the same values twice would look refused to a
-    /// driver that has changed rows counted.
+    /// For `CREATE TABLE account (id …, {definition_sql})`. On MySQL this adds a second column that
+    /// counts writes. Without it, writing the same values twice would look like a rejection to a
+    /// driver that reports changed rows.
     pub definition_sql: String,
     /// For `UPDATE account SET …, {set_sql}`.
     pub set_sql: String,
@@ -28,11 +28,11 @@ pub struct FencingColumn {
 }
 
 impl FencingColumn {
-    /// The column of this name, where `marker` stands for the fence in a statement: what the driver
-    /// wants there. Where markers are `?`, the fence is a parameter twice.
+    /// Creates the fragments for the column `name`. `marker` is the driver's placeholder for the
+    /// fencing token. If the placeholder is `?`, bind the token twice.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for what is no name of a column.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `name` is not a valid column name.
     pub fn new(dialect: Dialect, name: &str, marker: &str) -> Result<Self> {
         let name = identifier("column", name)?;
         let mut definition_sql = format!("{name} BIGINT NOT NULL DEFAULT 0 {}", bounds(name));

@@ -1,26 +1,26 @@
-//! Which database, and which driver: the first decides what a statement has to be, the second how its
-//! parameters are marked.
+//! The SQL dialect, which depends on the database, and the placeholder style, which depends on the
+//! driver.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::{Error, Result};
 
-/// A database's own SQL.
+/// A SQL dialect.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Dialect {
     /// SQLite, 3.24 or later.
     Sqlite,
-    /// PostgreSQL, and what speaks its SQL.
+    /// PostgreSQL and compatible databases.
     Postgres,
-    /// MySQL (8.0.16 or later) and MariaDB (10.2.1 or later), with InnoDB. Older ones ignore the check that
-    /// keeps impossible numbers out.
+    /// MySQL (8.0.16 or later) and MariaDB (10.2.1 or later), with InnoDB. Older versions ignore
+    /// the `CHECK` constraint that rejects out-of-range tokens.
     Mysql,
 }
 
 impl Dialect {
-    /// All of them.
+    /// All dialects.
     pub const ALL: [Self; 3] = [Self::Sqlite, Self::Postgres, Self::Mysql];
 
     /// `sqlite`, `postgresql` or `mysql`.
@@ -33,7 +33,7 @@ impl Dialect {
         }
     }
 
-    /// What the drivers of Rust want: `$1` on PostgreSQL, `?` elsewhere.
+    /// Returns the style that Rust drivers use: `$1` on PostgreSQL, and `?` elsewhere.
     #[must_use]
     pub const fn style(self) -> ParamStyle {
         match self {
@@ -52,14 +52,14 @@ impl fmt::Display for Dialect {
 impl FromStr for Dialect {
     type Err = Error;
 
-    /// Takes a [`name`](Self::name), or `mariadb`.
+    /// Parses a [`name`](Self::name), or `mariadb`.
     fn from_str(name: &str) -> Result<Self> {
         let name = if name == "mariadb" { "mysql" } else { name };
-        known("a dialect", name, Self::ALL, Self::name)
+        find_by_name("SQL dialect", name, Self::ALL, Self::name)
     }
 }
 
-/// How a driver marks the parameters of a statement, by the names of Python's DB-API where that has one.
+/// A driver's placeholder syntax. The names follow Python's DB-API where it defines one.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum ParamStyle {
@@ -78,7 +78,7 @@ pub enum ParamStyle {
 }
 
 impl ParamStyle {
-    /// All of them.
+    /// All styles.
     pub const ALL: [Self; 6] =
         [Self::Question, Self::Dollar, Self::Numeric, Self::Named, Self::Format, Self::Pyformat];
 
@@ -95,7 +95,7 @@ impl ParamStyle {
         }
     }
 
-    /// The marker of the resource and that of the fence.
+    /// Returns the placeholders for the resource and the fencing token.
     pub(super) const fn markers(self) -> [&'static str; 2] {
         match self {
             Self::Question => ["?", "?"],
@@ -111,21 +111,21 @@ impl ParamStyle {
 impl FromStr for ParamStyle {
     type Err = Error;
 
-    /// Takes a [`name`](Self::name).
+    /// Parses a [`name`](Self::name).
     fn from_str(name: &str) -> Result<Self> {
-        known("a style of parameters", name, Self::ALL, Self::name)
+        find_by_name("parameter style", name, Self::ALL, Self::name)
     }
 }
 
-/// The one of `all` that is called so.
-fn known<T: Copy, const N: usize>(
+/// Returns the element of `all` with the given name.
+fn find_by_name<T: Copy, const N: usize>(
     what: &str,
     name: &str,
     all: [T; N],
-    called: impl Fn(T) -> &'static str,
+    name_of: impl Fn(T) -> &'static str,
 ) -> Result<T> {
-    all.into_iter().find(|it| called(*it) == name).ok_or_else(|| {
-        let names = all.map(called).join(", ");
-        Error::invalid_input(format!("{name:?} is not {what}: {names} are"))
+    all.into_iter().find(|it| name_of(*it) == name).ok_or_else(|| {
+        let names = all.map(name_of).join(", ");
+        Error::invalid_input(format!("unknown {what} {name:?}: expected one of {names}"))
     })
 }

@@ -1,17 +1,16 @@
-//! A guard in a SQL database: one row per resource with the largest fence seen. Text, for any driver;
-//! shown on SQLite, PostgreSQL and MariaDB.
+//! Fencing in a SQL database, with one row per resource that stores the highest token seen. This
+//! module produces SQL text for any driver. It is tested on SQLite, PostgreSQL and MariaDB.
 //!
-//! The trap is the transaction: [`validate`](FencingTable::validate) must be its first statement and the writes must
-//! be in it too. The row that it changed then keeps other holders out until the commit, so that a newer
-//! one can't come between the comparison and the writes. Where each statement is committed by itself
-//! (autocommit), it keeps nobody out.
+//! Run [`validate`](FencingTable::validate) first in the transaction that makes the protected
+//! writes. Its row lock then blocks other holders until the commit, so a newer holder cannot write
+//! between the comparison and the writes. In autocommit mode it provides no such protection.
 //!
-//! Any isolation level will do. From `REPEATABLE READ` on PostgreSQL refuses who had to wait for another
-//! holder's commit, and MySQL may choose a victim of a deadlock at any level: errors 40001 and 1213, as
-//! everywhere in those databases. Nothing was admitted then; repeat the transaction.
+//! Any isolation level works. At `REPEATABLE READ` and above, PostgreSQL aborts a transaction that
+//! had to wait for another holder's commit (error 40001). MySQL can abort a deadlock victim at any
+//! level (error 1213). In both cases nothing was written; retry the transaction.
 //!
-//! Where there is no table yet, make it at one place: two that make it at the same moment may both fail
-//! on PostgreSQL, and on MySQL every change of a table commits what is open.
+//! Create the table from one place, in advance. Concurrent creation can fail on PostgreSQL, and on
+//! MySQL a schema change commits the open transaction.
 
 mod column;
 mod dialect;
@@ -24,22 +23,23 @@ pub use table::FencingTable;
 use crate::store::queue::rules::MAX_FENCING_TOKEN;
 use crate::{Error, Result};
 
-/// The longest name of a table or column: PostgreSQL cuts longer ones off, silently.
-const MOST: usize = 63;
+/// The maximum length of a table or column name. PostgreSQL silently truncates longer ones.
+const MAX_IDENTIFIER_LEN: usize = 63;
 
 fn identifier<'a>(what: &str, name: &'a str) -> Result<&'a str> {
-    let word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
-    let begins = name.bytes().next().is_some_and(|byte| !byte.is_ascii_digit());
-    if begins && name.len() <= MOST && name.bytes().all(word) {
+    let valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+    let valid_start = name.bytes().next().is_some_and(|byte| !byte.is_ascii_digit());
+    if valid_start && name.len() <= MAX_IDENTIFIER_LEN && name.bytes().all(valid_byte) {
         return Ok(name);
     }
     Err(Error::invalid_input(format!(
-        "{name:?} is no name of a {what}: letters, digits and _ are, at most {MOST}, not a digit first"
+        "invalid {what} name {name:?}: use 1 to {MAX_IDENTIFIER_LEN} ASCII letters, digits or \
+         underscores, not starting with a digit"
     )))
 }
 
-/// What `column` may hold. A larger number than any lock has would shut all holders out for ever, and a
-/// cast that went wrong makes a negative one.
+/// Returns the `CHECK` constraint for a token column. A token above the maximum would block all
+/// holders forever, and a faulty cast can produce a negative one.
 fn bounds(column: &str) -> String {
     format!("CHECK ({column} BETWEEN 0 AND {MAX_FENCING_TOKEN})")
 }

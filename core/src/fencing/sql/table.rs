@@ -1,9 +1,9 @@
-//! The table of fences.
+//! Fencing with a separate table of tokens.
 
 use super::{Dialect, ParamStyle, bounds, identifier};
 use crate::{Name, Result};
 
-/// A table with the largest fence seen of each resource.
+/// SQL statements for a table that stores the highest fencing token seen for each resource.
 ///
 /// ```
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -45,9 +45,9 @@ use crate::{Name, Result};
 /// # Ok(changed > 0) }
 /// ```
 ///
-/// MySQL and MariaDB, with the crate `mysql`. Here it takes two statements, for the number of rows that
-/// `INSERT … ON DUPLICATE KEY UPDATE` reports is the same for "refused" and for "admitted", depending on
-/// how the driver has it counted:
+/// MySQL and MariaDB, with the crate `mysql`. They need two statements because, depending on the
+/// driver's settings, `INSERT … ON DUPLICATE KEY UPDATE` reports the same row count for a rejected
+/// and an accepted token:
 ///
 /// ```no_run
 /// # use leasehold::fencing::sql::{Dialect, FencingTable};
@@ -58,7 +58,7 @@ use crate::{Name, Result};
 /// for statement in fences.validate() {
 ///     transaction.exec_drop(&statement, ("account:42", fence))?;
 /// }
-/// let changed = transaction.affected_rows(); // Of the last one.
+/// let changed = transaction.affected_rows(); // The count of the last statement.
 /// # Ok(changed > 0) }
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -69,23 +69,24 @@ pub struct FencingTable {
 }
 
 impl FencingTable {
-    /// The table of this name: letters, digits and `_`, not a digit first, at most 63.
+    /// Creates the statements for the table `name`, which must consist of 1 to 63 ASCII letters,
+    /// digits or underscores, and must not start with a digit.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for another name: it becomes a part of the
-    /// statements.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for any other name, because the name is
+    /// interpolated into the statements.
     pub fn new(dialect: Dialect, name: &str) -> Result<Self> {
         let name = identifier("table", name)?.to_owned();
         Ok(Self { dialect, style: dialect.style(), name })
     }
 
-    /// For a driver that marks parameters otherwise than those of Rust do.
+    /// Sets the placeholder style. The default is [`Dialect::style`].
     #[must_use]
     pub fn style(self, style: ParamStyle) -> Self {
         Self { style, ..self }
     }
 
-    /// Makes the table, if it isn't there.
+    /// Returns the statement that creates the table if it does not exist.
     #[must_use]
     pub fn create(&self) -> String {
         let (table, bounds) = (&self.name, bounds("fence"));
@@ -94,8 +95,8 @@ impl FencingTable {
                 "CREATE TABLE IF NOT EXISTS {table} \
                  (resource TEXT NOT NULL PRIMARY KEY, fence BIGINT NOT NULL {bounds})"
             ),
-            // Bytes: text would be compared by a collation that takes some names for the same. Only
-            // this engine has transactions and locks of rows.
+            // The key is binary, because a collation could treat different names as equal. InnoDB
+            // is required for transactions and row locks.
             Dialect::Mysql => format!(
                 "CREATE TABLE IF NOT EXISTS {table} \
                  (resource VARBINARY({}) NOT NULL PRIMARY KEY, fence BIGINT NOT NULL {bounds}, \
@@ -106,12 +107,14 @@ impl FencingTable {
         }
     }
 
-    /// Admits a write: one statement, or on MySQL two, to be run in this order, each with the resource
-    /// and the fence as its parameters. The last one changes one row, or none where a larger fence was
-    /// seen: then roll back. (Until it is rolled back, that transaction too keeps others out.)
+    /// Returns the statements that validate and record a token: one, or two on MySQL.
     ///
-    /// A fence that no lock can have is the database's error, whatever a cast made of it; but for 0, which
-    /// [`validate_token`](crate::fencing::validate_token) refuses.
+    /// Run them in order, each with the resource and the fencing token as parameters. The last one
+    /// changes one row if the token is accepted. If it changes none, the token is stale: roll back
+    /// promptly, because the transaction blocks other holders until then.
+    ///
+    /// The database rejects a token that is out of range, even after a faulty cast. It accepts 0,
+    /// so call [`validate_token`](crate::fencing::validate_token) first.
     #[must_use]
     pub fn validate(&self) -> Vec<String> {
         let (table, [resource, fencing_token]) = (&self.name, self.style.markers());
@@ -121,11 +124,11 @@ impl FencingTable {
                  ON CONFLICT (resource) DO UPDATE SET fence = excluded.fence \
                  WHERE {table}.fence <= excluded.fence"
             )],
-            // The first makes the row and locks it; the second compares. That one always changes the
-            // row that it finds, so it makes no difference whether a driver has rows counted that were
-            // found or those that were changed; and without the first it refuses.
+            // The first statement creates and locks the row, and the second compares. The second
+            // always changes the row that it matches, so it does not matter whether the driver
+            // reports matched or changed rows. Run without the first, it rejects the token.
             Dialect::Mysql => {
-                let resource = bytes(resource);
+                let resource = as_utf8(resource);
                 vec![
                     format!(
                         "INSERT INTO {table} (resource, fence, asked) VALUES ({resource}, 0, {fencing_token}) \
@@ -140,20 +143,21 @@ impl FencingTable {
         }
     }
 
-    /// Forgets a resource that is gone, with it as the parameter. After that an old holder of it would be
-    /// admitted: so no sooner than the last one can be alive.
+    /// Returns the statement that deletes a resource's row, with the resource as its parameter.
+    /// Afterwards any token is accepted, so run it only when no former holder can still be running.
     #[must_use]
     pub fn remove(&self) -> String {
         let [resource, _] = self.style.markers();
         let resource = match self.dialect {
             Dialect::Sqlite | Dialect::Postgres => resource.to_owned(),
-            Dialect::Mysql => bytes(resource),
+            Dialect::Mysql => as_utf8(resource),
         };
         format!("DELETE FROM {} WHERE resource = {resource}", self.name)
     }
 }
 
-/// The same bytes whatever the connection's character set is.
-fn bytes(marker: &str) -> String {
+/// Converts a parameter to UTF-8, so that its bytes do not depend on the connection's character
+/// set.
+fn as_utf8(marker: &str) -> String {
     format!("CONVERT({marker} USING utf8mb4)")
 }

@@ -1,49 +1,51 @@
-//! The memory store's cells, and who watches them. The trap is a map that only grows: cells that
-//! ended and watches that nobody renewed are dropped with the next request of any name.
+//! The memory store's key-value entries and watches.
+//!
+//! Every request first removes the expired entries and watches of all names, so that the maps do
+//! not grow without bound.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::store::{MemoryStore, Shared, now};
+use super::store::{MemoryStore, Shared, resolved};
 use crate::store::queue::rules::next_token;
 use crate::store::{KvEntry, KvStore, WatchResponse};
 use crate::sys::Timestamp;
 use crate::sys::{BootTime, BoxFuture};
 use crate::{Name, Result};
 
-/// All cells of one memory store.
+/// All key-value entries and watches of one memory store.
 #[derive(Default, Debug)]
 pub(super) struct MemoryKv {
-    rows: HashMap<Name, Row>,
-    ends: BTreeSet<(BootTime, Name)>,
-    /// Of all cells: what outlives the single ones.
+    entries: HashMap<Name, StoredEntry>,
+    expiries: BTreeSet<(BootTime, Name)>,
+    /// The highest version of any entry. It keeps versions increasing after an entry is deleted.
     last_version: u64,
     watches: HashMap<Name, BTreeMap<u64, BootTime>>,
-    watch_ends: BTreeSet<(BootTime, Name, u64)>,
+    watch_expiries: BTreeSet<(BootTime, Name, u64)>,
 }
 
 #[derive(Debug)]
-struct Row {
+struct StoredEntry {
     value: Vec<u8>,
     version: u64,
     until: BootTime,
 }
 
 impl MemoryKv {
-    /// Cells, and registrations of watchers.
-    fn kept(&self) -> (usize, usize) {
-        (self.rows.len(), self.watches.values().map(BTreeMap::len).sum())
+    /// Returns the number of entries and the number of watches.
+    fn counts(&self) -> (usize, usize) {
+        (self.entries.len(), self.watches.values().map(BTreeMap::len).sum())
     }
 
     fn sweep(&mut self, now: BootTime) {
-        while self.ends.first().is_some_and(|(until, _)| *until <= now) {
-            if let Some((_, name)) = self.ends.pop_first() {
-                self.rows.remove(&name);
+        while self.expiries.first().is_some_and(|(until, _)| *until <= now) {
+            if let Some((_, name)) = self.expiries.pop_first() {
+                self.entries.remove(&name);
             }
         }
-        while self.watch_ends.first().is_some_and(|(until, ..)| *until <= now) {
-            let Some((_, name, channel)) = self.watch_ends.pop_first() else { return };
+        while self.watch_expiries.first().is_some_and(|(until, ..)| *until <= now) {
+            let Some((_, name, channel)) = self.watch_expiries.pop_first() else { return };
             if let Some(watchers) = self.watches.get_mut(&name) {
                 watchers.remove(&channel);
                 if watchers.is_empty() {
@@ -54,61 +56,62 @@ impl MemoryKv {
     }
 
     fn get(&self, name: &Name, now: BootTime) -> Option<KvEntry> {
-        self.rows.get(name).map(|row| row.seen(now))
+        self.entries.get(name).map(|entry| entry.snapshot(now))
     }
 
     fn version(&self, name: &Name) -> u64 {
-        self.rows.get(name).map_or(0, |row| row.version)
+        self.entries.get(name).map_or(0, |entry| entry.version)
     }
 
-    /// Writes a cell; the channels to tell.
+    /// Writes an entry, removes its watches, and returns the channels to notify.
     fn set(
         &mut self,
         name: &Name,
         value: &[u8],
-        keep: Option<Duration>,
+        ttl: Option<Duration>,
         at: Timestamp,
     ) -> Result<Vec<u64>> {
         let version = next_token(self.last_version, at.wall_us)?;
         self.last_version = version;
-        if let Some(old) = self.rows.remove(name) {
-            self.ends.remove(&(old.until, name.clone()));
+        if let Some(old) = self.entries.remove(name) {
+            self.expiries.remove(&(old.until, name.clone()));
         }
-        let until = keep.map_or(BootTime::NEVER, |keep| at.now + keep);
+        let until = ttl.map_or(BootTime::NEVER, |ttl| at.now + ttl);
         if until > at.now {
             if until != BootTime::NEVER {
-                self.ends.insert((until, name.clone()));
+                self.expiries.insert((until, name.clone()));
             }
-            self.rows.insert(name.clone(), Row { value: value.to_vec(), version, until });
+            self.entries
+                .insert(name.clone(), StoredEntry { value: value.to_vec(), version, until });
         }
-        let told = self.watches.remove(name).unwrap_or_default();
-        for (&channel, &until) in &told {
-            self.watch_ends.remove(&(until, name.clone(), channel));
+        let watchers = self.watches.remove(name).unwrap_or_default();
+        for (&channel, &until) in &watchers {
+            self.watch_expiries.remove(&(until, name.clone(), channel));
         }
-        Ok(told.into_keys().collect())
+        Ok(watchers.into_keys().collect())
     }
 
     fn watch(&mut self, name: &Name, channel: u64, until: BootTime) {
         let watchers = self.watches.entry(name.clone()).or_default();
-        // Never sooner: others of the same client may watch for longer.
+        // Never shorten a watch, because another task of the same client may need it for longer.
         let until = watchers.get(&channel).map_or(until, |old| until.max(*old));
         if let Some(old) = watchers.insert(channel, until) {
-            self.watch_ends.remove(&(old, name.clone(), channel));
+            self.watch_expiries.remove(&(old, name.clone(), channel));
         }
-        self.watch_ends.insert((until, name.clone(), channel));
+        self.watch_expiries.insert((until, name.clone(), channel));
     }
 }
 
-impl Row {
-    fn seen(&self, now: BootTime) -> KvEntry {
-        let left = (self.until != BootTime::NEVER).then(|| self.until.since(now));
-        KvEntry { value: self.value.clone(), version: self.version, remaining_ttl: left }
+impl StoredEntry {
+    fn snapshot(&self, now: BootTime) -> KvEntry {
+        let remaining_ttl = (self.until != BootTime::NEVER).then(|| self.until.since(now));
+        KvEntry { value: self.value.clone(), version: self.version, remaining_ttl }
     }
 }
 
 impl Shared {
     fn kv(&self, now: BootTime) -> MutexGuard<'_, MemoryKv> {
-        // A poisoned mutex holds whole rows: nothing in here panics half-way.
+        // Poisoning is harmless, because no update panics halfway.
         let mut kv = self.kv.lock().unwrap_or_else(PoisonError::into_inner);
         kv.sweep(now);
         kv
@@ -116,18 +119,18 @@ impl Shared {
 }
 
 impl MemoryStore {
-    /// Cells, and registrations of watchers, kept for all names.
+    /// Returns the number of key-value entries and the number of watches, for leak tests.
     #[must_use]
     pub fn cells_kept(&self) -> (usize, usize) {
-        self.shared.kv(self.clock.now()).kept()
+        self.shared.kv(self.clock.now()).counts()
     }
 
-    fn set_cell(
+    fn try_set(
         &self,
         name: &Name,
         version: u64,
         value: &[u8],
-        keep: Option<Duration>,
+        ttl: Option<Duration>,
     ) -> Result<(bool, Option<KvEntry>)> {
         KvEntry::validate(name, value)?;
         let at = self.clock.timestamp();
@@ -135,10 +138,10 @@ impl MemoryStore {
         if kv.version(name) != version {
             return Ok((false, kv.get(name, at.now)));
         }
-        let told = kv.set(name, value, keep, at)?;
+        let watchers = kv.set(name, value, ttl, at)?;
         let found = kv.get(name, at.now);
         drop(kv);
-        for listener in self.shared.listeners(&told) {
+        for listener in self.shared.listeners(&watchers) {
             listener.on_kv_change(name);
         }
         Ok((true, found))
@@ -148,7 +151,7 @@ impl MemoryStore {
 impl KvStore for MemoryStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         let at = self.clock.now();
-        now(Ok(self.shared.kv(at).get(name, at)))
+        resolved(Ok(self.shared.kv(at).get(name, at)))
     }
 
     fn compare_and_set<'a>(
@@ -156,25 +159,25 @@ impl KvStore for MemoryStore {
         name: &'a Name,
         version: u64,
         value: &'a [u8],
-        keep: Option<Duration>,
+        ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
-        now(self.set_cell(name, version, value, keep))
+        resolved(self.try_set(name, version, value, ttl))
     }
 
     fn watch<'a>(
         &'a self,
         name: &'a Name,
         version: u64,
-        waiter_ttl: Duration,
+        duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
         let at = self.clock.now();
         let mut kv = self.shared.kv(at);
         let found = kv.get(name, at);
         if kv.version(name) != version {
-            return now(Ok(WatchResponse::Changed(found)));
+            return resolved(Ok(WatchResponse::Changed(found)));
         }
-        kv.watch(name, self.channel, at + waiter_ttl);
-        now(Ok(WatchResponse::Unchanged {
+        kv.watch(name, self.channel, at + duration);
+        resolved(Ok(WatchResponse::Unchanged {
             remaining_ttl: found.and_then(|entry| entry.remaining_ttl),
         }))
     }

@@ -1,5 +1,7 @@
-//! The memory store: threads and tasks of one process. `memory://` is private to its client,
-//! `memory://name` is shared by all clients of the process that use the name.
+//! The memory store, which coordinates the threads and tasks of one process.
+//!
+//! `memory://` is private to its client. `memory://name` is shared by all clients in the process
+//! that use the same name.
 
 mod kv;
 mod registry;

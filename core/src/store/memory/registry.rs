@@ -1,4 +1,4 @@
-//! The process's shared memory stores, by name. A store lives as long as a client uses it.
+//! The registry of named memory stores. A store lives as long as a client uses it.
 
 #[cfg(feature = "native")]
 mod native {
@@ -13,7 +13,8 @@ mod native {
 
     static STORES: ForkSafeOnce<Stores> = ForkSafeOnce::new();
 
-    /// The store `name` of this process. A forked child starts with none: its memory is its own.
+    /// Returns the store called `name`, creating it if necessary. A forked child starts with an
+    /// empty registry, because it does not share memory with its parent.
     pub(crate) fn named(name: &str) -> Arc<Shared> {
         let Ok(stores) = STORES.get_or_try_init(|| Ok::<Stores, Infallible>(Mutex::default()));
         let mut stores = stores.lock().unwrap_or_else(PoisonError::into_inner);
@@ -33,7 +34,8 @@ mod native {
 
     use crate::store::memory::store::Shared;
 
-    /// Without an operating system a name is not shared: the host keeps the client instead.
+    /// Returns a new store. Without the `native` feature there is no registry, so the host must
+    /// share the client instead.
     #[allow(clippy::arc_with_non_send_sync, reason = "single-threaded host")]
     pub(crate) fn named(_name: &str) -> Arc<Shared> {
         Arc::new(Shared::default())

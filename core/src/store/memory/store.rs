@@ -1,4 +1,4 @@
-//! The memory store: the rules under one mutex, and grants told by a direct call after it.
+//! Runs the lock state machine under one mutex, and notifies waiters after unlocking it.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::ready;
@@ -18,11 +18,11 @@ use crate::sys::Timestamp;
 use crate::sys::{BoxFuture, Clock};
 use crate::{Name, Owner, Result};
 
-/// What all clients of one memory store share.
+/// The state that all clients of one memory store share.
 #[derive(Default)]
 pub struct Shared {
     state: Mutex<State>,
-    /// Cells know nothing of locks.
+    /// Has its own mutex, because key-value entries are independent of locks.
     pub(super) kv: Mutex<MemoryKv>,
 }
 
@@ -33,7 +33,7 @@ struct State {
     last_channel: u64,
 }
 
-/// One client's access to locks in this process's memory. Every request is answered at once.
+/// One client's handle on an in-memory store. Every request completes immediately.
 pub struct MemoryStore {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) shared: Arc<Shared>,
@@ -42,7 +42,7 @@ pub struct MemoryStore {
 }
 
 impl MemoryStore {
-    /// A client's access to `shared`, with expiry counted on `clock`.
+    /// Creates a handle on `shared` that measures expiry with `clock`.
     #[must_use]
     pub fn new(shared: Arc<Shared>, clock: Arc<dyn Clock>) -> Self {
         let channel = {
@@ -56,23 +56,24 @@ impl MemoryStore {
         Self { clock, shared, channel, capabilities }
     }
 
-    /// Rows, queue entries and tombstones kept for all names: what a leak would grow.
+    /// Returns the number of stored leases, waiters and tombstones, for leak tests. See
+    /// [`Locks::kept`].
     #[must_use]
     pub fn kept(&self) -> (usize, usize, usize) {
         self.shared.state().locks.kept()
     }
 
-    /// One step of the rules, and the telling of its grants after the mutex was let go.
-    fn step<T>(
+    /// Runs `operation` atomically, then delivers its hand-offs outside the mutex.
+    fn transact<T>(
         &self,
-        rules: impl FnOnce(&mut Locks, Timestamp, &mut Vec<HandOff>) -> Result<T>,
+        operation: impl FnOnce(&mut Locks, Timestamp, &mut Vec<HandOff>) -> Result<T>,
     ) -> Result<T> {
         let at = self.clock.timestamp();
         let mut hand_offs = Vec::new();
         let mut state = self.shared.state();
         state.locks.sweep(at.now);
-        let result = rules(&mut state.locks, at, &mut hand_offs);
-        let grants = state.deliverable(hand_offs, at)?;
+        let result = operation(&mut state.locks, at, &mut hand_offs);
+        let grants = state.route_hand_offs(hand_offs, at)?;
         drop(state);
         for (listener, grant) in grants {
             listener.on_grant(grant);
@@ -82,22 +83,22 @@ impl MemoryStore {
 }
 
 impl State {
-    /// Pairs each grant with its client. A grant to a client that is gone is released at once, and
-    /// the next waiter's is looked at.
-    fn deliverable(
+    /// Pairs each hand-off with its client's listener. If the client has been dropped, its lease is
+    /// released immediately, which may hand the lock off to the next waiter.
+    fn route_hand_offs(
         &mut self,
         hand_offs: Vec<HandOff>,
         at: Timestamp,
     ) -> Result<Vec<(Arc<dyn BackendListener>, HandOffNotice)>> {
         let mut grants = Vec::with_capacity(hand_offs.len());
-        let mut due = VecDeque::from(hand_offs);
-        while let Some(hand_off) = due.pop_front() {
+        let mut pending = VecDeque::from(hand_offs);
+        while let Some(hand_off) = pending.pop_front() {
             let listener = self.listeners.get(&hand_off.channel).and_then(Weak::upgrade);
             let Some(listener) = listener else {
-                let mut rows = self.locks.rows(&hand_off.name);
+                let mut table = self.locks.rows(&hand_off.name);
                 let mut next = Vec::new();
-                rules::release(&mut rows, &hand_off.attempt_id, None, at, &mut next)?;
-                due.extend(next);
+                rules::release(&mut table, &hand_off.attempt_id, None, at, &mut next)?;
+                pending.extend(next);
                 continue;
             };
             grants.push((listener, HandOffNotice::of(&hand_off)));
@@ -107,7 +108,7 @@ impl State {
 }
 
 impl Shared {
-    /// The clients of these channels, as far as they are there.
+    /// Returns the listeners of those `channels` whose clients still exist.
     pub(super) fn listeners(&self, channels: &[u64]) -> Vec<Arc<dyn BackendListener>> {
         let state = self.state();
         let found = channels.iter().filter_map(|channel| state.listeners.get(channel)?.upgrade());
@@ -115,12 +116,13 @@ impl Shared {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // The rules don't panic half-way; a poisoned mutex holds a whole state.
+        // Poisoning is harmless, because no state transition panics halfway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-pub(super) fn now<'a, T: crate::sys::MaybeSend + 'a>(value: T) -> BoxFuture<'a, T> {
+/// Wraps `value` in a future that is immediately ready.
+pub(super) fn resolved<'a, T: crate::sys::MaybeSend + 'a>(value: T) -> BoxFuture<'a, T> {
     Box::pin(ready(value))
 }
 
@@ -132,37 +134,37 @@ impl QueueBackend for MemoryStore {
     fn acquire<'a>(
         &'a self,
         requests: &'a [AcquireRequest],
-        how: BatchMode,
+        mode: BatchMode,
     ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
-        now(self.capabilities.ensure_supported(requests).and_then(|()| {
-            self.step(|locks, at, hand_offs| {
-                rules::acquire_many(locks, requests, how, self.channel, at, hand_offs)
+        resolved(self.capabilities.ensure_supported(requests).and_then(|()| {
+            self.transact(|locks, at, hand_offs| {
+                rules::acquire_many(locks, requests, mode, self.channel, at, hand_offs)
             })
         }))
     }
 
-    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        now(self.step(|locks, at, _| rules::renew_many(locks, holds, at)))
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        resolved(self.transact(|locks, at, _| rules::renew_many(locks, leases, at)))
     }
 
     fn release<'a>(
         &'a self,
-        holds: &'a [LeaseRef],
+        leases: &'a [LeaseRef],
         tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        now(self.step(|locks, at, hand_offs| {
-            rules::release_many(locks, holds, tombstone_ttl, at, hand_offs)
+        resolved(self.transact(|locks, at, hand_offs| {
+            rules::release_many(locks, leases, tombstone_ttl, at, hand_offs)
         }))
     }
 
-    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
-        now(self.step(|locks, at, _| {
-            Ok(match what {
-                InspectQuery::Name(name) => vec![view(locks, name, at)],
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
+        resolved(self.transact(|locks, at, _| {
+            Ok(match query {
+                InspectQuery::Name(name) => vec![snapshot(locks, name, at)],
                 InspectQuery::Prefix { prefix, after, limit } => locks
                     .names(prefix, after.as_ref(), at.now)
                     .take(*limit as usize)
-                    .map(|name| view(locks, name, at))
+                    .map(|name| snapshot(locks, name, at))
                     .collect(),
             })
         }))
@@ -171,21 +173,21 @@ impl QueueBackend for MemoryStore {
     fn force_release<'a>(
         &'a self,
         name: &'a Name,
-        reason: &'a ForceReleaseOptions,
+        options: &'a ForceReleaseOptions,
     ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
-        now(self.step(|locks, at, hand_offs| {
-            rules::force_release(&mut locks.rows(name), reason, at, hand_offs)
+        resolved(self.transact(|locks, at, hand_offs| {
+            rules::force_release(&mut locks.rows(name), options, at, hand_offs)
         }))
     }
 
     fn resize<'a>(
         &'a self,
         name: &'a Name,
-        change: &'a ResizeRequest,
+        request: &'a ResizeRequest,
     ) -> BoxFuture<'a, Result<ResizeResponse>> {
-        now(self.capabilities.ensure_resizable(name, change).and_then(|()| {
-            self.step(|locks, at, hand_offs| {
-                rules::resize(&mut locks.rows(name), change, at, hand_offs)
+        resolved(self.capabilities.ensure_resizable(name, request).and_then(|()| {
+            self.transact(|locks, at, hand_offs| {
+                rules::resize(&mut locks.rows(name), request, at, hand_offs)
             })
         }))
     }
@@ -198,18 +200,18 @@ impl QueueBackend for MemoryStore {
         Some(self)
     }
 
-    fn subscribe(&self, to: Weak<dyn BackendListener>) {
-        self.shared.state().listeners.insert(self.channel, to);
+    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
+        self.shared.state().listeners.insert(self.channel, listener);
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        now(Ok(()))
+        resolved(Ok(()))
     }
 }
 
 impl WaitForGraph for MemoryStore {
     fn edges(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<WaitEdge>>> {
-        now(self.step(|locks, at, _| Ok(locks.wants(owner, at.now))))
+        resolved(self.transact(|locks, at, _| Ok(locks.wants(owner, at.now))))
     }
 }
 
@@ -219,8 +221,8 @@ impl Drop for MemoryStore {
     }
 }
 
-fn view(locks: &Locks, name: &Name, at: Timestamp) -> LockInfo {
+fn snapshot(locks: &Locks, name: &Name, at: Timestamp) -> LockInfo {
     let (leases, queue) = locks.look(name, at.now);
-    let (holding, waiting) = (leases.len() as u64, queue.len() as u64);
-    LockInfo::of(name, at.now, (leases, holding), (queue, waiting))
+    let (holder_count, waiter_count) = (leases.len() as u64, queue.len() as u64);
+    LockInfo::of(name, at.now, (leases, holder_count), (queue, waiter_count))
 }

@@ -1,5 +1,4 @@
-//! The rows of the memory store: maps, and nothing left behind for a name that nobody holds or
-//! waits for.
+//! The memory store's lock tables. A lock's entry is removed when it has no leases or waiters.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -12,41 +11,41 @@ use crate::store::{LockMode, WaitEdge};
 use crate::sys::{AttemptId, BootTime};
 use crate::{Error, Name, Owner, Result};
 
-/// Where a waiter stands: readers last, larger priority first, then arrival.
+/// A waiter's sort key: readers last, then by descending priority, then by arrival.
 type QueueKey = (bool, i64, u64);
 
-/// All locks of one memory store. Also the state that property tests run the rules over.
+/// All locks of one memory store. Property tests also run the state machine on it directly.
 #[derive(Default, Debug)]
 pub struct Locks {
     locks: BTreeMap<Name, Lock>,
-    tombs: HashMap<AttemptId, (TombstoneReason, BootTime)>,
-    tomb_ends: BTreeSet<(BootTime, AttemptId)>,
-    /// Semaphores whose number of permits was changed.
+    tombstones: HashMap<AttemptId, (TombstoneReason, BootTime)>,
+    tombstone_expiries: BTreeSet<(BootTime, AttemptId)>,
+    /// The capacities of semaphores that have been resized.
     capacities: HashMap<Name, CapacityRecord>,
-    /// The waiters that have an owner.
-    owned: HashMap<Owner, HashMap<AttemptId, Name>>,
+    /// An index of waiters by owner, for deadlock detection.
+    waiters_by_owner: HashMap<Owner, HashMap<AttemptId, Name>>,
     last_token: u64,
     last_seq: u64,
-    /// With so many names it is time to look for what is over.
-    sweep_at: usize,
+    /// The number of locks at which the next sweep runs.
+    sweep_threshold: usize,
 }
 
-/// Below this many names nothing is swept.
-const FEW: usize = 64;
+/// No sweep runs while there are fewer locks than this.
+const MIN_SWEEP_THRESHOLD: usize = 64;
 
 #[derive(Default, Debug)]
 struct Lock {
-    /// The one tenure of a lock that is held exclusively: apart from the others, for a map of one
-    /// costs an allocation with each grant.
-    alone: Option<LeaseRecord>,
-    /// Those of a lock that several may hold.
+    /// The exclusive lease. It is stored outside the map to avoid an allocation per grant.
+    exclusive: Option<LeaseRecord>,
+    /// The leases of readers or of permit holders.
     shared: BTreeMap<AttemptId, LeaseRecord>,
     queue: BTreeMap<QueueKey, WaiterRecord>,
-    places: HashMap<AttemptId, QueueKey>,
+    queue_keys: HashMap<AttemptId, QueueKey>,
 }
 
 impl Locks {
-    /// Names that are held or waited for at `now`, after `after`, that start with `prefix`.
+    /// Returns, in order, the names that start with `prefix`, sort after `after`, and are held or
+    /// waited for at `now`.
     pub fn names<'a>(
         &'a self,
         prefix: &'a str,
@@ -67,7 +66,7 @@ impl Locks {
             })
     }
 
-    /// The live part of a lock: tenures, and the queue in order.
+    /// Returns a lock's live leases, and its live waiters in queue order.
     #[must_use]
     pub fn look(&self, name: &Name, now: BootTime) -> (Vec<&LeaseRecord>, Vec<&WaiterRecord>) {
         match self.locks.get(name) {
@@ -79,41 +78,41 @@ impl Locks {
         }
     }
 
-    /// What the live waiters of `owner` wait for.
+    /// Returns a wait-for edge for each live waiter of `owner`.
     #[must_use]
     pub fn wants(&self, owner: Owner, now: BootTime) -> Vec<WaitEdge> {
-        let own = self.owned.get(&owner).into_iter().flatten();
+        let own = self.waiters_by_owner.get(&owner).into_iter().flatten();
         own.filter_map(|(attempt_id, name)| {
             let lock = self.locks.get(name)?;
-            let waiter = lock.queue.get(lock.places.get(attempt_id)?)?;
+            let waiter = lock.queue.get(lock.queue_keys.get(attempt_id)?)?;
             let holders = lock.leases().filter(|lease| lease.until > now);
             (waiter.alive_until > now).then(|| WaitEdge::of(name, waiter, holders, now))
         })
         .collect()
     }
 
-    /// Forgets tenures that ran out under names that nobody asked for again, each time that there are twice as many
-    /// names as were left the last time.
+    /// Removes expired leases of locks that were never requested again. It runs only when the
+    /// number of locks has doubled since the last sweep, which amortises its cost.
     pub(super) fn sweep(&mut self, now: BootTime) {
-        if self.locks.len() < self.sweep_at.max(FEW) {
+        if self.locks.len() < self.sweep_threshold.max(MIN_SWEEP_THRESHOLD) {
             return;
         }
-        let over = |lease: &LeaseRecord| lease.until + EXPIRED_TOMBSTONE_TTL <= now;
+        let is_stale = |lease: &LeaseRecord| lease.until + EXPIRED_TOMBSTONE_TTL <= now;
         self.locks.retain(|_, lock| {
-            lock.alone.take_if(|lease| over(lease));
-            lock.shared.retain(|_, lease| !over(lease));
+            lock.exclusive.take_if(|lease| is_stale(lease));
+            lock.shared.retain(|_, lease| !is_stale(lease));
             !lock.is_idle()
         });
-        self.sweep_at = self.locks.len() * 2;
+        self.sweep_threshold = self.locks.len() * 2;
     }
 
-    /// Rows of locks and their holders, queue entries and tombstones that are kept: what a leak would
-    /// grow.
+    /// Returns the number of stored leases, waiters and tombstones, for leak tests. A stored lock
+    /// without a lease counts as one lease.
     #[must_use]
     pub fn kept(&self) -> (usize, usize, usize) {
         let waiting = self.locks.values().map(|lock| lock.queue.len()).sum();
         let held = self.locks.values().map(|lock| lock.leases().count().max(1)).sum();
-        (held, waiting, self.tombs.len())
+        (held, waiting, self.tombstones.len())
     }
 }
 
@@ -126,7 +125,7 @@ impl Transaction for Locks {
     }
 }
 
-/// One lock of [`Locks`].
+/// The [`LockTable`] of one lock in [`Locks`].
 #[derive(Debug)]
 pub struct MemoryLockTable<'a> {
     locks: &'a mut Locks,
@@ -142,7 +141,7 @@ impl MemoryLockTable<'_> {
         self.locks.locks.entry(self.name.clone()).or_default()
     }
 
-    fn sweep(&mut self) {
+    fn remove_if_idle(&mut self) {
         if self.lock().is_some_and(Lock::is_idle) {
             self.locks.locks.remove(self.name);
         }
@@ -151,15 +150,15 @@ impl MemoryLockTable<'_> {
 
 impl Lock {
     fn leases(&self) -> impl Iterator<Item = &LeaseRecord> {
-        self.alone.iter().chain(self.shared.values())
+        self.exclusive.iter().chain(self.shared.values())
     }
 
     fn is_idle(&self) -> bool {
-        self.alone.is_none() && self.shared.is_empty() && self.queue.is_empty()
+        self.exclusive.is_none() && self.shared.is_empty() && self.queue.is_empty()
     }
 }
 
-fn place(waiter: &WaiterRecord) -> QueueKey {
+fn queue_key(waiter: &WaiterRecord) -> QueueKey {
     (waiter.mode == LockMode::Shared, -i64::from(waiter.priority), waiter.seq)
 }
 
@@ -176,30 +175,30 @@ impl LockTable for MemoryLockTable<'_> {
 
     fn lease(&mut self, attempt_id: &AttemptId) -> Result<Option<LeaseRecord>> {
         let Some(lock) = self.lock() else { return Ok(None) };
-        let alone = lock.alone.as_ref().filter(|lease| lease.attempt_id == *attempt_id);
-        Ok(alone.or_else(|| lock.shared.get(attempt_id)).cloned())
+        let exclusive = lock.exclusive.as_ref().filter(|lease| lease.attempt_id == *attempt_id);
+        Ok(exclusive.or_else(|| lock.shared.get(attempt_id)).cloned())
     }
 
     fn totals(&mut self) -> Result<HolderTotals> {
-        let mut sum = HolderTotals { first_end: BootTime::NEVER, ..HolderTotals::default() };
+        let mut totals = HolderTotals { first_end: BootTime::NEVER, ..HolderTotals::default() };
         for lease in self.lock().into_iter().flat_map(Lock::leases) {
-            sum.leases += 1;
+            totals.leases += 1;
             if let LockMode::Permits { count, .. } = lease.mode {
-                sum.permits += u64::from(count);
+                totals.permits += u64::from(count);
             }
-            sum.first_end = sum.first_end.min(lease.until);
-            sum.last_end = sum.last_end.max(lease.until);
+            totals.first_end = totals.first_end.min(lease.until);
+            totals.last_end = totals.last_end.max(lease.until);
         }
-        Ok(sum)
+        Ok(totals)
     }
 
     fn set_lease(&mut self, lease: &LeaseRecord) -> Result<()> {
         let lock = self.lock_mut();
         if lease.mode == LockMode::Exclusive {
             lock.shared.remove(&lease.attempt_id);
-            lock.alone = Some(lease.clone());
+            lock.exclusive = Some(lease.clone());
         } else {
-            lock.alone.take_if(|alone| alone.attempt_id == lease.attempt_id);
+            lock.exclusive.take_if(|exclusive| exclusive.attempt_id == lease.attempt_id);
             lock.shared.insert(lease.attempt_id, lease.clone());
         }
         Ok(())
@@ -207,7 +206,7 @@ impl LockTable for MemoryLockTable<'_> {
 
     fn remove_lease(&mut self, attempt_id: &AttemptId) -> Result<()> {
         if let Some(lock) = self.locks.locks.get_mut(self.name) {
-            if lock.alone.take_if(|alone| alone.attempt_id == *attempt_id).is_none() {
+            if lock.exclusive.take_if(|exclusive| exclusive.attempt_id == *attempt_id).is_none() {
                 lock.shared.remove(attempt_id);
             }
             if lock.is_idle() {
@@ -219,12 +218,12 @@ impl LockTable for MemoryLockTable<'_> {
 
     fn take_expired(&mut self, now: BootTime) -> Result<Vec<(AttemptId, BootTime)>> {
         let Some(lock) = self.locks.locks.get_mut(self.name) else { return Ok(Vec::new()) };
-        let ended = |lease: &LeaseRecord| lease.until <= now;
-        let expired: Vec<_> = lock.leases().filter(|it| ended(it)).collect();
+        let is_expired = |lease: &LeaseRecord| lease.until <= now;
+        let expired: Vec<_> = lock.leases().filter(|it| is_expired(it)).collect();
         let expired = expired.into_iter().map(|it| (it.attempt_id, it.until)).collect();
-        lock.alone.take_if(|lease| ended(lease));
-        lock.shared.retain(|_, lease| !ended(lease));
-        self.sweep();
+        lock.exclusive.take_if(|lease| is_expired(lease));
+        lock.shared.retain(|_, lease| !is_expired(lease));
+        self.remove_if_idle();
         Ok(expired)
     }
 
@@ -232,15 +231,15 @@ impl LockTable for MemoryLockTable<'_> {
         &mut self,
         attempt_id: &AttemptId,
         until: BootTime,
-        told: BootTime,
+        holder_deadline: BootTime,
         now: BootTime,
     ) -> Result<bool> {
         let Some(lock) = self.locks.locks.get_mut(self.name) else { return Ok(false) };
-        let alone = lock.alone.as_mut().filter(|lease| lease.attempt_id == *attempt_id);
-        let own = alone.or_else(|| lock.shared.get_mut(attempt_id));
+        let exclusive = lock.exclusive.as_mut().filter(|lease| lease.attempt_id == *attempt_id);
+        let own = exclusive.or_else(|| lock.shared.get_mut(attempt_id));
         let Some(lease) = own.filter(|lease| lease.until > now) else { return Ok(false) };
         lease.until = lease.until.max(until);
-        lease.holder_deadline = lease.holder_deadline.max(told);
+        lease.holder_deadline = lease.holder_deadline.max(holder_deadline);
         lease.provisional = false;
         Ok(true)
     }
@@ -261,19 +260,19 @@ impl LockTable for MemoryLockTable<'_> {
 
     fn waiter(&mut self, attempt_id: &AttemptId) -> Result<Option<WaiterRecord>> {
         Ok(self.lock().and_then(|lock| {
-            let place = lock.places.get(attempt_id)?;
-            lock.queue.get(place).cloned()
+            let key = lock.queue_keys.get(attempt_id)?;
+            lock.queue.get(key).cloned()
         }))
     }
 
     fn set_waiter(&mut self, waiter: &WaiterRecord) -> Result<()> {
         let lock = self.lock_mut();
-        if let Some(old) = lock.places.insert(waiter.attempt_id, place(waiter)) {
+        if let Some(old) = lock.queue_keys.insert(waiter.attempt_id, queue_key(waiter)) {
             lock.queue.remove(&old);
         }
-        lock.queue.insert(place(waiter), waiter.clone());
+        lock.queue.insert(queue_key(waiter), waiter.clone());
         if let Some(owner) = waiter.owner {
-            let own = self.locks.owned.entry(owner).or_default();
+            let own = self.locks.waiters_by_owner.entry(owner).or_default();
             own.insert(waiter.attempt_id, self.name.clone());
         }
         Ok(())
@@ -281,16 +280,17 @@ impl LockTable for MemoryLockTable<'_> {
 
     fn remove_waiter(&mut self, attempt_id: &AttemptId) -> Result<bool> {
         let Some(lock) = self.locks.locks.get_mut(self.name) else { return Ok(false) };
-        let Some(place) = lock.places.remove(attempt_id) else { return Ok(false) };
-        let owner = lock.queue.remove(&place).and_then(|waiter| waiter.owner);
-        if let Some((owner, own)) = owner.and_then(|it| Some((it, self.locks.owned.get_mut(&it)?)))
+        let Some(key) = lock.queue_keys.remove(attempt_id) else { return Ok(false) };
+        let owner = lock.queue.remove(&key).and_then(|waiter| waiter.owner);
+        if let Some((owner, own)) =
+            owner.and_then(|it| Some((it, self.locks.waiters_by_owner.get_mut(&it)?)))
         {
             own.remove(attempt_id);
             if own.is_empty() {
-                self.locks.owned.remove(&owner);
+                self.locks.waiters_by_owner.remove(&owner);
             }
         }
-        self.sweep();
+        self.remove_if_idle();
         Ok(true)
     }
 
@@ -309,18 +309,18 @@ impl LockTable for MemoryLockTable<'_> {
     }
 
     fn capacity(&mut self, now: BootTime) -> Result<Option<CapacityRecord>> {
-        Ok(self.locks.capacities.get(self.name).filter(|known| known.until > now).cloned())
+        Ok(self.locks.capacities.get(self.name).filter(|record| record.until > now).cloned())
     }
 
     fn set_capacity(&mut self, capacity: &CapacityRecord, now: BootTime) -> Result<()> {
-        self.locks.capacities.retain(|_, known| known.until > now);
+        self.locks.capacities.retain(|_, record| record.until > now);
         self.locks.capacities.insert(self.name.clone(), capacity.clone());
         Ok(())
     }
 
     fn update_capacity(&mut self, from: u32, to: u32) -> Result<()> {
         let Some(lock) = self.locks.locks.get_mut(self.name) else { return Ok(()) };
-        let change = |mode: &mut LockMode| match mode {
+        let update = |mode: &mut LockMode| match mode {
             LockMode::Permits { count, capacity } if *capacity == from => {
                 *capacity = to;
                 *count <= to
@@ -328,15 +328,15 @@ impl LockTable for MemoryLockTable<'_> {
             _ => true,
         };
         for lease in lock.shared.values_mut() {
-            change(&mut lease.mode);
+            update(&mut lease.mode);
         }
-        let mut over = Vec::new();
+        let mut oversized = Vec::new();
         for waiter in lock.queue.values_mut() {
-            if !change(&mut waiter.mode) {
-                over.push(waiter.attempt_id);
+            if !update(&mut waiter.mode) {
+                oversized.push(waiter.attempt_id);
             }
         }
-        for attempt_id in over {
+        for attempt_id in oversized {
             self.remove_waiter(&attempt_id)?;
         }
         Ok(())
@@ -347,7 +347,7 @@ impl LockTable for MemoryLockTable<'_> {
         attempt_id: &AttemptId,
         now: BootTime,
     ) -> Result<Option<TombstoneReason>> {
-        let found = self.locks.tombs.get(attempt_id);
+        let found = self.locks.tombstones.get(attempt_id);
         Ok(found.filter(|(_, until)| *until > now).map(|(tombstone, _)| *tombstone))
     }
 
@@ -359,21 +359,21 @@ impl LockTable for MemoryLockTable<'_> {
         until: BootTime,
     ) -> Result<()> {
         let locks = &mut *self.locks;
-        while let Some((end, old)) = locks.tomb_ends.first().copied()
+        while let Some((end, old)) = locks.tombstone_expiries.first().copied()
             && end <= now
         {
-            locks.tomb_ends.remove(&(end, old));
-            locks.tombs.remove(&old);
+            locks.tombstone_expiries.remove(&(end, old));
+            locks.tombstones.remove(&old);
         }
-        let (mode, end) = match locks.tombs.get(attempt_id) {
+        let (reason, end) = match locks.tombstones.get(attempt_id) {
             Some((first, end)) => {
-                locks.tomb_ends.remove(&(*end, *attempt_id));
+                locks.tombstone_expiries.remove(&(*end, *attempt_id));
                 (*first, until.max(*end))
             }
             None => (tombstone, until),
         };
-        locks.tombs.insert(*attempt_id, (mode, end));
-        locks.tomb_ends.insert((end, *attempt_id));
+        locks.tombstones.insert(*attempt_id, (reason, end));
+        locks.tombstone_expiries.insert((end, *attempt_id));
         Ok(())
     }
 

@@ -90,7 +90,7 @@ pub(super) fn acquire_response(
         ("queued", [is_head, expires_in, foreign]) => {
             let (is_head, foreign) = (*is_head == Value::Int(1), *foreign == Value::Int(1));
             let retry_after =
-                rules::next_look(is_head, duration(expires_in), request.wait.as_ref()?);
+                rules::retry_delay(is_head, duration(expires_in), request.wait.as_ref()?);
             AcquireResponse::Queued {
                 is_head,
                 retry_after: retry_after.min(poll_interval(is_head, foreign)),
@@ -106,7 +106,7 @@ pub(super) fn acquire_response(
         ("cancelled", []) => AcquireResponse::Cancelled,
         ("mode_conflict", [current]) => AcquireResponse::ModeConflict { current: mode(current)? },
         ("deadlock", [others]) => {
-            AcquireResponse::Deadlock { cycle: rules::reader_among(&request.name, int(others)?) }
+            AcquireResponse::Deadlock { cycle: rules::upgrade_cycle(&request.name, int(others)?) }
         }
         _ => return None,
     })

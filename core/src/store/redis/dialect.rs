@@ -1,35 +1,36 @@
-//! The layouts of other libraries, so that their clients and ours exclude each other and wake each
-//! other.
+//! The key layouts of other Redis lock libraries.
 //!
-//! The trap is the key: each library has its own way from a name to a key, so a dialect knows its
-//! prefix. Most lock with SET NX on the key itself and are [`Dialect::Plain`].
+//! With a matching dialect, leasehold and the other library exclude each other and wake each
+//! other's waiters. Both must derive the same key from a lock name, so each dialect has its
+//! library's key prefix. Most libraries run `SET NX` on the name itself, which is
+//! [`Dialect::Plain`].
 
 use std::fmt;
 
 use crate::{Error, Result};
 
-/// Whose layout the locks have.
+/// The library whose key layout the locks use.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub enum Dialect {
-    /// A string at the lock's name: redis-py, redsync, node-redlock, rslock and most others.
+    /// A string key with the lock's name, as in redis-py, redsync, node-redlock and rslock.
     #[default]
     Plain,
-    /// The string is at `lock:NAME`; a release also rings `lock-signal:NAME`.
+    /// A string at `lock:NAME`. A release also pushes to the list `lock-signal:NAME`.
     PythonRedisLock,
-    /// The string is at `redlock:NAME`.
+    /// A string at `redlock:NAME`.
     Pottery,
-    /// The string is at `mutex:NAME`.
+    /// A string at `mutex:NAME`.
     RedisSemaphore,
-    /// `RLock`: a hash at the lock's name; a release also publishes in its channel.
+    /// Redisson's `RLock`: a hash with the lock's name. A release also publishes on its channel.
     Redisson,
 }
 
 impl Dialect {
-    /// All of them.
+    /// All dialects.
     pub const ALL: [Self; 5] =
         [Self::Plain, Self::PythonRedisLock, Self::Pottery, Self::RedisSemaphore, Self::Redisson];
 
-    /// What it is called in a URL.
+    /// Returns the dialect's name in a URL.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -41,22 +42,23 @@ impl Dialect {
         }
     }
 
-    /// The dialect called `name`.
+    /// Returns the dialect called `name`.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming those there are.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the name is unknown. The message lists
+    /// the valid names.
     pub fn named(name: &str) -> Result<Self> {
         let found = Self::ALL.into_iter().find(|dialect| dialect.name() == name);
         found.ok_or_else(|| {
             let all = Self::ALL.map(Self::name).join(", ");
             let name = crate::name::quote_truncated(&crate::store::url::redacted(name));
             Error::invalid_input(format!(
-                "unknown dialect {name} in the Redis URL: there are {all}"
+                "unknown dialect {name} in the Redis URL: expected one of {all}"
             ))
         })
     }
 
-    /// What comes before the name in the lock's key.
+    /// Returns the prefix that the library adds to a lock's name to form its key.
     #[must_use]
     pub fn prefix(self) -> &'static str {
         match self {
@@ -67,7 +69,7 @@ impl Dialect {
         }
     }
 
-    /// What comes before the name in the key of the list that a release rings, if it does.
+    /// Returns the key prefix of the list that a release pushes to, if the library has one.
     #[must_use]
     pub fn signal_key_prefix(self) -> Option<&'static str> {
         (self == Self::PythonRedisLock).then_some("lock-signal:")
@@ -82,15 +84,14 @@ impl Dialect {
         }
     }
 
-    /// Refuses a `second` lock that would be this one's own: the names under `prefix` and its names
-    /// would be the same keys.
-    pub(super) fn check_second(self, prefix: &str, second: Self) -> Result<()> {
-        if format!("{}{prefix}", self.prefix()) != second.prefix() {
+    /// Rejects a `dual` dialect that would use the same keys as this dialect does with `prefix`.
+    pub(super) fn check_dual(self, prefix: &str, dual: Self) -> Result<()> {
+        if format!("{}{prefix}", self.prefix()) != dual.prefix() {
             return Ok(());
         }
         Err(Error::invalid_input(format!(
-            "dialect={self} and dual={second} in the Redis URL lock the same key: give the new one \
-             a prefix that no name of the old one begins with, such as prefix=leasehold:",
+            "dialect={self} and dual={dual} in the Redis URL lock the same key: set a prefix that \
+             no existing lock name starts with, such as prefix=leasehold:",
         )))
     }
 }

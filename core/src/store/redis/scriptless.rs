@@ -248,7 +248,7 @@ impl QueueBackend for ScriptlessStore {
             let Some(first) = requests.first() else { return Ok(Vec::new()) };
             match (mode, requests.iter().find(|request| request.wait.is_some())) {
                 (BatchMode::Atomic, Some(waits)) => {
-                    return Err(rules::all_or_nothing_waits(&waits.name));
+                    return Err(rules::atomic_batch_wait_error(&waits.name));
                 }
                 (BatchMode::Atomic, _) if requests.len() > 1 => {
                     return Err(self.unsupported("atomic batches"));

@@ -108,7 +108,7 @@ impl RedisStore {
             BatchMode::Convert => ("convert", 1),
         };
         if let Some(request) = requests.iter().find(|it| mode == "atomic" && it.wait.is_some()) {
-            return Err(rules::all_or_nothing_waits(&request.name));
+            return Err(rules::atomic_batch_wait_error(&request.name));
         }
         let calls: Vec<_> =
             requests.chunks(per_call).map(|it| self.acquire_invocation(it, mode)).collect();

@@ -1,6 +1,7 @@
-//! The URL of a Redis server: `redis://[user:password@]host[:port][/database]`, `rediss` for TLS, and
-//! `?prefix=…&dialect=…&dual=…` for whose keys and layout the locks have, `?lua=no` for a server that runs
-//! no scripts.
+//! Parses Redis URLs of the form `redis://[user:password@]host[:port][/database][?parameters]`.
+//!
+//! The scheme `rediss` enables TLS. The parameters `prefix`, `dialect` and `dual` select the key
+//! layout, `lua=no` disables scripts, and `ca` names a file of CA certificates.
 
 use std::fmt;
 
@@ -11,30 +12,31 @@ use crate::name::quote_truncated;
 use crate::store::url::{credentials, redacted};
 use crate::{Error, Result};
 
-/// A parsed URL. Never shown with its password.
+/// A parsed Redis URL. Its `Display` and `Debug` output hides credentials.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct RedisUrl {
-    /// Whether to speak TLS.
+    /// Whether to connect with TLS.
     pub tls: bool,
-    /// The host's name or address.
+    /// The host name or IP address.
     pub host: String,
-    /// The port; 6379 where the URL names none.
+    /// The port. Defaults to 6379.
     pub port: u16,
     /// The ACL user.
     pub username: Option<String>,
     /// The password.
     pub password: Option<String>,
-    /// The database's number.
+    /// The database number. Defaults to 0.
     pub database: u32,
-    /// What comes before each lock's name in its key: `?prefix=`.
+    /// The text before each lock's name in its key, from `?prefix=`. It is empty by default, and
+    /// can have up to 256 bytes and no braces.
     pub prefix: String,
-    /// Whose layout the locks have: `?dialect=`.
+    /// The layout of the lock keys, from `?dialect=`. Defaults to [`Dialect::Plain`].
     pub dialect: Dialect,
-    /// Whose locks are held together with them: `?dual=`.
+    /// Another library's layout whose key is held too during a migration, from `?dual=`.
     pub dual: Option<Dialect>,
-    /// Whether scripts may run in the server: `?lua=no`.
+    /// Whether to use Lua scripts. It is `true` unless the URL has `?lua=no`.
     pub lua: bool,
-    /// A PEM file with the authorities to trust instead of the system's: `?ca=`.
+    /// A PEM file of CA certificates to trust instead of the system's, from `?ca=`.
     pub ca: Option<String>,
 }
 
@@ -79,12 +81,12 @@ impl Default for RedisConfig {
 }
 
 impl RedisUrl {
-    /// Reads what `url` says.
+    /// Validates `url` and extracts its settings.
     ///
     /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput), naming the part that is wrong and never
-    /// the password.
-    pub(crate) fn read(url: &Url) -> Result<Self> {
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput), with a message that names the invalid part
+    /// and contains no credentials.
+    pub(crate) fn from_url(url: &Url) -> Result<Self> {
         let host = match url.host() {
             Some(url::Host::Ipv6(address)) => address.to_string(),
             Some(host) => host.to_string(),
@@ -96,17 +98,17 @@ impl RedisUrl {
         let (username, password) = credentials(url, "Redis")?;
         if password.is_none() && username.is_some() {
             return Err(Error::invalid_input(
-                "the Redis URL has a user without a password: write redis://:password@host for a \
-                 password alone",
+                "the Redis URL has a user without a password: write redis://:password@host to use \
+                 only a password",
             ));
         }
-        let mut this = Self {
+        let mut parsed = Self {
             tls: url.scheme() == "rediss",
             host,
             port: url.port().unwrap_or(6379),
             username,
             password,
-            database: database(url.path())?,
+            database: parse_database(url.path())?,
             prefix: String::new(),
             dialect: Dialect::Plain,
             dual: None,
@@ -114,7 +116,9 @@ impl RedisUrl {
             ca: None,
         };
         if url.fragment().is_some() {
-            return Err(Error::invalid_input("a Redis URL has no part after a '#'"));
+            return Err(Error::invalid_input(
+                "a Redis URL cannot have a fragment (write %23 for a '#')",
+            ));
         }
         for (key, value) in url.query_pairs() {
             match &*key {
@@ -123,48 +127,52 @@ impl RedisUrl {
                         "the prefix in the Redis URL contains a brace, which would break the cluster hash tags",
                     ));
                 }
-                "prefix" if value.len() <= 256 => this.prefix = value.into_owned(),
+                "prefix" if value.len() <= 256 => parsed.prefix = value.into_owned(),
                 "prefix" => {
                     return Err(Error::invalid_input(
-                        "the prefix in the Redis URL is over 256 bytes",
+                        "the prefix in the Redis URL is longer than 256 bytes",
                     ));
                 }
-                "dialect" => this.dialect = Dialect::named(&value)?,
-                "dual" => this.dual = Some(Dialect::named(&value)?),
+                "dialect" => parsed.dialect = Dialect::named(&value)?,
+                "dual" => parsed.dual = Some(Dialect::named(&value)?),
                 "lua" => {
-                    this.lua = match &*value {
+                    parsed.lua = match &*value {
                         "yes" => true,
                         "no" => false,
-                        _ => return Err(Error::invalid_input("lua in the Redis URL: yes or no")),
+                        _ => {
+                            return Err(Error::invalid_input(
+                                "lua in the Redis URL must be yes or no",
+                            ));
+                        }
                     }
                 }
-                "ca" if this.tls && !value.is_empty() => this.ca = Some(value.into_owned()),
+                "ca" if parsed.tls && !value.is_empty() => parsed.ca = Some(value.into_owned()),
                 "ca" => {
                     return Err(Error::invalid_input(
-                        "ca in the Redis URL: a file, and only for rediss",
+                        "ca in the Redis URL must be a file path, and requires the rediss scheme",
                     ));
                 }
                 _ => {
                     return Err(Error::invalid_input(format!(
-                        "unknown parameter {} in the Redis URL: there are prefix, dialect, dual, \
-                         lua and ca",
+                        "unknown parameter {} in the Redis URL: expected prefix, dialect, dual, \
+                         lua or ca",
                         quote_truncated(&redacted(&key))
                     )));
                 }
             }
         }
-        if let Some(second) = this.dual {
-            this.dialect.check_second(&this.prefix, second)?;
+        if let Some(dual) = parsed.dual {
+            parsed.dialect.check_dual(&parsed.prefix, dual)?;
         }
-        if !this.lua && (this.dialect != Dialect::Plain || this.dual.is_some()) {
+        if !parsed.lua && (parsed.dialect != Dialect::Plain || parsed.dual.is_some()) {
             return Err(Error::invalid_input(
-                "the Redis URL has lua=no, and a dialect or dual, which needs scripts",
+                "lua=no in the Redis URL cannot be combined with dialect or dual, which need scripts",
             ));
         }
-        Ok(this)
+        Ok(parsed)
     }
 
-    /// How the server is spoken to.
+    /// Returns the settings that do not depend on the network.
     #[must_use]
     pub fn config(&self) -> RedisConfig {
         RedisConfig {
@@ -181,12 +189,12 @@ impl RedisUrl {
     }
 }
 
-fn database(path: &str) -> Result<u32> {
+fn parse_database(path: &str) -> Result<u32> {
     match path.strip_prefix('/').unwrap_or(path) {
         "" => Ok(0),
         digits => digits.parse().map_err(|cause| {
             Error::invalid_input(format!(
-                "the database in the Redis URL is {}: a number is needed",
+                "the database in the Redis URL is {}: expected a non-negative integer",
                 quote_truncated(&redacted(digits))
             ))
             .with_source(cause)
@@ -214,8 +222,8 @@ impl fmt::Display for RedisUrl {
         if self.dialect != Dialect::Plain {
             query.append_pair("dialect", self.dialect.name());
         }
-        if let Some(second) = self.dual {
-            query.append_pair("dual", second.name());
+        if let Some(dual) = self.dual {
+            query.append_pair("dual", dual.name());
         }
         if !self.lua {
             query.append_pair("lua", "no");
@@ -240,13 +248,14 @@ impl fmt::Debug for RedisUrl {
 mod tests {
     use super::*;
 
-    fn read(text: &str) -> Result<RedisUrl> {
-        RedisUrl::read(&Url::parse(text).unwrap())
+    fn parse(text: &str) -> Result<RedisUrl> {
+        RedisUrl::from_url(&Url::parse(text).unwrap())
     }
 
     #[test]
-    fn every_part_is_read() {
-        let url = read("rediss://us%40er:p%3Aw@[::1]:7000/3?prefix=a%20b:&ca=/etc/ca.pem").unwrap();
+    fn parses_every_part() {
+        let url =
+            parse("rediss://us%40er:p%3Aw@[::1]:7000/3?prefix=a%20b:&ca=/etc/ca.pem").unwrap();
         let expected = RedisUrl {
             tls: true,
             host: "::1".to_owned(),
@@ -262,17 +271,17 @@ mod tests {
         };
         assert_eq!(url, expected);
         assert_eq!(url.to_string(), "rediss://***@[::1]:7000/3?prefix=a+b%3A&ca=%2Fetc%2Fca.pem");
-        let plain = read("redis://localhost").unwrap();
+        let plain = parse("redis://localhost").unwrap();
         assert_eq!((plain.port, plain.database, plain.password), (6379, 0, None));
         let (without, with) =
-            (read("redis://h:1?lua=no").unwrap(), read("redis://h?lua=yes").unwrap());
+            (parse("redis://h:1?lua=no").unwrap(), parse("redis://h?lua=yes").unwrap());
         assert_eq!((without.lua, with.lua, plain.lua), (false, true, true));
         assert_eq!(without.to_string(), "redis://h:1?lua=no");
-        assert_eq!(read("redis://:pw@h").unwrap().password.as_deref(), Some("pw"));
+        assert_eq!(parse("redis://:pw@h").unwrap().password.as_deref(), Some("pw"));
     }
 
     #[test]
-    fn dialects_are_read_and_shown() {
+    fn dialects_round_trip() {
         for (text, dialect, dual) in [
             ("redis://h:1", Dialect::Plain, None),
             ("redis://h:1?dialect=redisson", Dialect::Redisson, None),
@@ -280,7 +289,7 @@ mod tests {
             ("redis://h:1?dialect=pottery&dual=plain", Dialect::Pottery, Some(Dialect::Plain)),
             ("redis://h:1?prefix=new%3A&dual=redisson", Dialect::Plain, Some(Dialect::Redisson)),
         ] {
-            let url = read(text).unwrap();
+            let url = parse(text).unwrap();
             assert_eq!((url.dialect, url.dual), (dialect, dual), "{text}");
             assert_eq!(url.to_string(), text);
         }
@@ -290,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn two_layouts_on_one_key_are_refused() {
+    fn rejects_two_layouts_on_one_key() {
         for text in [
             "redis://h?dual=plain",
             "redis://h?dual=redisson",
@@ -298,15 +307,15 @@ mod tests {
             "redis://h?dual=pottery&dialect=pottery",
             "redis://h?prefix=mutex%3A&dual=redis-semaphore",
         ] {
-            let error = read(text).expect_err(text);
+            let error = parse(text).expect_err(text);
             assert!(error.message().contains("the same key"), "{text}: {error}");
         }
-        read("redis://h?dialect=redisson&prefix=x&dual=redisson").unwrap();
+        parse("redis://h?dialect=redisson&prefix=x&dual=redisson").unwrap();
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
-        for (text, words) in [
+    fn errors_name_the_invalid_part() {
+        for (text, fragment) in [
             ("redis://h/x", "database"),
             ("redis://h/-1", "database"),
             ("redis://h?timeout=1", "timeout"),
@@ -315,15 +324,15 @@ mod tests {
             ("redis://h?ca=/x", "rediss"),
             ("redis://h?prefix={app}:", "brace"),
             ("redis://h?lua=off", "yes or no"),
-            ("redis://h?lua=no&dialect=pottery", "needs scripts"),
-            ("redis://h?prefix=x&dual=pottery&lua=no", "needs scripts"),
+            ("redis://h?lua=no&dialect=pottery", "need scripts"),
+            ("redis://h?prefix=x&dual=pottery&lua=no", "need scripts"),
             ("redis://h#x", "'#'"),
             ("redis://user@h", "without a password"),
             ("redis://:%FF@h", "password"),
         ] {
-            let error = read(text).expect_err(text);
+            let error = parse(text).expect_err(text);
             assert_eq!(error.kind(), crate::ErrorKind::InvalidInput);
-            assert!(error.message().contains(words), "{text}: {error}");
+            assert!(error.message().contains(fragment), "{text}: {error}");
         }
     }
 }

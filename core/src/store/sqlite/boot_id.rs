@@ -1,9 +1,12 @@
-//! Whose boot a database counts its times in: that of all who use it now.
+//! Distinguishes a reboot from a client that merely has a different boot id.
 //!
-//! The trap is a container that has a boot id of its own, as systemd-nspawn and LXC give each: to go by the id alone
-//! is to take the host for an earlier boot, and to delete what it holds. So who uses a database keeps a lock on a
-//! file that is named after its boot. Who finds another boot in the database and that file locked is on the same
-//! kernel, hence of the same boot, and joins it.
+//! Stored times are valid only within one boot, so leases are deleted when the boot id changes.
+//! However, systemd-nspawn and LXC give each container its own boot id. Comparing ids alone would
+//! make a container delete the live leases of its host.
+//!
+//! Every client therefore holds a shared `flock` on a file named after the database's boot id. If a
+//! client finds another id in the database and that file is locked, it runs on the same kernel as
+//! the lock's holder, and adopts the stored id.
 
 use std::fs;
 use std::io::{self, ErrorKind as Io};
@@ -12,45 +15,47 @@ use std::path::Path;
 use rustix::fs::{FlockOperation, flock, fstat};
 use rustix::io::retry_on_intr;
 
-use super::file::{beside, real, side_file, unusable};
+use super::file::{db_error, open_side_file, resolve_symlink, with_suffix};
 use crate::Result;
 use crate::sys::fork::CloseOnForkFd;
 
-/// The part that one client has in a boot. Kept also while a fork has the connection closed.
-pub(super) struct Boot(CloseOnForkFd);
+/// One client's shared lock on the boot file. It is kept while the connection is closed for a fork.
+pub(super) struct BootLock(CloseOnForkFd);
 
-impl Boot {
-    /// Takes part in the boot `id`. In the client's turn and under a pass.
+impl BootLock {
+    /// Locks the file of the boot `id`. The caller must hold the writer lock and block forks.
     pub(super) fn join(path: &Path, id: &str) -> Result<Self> {
-        let file = side_file(path, &suffix(id))?;
+        let file = open_side_file(path, &suffix(id))?;
         retry_on_intr(|| flock(file.file(), FlockOperation::LockShared)).map_err(|cause| {
-            unusable(path, "can't be locked").with_source(io::Error::from(cause))
+            db_error(path, "cannot be opened: locking its boot file failed")
+                .with_source(io::Error::from(cause))
         })?;
         Ok(Self(file))
     }
 
-    /// Whether the file was deleted: others would not see who takes part.
-    pub(super) fn is_lost(&self) -> bool {
+    /// Returns whether the file was deleted, in which case other clients cannot see this lock.
+    pub(super) fn is_deleted(&self) -> bool {
         fstat(self.0.file()).is_ok_and(|found| found.st_nlink == 0)
     }
 
-    /// Whether anybody takes part in the boot `id`. In the client's turn and under a pass.
-    pub(super) fn lives(path: &Path, id: &str) -> Result<bool> {
-        let side = beside(&real(path), &suffix(id));
-        let file = match fs::File::open(&side) {
-            // Nothing else may pass for nobody: it would cost the others what they hold.
+    /// Returns whether any client has locked the file of the boot `id`, and deletes the file if
+    /// not. The caller must hold the writer lock and block forks.
+    pub(super) fn is_in_use(path: &Path, id: &str) -> Result<bool> {
+        let boot_file = with_suffix(&resolve_symlink(path), &suffix(id));
+        let file = match fs::File::open(&boot_file) {
+            // Other errors must not be treated as "unused", which would delete live leases.
             Err(cause) if cause.kind() == Io::NotFound => return Ok(false),
-            file => {
-                file.map_err(|cause| unusable(path, "can't be looked at").with_source(cause))?
-            }
+            file => file.map_err(|cause| {
+                db_error(path, "cannot be opened: its boot file is unreadable").with_source(cause)
+            })?,
         };
-        let lives =
+        let in_use =
             retry_on_intr(|| flock(&file, FlockOperation::NonBlockingLockExclusive)).is_err();
-        if !lives {
-            // Of no use to a later boot either.
-            let _ = fs::remove_file(side);
+        if !in_use {
+            // The file belongs to an earlier boot, or its clients have all exited.
+            let _ = fs::remove_file(boot_file);
         }
-        Ok(lives)
+        Ok(in_use)
     }
 }
 

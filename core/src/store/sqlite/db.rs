@@ -1,7 +1,8 @@
-//! One database: its turnstile, its connection, and the one way to use them, a step.
+//! The connection to one database, and the locking around each transaction.
 //!
-//! Order of locks: the turn (this process), the `flock` (all processes), the pass (no fork), the
-//! connection. Only the first two may wait long; a fork waits for the last two alone.
+//! Locks are taken in this order: the `writer_lock` mutex (threads of this client), the `flock`
+//! (all processes), the fork blocker, and the connection mutex. Only the first two can block for
+//! long, and a fork waits only for the last two.
 
 use std::fs;
 use std::os::unix::fs::OpenOptionsExt;
@@ -14,9 +15,14 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 
-use super::boot_id::Boot;
-use super::file::{FileId, WriterLock, beside, identity, identity_at, prepare, real, unusable};
-use super::schema::{LEFT, check_application, configure, explain, is_full, ready, sweep};
+use super::boot_id::BootLock;
+use super::file::{
+    FileId, WriterLock, db_error, file_id, file_id_at, prepare_path, resolve_symlink, with_suffix,
+};
+use super::schema::{
+    STALE_ROW_RETENTION_NS, check_application, configure, init_schema, is_full, sweep,
+    to_store_error,
+};
 use super::table::{SqlError, SqliteTransaction};
 use super::wal_index::WalIndex;
 use crate::options::REQUEST_TIMEOUT;
@@ -24,51 +30,52 @@ use crate::sys::Timestamp;
 use crate::sys::{BootTime, Clock, boot_id, fork};
 use crate::{Error, Result};
 
-/// How often a short turn of another process is waited out before the worker thread is asked: a
-/// step takes about 30 µs, two thread hops take longer.
-const PEEKS: u32 = 8;
+/// How many times to try the `flock` before blocking or deferring to the worker thread. A
+/// transaction takes about 30 µs, which is less than switching to that thread and back.
+const LOCK_SPIN_ATTEMPTS: u32 = 8;
 
 /// A database file and this client's access to it.
 pub(super) struct Db {
     path: PathBuf,
     clock: Arc<dyn Clock>,
-    turn: Mutex<Option<WriterLock>>,
-    open: Slot,
-    boot: Mutex<Option<Boot>>,
+    writer_lock: Mutex<Option<WriterLock>>,
+    open: ConnectionSlot,
+    boot: Mutex<Option<BootLock>>,
     /// Whether the file was ever opened.
     was_open: AtomicBool,
     /// Set while `open` is locked.
     closed: AtomicBool,
 }
 
-/// Shared with what closes all before a fork: a database that is being dropped must be found, too.
-type Slot = Arc<Mutex<Option<Open>>>;
+/// The connection. It is shared with the fork hook, which must also find a `Db` that is being
+/// dropped.
+type ConnectionSlot = Arc<Mutex<Option<OpenDb>>>;
 
-struct Open {
-    // First, so that it goes before the connection.
+struct OpenDb {
+    // Declared first, so that it is dropped before the connection.
     index: Arc<WalIndex>,
     connection: Connection,
-    /// A file that was removed or replaced must not be written on unseen.
-    identity: FileId,
-    /// When to look for what is over.
+    /// Used to detect that the database file was deleted or replaced.
+    file_id: FileId,
+    /// When to next delete stale rows.
     sweep_at: BootTime,
 }
 
-impl Drop for Open {
-    /// The last connection to be closed copies the log into the database: by a lost index that would
-    /// be over what others have committed since.
+impl Drop for OpenDb {
+    /// Skips the checkpoint that SQLite runs when the last connection closes, if the WAL index was
+    /// deleted. A checkpoint from a stale index would overwrite other processes' commits.
     fn drop(&mut self) {
-        if self.index.is_lost() {
+        if self.index.is_deleted() {
             let _ = self.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
         }
     }
 }
 
-/// Whether a step may wait for the file.
+/// Whether a transaction may block while the database is locked.
 #[derive(Clone, Copy)]
 pub(super) enum Blocking<'a> {
     No,
-    /// And takes place only if this is still true when its turn has come.
+    /// It may block, but runs only if the callback still returns `true` once the lock is acquired.
     While(&'a dyn Fn() -> bool),
 }
 
@@ -77,13 +84,13 @@ impl Blocking<'_> {
         matches!(self, Self::While(_))
     }
 
-    fn is_over(self) -> bool {
-        matches!(self, Self::While(wanted) if !wanted())
+    fn is_cancelled(self) -> bool {
+        matches!(self, Self::While(is_wanted) if !is_wanted())
     }
 }
 
-/// All databases of the process, to be closed before a fork.
-static ALL: Mutex<Vec<Weak<Mutex<Option<Open>>>>> = Mutex::new(Vec::new());
+/// All connections of this process, which are closed before a fork.
+static CONNECTIONS: Mutex<Vec<Weak<Mutex<Option<OpenDb>>>>> = Mutex::new(Vec::new());
 
 impl Db {
     pub(super) fn new(path: &Path, clock: Arc<dyn Clock>) -> Arc<Self> {
@@ -92,14 +99,14 @@ impl Db {
         let db = Arc::new(Self {
             path: path.to_owned(),
             clock,
-            turn: Mutex::default(),
-            open: Slot::default(),
+            writer_lock: Mutex::default(),
+            open: ConnectionSlot::default(),
             boot: Mutex::default(),
             was_open: AtomicBool::new(false),
             closed: AtomicBool::new(false),
         });
-        let _pass = fork::block_fork();
-        let mut all = lock(&ALL);
+        let _fork_blocker = fork::block_fork();
+        let mut all = lock(&CONNECTIONS);
         all.retain(|open| open.strong_count() > 0);
         all.push(Arc::downgrade(&db.open));
         drop(all);
@@ -110,16 +117,16 @@ impl Db {
         &self.path
     }
 
-    /// Whether the file that this client had open was deleted: what gives something back must not
-    /// make it anew. A file that isn't there *yet* is another matter: a tombstone may be the first
-    /// thing that it is to hold.
-    pub(super) fn is_gone(&self) -> bool {
-        // Not by the connection: two who look at the same time, or one beside a step, must both see it.
+    /// Returns whether the file was deleted after this client opened it. A renewal or release must
+    /// not recreate such a file. A release may create a file that never existed, because it may
+    /// have to store a tombstone.
+    pub(super) fn was_deleted(&self) -> bool {
+        // This uses a flag and not the connection, so that concurrent callers all see the deletion.
         self.was_open.load(Ordering::Acquire) && self.is_missing()
     }
 
-    /// Whether the file does not exist. A read must not create it, because the reader may be another
-    /// user, such as root, whose files would lock the real users out.
+    /// Returns whether the file does not exist. A read must not create it, because the reader may
+    /// be another user, such as root, whose files would lock the real users out.
     pub(super) fn is_missing(&self) -> bool {
         fs::metadata(&self.path).is_err_and(|cause| cause.kind() == std::io::ErrorKind::NotFound)
     }
@@ -127,15 +134,15 @@ impl Db {
     /// Waits for the current transaction and closes the connection. Later requests fail.
     pub(super) fn close(&self) {
         // A fork in the middle of SQLite's close would leave the child with its file locks.
-        let _pass = fork::block_fork();
+        let _fork_blocker = fork::block_fork();
         let mut slot = lock(&self.open);
         self.closed.store(true, Ordering::Release);
         *slot = None;
         *lock(&self.boot) = None;
     }
 
-    /// Locks the connection, which keeps [`close`](Self::close) from returning meanwhile.
-    fn lock_unless_closed(&self) -> Result<MutexGuard<'_, Option<Open>>> {
+    /// Locks the connection, or fails if it is closed. [`close`](Self::close) waits for the guard.
+    fn lock_unless_closed(&self) -> Result<MutexGuard<'_, Option<OpenDb>>> {
         let slot = lock(&self.open);
         if self.closed.load(Ordering::Acquire) {
             return Err(Error::new(crate::ErrorKind::ShutDown, "the client was shut down"));
@@ -143,175 +150,181 @@ impl Db {
         Ok(slot)
     }
 
-    /// Runs `rules` in one transaction at one moment. None where others are at it and `wait` is
-    /// [`Blocking::No`], or where it was given up meanwhile; nothing was done then.
-    pub(super) fn step<T>(
+    /// Runs `operation` in one transaction, with one timestamp.
+    ///
+    /// Returns `None`, without any effect, if the database is locked and `wait` is
+    /// [`Blocking::No`], or if the request was cancelled while it waited.
+    pub(super) fn transact<T>(
         &self,
         wait: Blocking<'_>,
-        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
+        operation: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
     ) -> Result<Option<T>> {
-        let mut turn = match self.turn.try_lock() {
-            Ok(turn) => turn,
-            Err(TryLockError::Poisoned(turn)) => turn.into_inner(),
-            Err(TryLockError::WouldBlock) if wait.is_allowed() => lock(&self.turn),
+        let mut writer_lock = match self.writer_lock.try_lock() {
+            Ok(writer_lock) => writer_lock,
+            Err(TryLockError::Poisoned(writer_lock)) => writer_lock.into_inner(),
+            Err(TryLockError::WouldBlock) if wait.is_allowed() => lock(&self.writer_lock),
             Err(TryLockError::WouldBlock) => return Ok(None),
         };
-        let Some(gate) = self.entered(&mut turn, wait)? else { return Ok(None) };
-        if wait.is_over() {
-            gate.leave();
+        let Some(file_lock) = self.lock_writer(&mut writer_lock, wait)? else { return Ok(None) };
+        if wait.is_cancelled() {
+            file_lock.unlock();
             return Ok(None);
         }
-        let done = self.transaction(wait, rules);
-        gate.leave();
-        match done {
+        let result = self.transact_locked(wait, operation);
+        file_lock.unlock();
+        match result {
             Ok(value) => Ok(Some(value)),
-            Err(SqlError::Sqlite(cause)) if !wait.is_allowed() && busy(&cause) => Ok(None),
-            Err(error) => Err(explain(&self.path, error)),
+            Err(SqlError::Sqlite(cause)) if !wait.is_allowed() && is_busy(&cause) => Ok(None),
+            Err(error) => Err(to_store_error(&self.path, error)),
         }
     }
 
-    /// The turnstile, when it is this client's turn.
-    fn entered<'a>(
+    /// Acquires the writer lock, reopening its file if that was deleted. Returns `None` if it is
+    /// held elsewhere and `wait` does not allow blocking.
+    fn lock_writer<'a>(
         &self,
-        turn: &'a mut Option<WriterLock>,
+        writer_lock: &'a mut Option<WriterLock>,
         wait: Blocking<'_>,
     ) -> Result<Option<&'a WriterLock>> {
         loop {
-            let gate = match &mut *turn {
-                Some(gate) => gate,
+            let file_lock = match &mut *writer_lock {
+                Some(file_lock) => file_lock,
                 none => {
-                    let _pass = fork::block_fork();
+                    let _fork_blocker = fork::block_fork();
                     let _open = self.lock_unless_closed()?;
-                    prepare(&self.path)?;
+                    prepare_path(&self.path)?;
                     none.insert(WriterLock::open(&self.path)?)
                 }
             };
-            if !enter(gate, wait.is_allowed())? {
+            if !spin_then_lock(file_lock, wait.is_allowed())? {
                 return Ok(None);
             }
-            if !gate.is_deleted() {
+            if !file_lock.is_deleted() {
                 break;
             }
-            *turn = None;
+            *writer_lock = None;
         }
-        Ok(turn.as_ref())
+        Ok(writer_lock.as_ref())
     }
 
-    fn transaction<T>(
+    fn transact_locked<T>(
         &self,
         wait: Blocking<'_>,
-        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
+        operation: impl Fn(&mut SqliteTransaction<'_>, Timestamp) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        let _pass = fork::block_fork();
+        let _fork_blocker = fork::block_fork();
         let mut slot = self.lock_unless_closed()?;
-        // Only a program that ignores the turnstile can be in the way here.
-        let patience = if wait.is_allowed() { REQUEST_TIMEOUT } else { Duration::ZERO };
-        let open = self.opened(&mut slot, patience)?;
-        open.connection.busy_timeout(patience)?;
+        // SQLite can be busy here only because of a program that does not take the writer lock.
+        let busy_timeout = if wait.is_allowed() { REQUEST_TIMEOUT } else { Duration::ZERO };
+        let open = self.ensure_open(&mut slot, busy_timeout)?;
+        open.connection.busy_timeout(busy_timeout)?;
         let now = self.clock.now();
         if now >= open.sweep_at {
-            open.sweep_at = now + Duration::from_nanos(LEFT);
+            open.sweep_at = now + Duration::from_nanos(STALE_ROW_RETENTION_NS);
             match sweep(&open.connection, now) {
-                // Only to tidy up, for which a full disk has no room.
+                // The sweep is optional, so it must not fail the request when the disk is full.
                 Err(cause) if !is_full(&cause) => return Err(cause.into()),
                 _ => {}
             }
         }
-        let step = || {
+        let transact = || {
             in_transaction(&open.connection, |connection| {
-                rules(&mut SqliteTransaction(connection), self.clock.timestamp())
+                operation(&mut SqliteTransaction(connection), self.clock.timestamp())
             })
         };
-        match step() {
+        match transact() {
             Err(SqlError::Sqlite(cause)) if is_full(&cause) => {
-                // A log that begins anew needs no more room: what is held on a full disk is renewed and given back.
+                // A restarted WAL reuses its space, so leases can still be renewed and released on
+                // a full disk.
                 open.connection.execute_batch("PRAGMA wal_checkpoint(RESTART)")?;
-                step()
+                transact()
             }
-            done => done,
+            result => result,
         }
     }
 
-    /// The connection, made or made anew where the file at the path is not the one it was, or where others
-    /// don't share its index.
-    fn opened<'a>(
+    /// Returns the connection. It is opened on first use, and reopened if the database, its WAL
+    /// index or its boot file was deleted or replaced.
+    fn ensure_open<'a>(
         &self,
-        slot: &'a mut Option<Open>,
-        patience: Duration,
-    ) -> Result<&'a mut Open, SqlError> {
+        slot: &'a mut Option<OpenDb>,
+        busy_timeout: Duration,
+    ) -> Result<&'a mut OpenDb, SqlError> {
         if let Some(open) = slot.as_ref() {
-            let what = if identity_at(&self.path) != Some(open.identity) {
+            let warning = if file_id_at(&self.path) != Some(open.file_id) {
                 Some("the database was replaced; reopening")
-            } else if open.index.is_lost() {
-                Some("the index of the database's log was deleted; reopening")
-            } else if lock(&self.boot).as_ref().is_some_and(Boot::is_lost) {
-                Some("the side file that says who uses the database was deleted; reopening")
+            } else if open.index.is_deleted() {
+                Some("the database's WAL index (-shm file) was deleted; reopening")
+            } else if lock(&self.boot).as_ref().is_some_and(BootLock::is_deleted) {
+                Some("the database's boot file was deleted; reopening")
             } else {
                 None
             };
-            if let Some(what) = what {
-                tracing::warn!(path = %self.path.display(), "{what}");
+            if let Some(warning) = warning {
+                tracing::warn!(path = %self.path.display(), "{warning}");
                 *slot = None;
             }
         }
         match slot {
             Some(open) => Ok(open),
             none => {
-                let open = none.insert(self.connect(patience)?);
+                let open = none.insert(self.connect(busy_timeout)?);
                 self.was_open.store(true, Ordering::Release);
                 Ok(open)
             }
         }
     }
 
-    fn connect(&self, patience: Duration) -> Result<Open, SqlError> {
-        prepare(&self.path)?;
-        let file = made(&real(&self.path)).map_err(|cause| {
+    fn connect(&self, busy_timeout: Duration) -> Result<OpenDb, SqlError> {
+        prepare_path(&self.path)?;
+        let file = create_if_missing(&resolve_symlink(&self.path)).map_err(|cause| {
             let read_only = cause.kind() == std::io::ErrorKind::ReadOnlyFilesystem
                 || fs::metadata(&self.path).is_ok_and(|found| found.permissions().readonly());
-            let what = if read_only { "is read-only" } else { "can't be opened" };
-            unusable(&self.path, what).with_source(cause)
+            let problem = if read_only { "is read-only" } else { "cannot be opened" };
+            db_error(&self.path, problem).with_source(cause)
         })?;
         let boot = boot_id().map_err(|cause| {
-            Error::new(crate::ErrorKind::StoreFailed, "the boot id can't be read")
+            Error::new(crate::ErrorKind::StoreFailed, "cannot read the system's boot id")
                 .with_source(cause)
         })?;
         if file.len() == 0 {
-            // Left by a database that was deleted alone, and perhaps open still: SQLite would look in its log for
-            // what it says. A log that is in use has a database that is not empty.
-            let _ = fs::remove_file(beside(&real(&self.path), "-shm"));
+            // An index next to an empty database is left over from a deleted one, and may still be
+            // open elsewhere. SQLite would follow it into the wrong WAL. A database whose WAL is in
+            // use is never empty.
+            let _ = fs::remove_file(with_suffix(&resolve_symlink(&self.path), "-shm"));
         }
-        let identity = identity(&file);
-        if WalIndex::known(identity).is_some_and(|index| index.is_lost()) {
-            // Other clients of this process have it open, and SQLite would give it to this one, too.
-            close(|open| open.identity == identity);
+        let file_id = file_id(&file);
+        if WalIndex::find(file_id).is_some_and(|index| index.is_deleted()) {
+            // Other clients in this process have the deleted index open, and SQLite would share it
+            // with the new connection.
+            close_matching(|open| open.file_id == file_id);
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(&self.path, flags)?;
-        connection.busy_timeout(patience)?;
+        connection.busy_timeout(busy_timeout)?;
         configure(&connection)?;
-        // Before the journal mode is changed, which is stored in the file.
+        // Check this first, because changing the journal mode modifies the file.
         check_application(&connection, &self.path)?;
-        log_ahead(&connection, &self.path)?;
-        // In a transaction there is an index; nothing may be written before it was looked at.
-        let index = in_transaction(&connection, |_| Ok(WalIndex::of(&self.path, identity)))?;
+        enable_wal(&connection, &self.path)?;
+        // The index is only certain to exist in a transaction. It must be checked before any write.
+        let index = in_transaction(&connection, |_| Ok(WalIndex::of(&self.path, file_id)))?;
         let sweep_at = BootTime::default();
-        let open = Open { index, connection, identity, sweep_at };
+        let open = OpenDb { index, connection, file_id, sweep_at };
         open.index.check(&self.path)?;
         let boot = in_transaction(&open.connection, |connection| {
-            ready(connection, &self.path, boot, self.clock.now())
+            init_schema(connection, &self.path, boot, self.clock.now())
         })?;
-        *lock(&self.boot) = Some(Boot::join(&self.path, &boot)?);
+        *lock(&self.boot) = Some(BootLock::join(&self.path, &boot)?);
         Ok(open)
     }
 }
 
-/// Makes the database's file where there is none: SQLite's log files take its mode over.
+/// Creates the database file with mode 0600, which SQLite copies to its WAL files.
 ///
-/// One that is there is only looked at. To close any descriptor of it, also one that was just opened, takes
-/// from this process all locks on it, those of SQLite's other connections among them: then another process
-/// could remove the log that they still write (sqlite.org/howtocorrupt.html, 2.2).
-fn made(path: &Path) -> std::io::Result<fs::Metadata> {
+/// An existing file must not be opened here. Closing any descriptor of a file drops all of this
+/// process's POSIX locks on it, including those of other SQLite connections. Another process could
+/// then delete a WAL that is still in use (sqlite.org/howtocorrupt.html, section 2.2).
+fn create_if_missing(path: &Path) -> std::io::Result<fs::Metadata> {
     let new = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     match new {
         Err(cause) if cause.kind() == std::io::ErrorKind::AlreadyExists => {
@@ -328,15 +341,15 @@ impl Drop for Db {
     }
 }
 
-/// A write-ahead log: a commit is one append, and a process killed in the middle leaves the file
-/// whole.
-fn log_ahead(connection: &Connection, path: &Path) -> Result<(), SqlError> {
+/// Enables write-ahead logging. A commit is then one append, and a process that is killed during it
+/// leaves the database intact.
+fn enable_wal(connection: &Connection, path: &Path) -> Result<(), SqlError> {
     let mode: String =
         connection.pragma_update_and_check(None, "journal_mode", "WAL", |row| row.get(0))?;
     if mode.eq_ignore_ascii_case("wal") {
         return Ok(());
     }
-    Err(unusable(path, "can't have a write-ahead log where it is").into())
+    Err(db_error(path, "is on a file system that does not support WAL mode").into())
 }
 
 fn in_transaction<T>(
@@ -344,49 +357,50 @@ fn in_transaction<T>(
     body: impl FnOnce(&Connection) -> Result<T, SqlError>,
 ) -> Result<T, SqlError> {
     connection.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
-    let done = body(connection).and_then(|value| {
+    let result = body(connection).and_then(|value| {
         connection.prepare_cached("COMMIT")?.execute([])?;
         Ok(value)
     });
-    if done.is_err() && !connection.is_autocommit() {
-        // Fails only where SQLite has rolled back already.
+    if result.is_err() && !connection.is_autocommit() {
+        // This fails only if SQLite has already rolled back.
         let _ = connection.execute_batch("ROLLBACK");
     }
-    done
+    result
 }
 
-fn enter(gate: &WriterLock, wait: bool) -> Result<bool> {
-    for _ in 0..PEEKS {
-        if gate.enter(false)? {
+fn spin_then_lock(file_lock: &WriterLock, wait: bool) -> Result<bool> {
+    for _ in 0..LOCK_SPIN_ATTEMPTS {
+        if file_lock.lock(false)? {
             return Ok(true);
         }
         std::thread::yield_now();
     }
-    if wait { gate.enter(true) } else { Ok(false) }
+    if wait { file_lock.lock(true) } else { Ok(false) }
 }
 
-/// Closes every connection of the process before a fork. No step is under way: [`fork::pass`] holds them off.
+/// Closes every connection of the process before a fork. No transaction is running, because each
+/// one calls [`fork::block_fork`].
 fn close_all() {
-    close(|_| true);
+    close_matching(|_| true);
 }
 
-/// Closes those of the process's connections; each is opened again at its next use.
-fn close(which: impl Fn(&Open) -> bool) {
-    let Ok(all) = ALL.try_lock() else { return };
+/// Closes the idle connections that match `predicate`. Each is reopened on its next use.
+fn close_matching(predicate: impl Fn(&OpenDb) -> bool) {
+    let Ok(all) = CONNECTIONS.try_lock() else { return };
     for open in all.iter().filter_map(Weak::upgrade) {
         let mut slot = match open.try_lock() {
             Ok(slot) => slot,
             Err(TryLockError::Poisoned(slot)) => slot.into_inner(),
             Err(TryLockError::WouldBlock) => continue,
         };
-        if let Some(open) = slot.take_if(|open| which(open)) {
-            // All wait for this: the log is copied into the database by whoever closes it for good.
+        if let Some(open) = slot.take_if(|open| predicate(open)) {
+            // Skip the checkpoint, because other threads are waiting. A later close will run it.
             let _ = open.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
         }
     }
 }
 
-fn busy(cause: &rusqlite::Error) -> bool {
+fn is_busy(cause: &rusqlite::Error) -> bool {
     use rusqlite::ErrorCode as Code;
     matches!(cause.sqlite_error_code(), Some(Code::DatabaseBusy | Code::DatabaseLocked))
 }

@@ -1,4 +1,4 @@
-//! Where the database may live, and the side file whose `flock` orders its writers.
+//! Checks the database's location, and manages the side file whose `flock` serialises writers.
 
 use std::fs;
 use std::io::ErrorKind as Io;
@@ -12,12 +12,14 @@ use rustix::io::Errno;
 use crate::sys::fork::CloseOnForkFd;
 use crate::{Error, ErrorKind, Result};
 
-/// File systems without the locks and shared memory that SQLite's log needs, by the magic number
-/// of statfs(2): there two hosts could both hold a lock. FUSE is among them, for one can't tell
-/// what is behind it. The numbers are those of linux/magic.h and of stat.c in GNU coreutils, and that which Docker
-/// Desktop has for folders of a Mac: a container's locks there are its own.
+/// File systems that lack the locks and shared memory that SQLite's WAL needs, by their statfs(2)
+/// magic number. On these, two hosts could hold the same lock. FUSE is included because its backing
+/// store is unknown.
+///
+/// The numbers come from linux/magic.h and from stat.c in GNU coreutils. The Docker Desktop entry
+/// is for directories shared from macOS, where a container's file locks are invisible to the host.
 #[cfg(target_os = "linux")]
-const NETWORK: [(u32, &str); 24] = [
+const NETWORK_FILE_SYSTEMS: [(u32, &str); 24] = [
     (0x6969, "NFS"),
     (0x517B, "SMB"),
     (0xFF53_4D42, "CIFS"),
@@ -44,104 +46,105 @@ const NETWORK: [(u32, &str); 24] = [
     (0x2003_0528, "OrangeFS"),
 ];
 
-/// The file system's name, if `magic` is one that is refused.
+/// Returns the file system's name if `magic` identifies an unsupported one.
 #[cfg(target_os = "linux")]
 #[must_use]
-pub(super) fn network(magic: u32) -> Option<&'static str> {
-    NETWORK.iter().find(|(number, _)| *number == magic).map(|(_, name)| *name)
+pub(super) fn network_file_system(magic: u32) -> Option<&'static str> {
+    NETWORK_FILE_SYSTEMS.iter().find(|(number, _)| *number == magic).map(|(_, name)| *name)
 }
 
-/// An unusable database, naming its path.
-pub(super) fn unusable(path: &Path, what: &str) -> Error {
-    Error::new(ErrorKind::StoreFailed, format!("the database {} {what}", path.display()))
+/// Returns a `StoreFailed` error with the message "the database `path` `problem`".
+pub(super) fn db_error(path: &Path, problem: &str) -> Error {
+    Error::new(ErrorKind::StoreFailed, format!("the database {} {problem}", path.display()))
 }
 
-/// `path` with `suffix` added to the file's name.
-pub(super) fn beside(path: &Path, suffix: &str) -> PathBuf {
+/// Returns `path` with `suffix` appended to the file name.
+pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)
 }
 
-/// The file that SQLite opens for `path`, beside which it has its own files: it follows a link. Ours
-/// must lie there, too, or who comes by another path would not find them.
-pub(super) fn real(path: &Path) -> PathBuf {
+/// Returns the file that SQLite opens for `path`. SQLite follows symlinks and keeps its WAL next to
+/// the target. The side files must be there too, so that clients find them through any path.
+pub(super) fn resolve_symlink(path: &Path) -> PathBuf {
     let Ok(target) = fs::read_link(path) else { return path.to_owned() };
     match fs::canonicalize(path) {
-        // It leads to what is yet to be made. Links in a circle are another error.
-        Err(cause) if cause.kind() == Io::NotFound => real(&path.with_file_name(target)),
+        // The target does not exist yet. A symlink loop gives a different error, so this
+        // terminates.
+        Err(cause) if cause.kind() == Io::NotFound => resolve_symlink(&path.with_file_name(target)),
         found => found.unwrap_or_else(|_| path.to_owned()),
     }
 }
 
-/// Device and inode of a file.
+/// The device and inode numbers of a file.
 pub(super) type FileId = (u64, u64);
 
-pub(super) fn identity(found: &fs::Metadata) -> FileId {
+pub(super) fn file_id(found: &fs::Metadata) -> FileId {
     (found.dev(), found.ino())
 }
 
-/// The identity of the file at `path`, if there is one.
-pub(super) fn identity_at(path: &Path) -> Option<FileId> {
-    fs::metadata(path).ok().as_ref().map(identity)
+/// Returns the id of the file at `path`, if it exists.
+pub(super) fn file_id_at(path: &Path) -> Option<FileId> {
+    fs::metadata(path).ok().as_ref().map(file_id)
 }
 
-/// Makes the folder of `path` if it is missing, readable by its owner only, and refuses what can't
-/// hold the database.
-pub(super) fn prepare(path: &Path) -> Result<()> {
-    let real = real(path);
-    let folder = real.parent().unwrap_or_else(|| Path::new("/"));
+/// Creates the database's directory with mode 0700 if it is missing, and rejects a path that cannot
+/// safely hold the database.
+pub(super) fn prepare_path(path: &Path) -> Result<()> {
+    let resolved = resolve_symlink(path);
+    let dir = resolved.parent().unwrap_or_else(|| Path::new("/"));
     let failed = |cause: std::io::Error| {
-        let what = format!("can't be opened: its folder {} is unusable", folder.display());
-        unusable(path, &what).with_source(cause)
+        let problem = format!("cannot be opened: its directory {} is unusable", dir.display());
+        db_error(path, &problem).with_source(cause)
     };
-    match fs::DirBuilder::new().recursive(true).mode(0o700).create(folder) {
-        Err(cause) if cause.kind() == Io::AlreadyExists && folder.is_dir() => {}
+    match fs::DirBuilder::new().recursive(true).mode(0o700).create(dir) {
+        Err(cause) if cause.kind() == Io::AlreadyExists && dir.is_dir() => {}
         result => result.map_err(failed)?,
     }
     match fs::metadata(path) {
-        Ok(found) if found.is_dir() => return Err(unusable(path, "is a directory")),
-        Ok(found) if !found.is_file() => return Err(unusable(path, "is not a regular file")),
+        Ok(found) if found.is_dir() => return Err(db_error(path, "is a directory")),
+        Ok(found) if !found.is_file() => return Err(db_error(path, "is not a regular file")),
         Err(cause) if cause.kind() != Io::NotFound => {
-            return Err(unusable(path, "can't be looked at").with_source(cause));
+            return Err(db_error(path, "cannot be accessed").with_source(cause));
         }
         _ => {}
     }
-    refuse_mount(path, &real)?;
-    refuse_network(path, folder)
+    reject_file_mount(path, &resolved)?;
+    reject_network_fs(path, dir)
 }
 
-/// A file that is mounted by itself, as into a container, has its log and the side file somewhere else for each who
-/// has it: all would hold the same lock.
+/// Rejects a database file that is bind-mounted without its directory, as into a container. Each
+/// container would have its own WAL and side files, so all of them could hold the same lock.
 #[cfg(target_os = "linux")]
-fn refuse_mount(path: &Path, real: &Path) -> Result<()> {
+fn reject_file_mount(path: &Path, resolved: &Path) -> Result<()> {
     use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
-    // Kernels before 5.8 don't say, and those before 4.11 can't be asked.
-    let found = statx(CWD, real, AtFlags::empty(), StatxFlags::empty());
+    // Kernels before 5.8 do not report this attribute, and those before 4.11 have no statx.
+    let found = statx(CWD, resolved, AtFlags::empty(), StatxFlags::empty());
     if found.is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT)) {
-        return Err(unusable(path, "is mounted by itself: mount the folder that it is in"));
+        return Err(db_error(path, "is mounted as a single file: mount its directory instead"));
     }
     Ok(())
 }
 
 #[cfg(not(target_os = "linux"))]
-#[allow(clippy::unnecessary_wraps, reason = "as where a file can be mounted")]
-fn refuse_mount(_: &Path, _: &Path) -> Result<()> {
+#[allow(clippy::unnecessary_wraps, reason = "matches the Linux signature")]
+fn reject_file_mount(_: &Path, _: &Path) -> Result<()> {
     Ok(())
 }
 
 #[cfg(target_os = "linux")]
-fn refuse_network(path: &Path, folder: &Path) -> Result<()> {
-    let found = rustix::fs::statfs(folder)
-        .map_err(|cause| unusable(path, "is on an unknown file system").with_source(cause))?;
+fn reject_network_fs(path: &Path, dir: &Path) -> Result<()> {
+    let found = rustix::fs::statfs(dir)
+        .map_err(|cause| db_error(path, "is on an unknown file system").with_source(cause))?;
     // The field's width and sign differ between architectures; all magic numbers fit in 32 bits.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "see above")]
-    match network(found.f_type as u32) {
-        Some(name) => Err(unusable(
+    match network_file_system(found.f_type as u32) {
+        Some(name) => Err(db_error(
             path,
             &format!(
                 "is on a network file system ({name}), where two hosts could both hold a lock: \
-                 name a local path, or redis://host"
+                 use a local path or redis://host"
             ),
         )),
         None => Ok(()),
@@ -149,91 +152,97 @@ fn refuse_network(path: &Path, folder: &Path) -> Result<()> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn refuse_network(path: &Path, folder: &Path) -> Result<()> {
-    let found = rustix::fs::statfs(folder)
-        .map_err(|cause| unusable(path, "is on an unknown file system").with_source(cause))?;
+fn reject_network_fs(path: &Path, dir: &Path) -> Result<()> {
+    let found = rustix::fs::statfs(dir)
+        .map_err(|cause| db_error(path, "is on an unknown file system").with_source(cause))?;
     // MNT_LOCAL of sys/mount.h.
     if found.f_flags & 0x1000 == 0 {
-        return Err(unusable(
+        return Err(db_error(
             path,
             "is on a network file system, where two hosts could both hold a lock: \
-                 name a local path, or redis://host",
+                 use a local path or redis://host",
         ));
     }
     Ok(())
 }
 
-/// Opens, and makes if need be, a file of ours beside the database at `path`. Under a pass: a child that was
-/// forked between the opening and the mark would keep its copy.
-pub(super) fn side_file(path: &Path, suffix: &str) -> Result<CloseOnForkFd> {
-    let side = beside(&real(path), suffix);
+/// Opens or creates a side file next to the database at `path`.
+///
+/// The caller must block forks. A child that was forked before the descriptor is registered for
+/// closing would keep its copy.
+pub(super) fn open_side_file(path: &Path, suffix: &str) -> Result<CloseOnForkFd> {
+    let side_path = with_suffix(&resolve_symlink(path), suffix);
     let file = fs::OpenOptions::new()
         .read(true)
         .write(true)
         .create(true)
         .truncate(false)
         .mode(0o600)
-        // Nobody is to have root make, or give away, what lies elsewhere.
+        // A planted symlink must not make root create or chown a file elsewhere.
         .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
-        .open(&side)
+        .open(&side_path)
         .map_err(|cause| {
-            let what = format!("can't be opened: its side file {} is unusable", side.display());
-            unusable(path, &what).with_source(cause)
+            let problem =
+                format!("cannot be opened: its side file {} is unusable", side_path.display());
+            db_error(path, &problem).with_source(cause)
         })?;
     let file = CloseOnForkFd::new(OwnedFd::from(file));
-    give_to_owner(path, file.file());
+    chown_like_database(path, file.file());
     Ok(file)
 }
 
-/// Gives a file or folder of ours to the owner of the database at `path`. Root may be the first who needs it, and must
-/// not lock the owner out. Nobody else can give anything away.
-pub(super) fn give_to_owner(path: &Path, ours: impl AsFd) {
-    // Of another name of a file one can't tell where it lies.
-    let own = |found: Stat| FileType::from_raw_mode(found.st_mode).is_dir() || found.st_nlink == 1;
+/// Changes the owner of `file` to that of the database, so that a file or directory that root
+/// created does not lock the owner out. For other users, this fails harmlessly.
+pub(super) fn chown_like_database(path: &Path, file: impl AsFd) {
+    // Skip hard links, which could refer to a file anywhere on the file system.
+    let is_safe =
+        |found: Stat| FileType::from_raw_mode(found.st_mode).is_dir() || found.st_nlink == 1;
     if let Ok(database) = fs::metadata(path)
-        && fstat(&ours).is_ok_and(own)
+        && fstat(&file).is_ok_and(is_safe)
     {
-        let _ = fchown(ours, Some(database.uid()), Some(database.gid()));
+        let _ = fchown(file, Some(database.uid()), Some(database.gid()));
     }
 }
 
-/// The side file.
+/// The side file whose exclusive `flock` is held during each transaction.
 pub(super) struct WriterLock(CloseOnForkFd);
 
 impl WriterLock {
-    /// Opens, and makes if need be, the side file of the database at `path`. The caller must block forks.
+    /// Opens or creates the lock file of the database at `path`. The caller must block forks.
     pub(super) fn open(path: &Path) -> Result<Self> {
-        side_file(path, "-flock").map(Self)
+        open_side_file(path, "-flock").map(Self)
     }
 
-    /// Takes the turn; false where another process has it and `wait` is false.
-    pub(super) fn enter(&self, wait: bool) -> Result<bool> {
-        let how = if wait {
+    /// Acquires the lock. Returns `false` if another client holds it and `wait` is `false`.
+    pub(super) fn lock(&self, wait: bool) -> Result<bool> {
+        let operation = if wait {
             FlockOperation::LockExclusive
         } else {
             FlockOperation::NonBlockingLockExclusive
         };
         loop {
-            match flock(self.0.file(), how) {
+            match flock(self.0.file(), operation) {
                 Ok(()) => return Ok(true),
                 Err(Errno::INTR) => {}
                 Err(Errno::WOULDBLOCK) => return Ok(false),
                 Err(cause) => {
-                    return Err(Error::new(ErrorKind::StoreFailed, "flock failed")
-                        .with_source(std::io::Error::from(cause)));
+                    return Err(Error::new(
+                        ErrorKind::StoreFailed,
+                        "cannot lock the database's side file",
+                    )
+                    .with_source(std::io::Error::from(cause)));
                 }
             }
         }
     }
 
-    /// Whether the side file was deleted: others queue at a new one.
+    /// Returns whether the file was deleted, in which case other clients lock a new one.
     pub(super) fn is_deleted(&self) -> bool {
         fstat(self.0.file()).is_ok_and(|found| found.st_nlink == 0)
     }
 
-    /// Gives the turn back.
-    pub(super) fn leave(&self) {
-        // Fails only for a bad descriptor; closing it would do the same.
+    pub(super) fn unlock(&self) {
+        // This fails only for an invalid descriptor, which holds no lock.
         let _ = flock(self.0.file(), FlockOperation::Unlock);
     }
 }
@@ -243,9 +252,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn network_file_systems_are_refused_and_local_ones_not() {
-        assert_eq!(network(0x6969), Some("NFS"));
-        assert_eq!(network(0xFE53_4D42), Some("SMB2"));
+    fn recognises_network_file_systems() {
+        assert_eq!(network_file_system(0x6969), Some("NFS"));
+        assert_eq!(network_file_system(0xFE53_4D42), Some("SMB2"));
         for shared in [
             0x1983_0326,
             0x0116_1970,
@@ -258,10 +267,14 @@ mod tests {
             0x6A65_6A63,
             0x7C7C_6673,
         ] {
-            assert!(network(shared).is_some(), "{shared:#x}");
+            assert!(network_file_system(shared).is_some(), "{shared:#x}");
         }
         for local in [0xEF53, 0x0102_1994, 0x9123_683E, 0x5846_5342, 0x794C_7630] {
-            assert_eq!(network(local), None, "{local:#x} is ext4, tmpfs, btrfs, xfs or overlay");
+            assert_eq!(
+                network_file_system(local),
+                None,
+                "{local:#x} is ext4, tmpfs, btrfs, xfs or overlay"
+            );
         }
     }
 }

@@ -1,5 +1,7 @@
-//! The file's cells. A write tells its watchers after the commit, as a grant is told; what it told is
-//! forgotten in the same step, so a watcher is told once for each time it looked.
+//! The SQLite store's key-value entries and watches.
+//!
+//! A write deletes the entry's watches in the same transaction, and notifies their clients after
+//! the commit. Each watch therefore fires at most once.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -8,7 +10,7 @@ use rusqlite::{Connection, OptionalExtension, params};
 
 use super::db::Blocking;
 use super::store::{Inner, SqliteStore};
-use super::table::{SqlError, stamp, time};
+use super::table::{SqlError, from_sql_time, to_sql_time};
 use crate::store::queue::rules::next_token;
 use crate::store::{KvEntry, KvStore, WatchResponse};
 use crate::sys::Timestamp;
@@ -19,42 +21,42 @@ const MISSING_FILE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 type Sql<T> = std::result::Result<T, SqlError>;
 
-/// The cells within one transaction.
-struct Transaction<'c>(&'c Connection);
+/// Access to the key-value tables within one transaction.
+struct KvTransaction<'c>(&'c Connection);
 
-impl Transaction<'_> {
+impl KvTransaction<'_> {
     fn get(&self, name: &Name, now: BootTime) -> Sql<Option<KvEntry>> {
         let mut statement = self.0.prepare_cached(
             "SELECT value, version, until FROM cell
               WHERE name = ?1 AND (until IS NULL OR until > ?2)",
         )?;
-        let found = statement.query_row(params![bytes(name), stamp(now)], |row| {
+        let found = statement.query_row(params![bytes(name), to_sql_time(now)], |row| {
             let until: Option<i64> = row.get(2)?;
             Ok(KvEntry {
                 value: row.get(0)?,
                 version: row.get::<_, i64>(1)?.unsigned_abs(),
-                remaining_ttl: until.map(|until| time(until).since(now)),
+                remaining_ttl: until.map(|until| from_sql_time(until).since(now)),
             })
         });
         Ok(found.optional()?)
     }
 
-    /// Removes what ended, of any name.
+    /// Removes the expired entries and watches of all names.
     fn sweep(&self, now: BootTime) -> Sql<()> {
         for statement in
             ["DELETE FROM cell WHERE until <= ?1", "DELETE FROM watch WHERE until <= ?1"]
         {
-            self.0.prepare_cached(statement)?.execute([stamp(now)])?;
+            self.0.prepare_cached(statement)?.execute([to_sql_time(now)])?;
         }
         Ok(())
     }
 
-    /// Writes a cell; the channels to tell.
+    /// Writes an entry, removes its watches, and returns the channels to notify.
     fn set(
         &self,
         name: &Name,
         value: &[u8],
-        keep: Option<Duration>,
+        ttl: Option<Duration>,
         at: Timestamp,
     ) -> Sql<Vec<u64>> {
         let last: i64 = self
@@ -65,18 +67,20 @@ impl Transaction<'_> {
         self.0
             .prepare_cached("UPDATE cell SET version = ?1 WHERE name = x''")?
             .execute([version])?;
-        if keep == Some(Duration::ZERO) {
+        if ttl == Some(Duration::ZERO) {
             self.0.prepare_cached("DELETE FROM cell WHERE name = ?1")?.execute([bytes(name)])?;
         } else {
-            let until = keep.map(|keep| stamp(at.now + keep));
+            let until = ttl.map(|ttl| to_sql_time(at.now + ttl));
             self.0
                 .prepare_cached("INSERT OR REPLACE INTO cell VALUES (?1, ?2, ?3, ?4)")?
                 .execute(params![bytes(name), version, until, value])?;
         }
         let mut statement =
             self.0.prepare_cached("DELETE FROM watch WHERE name = ?1 RETURNING channel")?;
-        let told = statement.query_map([bytes(name)], |row| row.get::<_, i64>(0))?;
-        Ok(told.map(|channel| channel.map(i64::unsigned_abs)).collect::<rusqlite::Result<_>>()?)
+        let channels = statement.query_map([bytes(name)], |row| row.get::<_, i64>(0))?;
+        Ok(channels
+            .map(|channel| channel.map(i64::unsigned_abs))
+            .collect::<rusqlite::Result<_>>()?)
     }
 
     fn watch(&self, name: &Name, channel: u64, until: BootTime) -> Sql<()> {
@@ -85,7 +89,7 @@ impl Transaction<'_> {
                 "INSERT INTO watch VALUES (?1, ?2, ?3)
                    ON CONFLICT DO UPDATE SET until = max(until, excluded.until)",
             )?
-            .execute(params![bytes(name), channel as i64, stamp(until)])?;
+            .execute(params![bytes(name), channel as i64, to_sql_time(until)])?;
         Ok(())
     }
 }
@@ -99,39 +103,39 @@ fn version_of(entry: Option<&KvEntry>) -> u64 {
 }
 
 impl Inner {
-    /// One transaction about cells. None where it must wait.
-    fn cells_step<T>(
+    /// Runs `body` in one transaction. Returns `None` if it would block or was cancelled.
+    fn transact_kv<T>(
         &self,
         wait: Blocking<'_>,
-        body: impl Fn(&Transaction<'_>, Timestamp) -> Sql<T>,
+        body: impl Fn(&KvTransaction<'_>, Timestamp) -> Sql<T>,
     ) -> Result<Option<T>> {
-        self.db.step(wait, |book, at| body(&Transaction(book.0), at))
+        self.db.transact(wait, |txn, at| body(&KvTransaction(txn.0), at))
     }
 
-    fn set_cell(
+    fn try_set(
         &self,
         wait: Blocking<'_>,
         (name, version): (&Name, u64),
         value: &[u8],
-        keep: Option<Duration>,
+        ttl: Option<Duration>,
     ) -> Result<Option<(bool, Option<KvEntry>)>> {
-        let done = self.cells_step(wait, |book, at| {
-            book.sweep(at.now)?;
-            let found = book.get(name, at.now)?;
+        let result = self.transact_kv(wait, |txn, at| {
+            txn.sweep(at.now)?;
+            let found = txn.get(name, at.now)?;
             if version_of(found.as_ref()) != version {
                 return Ok((false, found, Vec::new()));
             }
-            let told = book.set(name, value, keep, at)?;
-            Ok((true, book.get(name, at.now)?, told))
+            let channels = txn.set(name, value, ttl, at)?;
+            Ok((true, txn.get(name, at.now)?, channels))
         })?;
-        let Some((written, found, told)) = done else { return Ok(None) };
-        for channel in told {
-            if self.wake.is_own(channel) {
+        let Some((written, found, channels)) = result else { return Ok(None) };
+        for channel in channels {
+            if self.notifier.is_own(channel) {
                 if let Some(listener) = self.listener.get().and_then(Weak::upgrade) {
                     listener.on_kv_change(name);
                 }
             } else {
-                self.wake.tell_of_cell(channel, name);
+                self.notifier.notify_kv_change(channel, name);
             }
         }
         Ok(Some((written, found)))
@@ -145,7 +149,7 @@ impl KvStore for SqliteStore {
         }
         let name = name.clone();
         Box::pin(self.request(move |inner: &Arc<Inner>, wait| {
-            inner.cells_step(wait, |book, at| book.get(&name, at.now))
+            inner.transact_kv(wait, |txn, at| txn.get(&name, at.now))
         }))
     }
 
@@ -154,13 +158,13 @@ impl KvStore for SqliteStore {
         name: &'a Name,
         version: u64,
         value: &'a [u8],
-        keep: Option<Duration>,
+        ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
         Box::pin(async move {
             KvEntry::validate(name, value)?;
             let (name, value) = (name.clone(), value.to_vec());
             self.request(move |inner: &Arc<Inner>, wait| {
-                inner.set_cell(wait, (&name, version), &value, keep)
+                inner.try_set(wait, (&name, version), &value, ttl)
             })
             .await
         })
@@ -170,7 +174,7 @@ impl KvStore for SqliteStore {
         &'a self,
         name: &'a Name,
         version: u64,
-        waiter_ttl: Duration,
+        duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
         Box::pin(async move {
             if self.inner.db.is_missing() {
@@ -179,21 +183,21 @@ impl KvStore for SqliteStore {
                     WatchResponse::Unchanged { remaining_ttl: Some(MISSING_FILE_POLL_INTERVAL) };
                 return Ok(if version == 0 { unchanged } else { WatchResponse::Changed(None) });
             }
-            // Nobody to tell: it only looks.
+            // Without a listener, the version is checked but no watch is registered.
             let channel = match self.inner.listener.get() {
-                Some(listener) => Some(self.inner.ear(listener)?),
+                Some(listener) => Some(self.inner.ensure_channel(listener)?),
                 None => None,
             };
             let name = name.clone();
             self.request(move |inner: &Arc<Inner>, wait| {
-                inner.cells_step(wait, |book, at| {
-                    let found = book.get(&name, at.now)?;
+                inner.transact_kv(wait, |txn, at| {
+                    let found = txn.get(&name, at.now)?;
                     if version_of(found.as_ref()) != version {
                         return Ok(WatchResponse::Changed(found));
                     }
-                    book.sweep(at.now)?;
+                    txn.sweep(at.now)?;
                     if let Some(channel) = channel {
-                        book.watch(&name, channel, at.now + waiter_ttl)?;
+                        txn.watch(&name, channel, at.now + duration)?;
                     }
                     Ok(WatchResponse::Unchanged {
                         remaining_ttl: found.and_then(|entry| entry.remaining_ttl),

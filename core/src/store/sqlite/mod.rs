@@ -1,8 +1,8 @@
-//! The embedded store: one database file, all processes of this user on this host.
+//! The SQLite store, which coordinates one user's processes on one host through a database file.
 //!
 //! Every request is one short transaction under a `flock`, so writers queue in the kernel instead
-//! of polling SQLite's busy handler. Expiry is counted on the boot clock; a reboot ends all
-//! leases. A grant is told to the waiter's process by one datagram after the commit.
+//! of polling in SQLite's busy handler. Expiry is measured on the boot clock, and a reboot ends all
+//! leases. After the commit, a waiter's process is notified of a hand-off by a Unix datagram.
 
 mod boot_id;
 mod db;

@@ -1,10 +1,9 @@
-//! Tells a waiter in another process that it holds the lock, and a watcher that its cell was written:
-//! one datagram to its client's socket.
+//! Notifies other clients of hand-offs and key-value changes through Unix datagram sockets.
 //!
-//! The sockets lie in a folder beside the database that only its owner may enter, so a datagram is
-//! as trustworthy as the database itself. A refused one means that the waiter's process is gone,
-//! which is better than a lost one: the lock is handed on at once. A full buffer only costs the
-//! waiter its heartbeat.
+//! The sockets are in a directory next to the database that only its owner can access, so a
+//! datagram is as trustworthy as the database. If a datagram is refused, the waiter's process has
+//! exited, and the lock is handed off again immediately. If one is dropped because the receiver's
+//! buffer is full, the waiter finds its grant at its next heartbeat.
 
 use std::collections::HashMap;
 use std::fs;
@@ -18,7 +17,7 @@ use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 
-use super::file::{beside, give_to_owner, prepare, real, unusable};
+use super::file::{chown_like_database, db_error, prepare_path, resolve_symlink, with_suffix};
 use crate::store::queue::rules::HandOff;
 use crate::store::queue::{BackendListener, HandOffNotice};
 
@@ -26,27 +25,29 @@ use crate::sys::fork::{self, CloseOnForkGuard};
 use crate::sys::{AttemptId, BootTime, Env};
 use crate::{Error, Name, Result};
 
-/// sockaddr_un.sun_path takes 108 bytes on Linux and 104 on macOS, with the closing NUL.
-const LONGEST_ADDRESS: usize = 103;
-/// Version 1 of the datagram: this byte, token, fencing token, and the end of the provisional lease.
-const LAYOUT: u8 = 1;
-const LENGTH: usize = 1 + 16 + 8 + 8;
-/// A datagram that tells of a cell: this byte, its name. A version that doesn't know it passes it over.
-const CELL: u8 = 2;
-/// The longest datagram.
-const LONGEST: usize = 1 + Name::MAX_BYTES;
-/// A socket file younger than this may be of a client that is just binding it.
-const SETTLED: Duration = Duration::from_secs(10);
+/// `sockaddr_un.sun_path` has 108 bytes on Linux and 104 on macOS, including the final NUL.
+const MAX_SOCKET_PATH_LEN: usize = 103;
+/// The first byte of a hand-off message. The attempt id, the fencing token and the expiry of the
+/// provisional lease follow.
+const HANDOFF_TAG: u8 = 1;
+const HANDOFF_LEN: usize = 1 + 16 + 8 + 8;
+/// The first byte of a key-value change message. The entry's name follows.
+const KV_CHANGE_TAG: u8 = 2;
+const MAX_MESSAGE_LEN: usize = 1 + Name::MAX_BYTES;
+/// A younger socket file is never removed, because its client may still be binding it.
+const MIN_STALE_SOCKET_AGE: Duration = Duration::from_secs(10);
 
-/// How long a message waits for room: Linux keeps ten for a client that has not read them, and all readers of a batch are
-/// told at once.
-const CROWDED: Duration = Duration::from_millis(10);
-/// After so many messages without room one is taken for stopped: it has no more of them wait.
-const STOPPED: u32 = 10;
-/// Whoever deletes the database deletes its sockets, too; and who has none is taken for dead.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// How long a send waits for buffer space. Linux queues only ten unread datagrams per socket, and a
+/// read phase notifies all waiting readers at once.
+const SEND_TIMEOUT: Duration = Duration::from_millis(10);
+/// After this many consecutive timeouts, the receiver is assumed to be paused, and sends to it no
+/// longer block.
+const MAX_SEND_TIMEOUTS: u32 = 10;
+/// How often to check that this client's socket file still exists. It may be deleted together with
+/// the database, and a waiter without a socket is treated as dead.
+const SOCKET_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The sockets of one database.
+/// Sends and receives one client's notifications for one database.
 pub(super) struct Notifier {
     database: PathBuf,
     env: Env,
@@ -56,38 +57,38 @@ pub(super) struct Notifier {
 #[derive(Default)]
 struct State {
     sender: Option<UnixDatagram>,
-    /// Who had no room for its last messages, and for how many.
-    is_queue_full: HashMap<u64, u32>,
-    own: Option<Own>,
+    /// The number of consecutive sends that found the receiver's buffer full, by channel.
+    send_timeouts: HashMap<u64, u32>,
+    bound: Option<BoundSocket>,
 }
 
 /// This client's socket.
-struct Own {
+struct BoundSocket {
     channel: u64,
     path: PathBuf,
     task: tokio::task::AbortHandle,
-    /// When to see whether its file is there still.
-    look_at: BootTime,
+    /// When to next check that the socket file exists.
+    next_check: BootTime,
 }
 
-impl Own {
-    /// Whether its file was deleted, or is not in `folder` any more, where others look for it; looked
-    /// at now and then.
-    fn is_gone(&mut self, folder: &Path, now: BootTime) -> bool {
-        if now < self.look_at {
+impl BoundSocket {
+    /// Returns whether the socket file was deleted or is no longer in `dir`, where other clients
+    /// expect it. The check runs at most once per [`SOCKET_CHECK_INTERVAL`].
+    fn is_unreachable(&mut self, dir: &Path, now: BootTime) -> bool {
+        if now < self.next_check {
             return false;
         }
-        self.look_at = now + LOOK_AGAIN;
-        !self.path.starts_with(folder) || !self.path.exists()
+        self.next_check = now + SOCKET_CHECK_INTERVAL;
+        !self.path.starts_with(dir) || !self.path.exists()
     }
 }
 
-/// What became of a message.
+/// The outcome of sending a notification.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum SendResult {
-    /// On its way, or the waiter will find the grant at its heartbeat.
+    /// The message was sent or dropped. If it was dropped, the next heartbeat finds the change.
     Sent,
-    /// Nobody listens any more.
+    /// The receiver's socket is closed or missing.
     Dead,
 }
 
@@ -98,109 +99,114 @@ impl Notifier {
 
     /// Stops listening and removes this client's socket.
     pub(super) fn close(&self) {
-        if let Some(own) = self.state().own.take() {
-            own.task.abort();
-            let _ = fs::remove_file(own.path);
+        if let Some(bound) = self.state().bound.take() {
+            bound.task.abort();
+            let _ = fs::remove_file(bound.path);
         }
     }
 
-    fn folder(&self) -> PathBuf {
-        beside(&real(&self.database), "-wake")
+    fn socket_dir(&self) -> PathBuf {
+        with_suffix(&resolve_symlink(&self.database), "-wake")
     }
 
-    /// This client's address, for the rows of its waiters. Bound at first use.
+    /// Returns this client's channel, which is stored with its waiters and watches. The socket is
+    /// bound on first use.
     ///
     /// # Errors
-    /// [`StoreFailed`](crate::ErrorKind::StoreFailed) where no socket can be made.
+    /// [`StoreFailed`](crate::ErrorKind::StoreFailed) if the socket cannot be created.
     pub(super) fn channel(&self, listener: &Weak<dyn BackendListener>) -> Result<u64> {
         let mut state = self.state();
-        let (folder, now) = (self.folder(), self.env.now());
-        if let Some(gone) = state.own.take_if(|own| own.is_gone(&folder, now)) {
-            gone.task.abort();
+        let (dir, now) = (self.socket_dir(), self.env.now());
+        if let Some(stale) = state.bound.take_if(|bound| bound.is_unreachable(&dir, now)) {
+            stale.task.abort();
         }
-        if let Some(own) = &state.own {
-            return Ok(own.channel);
+        if let Some(bound) = &state.bound {
+            return Ok(bound.channel);
         }
         let failed = |cause: std::io::Error| {
-            let what = format!("has no wake-ups: {} can't be used", folder.display());
-            unusable(&self.database, &what).with_source(cause)
+            let problem = format!(
+                "cannot notify waiters: its socket directory {} is unusable",
+                dir.display()
+            );
+            db_error(&self.database, &problem).with_source(cause)
         };
-        prepare(&self.database)?;
-        match fs::DirBuilder::new().mode(0o700).create(&folder) {
+        prepare_path(&self.database)?;
+        match fs::DirBuilder::new().mode(0o700).create(&dir) {
             Err(cause) if cause.kind() == Io::AlreadyExists => {}
             result => {
                 result.map_err(failed)?;
-                let made = OFlags::DIRECTORY | OFlags::NOFOLLOW;
-                if let Ok(made) = rustix::fs::open(&folder, made, Mode::empty()) {
-                    give_to_owner(&self.database, made);
+                let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW;
+                if let Ok(created) = rustix::fs::open(&dir, flags, Mode::empty()) {
+                    chown_like_database(&self.database, created);
                 }
             }
         }
-        sweep(&folder);
+        remove_stale_sockets(&dir);
         let bytes: [u8; 8] = std::array::from_fn(|index| self.env.attempt_id().as_bytes()[index]);
-        // Never 0, which means this client; and it fits SQLite's integers.
+        // The channel is never 0, which means "no socket", and it fits SQLite's signed integers.
         let channel = (u64::from_le_bytes(bytes) >> 1) | 1;
-        let path = folder.join(file_name(channel));
+        let path = dir.join(file_name(channel));
         let address = Address::of(&path).map_err(failed)?;
-        // A child that was forked between the binding and the mark would keep its copy.
-        let _pass = fork::block_fork();
+        // A child forked before the socket is registered for closing would keep its copy.
+        let _fork_blocker = fork::block_fork();
         let socket = UnixDatagram::bind(&address.path).map_err(failed)?;
         socket.set_nonblocking(true).map_err(failed)?;
         let task = listen(socket, Weak::clone(listener))?;
-        state.own = Some(Own { channel, path, task, look_at: now + LOOK_AGAIN });
+        state.bound =
+            Some(BoundSocket { channel, path, task, next_check: now + SOCKET_CHECK_INTERVAL });
         Ok(channel)
     }
 
-    /// Whether this client has its socket.
+    /// Returns whether this client has bound its socket.
     pub(super) fn is_bound(&self) -> bool {
-        self.state().own.is_some()
+        self.state().bound.is_some()
     }
 
-    /// Whether `channel` is this client's own.
+    /// Returns whether `channel` belongs to this client.
     pub(super) fn is_own(&self, channel: u64) -> bool {
-        self.state().own.as_ref().is_some_and(|own| own.channel == channel)
+        self.state().bound.as_ref().is_some_and(|bound| bound.channel == channel)
     }
 
     /// Sends `hand_off` to its waiter's client.
-    pub(super) fn tell(&self, hand_off: &HandOff) -> SendResult {
-        let mut message = Vec::with_capacity(LENGTH);
-        message.push(LAYOUT);
+    pub(super) fn notify_hand_off(&self, hand_off: &HandOff) -> SendResult {
+        let mut message = Vec::with_capacity(HANDOFF_LEN);
+        message.push(HANDOFF_TAG);
         message.extend_from_slice(hand_off.attempt_id.as_bytes());
         message.extend_from_slice(&hand_off.fencing_token.to_le_bytes());
         message.extend_from_slice(&hand_off.until.as_nanos().to_le_bytes());
         self.send(hand_off.channel, &message)
     }
 
-    /// Tells the client at `channel` that the cell `name` was written.
-    pub(super) fn tell_of_cell(&self, channel: u64, name: &Name) {
-        let message = [&[CELL], name.as_str().as_bytes()].concat();
-        // A watcher that is gone needs no more than that.
+    /// Notifies the client at `channel` that the entry `name` has changed.
+    pub(super) fn notify_kv_change(&self, channel: u64, name: &Name) {
+        let message = [&[KV_CHANGE_TAG], name.as_str().as_bytes()].concat();
+        // A dead watcher needs no cleanup, so the result is ignored.
         self.send(channel, &message);
     }
 
     fn send(&self, channel: u64, message: &[u8]) -> SendResult {
-        let path = self.folder().join(file_name(channel));
+        let path = self.socket_dir().join(file_name(channel));
         let mut state = self.state();
         if state.sender.is_none() {
             let sender = UnixDatagram::unbound().and_then(|sender| {
-                sender.set_write_timeout(Some(CROWDED))?;
+                sender.set_write_timeout(Some(SEND_TIMEOUT))?;
                 Ok(sender)
             });
             state.sender = sender.ok();
         }
-        let State { sender: Some(sender), is_queue_full, .. } = &mut *state else {
+        let State { sender: Some(sender), send_timeouts, .. } = &mut *state else {
             return SendResult::Sent;
         };
-        let missed = is_queue_full.remove(&channel).unwrap_or_default();
-        let at_once = missed >= STOPPED;
+        let timeouts = send_timeouts.remove(&channel).unwrap_or_default();
+        let nonblocking = timeouts >= MAX_SEND_TIMEOUTS;
         let sent = Address::of(&path).and_then(|address| {
-            if at_once {
+            if nonblocking {
                 sender.set_nonblocking(true)?;
             }
             sender.send_to(message, &address.path)
         });
-        if at_once {
-            // Nothing but a wrong descriptor makes it fail.
+        if nonblocking {
+            // This fails only for an invalid descriptor.
             let _ = sender.set_nonblocking(false);
         }
         match sent.map_err(|cause| cause.kind()) {
@@ -209,7 +215,7 @@ impl Notifier {
                 return SendResult::Dead;
             }
             Err(Io::WouldBlock | Io::TimedOut) => {
-                is_queue_full.insert(channel, missed.saturating_add(1));
+                send_timeouts.insert(channel, timeouts.saturating_add(1));
             }
             _ => {}
         }
@@ -227,38 +233,38 @@ impl Drop for Notifier {
     }
 }
 
-/// A socket's address: its path, or on Linux a short way to it where the path is too long.
+/// A socket's path, or on Linux a shorter alias through `/proc/self/fd` if the path is too long.
 struct Address {
     path: PathBuf,
-    /// What the short way goes through. Not kept: the folder may be deleted and made anew.
-    _folder: Option<OwnedFd>,
+    /// Keeps the alias valid. It is not cached, because the directory may be deleted and recreated.
+    _dir: Option<OwnedFd>,
 }
 
 impl Address {
     fn of(socket: &Path) -> std::io::Result<Self> {
-        if socket.as_os_str().len() <= LONGEST_ADDRESS {
-            return Ok(Self { path: socket.to_owned(), _folder: None });
+        if socket.as_os_str().len() <= MAX_SOCKET_PATH_LEN {
+            return Ok(Self { path: socket.to_owned(), _dir: None });
         }
-        let (true, Some(folder), Some(name)) =
+        let (true, Some(dir), Some(name)) =
             (cfg!(target_os = "linux"), socket.parent(), socket.file_name())
         else {
             return Err(std::io::Error::new(Io::InvalidInput, "the path is too long for a socket"));
         };
-        let folder = OwnedFd::from(fs::File::open(folder)?);
-        let path = Path::new("/proc/self/fd").join(folder.as_raw_fd().to_string()).join(name);
-        Ok(Self { path, _folder: Some(folder) })
+        let dir = OwnedFd::from(fs::File::open(dir)?);
+        let path = Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string()).join(name);
+        Ok(Self { path, _dir: Some(dir) })
     }
 }
 
-/// Removes from `folder` what killed processes left behind.
-fn sweep(folder: &Path) {
-    let Ok(entries) = fs::read_dir(folder) else { return };
+/// Removes the socket files that killed processes left in `dir`.
+fn remove_stale_sockets(dir: &Path) {
+    let Ok(entries) = fs::read_dir(dir) else { return };
     for entry in entries.flatten() {
-        let settled = entry
+        let is_old = entry
             .metadata()
             .and_then(|found| found.modified())
-            .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > SETTLED));
-        if !settled {
+            .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > MIN_STALE_SOCKET_AGE));
+        if !is_old {
             continue;
         }
         let refused = Address::of(&entry.path())
@@ -274,35 +280,40 @@ fn file_name(channel: u64) -> String {
     format!("{channel:016x}")
 }
 
-/// A socket that a forked child doesn't keep: with a copy of it a dead parent would seem to listen.
+/// A socket that is closed in forked children. An inherited copy would make a dead parent appear to
+/// be alive.
 struct NotifySocket {
-    // First, so that the mark goes before the descriptor's number can be another's.
-    _mark: CloseOnForkGuard,
+    // Declared first, so that it is dropped before the descriptor number can be reused.
+    _close_on_fork: CloseOnForkGuard,
     socket: tokio::net::UnixDatagram,
 }
 
-#[allow(clippy::disallowed_methods, reason = "a socket belongs to the pool that polls it")]
+#[allow(clippy::disallowed_methods, reason = "the task must run on the socket's runtime")]
 fn listen(
     socket: UnixDatagram,
     listener: Weak<dyn BackendListener>,
 ) -> Result<tokio::task::AbortHandle> {
-    let pool = crate::runtime::io_handle()?;
-    let _context = pool.enter();
+    let runtime = crate::runtime::io_handle()?;
+    let _context = runtime.enter();
     let socket = tokio::net::UnixDatagram::from_std(socket).map_err(|cause| {
-        Error::new(crate::ErrorKind::Internal, "the wake-up socket can't be polled")
-            .with_source(cause)
+        Error::new(
+            crate::ErrorKind::Internal,
+            "cannot register the notification socket with the runtime",
+        )
+        .with_source(cause)
     })?;
-    let ear = NotifySocket { _mark: CloseOnForkGuard::new(socket.as_fd()), socket };
-    let task = pool.spawn(async move {
-        // As a whole: its parts would be dropped in another order.
-        let ear = ear;
-        let mut buffer = [0; LONGEST + 1];
-        while let Ok(length) = ear.socket.recv(&mut buffer).await {
+    let receiver = NotifySocket { _close_on_fork: CloseOnForkGuard::new(socket.as_fd()), socket };
+    let task = runtime.spawn(async move {
+        // Capture the whole struct, because separately captured fields could be dropped out of
+        // order.
+        let receiver = receiver;
+        let mut buffer = [0; MAX_MESSAGE_LEN + 1];
+        while let Ok(length) = receiver.socket.recv(&mut buffer).await {
             let Some(listener) = listener.upgrade() else { return };
             let message = &buffer[..length];
-            if let Some(grant) = parse(message) {
+            if let Some(grant) = parse_hand_off(message) {
                 listener.on_grant(grant);
-            } else if let Some(name) = cell_of(message) {
+            } else if let Some(name) = parse_kv_change(message) {
                 listener.on_kv_change(&name);
             }
         }
@@ -310,24 +321,24 @@ fn listen(
     Ok(task.abort_handle())
 }
 
-/// The cell in a datagram; none for what tells of none.
-fn cell_of(message: &[u8]) -> Option<Name> {
-    let name = message.strip_prefix(&[CELL])?;
+/// Returns the entry's name if `message` is a key-value change message.
+fn parse_kv_change(message: &[u8]) -> Option<Name> {
+    let name = message.strip_prefix(&[KV_CHANGE_TAG])?;
     Name::new(std::str::from_utf8(name).ok()?).ok()
 }
 
-/// The grant in a datagram; none for what is not one.
-fn parse(message: &[u8]) -> Option<HandOffNotice> {
-    let message: &[u8; LENGTH] = message.try_into().ok()?;
-    if message[0] != LAYOUT {
+/// Returns the notice if `message` is a hand-off message.
+fn parse_hand_off(message: &[u8]) -> Option<HandOffNotice> {
+    let message: &[u8; HANDOFF_LEN] = message.try_into().ok()?;
+    if message[0] != HANDOFF_TAG {
         return None;
     }
-    let number =
+    let read_u64 =
         |from: usize| u64::from_le_bytes(std::array::from_fn(|index| message[from + index]));
     Some(HandOffNotice {
         attempt_id: AttemptId::from_bytes(std::array::from_fn(|index| message[1 + index])),
-        fencing_token: number(17),
-        provisional_until: Some(BootTime::from_nanos(number(25))),
+        fencing_token: read_u64(17),
+        provisional_until: Some(BootTime::from_nanos(read_u64(25))),
     })
 }
 
@@ -337,22 +348,23 @@ mod tests {
 
     use super::*;
 
-    /// Each wait holds up the caller, and all who queue.
+    /// A blocking send delays the caller and every request that is queued behind it.
     #[test]
-    #[allow(clippy::disallowed_methods, reason = "how long the system calls take")]
-    fn a_client_that_is_stopped_is_not_waited_for_each_time() {
-        let folder = tempfile::tempdir().unwrap();
-        let wake =
-            Notifier::new(&folder.path().join("locks.db"), crate::runtime::native_env().unwrap());
-        fs::create_dir(wake.folder()).unwrap();
-        let bind = |channel| UnixDatagram::bind(wake.folder().join(file_name(channel))).unwrap();
-        let (_stopped, awake) = (bind(1), bind(2));
-        let begun = Instant::now();
+    #[allow(clippy::disallowed_methods, reason = "measures real system calls")]
+    fn sends_to_a_paused_client_stop_blocking() {
+        let temp = tempfile::tempdir().unwrap();
+        let notifier =
+            Notifier::new(&temp.path().join("locks.db"), crate::runtime::native_env().unwrap());
+        fs::create_dir(notifier.socket_dir()).unwrap();
+        let bind =
+            |channel| UnixDatagram::bind(notifier.socket_dir().join(file_name(channel))).unwrap();
+        let (_paused, active) = (bind(1), bind(2));
+        let start = Instant::now();
         for _ in 0..1000 {
-            assert_eq!(wake.send(1, b"word"), SendResult::Sent);
+            assert_eq!(notifier.send(1, b"ping"), SendResult::Sent);
         }
-        assert!(begun.elapsed() < CROWDED * 500, "{:?}", begun.elapsed());
-        assert_eq!(wake.send(2, b"word"), SendResult::Sent);
-        assert_eq!(awake.recv(&mut [0; 8]).unwrap(), 4);
+        assert!(start.elapsed() < SEND_TIMEOUT * 500, "{:?}", start.elapsed());
+        assert_eq!(notifier.send(2, b"ping"), SendResult::Sent);
+        assert_eq!(active.recv(&mut [0; 8]).unwrap(), 4);
     }
 }

@@ -1,32 +1,39 @@
-//! The database's tables, and the refusal of a file that isn't ours.
+//! Creates, migrates and validates the database schema, and translates SQLite errors.
 
 use std::path::Path;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OptionalExtension};
 
-use super::boot_id::Boot;
-use super::file::unusable;
-use super::table::{SqlError, stamp};
+use super::boot_id::BootLock;
+use super::file::db_error;
+use super::table::{SqlError, to_sql_time};
 use crate::Error;
 use crate::store::queue::rules::RESIZE_RETENTION;
 use crate::sys::BootTime;
 
-/// "lsho": marks the file as ours, for file(1) and for us.
-const APPLICATION: i32 = 0x6c73_686f;
-/// The layout below.
-const FORMAT: i32 = 2;
-/// The layout before there were readers and permits; turned into the one below when met.
-const WITHOUT_KINDS: i32 = 1;
+/// The `application_id` that identifies a leasehold database: "lsho" in ASCII.
+const APPLICATION_ID: i32 = 0x6c73_686f;
+/// The current schema version, stored as `user_version`.
+const SCHEMA_VERSION: i32 = 2;
+/// The schema version without readers and permits. It is migrated when the database is opened.
+const EXCLUSIVE_ONLY_VERSION: i32 = 1;
 
-/// Names and tokens are blobs: compared byte by byte, whatever they contain. Times are
-/// nanoseconds of the boot clock, valid for the boot in `meta`. The row without a name (no lock has an
-/// empty one) holds the largest fence ever granted: in a table of its own it would cost each grant a
-/// second page in the log.
+/// The tables of leases (`tenure`) and waiters (`waiting`).
 ///
-/// A kind is 0 for an exclusive tenure, 1 for a reader, 2 for permits; `count` and `capacity` are of
-/// permits, and the `count` of one who waits for an exclusive tenure is of its fences. Readers wait behind all others, whatever their rank.
-const TABLES: &str = "
+/// Names and attempt ids (`token`) are blobs, so that they compare bytewise. Times are nanoseconds
+/// on the boot clock, and are valid for the boot in `meta`. Other columns:
+/// * `kind` is 0 for exclusive, 1 for shared and 2 for permits.
+/// * `count` and `capacity` describe permits. For an exclusive waiter, `count` is the number of
+///   fencing tokens to reserve.
+/// * `fence` is the fencing token, `told` is the holder's deadline, and `claimed` marks a
+///   provisional lease.
+/// * `reads` sorts readers last, `rank` is the negated priority, and `claim` is the hand-off ttl.
+/// * `profile` is the client info as JSON.
+///
+/// The lease row with an empty name, which no lock can have, stores the last fencing token. A
+/// separate table would add a second WAL page to every grant.
+const LOCK_TABLES: &str = "
 CREATE TABLE tenure (
     name BLOB NOT NULL,
     token BLOB NOT NULL,
@@ -61,8 +68,8 @@ CREATE TABLE waiting (
 CREATE UNIQUE INDEX waiting_token ON waiting (token, name);
 ";
 
-/// The tables that no version changed.
-const LASTING: &str = "
+/// The tables that are the same in every schema version.
+const COMMON_TABLES: &str = "
 CREATE TABLE meta (
     id INTEGER PRIMARY KEY CHECK (id = 1),
     boot TEXT NOT NULL
@@ -75,15 +82,18 @@ CREATE TABLE tomb (
 CREATE INDEX tomb_until ON tomb (until);
 ";
 
-/// For the search for deadlocks; costs a waiter without an owner nothing. It is no part of the layout:
-/// a version that doesn't know it keeps it too.
-const BY_OWNER: &str =
+/// An index for deadlock detection, which omits waiters without an owner. It needs no new schema
+/// version, because SQLite maintains it for older clients too.
+const OWNER_INDEX: &str =
     "CREATE INDEX IF NOT EXISTS waiting_owner ON waiting (owner) WHERE owner IS NOT NULL";
 
-/// Cells and who watches them. They are no part of the layout: a version that doesn't know them lets
-/// them be. The row without a name holds the largest version ever given out, and as its value the boot
-/// that all the ends are counted in: such a version empties its own tables only.
-const CELLS: &str = "
+/// The tables of key-value entries (`cell`) and watches. They need no new schema version, because
+/// older clients ignore them.
+///
+/// The row with an empty name stores the last entry version. Its value is the boot id that the
+/// expiries refer to. `meta` cannot serve for this, because an older client updates it after a
+/// reboot without clearing these tables.
+const KV_TABLES: &str = "
 CREATE TABLE IF NOT EXISTS cell (
     name BLOB PRIMARY KEY NOT NULL,
     version INTEGER NOT NULL,
@@ -100,10 +110,10 @@ CREATE TABLE IF NOT EXISTS watch (
 CREATE INDEX IF NOT EXISTS watch_until ON watch (until);
 ";
 
-/// Takes what the first layout holds into the tables of this one. They have other names on purpose: a
-/// program of the older version that has the file open finds no table from then on and says so, where
-/// with the old names it would take one reader for the holder and free the lock under the others.
-const GAIN_KINDS: &str = "
+/// Migrates schema version 1. The new tables have different names on purpose, so that an older
+/// client that still has the file open fails. Otherwise it would mistake one reader for the only
+/// holder, and free the lock while other readers hold it.
+const MIGRATE_FROM_V1: &str = "
 DELETE FROM tenure;
 INSERT INTO tenure
   SELECT name, token, 0, 0, 0, fence, until, told, claimed, owner, profile FROM lock;
@@ -113,39 +123,43 @@ DROP TABLE waiter;
 DROP TABLE lock;
 ";
 
-/// For so many nanoseconds what has ended may still matter to whoever asks for the name, and more.
-pub(super) const LEFT: u64 = 3_600_000_000_000;
+/// How long expired leases and dead waiters are kept, and the interval between sweeps: one hour. It
+/// is well above the time for which such a row can affect a request.
+pub(super) const STALE_ROW_RETENTION_NS: u64 = 3_600_000_000_000;
 
-/// Settings of each connection. The log is synced at checkpoints only: what a power cut takes is
-/// void anyway, for it ends the boot, and the file stays whole.
+/// Configures a new connection.
+///
+/// The WAL is synced only at checkpoints. A power failure can lose commits but cannot corrupt the
+/// file, and the reboot ends all leases anyway.
 pub(super) fn configure(connection: &Connection) -> rusqlite::Result<()> {
     connection.set_prepared_statement_cache_capacity(64);
-    // Plan each statement once. Without this SQLite plans the search for a queue's head anew each
-    // time a name is bound to it: a third of the cost of a step.
+    // Plan each statement only once. Otherwise SQLite replans the query for the head of a queue
+    // whenever a name is bound, which costs a third of a transaction.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-    // Rows are small and a commit logs whole pages. Takes effect when the file is made.
+    // Rows are small, and a commit logs whole pages. This applies only to a new file.
     connection.pragma_update(None, "page_size", 1024)?;
     connection.pragma_update(None, "synchronous", "NORMAL")?;
     connection.pragma_update(None, "temp_store", "MEMORY")?;
     connection.pragma_update(None, "wal_autocheckpoint", 8000)
 }
 
-/// Rejects a database that belongs to another program, and returns whether this one is initialised.
+/// Rejects a database that belongs to another program, and returns whether it is initialised.
 pub(super) fn check_application(connection: &Connection, path: &Path) -> Result<bool, SqlError> {
     let (application, tables): (i32, i64) = connection.query_row(
         "SELECT application_id, (SELECT count(*) FROM sqlite_schema) FROM pragma_application_id",
         [],
         |row| Ok((row.get(0)?, row.get(1)?)),
     )?;
-    if application != APPLICATION && (tables > 0 || application != 0) {
-        return Err(unusable(path, "belongs to another program").into());
+    if application != APPLICATION_ID && (tables > 0 || application != 0) {
+        return Err(db_error(path, "belongs to another program").into());
     }
-    Ok(application == APPLICATION)
+    Ok(application == APPLICATION_ID)
 }
 
-/// Makes or checks the tables, and empties them after a reboot. Runs inside a transaction. The boot that the
-/// database counts in is `boot`, or that of others who use it now.
-pub(super) fn ready(
+/// Creates or migrates the tables, and clears them after a reboot. It must run in a transaction.
+///
+/// Returns the boot id that the database uses. This is `boot`, unless live clients use another one.
+pub(super) fn init_schema(
     connection: &Connection,
     path: &Path,
     boot: &str,
@@ -153,26 +167,28 @@ pub(super) fn ready(
 ) -> Result<String, SqlError> {
     let format: i32 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
     if !check_application(connection, path)? {
-        connection.execute_batch(LASTING)?;
-        connection.execute_batch(TABLES)?;
-        connection.pragma_update(None, "application_id", APPLICATION)?;
-        connection.pragma_update(None, "user_version", FORMAT)?;
-    } else if format == WITHOUT_KINDS {
-        connection.execute_batch(TABLES)?;
-        connection.execute_batch(GAIN_KINDS)?;
-        connection.pragma_update(None, "user_version", FORMAT)?;
-    } else if format != FORMAT {
-        let what = format!("has format {format}; this version of leasehold knows {FORMAT}");
-        return Err(unusable(path, &what).into());
+        connection.execute_batch(COMMON_TABLES)?;
+        connection.execute_batch(LOCK_TABLES)?;
+        connection.pragma_update(None, "application_id", APPLICATION_ID)?;
+        connection.pragma_update(None, "user_version", SCHEMA_VERSION)?;
+    } else if format == EXCLUSIVE_ONLY_VERSION {
+        connection.execute_batch(LOCK_TABLES)?;
+        connection.execute_batch(MIGRATE_FROM_V1)?;
+        connection.pragma_update(None, "user_version", SCHEMA_VERSION)?;
+    } else if format != SCHEMA_VERSION {
+        let problem = format!(
+            "has format {format}; this version of leasehold supports format {SCHEMA_VERSION}"
+        );
+        return Err(db_error(path, &problem).into());
     }
-    connection.execute_batch(BY_OWNER)?;
+    connection.execute_batch(OWNER_INDEX)?;
     let stored: Option<String> =
         connection.query_row("SELECT boot FROM meta", [], |row| row.get(0)).optional()?;
     let boot = match &stored {
-        Some(stored) if stored != boot && Boot::lives(path, stored)? => stored.as_str(),
+        Some(stored) if stored != boot && BootLock::is_in_use(path, stored)? => stored.as_str(),
         _ => boot,
     };
-    cells_ready(connection, boot, now)?;
+    init_kv_tables(connection, boot, now)?;
     match &stored {
         None => {
             connection.execute("INSERT INTO meta (id, boot) VALUES (1, ?1)", [boot]).map(drop)?
@@ -188,15 +204,16 @@ pub(super) fn ready(
     Ok(boot.to_owned())
 }
 
-/// Deletes what ran out, or was left by killed processes, under names that nobody asked for again.
+/// Deletes the stale leases and waiters of locks that were never requested again.
 pub(super) fn sweep(connection: &Connection, now: BootTime) -> rusqlite::Result<()> {
-    let long_ago = stamp(BootTime::from_nanos(now.as_nanos().saturating_sub(LEFT)));
-    connection.execute("DELETE FROM tenure WHERE name > x'' AND until < ?1", [long_ago])?;
-    connection.execute("DELETE FROM waiting WHERE alive_until < ?1", [long_ago]).map(drop)
+    let cutoff =
+        to_sql_time(BootTime::from_nanos(now.as_nanos().saturating_sub(STALE_ROW_RETENTION_NS)));
+    connection.execute("DELETE FROM tenure WHERE name > x'' AND until < ?1", [cutoff])?;
+    connection.execute("DELETE FROM waiting WHERE alive_until < ?1", [cutoff]).map(drop)
 }
 
-fn cells_ready(connection: &Connection, boot: &str, now: BootTime) -> rusqlite::Result<()> {
-    connection.execute_batch(CELLS)?;
+fn init_kv_tables(connection: &Connection, boot: &str, now: BootTime) -> rusqlite::Result<()> {
+    connection.execute_batch(KV_TABLES)?;
     let stored: Option<Vec<u8>> = connection
         .query_row("SELECT value FROM cell WHERE name = x''", [], |row| row.get(0))
         .optional()?;
@@ -206,8 +223,8 @@ fn cells_ready(connection: &Connection, boot: &str, now: BootTime) -> rusqlite::
             connection.execute_batch(
                 "DELETE FROM cell WHERE name > x'' AND name < x'FF'; DELETE FROM watch;",
             )?;
-            // Changed numbers of permits, which programs are still to follow: their ends are in the old boot's time.
-            let until = stamp(now + RESIZE_RETENTION);
+            // Capacity records survive a reboot, but their expiries refer to the old boot clock.
+            let until = to_sql_time(now + RESIZE_RETENTION);
             connection.execute("UPDATE cell SET until = ?1 WHERE name >= x'FF'", [until])?;
             connection.execute("UPDATE cell SET value = ?1 WHERE name = x''", [boot.as_bytes()])?;
         }
@@ -219,33 +236,32 @@ fn cells_ready(connection: &Connection, boot: &str, now: BootTime) -> rusqlite::
     Ok(())
 }
 
-/// Whether there is no room left to write.
+/// Returns whether the error may be caused by a lack of disk space.
 pub(super) fn is_full(cause: &rusqlite::Error) -> bool {
     use rusqlite::ffi::SQLITE_IOERR_SHMSIZE;
-    // Or the log's shared memory could not be made longer.
+    // `SQLITE_IOERR_SHMSIZE` means that the WAL index could not grow.
     cause.sqlite_error_code() == Some(rusqlite::ErrorCode::DiskFull)
-        || extended(cause) == Some(SQLITE_IOERR_SHMSIZE)
-        || may_be_a_quota(cause)
+        || extended_code(cause) == Some(SQLITE_IOERR_SHMSIZE)
+        || may_be_quota_error(cause)
 }
 
-/// Of a disk that is full SQLite says so; where it is a user's quota, or the most that a file may have, it says only
-/// that it can't write.
-fn may_be_a_quota(cause: &rusqlite::Error) -> bool {
-    extended(cause) == Some(rusqlite::ffi::SQLITE_IOERR_WRITE)
+/// SQLite reports an exceeded user quota or file size limit only as a generic write error.
+fn may_be_quota_error(cause: &rusqlite::Error) -> bool {
+    extended_code(cause) == Some(rusqlite::ffi::SQLITE_IOERR_WRITE)
 }
 
-fn extended(cause: &rusqlite::Error) -> Option<i32> {
+fn extended_code(cause: &rusqlite::Error) -> Option<i32> {
     cause.sqlite_error().map(|error| error.extended_code)
 }
 
-/// An error that names the file.
-pub(super) fn explain(path: &Path, error: SqlError) -> Error {
+/// Converts `error` to an [`Error`]. For a SQLite error, the message names the database file.
+pub(super) fn to_store_error(path: &Path, error: SqlError) -> Error {
     let cause = match error {
         SqlError::Rules(error) => return error,
         SqlError::Sqlite(cause) => cause,
     };
     use rusqlite::ErrorCode as Code;
-    let what = match cause.sqlite_error_code() {
+    let problem = match cause.sqlite_error_code() {
         Some(Code::DatabaseBusy | Code::DatabaseLocked) => {
             return Error::new(
                 crate::ErrorKind::StoreUnavailable,
@@ -254,15 +270,17 @@ pub(super) fn explain(path: &Path, error: SqlError) -> Error {
             .with_source(cause);
         }
         Some(Code::NotADatabase) => "is not a SQLite database",
-        Some(Code::DatabaseCorrupt) => "is damaged",
+        Some(Code::DatabaseCorrupt) => "is corrupt",
         Some(Code::ReadOnly) => "is read-only",
-        Some(Code::CannotOpen | Code::PermissionDenied) => "can't be opened",
-        _ if may_be_a_quota(&cause) => "can't be written: a quota is full, or the disk is faulty",
-        _ if is_full(&cause) => "can't be written: the disk is full",
-        Some(Code::SystemIoFailure) => "can't be read or written",
+        Some(Code::CannotOpen | Code::PermissionDenied) => "cannot be opened",
+        _ if may_be_quota_error(&cause) => {
+            "cannot be written: a quota is exceeded, or the disk is faulty"
+        }
+        _ if is_full(&cause) => "cannot be written: the disk is full",
+        Some(Code::SystemIoFailure) => "cannot be read or written",
         _ => "failed",
     };
-    unusable(path, what).with_source(cause)
+    db_error(path, problem).with_source(cause)
 }
 
 #[cfg(test)]
@@ -274,8 +292,8 @@ mod tests {
     use crate::store::queue::rules::{LockTable, Transaction};
     use crate::sys::{AttemptId, BootTime};
 
-    /// A file as the version without kinds left it: one holder, one waiter, one tombstone, a fence.
-    const OLD: &str = "
+    /// A version 1 database with one holder, one waiter, one tombstone and the last fencing token.
+    const V1_DATABASE: &str = "
 CREATE TABLE meta (id INTEGER PRIMARY KEY CHECK (id = 1), boot TEXT NOT NULL);
 INSERT INTO meta VALUES (1, 'this boot');
 CREATE TABLE lock (name BLOB PRIMARY KEY, token BLOB NOT NULL, fence INTEGER NOT NULL,
@@ -297,11 +315,11 @@ PRAGMA application_id = 1819502703;
 PRAGMA user_version = 1;";
 
     #[test]
-    fn what_killed_processes_left_goes_when_the_file_is_opened() {
+    fn sweep_deletes_stale_rows() {
         let connection = Connection::open_in_memory().unwrap();
         let open = |now| {
             let now = BootTime::from_nanos(now);
-            ready(&connection, Path::new("left.db"), "a boot", now).unwrap();
+            init_schema(&connection, Path::new("left.db"), "a boot", now).unwrap();
             sweep(&connection, now).unwrap();
             let count = "SELECT (SELECT count(*) FROM tenure) + (SELECT count(*) FROM waiting)";
             connection.query_row(count, [], |row| row.get::<_, i64>(0)).unwrap()
@@ -313,22 +331,27 @@ PRAGMA user_version = 1;";
             let row = "INSERT INTO waiting VALUES (CAST(?1 AS BLOB), 0, 0, 1, CAST(?1 AS BLOB), 0, 0, 0, ?1, 0, 0, NULL, '{}')";
             connection.execute(row, [until]).unwrap();
         }
-        assert_eq!(open(LEFT), first + 4);
-        assert_eq!(open(LEFT + 550), first + 2);
-        assert_eq!(open(LEFT + 700), first, "the largest fence stays");
+        assert_eq!(open(STALE_ROW_RETENTION_NS), first + 4);
+        assert_eq!(open(STALE_ROW_RETENTION_NS + 550), first + 2);
+        assert_eq!(
+            open(STALE_ROW_RETENTION_NS + 700),
+            first,
+            "the row of the last fencing token is kept"
+        );
     }
 
     #[test]
-    fn a_file_of_the_version_without_kinds_goes_on() {
+    fn migrates_a_version_1_database() {
         let connection = Connection::open_in_memory().unwrap();
-        connection.execute_batch(OLD).unwrap();
+        connection.execute_batch(V1_DATABASE).unwrap();
         for _ in 0..2 {
-            ready(&connection, Path::new("old.db"), "this boot", BootTime::default()).unwrap();
+            init_schema(&connection, Path::new("old.db"), "this boot", BootTime::default())
+                .unwrap();
         }
-        let mut book = SqliteTransaction(&connection);
+        let mut txn = SqliteTransaction(&connection);
         let name = Name::new("a").unwrap();
-        let mut rows = book.rows(&name);
-        let lease = rows.holder().unwrap().unwrap();
+        let mut table = txn.rows(&name);
+        let lease = table.holder().unwrap().unwrap();
         assert_eq!(
             (lease.attempt_id, lease.mode),
             (AttemptId::from_bytes([1; 16]), LockMode::Exclusive)
@@ -337,16 +360,16 @@ PRAGMA user_version = 1;";
             (lease.fencing_token, lease.until.as_nanos(), lease.provisional),
             (76, 500, true)
         );
-        let head = rows.head().unwrap().unwrap();
+        let head = table.head().unwrap().unwrap();
         assert_eq!((head.waiter.attempt_id, head.readers), (AttemptId::from_bytes([2; 16]), false));
         assert_eq!(
             (head.waiter.mode, head.waiter.priority, head.waiter.seq),
             (LockMode::Exclusive, 3, 9)
         );
-        let gone = AttemptId::from_bytes([3; 16]);
-        assert!(rows.tombstone(&gone, BootTime::from_nanos(1)).unwrap().is_some());
-        assert_eq!(rows.last_token().unwrap(), 77);
-        // Cells end with the boot; their versions go on.
+        let revoked = AttemptId::from_bytes([3; 16]);
+        assert!(table.tombstone(&revoked, BootTime::from_nanos(1)).unwrap().is_some());
+        assert_eq!(table.last_token().unwrap(), 77);
+        // A reboot deletes key-value entries, but keeps the last version.
         connection
             .execute_batch(
                 "UPDATE cell SET version = 9 WHERE name = x'';
@@ -354,16 +377,16 @@ PRAGMA user_version = 1;";
                  INSERT INTO watch VALUES (x'61', 1, 2);",
             )
             .unwrap();
-        for (boot, left) in [("this boot", 3), ("the next", 1)] {
-            ready(&connection, Path::new("old.db"), boot, BootTime::default()).unwrap();
+        for (boot, remaining) in [("this boot", 3), ("the next", 1)] {
+            init_schema(&connection, Path::new("old.db"), boot, BootTime::default()).unwrap();
             let count = "SELECT (SELECT count(*) FROM cell) + (SELECT count(*) FROM watch)";
             let count: i64 = connection.query_row(count, [], |row| row.get(0)).unwrap();
-            assert_eq!(count, left, "{boot}");
+            assert_eq!(count, remaining, "{boot}");
         }
         let last = "SELECT version FROM cell WHERE name = x''";
         let last: i64 = connection.query_row(last, [], |row| row.get(0)).unwrap();
         assert_eq!(last, 9);
-        // A program of that version that still has the file open must not go on as if nothing were.
+        // An older client that still has the file open must fail.
         for table in ["lock", "waiter"] {
             connection.prepare(&format!("SELECT 1 FROM {table}")).unwrap_err();
         }

@@ -1,5 +1,7 @@
-//! The store's requests: each is one step, tried in the calling thread and, where the file is
-//! another's, waited for on the worker.
+//! Implements [`QueueBackend`] with one transaction per request.
+//!
+//! A request runs on the calling thread if the database is unlocked, and otherwise on the worker
+//! thread. Renewals always run on the worker, because the watchdog must never block.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
@@ -22,8 +24,7 @@ use crate::sys::Timestamp;
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, LostReason, Name, Owner, Result};
 
-/// One client's access to the locks of one database file. Nothing is opened before the first
-/// request.
+/// One client's handle on a SQLite database. The file is opened by the first request.
 pub struct SqliteStore {
     pub(super) inner: Arc<Inner>,
     capabilities: Capabilities,
@@ -31,115 +32,130 @@ pub struct SqliteStore {
 
 pub(super) struct Inner {
     pub(super) db: Arc<Db>,
-    pub(super) wake: Notifier,
+    pub(super) notifier: Notifier,
     worker: Worker,
     pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
 }
 
 impl SqliteStore {
-    /// Access to the database at `path`, with expiry counted on the clock of `env`.
+    /// Creates a handle on the database at `path` that measures expiry with the clock of `env`.
     ///
     /// # Errors
-    /// None today: the file is looked at by the first request.
+    /// This currently never fails. The first request reports any problem with the file.
     pub fn open(path: &Path, env: &Env) -> Result<Self> {
         let fault_tolerance =
             FaultTolerance { holder_crash: true, store_restart: true, clock_step: true };
         let capabilities = Capabilities::of_queue_store("sqlite", true, fault_tolerance);
         let inner = Inner {
             db: Db::new(path, env.clock()),
-            wake: Notifier::new(path, env.clone()),
+            notifier: Notifier::new(path, env.clone()),
             worker: Worker::default(),
             listener: OnceLock::new(),
         };
         Ok(Self { inner: Arc::new(inner), capabilities })
     }
 
-    /// The database's path.
+    /// Returns the database's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         self.inner.db.path()
     }
 
-    /// One step in this thread if the file is free, else on the worker.
-    async fn step<T: Send + 'static>(
+    /// Runs `operation` in one transaction, and delivers its hand-offs.
+    async fn transact<T: Send + 'static>(
         &self,
-        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp, &mut Vec<HandOff>) -> Result<T, SqlError>
+        operation: impl Fn(
+            &mut SqliteTransaction<'_>,
+            Timestamp,
+            &mut Vec<HandOff>,
+        ) -> Result<T, SqlError>
         + Send
         + 'static,
     ) -> Result<T> {
-        self.request(move |inner, wait| Inner::step(inner, wait, &rules)).await
+        self.request(move |inner, wait| Inner::transact(inner, wait, &operation)).await
     }
 
-    /// `job` in this thread, and on the worker where it must wait.
+    /// Tries `job` on this thread without blocking, and moves it to the worker if it would block.
     pub(super) async fn request<T: Send + 'static>(
         &self,
         job: impl Fn(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
     ) -> Result<T> {
         match job(&self.inner, Blocking::No)? {
             Some(value) => Ok(value),
-            None => self.wait_request(job, None).await,
+            None => self.request_on_worker(job, None).await,
         }
     }
 
-    /// `job` on the worker; `gone` instead, if there is one and the file was deleted.
-    async fn wait_request<T: Send + 'static>(
+    /// Runs `job` on the worker. If the database was deleted and `if_deleted` is set, returns that
+    /// value instead.
+    async fn request_on_worker<T: Send + 'static>(
         &self,
         job: impl Fn(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
-        gone: Option<T>,
+        if_deleted: Option<T>,
     ) -> Result<T> {
         let (send, receive) = oneshot::channel();
         let inner = Arc::downgrade(&self.inner);
         self.inner.worker.submit(move || {
-            // Given up while it stood in line, here or for the file: must not take place late.
-            let wanted = || !send.is_closed();
-            if !wanted() {
+            // A request that is cancelled while it waits for the worker or the lock must not run.
+            let is_wanted = || !send.is_closed();
+            if !is_wanted() {
                 return;
             }
             let Some(inner) = inner.upgrade() else { return };
-            if let Some(gone) = gone
-                && inner.db.is_gone()
+            if let Some(if_deleted) = if_deleted
+                && inner.db.was_deleted()
             {
-                let _ = send.send(Ok(gone));
+                let _ = send.send(Ok(if_deleted));
                 return;
             }
-            let done = job(&inner, Blocking::While(&wanted)).and_then(|value| {
-                value.ok_or_else(|| Error::new(ErrorKind::Internal, "a step was not waited for"))
+            let result = job(&inner, Blocking::While(&is_wanted)).and_then(|value| {
+                value.ok_or_else(|| {
+                    Error::new(
+                        ErrorKind::Internal,
+                        "the SQLite transaction was cancelled before it ran",
+                    )
+                })
             });
-            let _ = send.send(done);
+            let _ = send.send(result);
         })?;
         receive.await.unwrap_or_else(|_| {
-            Err(Error::new(ErrorKind::Internal, "the database's thread gave no answer"))
+            Err(Error::new(ErrorKind::Internal, "the SQLite worker thread dropped the request"))
         })
     }
 }
 
 impl Inner {
-    /// One transaction, and the telling of its grants after the commit. None where it must wait.
-    fn step<T>(
+    /// Runs one transaction, and delivers its hand-offs after the commit. Returns `None` if it
+    /// would block or was cancelled.
+    fn transact<T>(
         this: &Arc<Self>,
         wait: Blocking<'_>,
-        rules: impl Fn(&mut SqliteTransaction<'_>, Timestamp, &mut Vec<HandOff>) -> Result<T, SqlError>,
+        operation: impl Fn(
+            &mut SqliteTransaction<'_>,
+            Timestamp,
+            &mut Vec<HandOff>,
+        ) -> Result<T, SqlError>,
     ) -> Result<Option<T>> {
-        let done = this.db.step(wait, |book, at| {
+        let result = this.db.transact(wait, |txn, at| {
             let mut hand_offs = Vec::new();
-            rules(book, at, &mut hand_offs).map(|value| (value, hand_offs))
+            operation(txn, at, &mut hand_offs).map(|value| (value, hand_offs))
         })?;
-        let Some((value, hand_offs)) = done else { return Ok(None) };
-        Self::tell(this, &hand_offs);
+        let Some((value, hand_offs)) = result else { return Ok(None) };
+        Self::deliver(this, &hand_offs);
         Ok(Some(value))
     }
 
-    /// Tells the waiters that now hold a lock. One whose process is gone is released for, so that
-    /// the next is granted without waiting for the claim to end.
-    fn tell(this: &Arc<Self>, hand_offs: &[HandOff]) {
+    /// Notifies the waiters that were granted a lock. If a waiter's process has exited, its
+    /// provisional lease is released, so that the next waiter need not wait for it to expire.
+    fn deliver(this: &Arc<Self>, hand_offs: &[HandOff]) {
         let mut dead = Vec::new();
         for hand_off in hand_offs {
-            if this.wake.is_own(hand_off.channel) {
+            if this.notifier.is_own(hand_off.channel) {
                 if let Some(listener) = this.listener.get().and_then(Weak::upgrade) {
                     listener.on_grant(HandOffNotice::of(hand_off));
                 }
-            } else if this.wake.tell(hand_off) == SendResult::Dead {
-                dead.push(hold_of(hand_off));
+            } else if this.notifier.notify_hand_off(hand_off) == SendResult::Dead {
+                dead.push(lease_ref(hand_off));
             }
         }
         if dead.is_empty() {
@@ -147,47 +163,47 @@ impl Inner {
         }
         let inner = Arc::clone(this);
         let queued = this.worker.submit(move || {
-            let done = Self::step(&inner, Blocking::While(&|| true), |book, at, hand_offs| {
-                for hold in &dead {
-                    // It may have heard of its grant by an answer, and hold the lock by now.
-                    let unheard = book.rows(&hold.name).lease(&hold.attempt_id)?;
-                    if unheard.is_some_and(|lease| lease.provisional) {
-                        let hold = std::slice::from_ref(hold);
-                        rules::release_many(book, hold, None, at, hand_offs)?;
+            let result = Self::transact(&inner, Blocking::While(&|| true), |txn, at, hand_offs| {
+                for lease in &dead {
+                    // The waiter may have confirmed the lease through a request in the meantime.
+                    let record = txn.rows(&lease.name).lease(&lease.attempt_id)?;
+                    if record.is_some_and(|record| record.provisional) {
+                        let lease = std::slice::from_ref(lease);
+                        rules::release_many(txn, lease, None, at, hand_offs)?;
                     }
                 }
                 Ok(())
             });
-            if let Err(error) = done {
-                tracing::warn!(%error, "a dead waiter's lock was not handed on; its claim will end");
+            if let Err(error) = result {
+                tracing::warn!(%error, "cannot release a dead waiter's lease; it will expire");
             }
         });
         if let Err(error) = queued {
-            tracing::warn!(%error, "a dead waiter's lock was not handed on; its claim will end");
+            tracing::warn!(%error, "cannot release a dead waiter's lease; it will expire");
         }
     }
 
-    /// The address of this client's waiters; none is needed where nobody waits.
+    /// Returns the channel for `requests`, or 0 if none of them waits.
     fn channel(&self, requests: &[AcquireRequest]) -> Result<u64> {
         match self.listener.get() {
             Some(listener) if requests.iter().any(|request| request.wait.is_some()) => {
-                self.ear(listener)
+                self.ensure_channel(listener)
             }
             _ => Ok(0),
         }
     }
 
-    /// The address that `listener` is told at.
-    pub(super) fn ear(&self, listener: &Weak<dyn BackendListener>) -> Result<u64> {
-        if !self.wake.is_bound() {
-            // Opens the database first: what is wrong with it is the better news.
-            self.db.step(Blocking::No, |_, _| Ok(()))?;
+    /// Returns the channel on which `listener` is notified, and binds its socket if necessary.
+    pub(super) fn ensure_channel(&self, listener: &Weak<dyn BackendListener>) -> Result<u64> {
+        if !self.notifier.is_bound() {
+            // Open the database first, because its errors are more informative than the socket's.
+            self.db.transact(Blocking::No, |_, _| Ok(()))?;
         }
-        self.wake.channel(listener)
+        self.notifier.channel(listener)
     }
 }
 
-fn hold_of(hand_off: &HandOff) -> LeaseRef {
+fn lease_ref(hand_off: &HandOff) -> LeaseRef {
     LeaseRef {
         name: hand_off.name.clone(),
         mode: LockMode::Exclusive,
@@ -205,55 +221,55 @@ impl QueueBackend for SqliteStore {
     fn acquire<'a>(
         &'a self,
         requests: &'a [AcquireRequest],
-        how: BatchMode,
+        mode: BatchMode,
     ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         Box::pin(async move {
             self.capabilities.ensure_supported(requests)?;
             let channel = self.inner.channel(requests)?;
             let requests = requests.to_vec();
-            self.step(move |book, at, hand_offs| {
-                rules::acquire_many(book, &requests, how, channel, at, hand_offs)
+            self.transact(move |txn, at, hand_offs| {
+                rules::acquire_many(txn, &requests, mode, channel, at, hand_offs)
             })
             .await
         })
     }
 
-    fn renew<'a>(&'a self, holds: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        let gone = vec![RenewResponse::Lost(LostReason::Expired); holds.len()];
-        let holds = holds.to_vec();
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        let if_deleted = vec![RenewResponse::Lost(LostReason::Expired); leases.len()];
+        let leases = leases.to_vec();
         let renew = move |inner: &Arc<Inner>, wait: Blocking<'_>| {
-            Inner::step(inner, wait, |book, at, _| rules::renew_many(book, &holds, at))
+            Inner::transact(inner, wait, |txn, at, _| rules::renew_many(txn, &leases, at))
         };
-        Box::pin(self.wait_request(renew, Some(gone)))
+        Box::pin(self.request_on_worker(renew, Some(if_deleted)))
     }
 
     fn release<'a>(
         &'a self,
-        holds: &'a [LeaseRef],
+        leases: &'a [LeaseRef],
         tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        if self.inner.db.is_gone() {
-            return Box::pin(std::future::ready(Ok(vec![ReleaseResponse::NotHeld; holds.len()])));
+        if self.inner.db.was_deleted() {
+            return Box::pin(std::future::ready(Ok(vec![ReleaseResponse::NotHeld; leases.len()])));
         }
-        let holds = holds.to_vec();
-        Box::pin(self.step(move |book, at, hand_offs| {
-            rules::release_many(book, &holds, tombstone_ttl, at, hand_offs)
+        let leases = leases.to_vec();
+        Box::pin(self.transact(move |txn, at, hand_offs| {
+            rules::release_many(txn, &leases, tombstone_ttl, at, hand_offs)
         }))
     }
 
-    fn inspect<'a>(&'a self, what: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         if self.inner.db.is_missing() {
             let free = |name| LockInfo::of(name, BootTime::default(), ([], 0), ([], 0));
-            let views =
-                if let InspectQuery::Name(name) = what { vec![free(name)] } else { Vec::new() };
-            return Box::pin(std::future::ready(Ok(views)));
+            let snapshots =
+                if let InspectQuery::Name(name) = query { vec![free(name)] } else { Vec::new() };
+            return Box::pin(std::future::ready(Ok(snapshots)));
         }
-        let what = what.clone();
-        Box::pin(self.step(move |book, at, _| match &what {
-            InspectQuery::Name(name) => Ok(vec![view(book, name, at)?]),
+        let query = query.clone();
+        Box::pin(self.transact(move |txn, at, _| match &query {
+            InspectQuery::Name(name) => Ok(vec![snapshot(txn, name, at)?]),
             InspectQuery::Prefix { prefix, after, limit } => {
-                let names = book.names(prefix, after.as_ref(), *limit, at.now)?;
-                names.iter().map(|name| view(book, name, at)).collect()
+                let names = txn.names(prefix, after.as_ref(), *limit, at.now)?;
+                names.iter().map(|name| snapshot(txn, name, at)).collect()
             }
         }))
     }
@@ -261,27 +277,27 @@ impl QueueBackend for SqliteStore {
     fn force_release<'a>(
         &'a self,
         name: &'a Name,
-        reason: &'a ForceReleaseOptions,
+        options: &'a ForceReleaseOptions,
     ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
         if self.inner.db.is_missing() {
             return Box::pin(std::future::ready(Ok(ForceReleaseResult::NotHeld)));
         }
-        let (name, reason) = (name.clone(), reason.clone());
-        Box::pin(self.step(move |book, at, hand_offs| {
-            rules::force_release(&mut book.rows(&name), &reason, at, hand_offs)
+        let (name, options) = (name.clone(), options.clone());
+        Box::pin(self.transact(move |txn, at, hand_offs| {
+            rules::force_release(&mut txn.rows(&name), &options, at, hand_offs)
         }))
     }
 
     fn resize<'a>(
         &'a self,
         name: &'a Name,
-        change: &'a ResizeRequest,
+        request: &'a ResizeRequest,
     ) -> BoxFuture<'a, Result<ResizeResponse>> {
         Box::pin(async move {
-            self.capabilities.ensure_resizable(name, change)?;
-            let (name, change) = (name.clone(), *change);
-            self.step(move |book, at, hand_offs| {
-                rules::resize(&mut book.rows(&name), &change, at, hand_offs)
+            self.capabilities.ensure_resizable(name, request)?;
+            let (name, request) = (name.clone(), *request);
+            self.transact(move |txn, at, hand_offs| {
+                rules::resize(&mut txn.rows(&name), &request, at, hand_offs)
             })
             .await
         })
@@ -295,29 +311,29 @@ impl QueueBackend for SqliteStore {
         Some(self)
     }
 
-    fn subscribe(&self, to: Weak<dyn BackendListener>) {
-        // Once per store, by the contract.
-        let _ = self.inner.listener.set(to);
+    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
+        // The trait's contract allows only one call.
+        let _ = self.inner.listener.set(listener);
     }
 
     fn close(&self) {
         self.inner.db.close();
-        self.inner.wake.close();
+        self.inner.notifier.close();
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.step(|_, _, _| Ok(())))
+        Box::pin(self.transact(|_, _, _| Ok(())))
     }
 }
 
 impl WaitForGraph for SqliteStore {
     fn edges(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<WaitEdge>>> {
-        Box::pin(self.step(move |book, at, _| book.wants(owner, at.now)))
+        Box::pin(self.transact(move |txn, at, _| txn.wait_edges(owner, at.now)))
     }
 }
 
-fn view(book: &SqliteTransaction<'_>, name: &Name, at: Timestamp) -> Result<LockInfo, SqlError> {
-    let (leases, holding) = book.leases(name, MAX_LISTED, at.now)?;
-    let (queue, waiting) = book.queue(name, MAX_LISTED, at.now)?;
-    Ok(LockInfo::of(name, at.now, (&leases, holding), (&queue, waiting)))
+fn snapshot(txn: &SqliteTransaction<'_>, name: &Name, at: Timestamp) -> Result<LockInfo, SqlError> {
+    let (leases, holder_count) = txn.leases(name, MAX_LISTED, at.now)?;
+    let (queue, waiter_count) = txn.queue(name, MAX_LISTED, at.now)?;
+    Ok(LockInfo::of(name, at.now, (&leases, holder_count), (&queue, waiter_count)))
 }

@@ -1,4 +1,4 @@
-//! The rows of the rules, as statements on an open transaction.
+//! Implements the state machine's storage traits with SQL statements in an open transaction.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::store::{LockMode, MAX_LISTED, WaitEdge};
 use crate::sys::{AttemptId, BootTime};
 use crate::{ClientInfo, Error, Name, Owner};
 
-/// What a step can fail with: the rules, or the database.
+/// An error from the state machine or from SQLite.
 #[derive(Debug)]
 pub(super) enum SqlError {
     Rules(Error),
@@ -34,7 +34,7 @@ impl From<rusqlite::Error> for SqlError {
 
 type Result<T> = std::result::Result<T, SqlError>;
 
-/// All locks of one database, within one transaction.
+/// Access to all locks of one database, within one transaction.
 pub(super) struct SqliteTransaction<'c>(pub(super) &'c Connection);
 
 impl<'c> Transaction for SqliteTransaction<'c> {
@@ -50,7 +50,7 @@ impl<'c> Transaction for SqliteTransaction<'c> {
 }
 
 impl SqliteTransaction<'_> {
-    /// Names that are held or waited for at `now`, in order.
+    /// Returns, in order, up to `limit` matching names that are held or waited for at `now`.
     pub(super) fn names(
         &self,
         prefix: &str,
@@ -68,13 +68,13 @@ impl SqliteTransaction<'_> {
              ORDER BY name LIMIT ?5",
         )?;
         let found = statement.query_map(
-            params![prefix.as_bytes(), prefix.len() as i64, after, stamp(now), limit],
+            params![prefix.as_bytes(), prefix.len() as i64, after, to_sql_time(now), limit],
             |row| row.get::<_, Vec<u8>>(0),
         )?;
         found.map(|name| Ok(Name::new(String::from_utf8_lossy(&name?))?)).collect()
     }
 
-    /// The live waiters of `name`, first in line first, at most `limit`; and how many there are.
+    /// Returns up to `limit` live waiters of `name` in queue order, and their total number.
     pub(super) fn queue(
         &self,
         name: &Name,
@@ -88,35 +88,37 @@ impl SqliteTransaction<'_> {
                FROM waiting WHERE name = ?1 AND alive_until > ?2
               ORDER BY reads, rank, seq LIMIT ?3",
         )?;
-        let found = statement.query_map(params![bytes, stamp(now), limit as i64], waiter_of)?;
+        let found =
+            statement.query_map(params![bytes, to_sql_time(now), limit as i64], waiter_from_row)?;
         let waiters = found.collect::<rusqlite::Result<Vec<_>>>()?;
         let count: i64 = self
             .0
             .prepare_cached("SELECT count(*) FROM waiting WHERE name = ?1 AND alive_until > ?2")?
-            .query_row(params![bytes, stamp(now)], |row| row.get(0))?;
+            .query_row(params![bytes, to_sql_time(now)], |row| row.get(0))?;
         Ok((waiters, count.unsigned_abs()))
     }
 
-    /// What the live waiters of `owner` wait for.
-    pub(super) fn wants(&self, owner: Owner, now: BootTime) -> Result<Vec<WaitEdge>> {
+    /// Returns a wait-for edge for each live waiter of `owner`.
+    pub(super) fn wait_edges(&self, owner: Owner, now: BootTime) -> Result<Vec<WaitEdge>> {
         let mut statement = self.0.prepare_cached(
             "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,
                     profile, name
                FROM waiting WHERE owner = ?1 AND alive_until > ?2",
         )?;
-        let found = statement.query_map(params![owner_bytes(Some(owner)), stamp(now)], |row| {
-            Ok((waiter_of(row)?, row.get::<_, Vec<u8>>(11)?))
-        })?;
+        let found = statement
+            .query_map(params![owner_bytes(Some(owner)), to_sql_time(now)], |row| {
+                Ok((waiter_from_row(row)?, row.get::<_, Vec<u8>>(11)?))
+            })?;
         let waiters = found.collect::<rusqlite::Result<Vec<_>>>()?;
-        let wants = waiters.into_iter().map(|(waiter, name)| {
+        let edges = waiters.into_iter().map(|(waiter, name)| {
             let name = Name::new(String::from_utf8_lossy(&name))?;
             let (leases, _) = self.leases(&name, MAX_LISTED, now)?;
             Ok(WaitEdge::of(&name, &waiter, &leases, now))
         });
-        wants.collect()
+        edges.collect()
     }
 
-    /// The live tenures of `name`, at most `limit`; and how many there are.
+    /// Returns up to `limit` live leases of `name`, and their total number.
     pub(super) fn leases(
         &self,
         name: &Name,
@@ -128,17 +130,18 @@ impl SqliteTransaction<'_> {
             "SELECT token, kind, count, capacity, fence, until, told, claimed, owner, profile
                FROM tenure WHERE name = ?1 AND until > ?2 ORDER BY token LIMIT ?3",
         )?;
-        let found = statement.query_map(params![bytes, stamp(now), limit as i64], tenure_of)?;
+        let found =
+            statement.query_map(params![bytes, to_sql_time(now), limit as i64], lease_from_row)?;
         let leases = found.collect::<rusqlite::Result<Vec<_>>>()?;
         let count: i64 = self
             .0
             .prepare_cached("SELECT count(*) FROM tenure WHERE name = ?1 AND until > ?2")?
-            .query_row(params![bytes, stamp(now)], |row| row.get(0))?;
+            .query_row(params![bytes, to_sql_time(now)], |row| row.get(0))?;
         Ok((leases, count.unsigned_abs()))
     }
 }
 
-/// One lock.
+/// The [`LockTable`] of one lock.
 pub(super) struct SqliteLockTable<'a> {
     connection: &'a Connection,
     name: &'a Name,
@@ -162,7 +165,7 @@ impl LockTable for SqliteLockTable<'_> {
             "SELECT token, kind, count, capacity, fence, until, told, claimed, owner, profile
                FROM tenure WHERE name = ?1 ORDER BY token LIMIT 1",
         )?;
-        Ok(statement.query_row([self.key()], tenure_of).optional()?)
+        Ok(statement.query_row([self.key()], lease_from_row).optional()?)
     }
 
     fn lease(&mut self, attempt_id: &AttemptId) -> Result<Option<LeaseRecord>> {
@@ -170,7 +173,9 @@ impl LockTable for SqliteLockTable<'_> {
             "SELECT token, kind, count, capacity, fence, until, told, claimed, owner, profile
                FROM tenure WHERE name = ?1 AND token = ?2",
         )?;
-        Ok(statement.query_row(params![self.key(), attempt_id.as_bytes()], tenure_of).optional()?)
+        Ok(statement
+            .query_row(params![self.key(), attempt_id.as_bytes()], lease_from_row)
+            .optional()?)
     }
 
     fn totals(&mut self) -> Result<HolderTotals> {
@@ -178,18 +183,18 @@ impl LockTable for SqliteLockTable<'_> {
             "SELECT count(*), ifnull(sum(count), 0), ifnull(min(until), ?2), ifnull(max(until), 0)
                FROM tenure WHERE name = ?1",
         )?;
-        Ok(statement.query_row(params![self.key(), stamp(BootTime::NEVER)], |row| {
+        Ok(statement.query_row(params![self.key(), to_sql_time(BootTime::NEVER)], |row| {
             Ok(HolderTotals {
                 leases: row.get::<_, i64>(0)?.unsigned_abs(),
                 permits: row.get::<_, i64>(1)?.unsigned_abs(),
-                first_end: time(row.get(2)?),
-                last_end: time(row.get(3)?),
+                first_end: from_sql_time(row.get(2)?),
+                last_end: from_sql_time(row.get(3)?),
             })
         })?)
     }
 
     fn set_lease(&mut self, lease: &LeaseRecord) -> Result<()> {
-        let (mode, count, capacity) = kind_columns(lease.mode);
+        let (mode, count, capacity) = mode_columns(lease.mode);
         self.connection
             .prepare_cached(
                 "REPLACE INTO tenure (name, token, kind, count, capacity, fence, until, told,
@@ -203,11 +208,11 @@ impl LockTable for SqliteLockTable<'_> {
                 count,
                 capacity,
                 lease.fencing_token as i64,
-                stamp(lease.until),
-                stamp(lease.holder_deadline),
+                to_sql_time(lease.until),
+                to_sql_time(lease.holder_deadline),
                 lease.provisional,
                 owner_bytes(lease.owner),
-                profile_text(&lease.client_info),
+                client_info_to_json(&lease.client_info),
             ])?;
         Ok(())
     }
@@ -223,8 +228,8 @@ impl LockTable for SqliteLockTable<'_> {
         let mut statement = self.connection.prepare_cached(
             "DELETE FROM tenure WHERE name = ?1 AND until <= ?2 RETURNING token, until",
         )?;
-        let found = statement.query_map(params![self.key(), stamp(now)], |row| {
-            Ok((AttemptId::from_bytes(row.get(0)?), time(row.get(1)?)))
+        let found = statement.query_map(params![self.key(), to_sql_time(now)], |row| {
+            Ok((AttemptId::from_bytes(row.get(0)?), from_sql_time(row.get(1)?)))
         })?;
         Ok(found.collect::<rusqlite::Result<Vec<_>>>()?)
     }
@@ -233,7 +238,7 @@ impl LockTable for SqliteLockTable<'_> {
         &mut self,
         attempt_id: &AttemptId,
         until: BootTime,
-        told: BootTime,
+        holder_deadline: BootTime,
         now: BootTime,
     ) -> Result<bool> {
         let changed = self
@@ -245,9 +250,9 @@ impl LockTable for SqliteLockTable<'_> {
             .execute(params![
                 self.key(),
                 attempt_id.as_bytes(),
-                stamp(until),
-                stamp(told),
-                stamp(now)
+                to_sql_time(until),
+                to_sql_time(holder_deadline),
+                to_sql_time(now)
             ])?;
         Ok(changed > 0)
     }
@@ -258,7 +263,8 @@ impl LockTable for SqliteLockTable<'_> {
                     profile, EXISTS (SELECT 1 FROM waiting WHERE name = ?1 AND reads = 1)
                FROM waiting WHERE name = ?1 ORDER BY reads, rank, seq LIMIT 1",
         )?;
-        let head = |row: &Row<'_>| Ok(QueueHead { waiter: waiter_of(row)?, readers: row.get(11)? });
+        let head =
+            |row: &Row<'_>| Ok(QueueHead { waiter: waiter_from_row(row)?, readers: row.get(11)? });
         Ok(statement.query_row([self.key()], head).optional()?)
     }
 
@@ -268,7 +274,7 @@ impl LockTable for SqliteLockTable<'_> {
                     profile
                FROM waiting WHERE name = ?1 AND reads = 1 ORDER BY rank, seq",
         )?;
-        let found = statement.query_map([self.key()], waiter_of)?;
+        let found = statement.query_map([self.key()], waiter_from_row)?;
         Ok(found.collect::<rusqlite::Result<Vec<_>>>()?)
     }
 
@@ -278,11 +284,13 @@ impl LockTable for SqliteLockTable<'_> {
                     profile
                FROM waiting WHERE token = ?1 AND name = ?2",
         )?;
-        Ok(statement.query_row(params![attempt_id.as_bytes(), self.key()], waiter_of).optional()?)
+        Ok(statement
+            .query_row(params![attempt_id.as_bytes(), self.key()], waiter_from_row)
+            .optional()?)
     }
 
     fn set_waiter(&mut self, waiter: &WaiterRecord) -> Result<()> {
-        let (mode, mut count, capacity) = kind_columns(waiter.mode);
+        let (mode, mut count, capacity) = mode_columns(waiter.mode);
         if waiter.mode == LockMode::Exclusive {
             count = waiter.token_count;
         }
@@ -301,11 +309,11 @@ impl LockTable for SqliteLockTable<'_> {
                 mode,
                 count,
                 capacity,
-                stamp(waiter.alive_until),
+                to_sql_time(waiter.alive_until),
                 nanos(waiter.handoff_ttl),
                 waiter.channel as i64,
                 owner_bytes(waiter.owner),
-                profile_text(&waiter.client_info),
+                client_info_to_json(&waiter.client_info),
             ])?;
         Ok(())
     }
@@ -318,19 +326,20 @@ impl LockTable for SqliteLockTable<'_> {
         Ok(removed > 0)
     }
 
-    /// Arrival numbers grow by one per arrival, so their span bounds the queue from above: it is
-    /// counted only where that bound reaches the limit.
+    /// `seq` increases by one per arrival, so its range is an upper bound on the queue's length.
+    /// Rows are counted only if that bound reaches the limit, or if priorities differ.
     fn is_queue_full(&mut self, limit: u64, now: BootTime) -> Result<bool> {
-        let edge = |of: &str, order: &str| -> Result<Option<(bool, i64, i64)>> {
+        let first_row = |filter: &str, order: &str| -> Result<Option<(bool, i64, i64)>> {
             let sql = format!(
-                "SELECT reads, rank, seq FROM waiting WHERE name = ?1{of} ORDER BY {order} LIMIT 1"
+                "SELECT reads, rank, seq FROM waiting WHERE name = ?1{filter} ORDER BY {order} LIMIT 1"
             );
             let mut statement = self.connection.prepare_cached(&sql)?;
             let columns = |row: &Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?));
             Ok(statement.query_row([self.key()], columns).optional()?)
         };
-        let (up, down) = ("reads, rank, seq", "reads DESC, rank DESC, seq DESC");
-        let (Some(first), Some(last)) = (edge("", up)?, edge("", down)?) else {
+        let (ascending, descending) = ("reads, rank, seq", "reads DESC, rank DESC, seq DESC");
+        let (Some(first), Some(last)) = (first_row("", ascending)?, first_row("", descending)?)
+        else {
             return Ok(limit == 0);
         };
         let span = |first: (bool, i64, i64), last: (bool, i64, i64)| {
@@ -339,8 +348,10 @@ impl LockTable for SqliteLockTable<'_> {
         let bound = if first.0 == last.0 {
             span(first, last)
         } else {
-            let writers = edge(" AND reads = 0", down)?.and_then(|last| span(first, last));
-            let readers = edge(" AND reads = 1", up)?.and_then(|first| span(first, last));
+            let writers =
+                first_row(" AND reads = 0", descending)?.and_then(|last| span(first, last));
+            let readers =
+                first_row(" AND reads = 1", ascending)?.and_then(|first| span(first, last));
             writers.zip(readers).map(|(writers, readers)| writers + readers)
         };
         if bound.is_some_and(|bound| bound < limit) {
@@ -352,7 +363,7 @@ impl LockTable for SqliteLockTable<'_> {
                 "SELECT count(*) FROM
                    (SELECT 1 FROM waiting WHERE name = ?1 AND alive_until > ?2 LIMIT ?3)",
             )?
-            .query_row(params![self.key(), stamp(now), limit as i64], |row| row.get(0))?;
+            .query_row(params![self.key(), to_sql_time(now), limit as i64], |row| row.get(0))?;
         Ok(live.unsigned_abs() >= limit)
     }
 
@@ -381,12 +392,12 @@ impl LockTable for SqliteLockTable<'_> {
                 permits: numbers.next().unwrap_or_default(),
                 previous: numbers.collect(),
                 version: row.get::<_, i64>(1)?.unsigned_abs(),
-                until: time(row.get(2)?),
+                until: from_sql_time(row.get(2)?),
             })
         });
         let found = found.optional()?;
-        if found.as_ref().is_some_and(|known| known.until <= now) {
-            // At once: a reboot, which forgets when it was, would begin its time anew.
+        if found.as_ref().is_some_and(|record| record.until <= now) {
+            // Delete it now, because a reboot would give it a new expiry.
             self.connection.prepare_cached("DELETE FROM cell WHERE name = ?1")?.execute([&key])?;
             return Ok(None);
         }
@@ -396,10 +407,10 @@ impl LockTable for SqliteLockTable<'_> {
     fn set_capacity(&mut self, capacity: &CapacityRecord, now: BootTime) -> Result<()> {
         self.connection
             .prepare_cached("DELETE FROM cell WHERE until <= ?1")?
-            .execute([stamp(now)])?;
+            .execute([to_sql_time(now)])?;
         let numbers = std::iter::once(&capacity.permits).chain(&capacity.previous);
         let numbers: Vec<String> = numbers.map(u32::to_string).collect();
-        let (version, until) = (capacity.version as i64, stamp(capacity.until));
+        let (version, until) = (capacity.version as i64, to_sql_time(capacity.until));
         self.connection
             .prepare_cached("INSERT OR REPLACE INTO cell VALUES (?1, ?2, ?3, ?4)")?
             .execute(params![capacity_key(self.name), version, until, numbers.join(" ")])?;
@@ -426,10 +437,10 @@ impl LockTable for SqliteLockTable<'_> {
         let mut statement = self
             .connection
             .prepare_cached("SELECT kind FROM tomb WHERE token = ?1 AND until > ?2")?;
-        let mode: Option<i64> = statement
-            .query_row(params![attempt_id.as_bytes(), stamp(now)], |row| row.get(0))
+        let reason: Option<i64> = statement
+            .query_row(params![attempt_id.as_bytes(), to_sql_time(now)], |row| row.get(0))
             .optional()?;
-        Ok(mode.map(|mode| match mode {
+        Ok(reason.map(|reason| match reason {
             1 => TombstoneReason::Revoked,
             2 => TombstoneReason::Expired,
             _ => TombstoneReason::Cancelled,
@@ -445,8 +456,8 @@ impl LockTable for SqliteLockTable<'_> {
     ) -> Result<()> {
         self.connection
             .prepare_cached("DELETE FROM tomb WHERE until <= ?1")?
-            .execute([stamp(now)])?;
-        let mode = match tombstone {
+            .execute([to_sql_time(now)])?;
+        let reason = match tombstone {
             TombstoneReason::Cancelled => 0,
             TombstoneReason::Revoked => 1,
             TombstoneReason::Expired => 2,
@@ -456,7 +467,7 @@ impl LockTable for SqliteLockTable<'_> {
                 "INSERT INTO tomb (token, kind, until) VALUES (?1, ?2, ?3)
                  ON CONFLICT (token) DO UPDATE SET until = max(until, excluded.until)",
             )?
-            .execute(params![attempt_id.as_bytes(), mode, stamp(until)])?;
+            .execute(params![attempt_id.as_bytes(), reason, to_sql_time(until)])?;
         Ok(())
     }
 
@@ -476,22 +487,22 @@ impl LockTable for SqliteLockTable<'_> {
     }
 }
 
-fn tenure_of(row: &Row<'_>) -> rusqlite::Result<LeaseRecord> {
+fn lease_from_row(row: &Row<'_>) -> rusqlite::Result<LeaseRecord> {
     Ok(LeaseRecord {
         attempt_id: AttemptId::from_bytes(row.get(0)?),
-        mode: kind_of(row)?,
+        mode: mode_from_row(row)?,
         fencing_token: row.get::<_, i64>(4)?.unsigned_abs(),
-        until: time(row.get(5)?),
-        holder_deadline: time(row.get(6)?),
+        until: from_sql_time(row.get(5)?),
+        holder_deadline: from_sql_time(row.get(6)?),
         provisional: row.get(7)?,
-        owner: owner_of(row.get(8)?),
-        client_info: profile_of(&row.get::<_, String>(9)?),
+        owner: owner_from_bytes(row.get(8)?),
+        client_info: client_info_from_json(&row.get::<_, String>(9)?),
     })
 }
 
-fn waiter_of(row: &Row<'_>) -> rusqlite::Result<WaiterRecord> {
-    let mode = kind_of(row)?;
-    // 0 in a row of a version that knew one only.
+fn waiter_from_row(row: &Row<'_>) -> rusqlite::Result<WaiterRecord> {
+    let mode = mode_from_row(row)?;
+    // The count is 0 in rows from versions without token blocks.
     let token_count = if mode == LockMode::Exclusive { row.get::<_, u32>(2)?.max(1) } else { 1 };
     Ok(WaiterRecord {
         attempt_id: AttemptId::from_bytes(row.get(0)?),
@@ -499,16 +510,16 @@ fn waiter_of(row: &Row<'_>) -> rusqlite::Result<WaiterRecord> {
         token_count,
         priority: i32::try_from(-row.get::<_, i64>(4)?).unwrap_or_default(),
         seq: row.get::<_, i64>(5)?.unsigned_abs(),
-        alive_until: time(row.get(6)?),
+        alive_until: from_sql_time(row.get(6)?),
         handoff_ttl: Duration::from_nanos(row.get::<_, i64>(7)?.unsigned_abs()),
         channel: row.get::<_, i64>(8)?.unsigned_abs(),
-        owner: owner_of(row.get(9)?),
-        client_info: profile_of(&row.get::<_, String>(10)?),
+        owner: owner_from_bytes(row.get(9)?),
+        client_info: client_info_from_json(&row.get::<_, String>(10)?),
     })
 }
 
-/// Columns 1 to 3 of both.
-fn kind_of(row: &Row<'_>) -> rusqlite::Result<LockMode> {
+/// Reads the mode from columns 1 to 3 of a lease or waiter row.
+fn mode_from_row(row: &Row<'_>) -> rusqlite::Result<LockMode> {
     Ok(match row.get::<_, i64>(1)? {
         0 => LockMode::Exclusive,
         1 => LockMode::Shared,
@@ -516,7 +527,7 @@ fn kind_of(row: &Row<'_>) -> rusqlite::Result<LockMode> {
     })
 }
 
-fn kind_columns(mode: LockMode) -> (i64, u32, u32) {
+fn mode_columns(mode: LockMode) -> (i64, u32, u32) {
     match mode {
         LockMode::Exclusive => (0, 0, 0),
         LockMode::Shared => (1, 0, 0),
@@ -524,8 +535,10 @@ fn kind_columns(mode: LockMode) -> (i64, u32, u32) {
     }
 }
 
-/// Where a changed number of permits is kept: among the cells, whose ends are swept, under a key that is no name's,
-/// for it is not UTF-8. A reboot empties the others.
+/// Returns the key of a semaphore's capacity record in the key-value table.
+///
+/// The 0xFF prefix is not valid UTF-8, so the key cannot collide with a name. Unlike key-value
+/// entries, capacity records survive a reboot.
 fn capacity_key(name: &Name) -> Vec<u8> {
     [&[0xFF], name.as_str().as_bytes()].concat()
 }
@@ -534,12 +547,12 @@ fn rank(priority: i32) -> i64 {
     -i64::from(priority)
 }
 
-pub(super) fn stamp(at: BootTime) -> i64 {
+pub(super) fn to_sql_time(at: BootTime) -> i64 {
     i64::try_from(at.as_nanos()).unwrap_or(i64::MAX)
 }
 
-pub(super) fn time(stamp: i64) -> BootTime {
-    BootTime::from_nanos(stamp.unsigned_abs())
+pub(super) fn from_sql_time(nanos: i64) -> BootTime {
+    BootTime::from_nanos(nanos.unsigned_abs())
 }
 
 fn nanos(span: Duration) -> i64 {
@@ -550,15 +563,15 @@ fn owner_bytes(owner: Option<Owner>) -> Option<[u8; 16]> {
     owner.map(|owner| owner.number().to_be_bytes())
 }
 
-fn owner_of(bytes: Option<[u8; 16]>) -> Option<Owner> {
+fn owner_from_bytes(bytes: Option<[u8; 16]>) -> Option<Owner> {
     bytes.map(|bytes| Owner::from_number(u128::from_be_bytes(bytes)))
 }
 
-fn profile_text(client_info: &ClientInfo) -> String {
+fn client_info_to_json(client_info: &ClientInfo) -> String {
     serde_json::to_string(client_info).unwrap_or_default()
 }
 
-/// A profile that can't be read is an empty one: it is for people and decides nothing.
-fn profile_of(text: &str) -> Arc<ClientInfo> {
+/// Parses client info. It is only diagnostic, so invalid JSON gives the default value.
+fn client_info_from_json(text: &str) -> Arc<ClientInfo> {
     Arc::new(serde_json::from_str(text).unwrap_or_default())
 }

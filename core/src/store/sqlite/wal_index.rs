@@ -1,63 +1,66 @@
-//! The log's index, the file `-shm`: the memory in which connections see each other's commits.
+//! Detects deletion of the WAL index, the `-shm` file through which connections see new commits.
 //!
-//! Who still has a deleted one open sees nothing of what others commit by the new one, so both would
-//! hold a lock. Another connection is no help: SQLite shares an index among all connections of a
-//! process, and gives the old one also to a client that comes later.
+//! A process that has a deleted index open does not see commits made through the new one, so two
+//! processes could hold the same lock. Opening another connection does not help, because SQLite
+//! shares one index among all connections of a process.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::file::{FileId, beside, identity_at, real, unusable};
+use super::file::{FileId, db_error, file_id_at, resolve_symlink, with_suffix};
 use crate::Result;
 
 /// The index that this process has open for a database.
 pub(super) struct WalIndex {
     database: FileId,
     path: PathBuf,
-    identity: Option<FileId>,
+    file_id: Option<FileId>,
 }
 
-/// All that are open in this process. Used under a pass only: a forked child must find it unlocked.
-static OPEN: Mutex<Vec<Weak<WalIndex>>> = Mutex::new(Vec::new());
+/// The indexes that this process has open. Callers must block forks, so that a child never inherits
+/// this mutex locked.
+static OPEN_INDEXES: Mutex<Vec<Weak<WalIndex>>> = Mutex::new(Vec::new());
 
-fn all() -> MutexGuard<'static, Vec<Weak<WalIndex>>> {
-    OPEN.lock().unwrap_or_else(PoisonError::into_inner)
+fn open_indexes() -> MutexGuard<'static, Vec<Weak<WalIndex>>> {
+    OPEN_INDEXES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl WalIndex {
-    /// The index of the database at `path`, to which a connection is open that has begun a
-    /// transaction. To be dropped before that connection: what is found here is open still.
+    /// Returns the index of the database at `path`. The caller's connection must be in a
+    /// transaction.
+    ///
+    /// Drop the result before that connection, so that only open indexes are registered.
     pub(super) fn of(path: &Path, database: FileId) -> Arc<Self> {
-        Self::known(database).unwrap_or_else(|| {
-            let path = beside(&real(path), "-shm");
-            let index = Arc::new(Self { database, identity: identity_at(&path), path });
-            all().push(Arc::downgrade(&index));
+        Self::find(database).unwrap_or_else(|| {
+            let path = with_suffix(&resolve_symlink(path), "-shm");
+            let index = Arc::new(Self { database, file_id: file_id_at(&path), path });
+            open_indexes().push(Arc::downgrade(&index));
             index
         })
     }
 
-    /// That which every connection of this process to `database` has and will get, if there is one.
-    pub(super) fn known(database: FileId) -> Option<Arc<Self>> {
-        let mut all = all();
-        all.retain(|index| index.strong_count() > 0);
-        all.iter().filter_map(Weak::upgrade).find(|index| index.database == database)
+    /// Returns the index that this process's connections to `database` share, if one is open.
+    pub(super) fn find(database: FileId) -> Option<Arc<Self>> {
+        let mut open_indexes = open_indexes();
+        open_indexes.retain(|index| index.strong_count() > 0);
+        open_indexes.iter().filter_map(Weak::upgrade).find(|index| index.database == database)
     }
 
-    /// Whether others, who come now, would use another one.
-    pub(super) fn is_lost(&self) -> bool {
-        self.identity.is_none() || identity_at(&self.path) != self.identity
+    /// Returns whether the file was deleted or replaced, so that other processes use another one.
+    pub(super) fn is_deleted(&self) -> bool {
+        self.file_id.is_none() || file_id_at(&self.path) != self.file_id
     }
 
-    /// Refuses the database at `path` where its index is lost.
+    /// Fails if the index of the database at `path` was deleted.
     pub(super) fn check(&self, path: &Path) -> Result<()> {
-        if !self.is_lost() {
+        if !self.is_deleted() {
             return Ok(());
         }
-        let what = format!(
-            "can't be used: {} was deleted while it was open; stop all processes that use the \
+        let problem = format!(
+            "cannot be used: {} was deleted while it was open; stop all processes that use the \
              database, then start them again",
             self.path.display()
         );
-        Err(unusable(path, &what))
+        Err(db_error(path, &problem))
     }
 }

@@ -1,5 +1,7 @@
-//! The thread that waits when the file is another's: no caller's task and no lease thread may block
-//! in `flock`, which a stopped process can hold for ever.
+//! The thread on which requests block while the database is locked.
+//!
+//! Async tasks and the watchdog must not block in `flock`, because a paused process can hold it
+//! indefinitely.
 
 use std::sync::{Mutex, PoisonError, mpsc};
 
@@ -7,24 +9,25 @@ use crate::{Error, ErrorKind, Result};
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// One thread per store, started at its first job, ended with the store. Jobs run in order.
+/// Runs one store's jobs in order. The thread starts with the first job and exits when the store is
+/// dropped.
 #[derive(Default)]
 pub(super) struct Worker {
     jobs: Mutex<Option<mpsc::Sender<Job>>>,
 }
 
 impl Worker {
-    /// Has `job` run.
+    /// Queues `job`.
     ///
     /// # Errors
-    /// [`Internal`](ErrorKind::Internal) where the thread can't be started.
+    /// [`Internal`](ErrorKind::Internal) if the thread cannot be started.
     pub(super) fn submit(&self, job: impl FnOnce() + Send + 'static) -> Result<()> {
         let mut jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
         let mut job: Job = Box::new(job);
         if let Some(send) = &*jobs {
             match send.send(job) {
                 Ok(()) => return Ok(()),
-                // A job panicked and took the thread with it: start another.
+                // A job panicked and ended the thread, so start a new one.
                 Err(mpsc::SendError(unsent)) => job = unsent,
             }
         }
@@ -35,7 +38,7 @@ impl Worker {
             }
         })
         .map_err(|cause| {
-            Error::new(ErrorKind::Internal, "the database's thread can't be started")
+            Error::new(ErrorKind::Internal, "cannot start the SQLite worker thread")
                 .with_source(cause)
         })?;
         let _ = send.send(job);

@@ -53,7 +53,7 @@ fn bounds(scene: &Scene<'_>) {
         ["", "x", "0", "-1", "nan", "inf", "-inf", "9007199254740992", "18446744073709551615"]
     {
         let refused = set(wrong);
-        let said = matches!(&refused, Reply::Error(text) if text.contains("a fence from 1 to"));
+        let said = matches!(&refused, Reply::Error(text) if text.contains("token from 1 to"));
         assert!(said, "{wrong:?}: {refused:?}");
     }
     let left = scene.server.admin(&["EXISTS", "{stock}:fence", "{stock}:left"]);

@@ -447,8 +447,8 @@ async fn wrong_requests_are_refused(scene: &Scene) {
     let long = "x".repeat(257);
     let table = [
         ("", ask(LONG), "the lock name"),
-        ("wrong", ask(Duration::ZERO), "grace is 0ns"),
-        ("wrong", ask(Duration::MAX), "grace is"),
+        ("wrong", ask(Duration::ZERO), "365 days, got 0ns"),
+        ("wrong", ask(Duration::MAX), "the grace period must be"),
         ("wrong", RequestReleaseOptions { reason: long, ..ask(LONG) }, "the reason has 257 bytes"),
     ];
     for (name, request, words) in table {

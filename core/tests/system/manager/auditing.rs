@@ -144,7 +144,7 @@ async fn what_was_done_and_cant_be_audited_is_an_error(scene: &Scene) {
     let lease = scene.held("done").await;
     let error = client.force_release("done", &why(None)).await.expect_err("not audited");
     assert_eq!(error.kind(), ErrorKind::StoreFailed);
-    assert!(error.message().contains("ForceReleased, but that could not be audited"), "{error}");
+    assert!(error.message().contains("ForceReleased could not be audited"), "{error}");
     assert_eq!(error.causes(), ["the log is full"]);
     assert!(lease.extend(LONG).await.is_err(), "it was evicted all the same");
 }
@@ -159,7 +159,7 @@ fn what_is_refused_is_told_of() {
         let revoked = manager.revoke("kept", &ask(LONG)).await.expect_err("not permitted");
         for error in [&evicted, &revoked] {
             assert_eq!(error.kind(), ErrorKind::Unsupported);
-            assert!(error.message().contains("lock \"kept\" can't be evicted"), "{error}");
+            assert!(error.message().contains("cannot force-release lock \"kept\""), "{error}");
         }
         assert!(lease.is_held());
         lease.extend(LONG).await.expect("it is held");

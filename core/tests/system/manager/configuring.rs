@@ -134,21 +134,11 @@ fn what_is_wrong_is_named_with_its_place() {
             STORE,
             "[defaults]\nstore = \"b\"",
             InvalidInput,
-            &["defaults: there is no store \"b\"", "\"main\""],
+            &["defaults: no store \"b\"", "\"main\""],
         ),
-        (STORE, "[name.x]\nstore = \"b\"", InvalidInput, &["name \"x\": there is no store \"b\""]),
-        (
-            STORE,
-            "[prefix.x]\nstore = \"b\"",
-            InvalidInput,
-            &["prefix \"x\": there is no store \"b\""],
-        ),
-        (
-            TWO,
-            "[name.x]\nttl = 5",
-            InvalidInput,
-            &["name \"x\": it names no store", "\"a\", \"b\""],
-        ),
+        (STORE, "[name.x]\nstore = \"b\"", InvalidInput, &["name \"x\": no store \"b\""]),
+        (STORE, "[prefix.x]\nstore = \"b\"", InvalidInput, &["prefix \"x\": no store \"b\""]),
+        (TWO, "[name.x]\nttl = 5", InvalidInput, &["name \"x\": no store is set", "\"a\", \"b\""]),
         (STORE, "[name.x]\nttl = 5\n[name.x]\nttl = 6", InvalidInput, &["line 4", "duplicate key"]),
         (STORE, "[prefix.\"\"]\nttl = 5", InvalidInput, &["prefix \"\"", "the defaults"]),
         (STORE, "[name.\"\"]\nttl = 5", InvalidInput, &["name \"\"", "empty"]),
@@ -158,7 +148,7 @@ fn what_is_wrong_is_named_with_its_place() {
             STORE,
             "[name.x]\nkind = \"semaphore\"\ncapacity = 0",
             InvalidInput,
-            &["name \"x\"", "from 1"],
+            &["name \"x\"", "at least 1"],
         ),
         (STORE, "[name.x]\ncapacity = -1", InvalidInput, &["line 3", "-1"]),
         (STORE, "[name.x]\ncapacity = 3", InvalidInput, &["name \"x\"", "exclusive"]),
@@ -259,11 +249,11 @@ fn what_is_wrong_in_code_is_named_too() {
         let error = config.expect_err(words);
         assert_eq!((error.kind(), error.message()), (ErrorKind::InvalidInput, words));
     };
-    wrong(config().store("main", "memory://"), "store \"main\" is there twice");
+    wrong(config().store("main", "memory://"), "store \"main\" is defined twice");
     let named = config().name("x", LockConfig::default()).expect("the first");
-    wrong(named.name("x", LockConfig::default()), "name \"x\" is there twice");
+    wrong(named.name("x", LockConfig::default()), "name \"x\" is defined twice");
     let prefixed = config().prefix("x", LockConfig::default()).expect("the first");
-    wrong(prefixed.prefix("x", LockConfig::default()), "prefix \"x\" is there twice");
+    wrong(prefixed.prefix("x", LockConfig::default()), "prefix \"x\" is defined twice");
 
     let manager = Manager::new(
         config()

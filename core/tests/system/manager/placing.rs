@@ -166,12 +166,12 @@ fn a_name_has_one_kind() {
     let lock = |name| manager.lock(name).map(drop);
     let rwlock = |name| manager.rwlock(name).map(drop);
     let semaphore = |name| manager.semaphore(name).map(drop);
-    refused(lock("slots"), "\"slots\" is of kind semaphore by the configuration");
-    refused(rwlock("slots"), "asked for as rwlock");
-    refused(lock("prices"), "\"prices\" is of kind rwlock");
-    refused(semaphore("prices"), "asked for as semaphore");
-    refused(rwlock("else"), "\"else\" is of kind exclusive");
-    refused(semaphore("else"), "asked for as semaphore");
+    refused(lock("slots"), "\"slots\" is configured as semaphore");
+    refused(rwlock("slots"), "requested as rwlock");
+    refused(lock("prices"), "\"prices\" is configured as rwlock");
+    refused(semaphore("prices"), "requested as semaphore");
+    refused(rwlock("else"), "\"else\" is configured as exclusive");
+    refused(semaphore("else"), "requested as semaphore");
     refused(lock(""), "empty");
     block_on(async {
         let slots = manager.semaphore("slots").expect("its kind");

@@ -421,7 +421,7 @@ class BlockingTest {
         assertEquals(List.of("fence", "left"), RedisGuard.keys("fence", "left"));
         assertEquals(1, new Table("fences", Dialect.POSTGRESQL, Style.DOLLAR).getAdmitSql().size());
         assertEquals("fence <= ?", new Column("fence", Dialect.SQLITE).getAndWhere());
-        assertRefused("no name of a table", () -> new Table("a b", Dialect.MYSQL));
+        assertRefused("invalid table name", () -> new Table("a b", Dialect.MYSQL));
         assertFalse(other.isLocked("a"));
     }
 

@@ -1,4 +1,4 @@
-//! Several asks in one atomic step of a store.
+//! Runs a batch of requests in one transaction.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -10,103 +10,112 @@ use crate::store::{AcquireRequest, BatchMode, LeaseRef, ReleaseResponse, RenewRe
 use crate::sys::Timestamp;
 use crate::{Error, ErrorKind, Name};
 
-/// The rows of many locks, within one step.
+/// Access to the records of all locks, within one transaction.
 pub trait Transaction {
-    /// What reading or writing can fail with.
+    /// The error of a failed read or write.
     type Error: From<Error>;
-    /// The rows of one lock.
+    /// The records of one lock.
     type LockTable<'a>: LockTable<Error = Self::Error>
     where
         Self: 'a;
 
-    /// The rows of `name`.
+    /// Returns the table of the lock `name`.
     fn rows<'a>(&'a mut self, name: &'a Name) -> Self::LockTable<'a>;
 }
 
-/// Asks for all of `requests`; grants made to other waiters are added to `hand_offs`.
+/// Runs a batch of acquire requests, and returns one response per request. Grants to other waiters
+/// are appended to `hand_offs`.
 ///
 /// # Errors
-/// As the rows fail, and where an all-or-nothing ask waits.
-pub fn acquire_many<B: Transaction>(
-    book: &mut B,
+/// [`Unsupported`](ErrorKind::Unsupported) if a request in an atomic batch waits, or any error of
+/// [`acquire`](super::acquire).
+pub fn acquire_many<T: Transaction>(
+    txn: &mut T,
     requests: &[AcquireRequest],
-    how: BatchMode,
+    mode: BatchMode,
     channel: u64,
     at: Timestamp,
     hand_offs: &mut Vec<HandOff>,
-) -> Result<Vec<AcquireResponse>, B::Error> {
-    if how == BatchMode::Atomic
-        && let Some(refusal) = blocked(book, requests, at, hand_offs)?
+) -> Result<Vec<AcquireResponse>, T::Error> {
+    if mode == BatchMode::Atomic
+        && let Some(rejections) = check_atomic_batch(txn, requests, at, hand_offs)?
     {
-        return Ok(refusal);
+        return Ok(rejections);
     }
     let mut responses = Vec::with_capacity(requests.len());
     for request in requests {
-        let rows = &mut book.rows(&request.name);
-        responses.push(match how {
-            BatchMode::Convert => transitions::convert(rows, request, at, hand_offs)?,
+        let table = &mut txn.rows(&request.name);
+        responses.push(match mode {
+            BatchMode::Convert => transitions::convert(table, request, at, hand_offs)?,
             BatchMode::Atomic | BatchMode::Independent => {
-                transitions::acquire(rows, request, channel, at, hand_offs)?
+                transitions::acquire(table, request, channel, at, hand_offs)?
             }
         });
     }
     Ok(responses)
 }
 
-/// Renews all of `holds`.
+/// Renews `leases`, and returns one response per lease.
 ///
 /// # Errors
-/// As the rows fail.
-pub fn renew_many<B: Transaction>(
-    book: &mut B,
-    holds: &[LeaseRef],
+/// Any error of [`renew`](super::renew).
+pub fn renew_many<T: Transaction>(
+    txn: &mut T,
+    leases: &[LeaseRef],
     at: Timestamp,
-) -> Result<Vec<RenewResponse>, B::Error> {
-    holds.iter().map(|hold| transitions::renew(&mut book.rows(&hold.name), hold, at)).collect()
+) -> Result<Vec<RenewResponse>, T::Error> {
+    leases.iter().map(|lease| transitions::renew(&mut txn.rows(&lease.name), lease, at)).collect()
 }
 
-/// Releases all of `holds`; grants made to waiters are added to `hand_offs`.
+/// Releases `leases`, and returns one response per lease. Grants to waiters are appended to
+/// `hand_offs`.
 ///
 /// # Errors
-/// As the rows fail.
-pub fn release_many<B: Transaction>(
-    book: &mut B,
-    holds: &[LeaseRef],
+/// Any error of [`release`](super::release).
+pub fn release_many<T: Transaction>(
+    txn: &mut T,
+    leases: &[LeaseRef],
     tombstone_ttl: Option<Duration>,
     at: Timestamp,
     hand_offs: &mut Vec<HandOff>,
-) -> Result<Vec<ReleaseResponse>, B::Error> {
-    let mut done = Vec::with_capacity(holds.len());
-    for hold in holds {
-        let mut rows = book.rows(&hold.name);
-        done.push(transitions::release(&mut rows, &hold.attempt_id, tombstone_ttl, at, hand_offs)?);
+) -> Result<Vec<ReleaseResponse>, T::Error> {
+    let mut responses = Vec::with_capacity(leases.len());
+    for lease in leases {
+        let mut table = txn.rows(&lease.name);
+        responses.push(transitions::release(
+            &mut table,
+            &lease.attempt_id,
+            tombstone_ttl,
+            at,
+            hand_offs,
+        )?);
     }
-    Ok(done)
+    Ok(responses)
 }
 
-/// The refusal of an all-or-nothing ask that waits.
-pub(crate) fn all_or_nothing_waits(name: &Name) -> Error {
+/// Returns the error for an atomic batch in which the request for `name` waits.
+pub(crate) fn atomic_batch_wait_error(name: &Name) -> Error {
     Error::new(
         ErrorKind::Unsupported,
-        format!("an all-or-nothing ask can't wait in a queue (lock {name})"),
+        format!("the request for lock {name} cannot wait, because it is in an atomic batch"),
     )
 }
 
-/// The answers where not all of `requests` can be granted now.
-fn blocked<B: Transaction>(
-    book: &mut B,
+/// Returns the responses that reject an atomic batch, or `None` if every request can be granted.
+fn check_atomic_batch<T: Transaction>(
+    txn: &mut T,
     requests: &[AcquireRequest],
     at: Timestamp,
     hand_offs: &mut Vec<HandOff>,
-) -> Result<Option<Vec<AcquireResponse>>, B::Error> {
+) -> Result<Option<Vec<AcquireResponse>>, T::Error> {
     if let Some(request) = requests.iter().find(|request| request.wait.is_some()) {
-        return Err(all_or_nothing_waits(&request.name).into());
+        return Err(atomic_batch_wait_error(&request.name).into());
     }
     let mut responses = Vec::with_capacity(requests.len());
     let mut seen = HashSet::new();
     for request in requests {
         responses.push(if seen.insert(&request.name) {
-            transitions::check_grantable(&mut book.rows(&request.name), request, at, hand_offs)?
+            transitions::check_grantable(&mut txn.rows(&request.name), request, at, hand_offs)?
         } else {
             Some(AcquireResponse::Busy { holder: None })
         });

@@ -1,14 +1,14 @@
-//! Whose turn it is: which waiters a step must grant, and whether an ask may be granted beside those
-//! who hold the lock.
+//! Decides which waiters are granted, and whether a request can join the current holders.
 //!
-//! Readers and writers take turns by phases (Brandenburg and Anderson, "Reader-writer synchronization
-//! for shared-memory multiprocessor real-time systems", 2009): when a writer ends, all readers that
-//! waited are granted together, also those behind another writer; readers that come while a writer
-//! waits queue; when the last reader ends, the first writer is granted. So neither starves: a writer
-//! waits for one phase of readers per writer before it, a reader for one writer.
+//! Read-write locks are phase-fair (Brandenburg and Anderson, "Reader-writer synchronization for
+//! shared-memory multiprocessor real-time systems", 2009). When a writer's lease ends, all waiting
+//! readers are granted together, including those that arrived after another writer. Readers that
+//! arrive while a writer is waiting are queued. When the last reader's lease ends, the first writer
+//! is granted. Neither side starves: a writer waits for at most one read phase per writer ahead of
+//! it, and a reader waits for at most one writer.
 //!
-//! Permits go by arrival alone: while the first in line does not fit, nobody behind it is granted, or
-//! small asks would starve a large one.
+//! Permits are granted strictly in queue order. While the head of the queue does not fit, no later
+//! waiter is granted, because small requests would otherwise starve a large one.
 
 use std::sync::Arc;
 
@@ -18,20 +18,20 @@ use crate::store::{AcquireRequest, LockMode};
 use crate::sys::Timestamp;
 use crate::sys::{AttemptId, BootTime};
 
-/// Who holds and who is first in line, once every waiter was granted that could be.
+/// The state of a lock after all eligible waiters, other than the caller, have been granted.
 pub(super) struct QueueState {
     /// One of the holders.
     pub(super) holder: Option<LeaseRecord>,
-    /// The first live waiter; not looked for where the lock is held exclusively.
+    /// The first live waiter. It is not looked up, and is `None`, if the lock is held exclusively.
     pub(super) head: Option<WaiterRecord>,
-    /// The caller is one of the readers whose phase has begun.
-    pub(super) phase: bool,
+    /// Whether the caller is a waiting reader whose read phase has begun.
+    pub(super) in_read_phase: bool,
 }
 
 impl QueueState {
-    /// How the attempt of `request` waits, where it is its turn or the next.
-    pub(super) fn waits_as(&self, request: &AcquireRequest) -> Option<LockMode> {
-        if self.phase {
+    /// Returns the mode in which the attempt is queued, if it is the head or in the read phase.
+    pub(super) fn queued_mode(&self, request: &AcquireRequest) -> Option<LockMode> {
+        if self.in_read_phase {
             return Some(LockMode::Shared);
         }
         self.head
@@ -40,193 +40,199 @@ impl QueueState {
             .map(|head| head.mode)
     }
 
-    /// The same, where it is not what `request` asks for.
-    pub(super) fn waits_for_other(&self, request: &AcquireRequest) -> Option<LockMode> {
-        self.waits_as(request).filter(|mode| *mode != request.mode)
+    /// Returns the [`queued_mode`](Self::queued_mode) if it differs from the requested mode.
+    pub(super) fn conflicting_queued_mode(&self, request: &AcquireRequest) -> Option<LockMode> {
+        self.queued_mode(request).filter(|mode| *mode != request.mode)
     }
 }
 
-/// Grants what can be granted to those who wait, but nothing to `caller`, which decides for itself.
-/// `ended` is how the tenure was held whose end the step found or made.
-pub(super) fn grant_waiters<R: LockTable>(
-    rows: &mut R,
+/// Grants the lock to every eligible waiter except `caller`, whose own request is decided
+/// afterwards. `ended` is the mode of the lease that this transaction released or found expired.
+pub(super) fn grant_waiters<T: LockTable>(
+    table: &mut T,
     mut holder: Option<LeaseRecord>,
     ended: Option<LockMode>,
     caller: Option<&AttemptId>,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<QueueState, R::Error> {
+) -> Result<QueueState, T::Error> {
     loop {
         if holder.as_ref().is_some_and(|lease| lease.mode == LockMode::Exclusive) {
-            return Ok(QueueState { holder, head: None, phase: false });
+            return Ok(QueueState { holder, head: None, in_read_phase: false });
         }
-        let Some(QueueHead { waiter: head, readers }) = first_live(rows, at.now)? else {
-            return Ok(QueueState { holder, head: None, phase: false });
+        let Some(QueueHead { waiter: head, readers }) = live_head(table, at.now)? else {
+            return Ok(QueueState { holder, head: None, in_read_phase: false });
         };
-        let own = caller == Some(&head.attempt_id);
-        let phase = match (&holder, head.mode) {
+        let caller_is_head = caller == Some(&head.attempt_id);
+        let is_read_phase = match (&holder, head.mode) {
             (_, LockMode::Shared) => true,
             (None, LockMode::Exclusive) => readers && ended == Some(LockMode::Exclusive),
             _ => false,
         };
-        if phase {
-            let (granted, waits) = grant_readers(rows, holder.as_ref(), caller, at, handoffs)?;
-            // Those that were in the queue may all have been dead.
-            if granted.is_some() || waits {
+        if is_read_phase {
+            let (granted, caller_is_waiting) =
+                grant_readers(table, holder.as_ref(), caller, at, handoffs)?;
+            // If all waiting readers were dead, fall through to the head.
+            if granted.is_some() || caller_is_waiting {
                 return Ok(QueueState {
                     holder: granted.or(holder),
                     head: Some(head),
-                    phase: waits,
+                    in_read_phase: caller_is_waiting,
                 });
             }
         }
-        let free = match (&holder, head.mode) {
+        let fits = match (&holder, head.mode) {
             (None, _) => true,
             (Some(lease), LockMode::Permits { count, capacity })
                 if lease.mode.is_compatible(head.mode) =>
             {
-                rows.totals()?.permits + u64::from(count) <= u64::from(capacity)
+                table.totals()?.permits + u64::from(count) <= u64::from(capacity)
             }
             _ => false,
         };
-        if own || !free {
-            return Ok(QueueState { holder, head: Some(head), phase: false });
+        if caller_is_head || !fits {
+            return Ok(QueueState { holder, head: Some(head), in_read_phase: false });
         }
-        holder = Some(grant_to(rows, head, None, at, handoffs)?);
+        holder = Some(hand_off(table, head, None, at, handoffs)?);
     }
 }
 
-/// Whether `request`, which holds nothing and waits for nothing else, may be granted at this turn.
-pub(super) fn can_grant<R: LockTable>(
-    rows: &mut R,
-    turn: &QueueState,
+/// Returns whether `request` can be granted now. Its attempt must not hold the lock, or be queued
+/// in another mode.
+pub(super) fn can_grant<T: LockTable>(
+    table: &mut T,
+    state: &QueueState,
     request: &AcquireRequest,
-) -> Result<bool, R::Error> {
-    let first = turn.head.as_ref().is_none_or(|head| head.attempt_id == request.attempt_id);
-    Ok(match (&turn.holder, request.mode) {
+) -> Result<bool, T::Error> {
+    let is_head = state.head.as_ref().is_none_or(|head| head.attempt_id == request.attempt_id);
+    Ok(match (&state.holder, request.mode) {
         (Some(lease), LockMode::Shared) if lease.mode == LockMode::Shared => {
-            turn.phase || turn.head.as_ref().is_none_or(|head| head.mode == LockMode::Shared)
+            state.in_read_phase
+                || state.head.as_ref().is_none_or(|head| head.mode == LockMode::Shared)
         }
         (Some(lease), LockMode::Permits { count, capacity })
             if lease.mode.is_compatible(request.mode) =>
         {
-            first && rows.totals()?.permits + u64::from(count) <= u64::from(capacity)
+            is_head && table.totals()?.permits + u64::from(count) <= u64::from(capacity)
         }
         (Some(_), _) => false,
-        (None, _) => first || turn.phase,
+        (None, _) => is_head || state.in_read_phase,
     })
 }
 
-/// The first waiter that is alive; the dead before it are removed.
-pub(super) fn first_live<R: LockTable>(
-    rows: &mut R,
+/// Returns the first live waiter, and removes the dead ones ahead of it.
+pub(super) fn live_head<T: LockTable>(
+    table: &mut T,
     now: BootTime,
-) -> Result<Option<QueueHead>, R::Error> {
-    while let Some(head) = rows.head()? {
+) -> Result<Option<QueueHead>, T::Error> {
+    while let Some(head) = table.head()? {
         if head.waiter.alive_until > now {
             return Ok(Some(head));
         }
-        rows.remove_waiter(&head.waiter.attempt_id)?;
+        table.remove_waiter(&head.waiter.attempt_id)?;
     }
     Ok(None)
 }
 
-/// Grants the lock to all live readers in the queue but `caller`. Answers one of them, and whether
-/// the caller is in the queue.
-pub(super) fn grant_readers<R: LockTable>(
-    rows: &mut R,
+/// Grants the lock to all live waiting readers except `caller`. Returns the first new lease, and
+/// whether `caller` is a waiting reader.
+pub(super) fn grant_readers<T: LockTable>(
+    table: &mut T,
     holder: Option<&LeaseRecord>,
     caller: Option<&AttemptId>,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<(Option<LeaseRecord>, bool), R::Error> {
-    let (mut first, mut waits) = (None::<LeaseRecord>, false);
-    for reader in rows.readers()? {
+) -> Result<(Option<LeaseRecord>, bool), T::Error> {
+    let (mut first, mut caller_is_waiting) = (None::<LeaseRecord>, false);
+    for reader in table.readers()? {
         if caller == Some(&reader.attempt_id) {
-            waits = true;
+            caller_is_waiting = true;
         } else if reader.alive_until > at.now {
             let epoch = first.as_ref().or(holder).map(|lease| lease.fencing_token);
-            let granted = grant_to(rows, reader, epoch, at, handoffs)?;
+            let granted = hand_off(table, reader, epoch, at, handoffs)?;
             first.get_or_insert(granted);
         } else {
-            rows.remove_waiter(&reader.attempt_id)?;
+            table.remove_waiter(&reader.attempt_id)?;
         }
     }
-    Ok((first, waits))
+    Ok((first, caller_is_waiting))
 }
 
-/// Hands the lock to `head`, which has its claim to confirm it.
-fn grant_to<R: LockTable>(
-    rows: &mut R,
-    head: WaiterRecord,
+/// Hands the lock off to `waiter`, with a provisional lease that the waiter must confirm.
+fn hand_off<T: LockTable>(
+    table: &mut T,
+    waiter: WaiterRecord,
     epoch: Option<u64>,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<LeaseRecord, R::Error> {
-    rows.remove_waiter(&head.attempt_id)?;
+) -> Result<LeaseRecord, T::Error> {
+    table.remove_waiter(&waiter.attempt_id)?;
     let lease = LeaseRecord {
-        attempt_id: head.attempt_id,
-        mode: head.mode,
-        fencing_token: number(rows, head.mode, epoch, head.token_count, at)?,
-        until: at.now + head.handoff_ttl,
-        holder_deadline: at.now + head.handoff_ttl,
+        attempt_id: waiter.attempt_id,
+        mode: waiter.mode,
+        fencing_token: token_for(table, waiter.mode, epoch, waiter.token_count, at)?,
+        until: at.now + waiter.handoff_ttl,
+        holder_deadline: at.now + waiter.handoff_ttl,
         provisional: true,
-        owner: head.owner,
-        client_info: head.client_info,
+        owner: waiter.owner,
+        client_info: waiter.client_info,
     };
-    rows.set_lease(&lease)?;
+    table.set_lease(&lease)?;
     handoffs.push(HandOff {
-        name: rows.name().clone(),
+        name: table.name().clone(),
         attempt_id: lease.attempt_id,
         fencing_token: lease.fencing_token,
         until: lease.until,
-        channel: head.channel,
+        channel: waiter.channel,
     });
     Ok(lease)
 }
 
-/// Grants the lock to `request` itself.
-pub(super) fn grant<R: LockTable>(
-    rows: &mut R,
+/// Grants the lock directly to `request`, with a lease for its full ttl.
+pub(super) fn grant<T: LockTable>(
+    table: &mut T,
     request: &AcquireRequest,
     epoch: Option<u64>,
     at: Timestamp,
-) -> Result<LeaseRecord, R::Error> {
+) -> Result<LeaseRecord, T::Error> {
     let lease = LeaseRecord {
         attempt_id: request.attempt_id,
         mode: request.mode,
-        fencing_token: number(rows, request.mode, epoch, request.token_count(), at)?,
+        fencing_token: token_for(table, request.mode, epoch, request.token_count(), at)?,
         until: at.now + request.ttl + request.lock_delay,
         holder_deadline: at.now + request.ttl,
         provisional: false,
         owner: request.owner,
         client_info: Arc::clone(&request.client_info),
     };
-    rows.set_lease(&lease)?;
+    table.set_lease(&lease)?;
     Ok(lease)
 }
 
-/// A new fence; for a reader the epoch of those it reads with, or else the last fence there was.
-fn number<R: LockTable>(
-    rows: &mut R,
+/// Returns the fencing token for a new lease.
+///
+/// A reader gets `epoch`, the token of the current readers, or else the last allocated token. Other
+/// modes get a new token.
+fn token_for<T: LockTable>(
+    table: &mut T,
     mode: LockMode,
     epoch: Option<u64>,
     token_count: u32,
     at: Timestamp,
-) -> Result<u64, R::Error> {
+) -> Result<u64, T::Error> {
     match (mode, epoch) {
         (LockMode::Shared, Some(epoch)) => Ok(epoch),
-        (LockMode::Shared, None) => rows.last_token(),
-        _ => allocate_tokens(rows, token_count, at),
+        (LockMode::Shared, None) => table.last_token(),
+        _ => allocate_tokens(table, token_count, at),
     }
 }
 
-pub(super) fn allocate_tokens<R: LockTable>(
-    rows: &mut R,
+pub(super) fn allocate_tokens<T: LockTable>(
+    table: &mut T,
     count: u32,
     at: Timestamp,
-) -> Result<u64, R::Error> {
-    let next = fencing_token::next_token_block(rows.last_token()?, count, at.wall_us)?;
-    rows.set_last_token(next)?;
+) -> Result<u64, T::Error> {
+    let next = fencing_token::next_token_block(table.last_token()?, count, at.wall_us)?;
+    table.set_last_token(next)?;
     Ok(next)
 }

@@ -1,15 +1,16 @@
-//! How many permits a semaphore has, where that was changed.
+//! Changes the capacity of a semaphore that may be in use.
 //!
-//! Each ask says how many there are. To change that number while the semaphore is in use is a step of
-//! its own: compared with what is there, so that of two changes one is refused, and numbered, so that
-//! one that comes late or twice does nothing. It is never "set if nobody holds any": what overwrites a
-//! number in that instant is Redisson's `trySetPermits` (redisson#4678).
+//! Every acquire request states the capacity. A resize is a separate compare-and-set operation, so
+//! one of two concurrent resizes is rejected. It is also versioned, so a delayed or repeated resize
+//! has no effect. It is deliberately not "set if no permits are held", which can overwrite the
+//! capacity during a brief idle moment, as Redisson's `trySetPermits` does (redisson#4678).
 //!
-//! Programs that are running say the old number on, with each heartbeat of a waiter and each new ask.
-//! The change says what they mean by it: whoever says a former number is taken to say the present one.
-//! It is remembered until nobody has said a former number for half a day at least (it is noted anew once half of the
-//! day is over, or each heartbeat would be a write) and a day at most; until then any other number is
-//! refused, also while nobody holds permits.
+//! Running clients keep sending the old capacity in their requests and heartbeats. The store
+//! records previous capacities and maps them to the current one. Any other capacity is rejected
+//! while the record exists, even if no permits are held.
+//!
+//! The record expires 12 to 24 hours after a previous capacity was last used. It is refreshed only
+//! after half of its lifetime, so that heartbeats do not each cause a write.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -21,92 +22,96 @@ use crate::store::{AcquireRequest, LockMode, ResizeRequest, ResizeResponse};
 use crate::sys::BootTime;
 use crate::sys::Timestamp;
 
-/// How long a change is remembered after a former number was said last.
+/// How long a [`CapacityRecord`] is kept after it was last written or refreshed.
 pub const RESIZE_RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// The former numbers that are remembered, the latest of them.
-const FORMERS: usize = 8;
+/// The number of previous capacities to keep. The oldest is dropped first.
+const MAX_PREVIOUS_CAPACITIES: usize = 8;
 
-/// A semaphore's number of permits, after a change.
+/// The capacity of a semaphore that has been resized.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CapacityRecord {
-    /// So many there are.
+    /// The current capacity.
     pub permits: u32,
-    /// Whoever says one of these means that.
+    /// Previous capacities. A request that states one of them uses the current capacity.
     pub previous: Vec<u32>,
-    /// The number of the last change.
+    /// The version of the last resize.
     pub version: u64,
-    /// Until when it is remembered.
+    /// When this record expires.
     pub until: BootTime,
 }
 
 impl CapacityRecord {
-    /// What the semaphore is, where it is not what `mode` asks for.
-    fn refuses(&self, mode: LockMode) -> Option<LockMode> {
+    /// Returns the semaphore's current mode if `mode` conflicts with it.
+    fn conflict(&self, mode: LockMode) -> Option<LockMode> {
         let LockMode::Permits { count, capacity } = mode else { return None };
         let fits = capacity == self.permits && count <= capacity;
         (!fits).then_some(LockMode::Permits { count: 0, capacity: self.permits })
     }
 }
 
-/// `request` with the number of permits that it means; and what the semaphore is, where that is not what
-/// it asks for.
-pub(super) fn resolve_capacity<'a, R: LockTable>(
-    rows: &mut R,
+/// Replaces a previous capacity in `request` with the current one. Also returns the semaphore's
+/// current mode if the request conflicts with it.
+pub(super) fn resolve_capacity<'a, T: LockTable>(
+    table: &mut T,
     request: &'a AcquireRequest,
     at: Timestamp,
-) -> Result<(Cow<'a, AcquireRequest>, Option<LockMode>), R::Error> {
+) -> Result<(Cow<'a, AcquireRequest>, Option<LockMode>), T::Error> {
     let LockMode::Permits { count, capacity } = request.mode else {
         return Ok((Cow::Borrowed(request), None));
     };
-    let Some(mut known) = rows.capacity(at.now)? else { return Ok((Cow::Borrowed(request), None)) };
-    if !known.previous.contains(&capacity) {
-        return Ok((Cow::Borrowed(request), known.refuses(request.mode)));
+    let Some(mut record) = table.capacity(at.now)? else {
+        return Ok((Cow::Borrowed(request), None));
+    };
+    if !record.previous.contains(&capacity) {
+        return Ok((Cow::Borrowed(request), record.conflict(request.mode)));
     }
-    if known.until < at.now + RESIZE_RETENTION / 2 {
-        known.until = at.now + RESIZE_RETENTION;
-        rows.set_capacity(&known, at.now)?;
+    if record.until < at.now + RESIZE_RETENTION / 2 {
+        record.until = at.now + RESIZE_RETENTION;
+        table.set_capacity(&record, at.now)?;
     }
-    let mode = LockMode::Permits { count, capacity: known.permits };
-    Ok((Cow::Owned(AcquireRequest { mode, ..request.clone() }), known.refuses(mode)))
+    let mode = LockMode::Permits { count, capacity: record.permits };
+    Ok((Cow::Owned(AcquireRequest { mode, ..request.clone() }), record.conflict(mode)))
 }
 
-/// Changes the number of permits for those who hold some, wait for some and will ask. Holders keep what
-/// they have, also beyond a smaller number; who waits for more than there are then loses its place;
-/// whoever fits beside the others then is granted, and added to `handoffs`.
+/// Changes a semaphore's capacity for its holders, its waiters and later requests.
+///
+/// Holders keep their permits, even if these exceed the new capacity. Waiters that request more
+/// than the new capacity are removed. Waiters that now fit are granted and appended to `handoffs`.
 ///
 /// # Errors
-/// As the rows fail, and where no larger version exists.
-pub fn resize<R: LockTable>(
-    rows: &mut R,
-    change: &ResizeRequest,
+/// Any error of the table, or of [`next_token`](super::next_token), which allocates versions.
+pub fn resize<T: LockTable>(
+    table: &mut T,
+    request: &ResizeRequest,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<ResizeResponse, R::Error> {
-    let (holder, ended) = live_holder(rows, at.now)?;
+) -> Result<ResizeResponse, T::Error> {
+    let (holder, ended) = live_holder(table, at.now)?;
     let holder =
-        grant_waiters(rows, holder, ended, None, at, handoffs)?.holder.map(|lease| lease.mode);
-    let known = rows.capacity(at.now)?;
-    let version = known.as_ref().map_or(0, |known| known.version);
-    let used = match (&known, holder) {
-        (Some(known), None | Some(LockMode::Permits { .. })) => {
-            Some(LockMode::Permits { count: 0, capacity: known.permits })
+        grant_waiters(table, holder, ended, None, at, handoffs)?.holder.map(|lease| lease.mode);
+    let record = table.capacity(at.now)?;
+    let version = record.as_ref().map_or(0, |record| record.version);
+    let current = match (&record, holder) {
+        (Some(record), None | Some(LockMode::Permits { .. })) => {
+            Some(LockMode::Permits { count: 0, capacity: record.permits })
         }
         (_, holder) => holder,
     };
-    let from = LockMode::Permits { count: 0, capacity: change.from };
-    if change.version != version || used.is_some_and(|used| !used.is_compatible(from)) {
-        return Ok(ResizeResponse::Unchanged { current: used, version });
+    let from = LockMode::Permits { count: 0, capacity: request.from };
+    if request.version != version || current.is_some_and(|current| !current.is_compatible(from)) {
+        return Ok(ResizeResponse::Unchanged { current, version });
     }
-    let version = allocate_tokens(rows, 1, at)?;
-    let mut previous = known.map(|known| known.previous).unwrap_or_default();
-    previous.retain(|former| ![change.from, change.to].contains(former));
-    previous.push(change.from);
-    let spare = previous.len().saturating_sub(FORMERS);
-    previous.drain(..spare);
+    let version = allocate_tokens(table, 1, at)?;
+    let mut previous = record.map(|record| record.previous).unwrap_or_default();
+    previous.retain(|capacity| ![request.from, request.to].contains(capacity));
+    previous.push(request.from);
+    let excess = previous.len().saturating_sub(MAX_PREVIOUS_CAPACITIES);
+    previous.drain(..excess);
     let until = at.now + RESIZE_RETENTION;
-    rows.update_capacity(change.from, change.to)?;
-    rows.set_capacity(&CapacityRecord { permits: change.to, previous, version, until }, at.now)?;
-    let holder = rows.holder()?;
-    grant_waiters(rows, holder, None, None, at, handoffs)?;
+    table.update_capacity(request.from, request.to)?;
+    table
+        .set_capacity(&CapacityRecord { permits: request.to, previous, version, until }, at.now)?;
+    let holder = table.holder()?;
+    grant_waiters(table, holder, None, None, at, handoffs)?;
     Ok(ResizeResponse::Changed { version })
 }

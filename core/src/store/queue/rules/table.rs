@@ -1,7 +1,7 @@
-//! The rows that the rules read and write: one lock, inside one atomic step of its store.
+//! The storage interface of the state machine, and the records that it stores.
 //!
-//! A trait and not a struct, so that a store with 10,000 waiters in a lock's queue reads only the
-//! one at its head. An implementation stores and finds; it decides nothing.
+//! [`LockTable`] is a trait so that a store can load records on demand: with 10,000 waiters in a
+//! queue, it reads only the head. Implementations store and look up records, but make no decisions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,122 +11,125 @@ use crate::store::LockMode;
 use crate::sys::{AttemptId, BootTime};
 use crate::{ClientInfo, Name, Owner};
 
-/// One holder's tenure of a lock.
+/// The stored state of one lease.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LeaseRecord {
-    /// The attempt that holds it.
+    /// The attempt that holds the lease.
     pub attempt_id: AttemptId,
-    /// How it holds it.
+    /// The mode in which the lock is held.
     pub mode: LockMode,
-    /// Its fence; of a reader its epoch, of permits their number.
+    /// The fencing token. Readers that hold the lock together have the same one.
     pub fencing_token: u64,
-    /// Until when the store keeps it.
+    /// When the lease expires in the store, including the lock-delay.
     pub until: BootTime,
-    /// Until when the holder believes it at most.
+    /// The latest time at which the holder can consider the lease valid.
     pub holder_deadline: BootTime,
-    /// Granted by hand-off and not yet confirmed.
+    /// Whether the lease was granted by hand-off and the holder has not yet confirmed it.
     pub provisional: bool,
     /// The holder's owner, if it has one.
     pub owner: Option<Owner>,
-    /// For people.
+    /// Describes the client, for diagnostics only.
     pub client_info: Arc<ClientInfo>,
 }
 
-/// One entry of a lock's queue.
+/// The stored state of one waiter.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct WaiterRecord {
-    /// The attempt that waits.
+    /// The waiting attempt.
     pub attempt_id: AttemptId,
-    /// How it wants to hold the lock.
+    /// The requested mode.
     pub mode: LockMode,
-    /// Larger goes first.
+    /// Waiters with a higher priority are granted first.
     pub priority: i32,
-    /// The place among equals, by arrival.
+    /// The arrival order among waiters of the same priority.
     pub seq: u64,
-    /// Dead after this, unless it asks again.
+    /// When the waiter is considered dead, unless it sends a heartbeat first.
     pub alive_until: BootTime,
-    /// How long it has to confirm a hand-off.
+    /// The ttl of the provisional lease, within which the waiter must confirm a hand-off.
     pub handoff_ttl: Duration,
-    /// How many fences its tenure is to have.
+    /// The number of fencing tokens to reserve for its lease.
     pub token_count: u32,
-    /// Where to tell it: the store's own address of the waiting client.
+    /// The store-specific address at which the waiter's client is notified.
     pub channel: u64,
     /// The waiter's owner, if it has one.
     pub owner: Option<Owner>,
-    /// For people.
+    /// Describes the client, for diagnostics only.
     pub client_info: Arc<ClientInfo>,
 }
 
-/// The waiter that goes first, and who stands behind it.
+/// The head of a lock's queue.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct QueueHead {
-    /// The first.
+    /// The first waiter.
     pub waiter: WaiterRecord,
-    /// Whether readers are in the queue, itself included.
+    /// Whether any waiter in the queue, including the first, is a reader.
     pub readers: bool,
 }
 
-/// What the tenures of a lock come to.
+/// Aggregates over all leases of a lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct HolderTotals {
-    /// Tenures.
+    /// The number of leases.
     pub leases: u64,
-    /// Permits in them.
+    /// The number of permits that they hold.
     pub permits: u64,
-    /// When the first of them ends.
+    /// The earliest expiry.
     pub first_end: BootTime,
-    /// When the last of them ends.
+    /// The latest expiry.
     pub last_end: BootTime,
 }
 
-/// Why a token may never hold again.
+/// The reason why an attempt can no longer be granted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TombstoneReason {
-    /// Its attempt gave up.
+    /// The attempt was cancelled.
     Cancelled,
-    /// Its tenure was ended from outside.
+    /// Its lease was force-released.
     Revoked,
-    /// Its tenure ran out and the lock went on to another.
+    /// Its lease expired.
     Expired,
 }
 
-/// A grant that the step made to a waiter: to be told to it once the step is committed.
+/// A provisional lease granted to a waiter, which must be notified after the transaction commits.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HandOff {
     /// The lock.
     pub name: Name,
-    /// The waiter that holds the lock now.
+    /// The waiter that now holds the lock.
     pub attempt_id: AttemptId,
-    /// Its fence.
+    /// The lease's fencing token.
     pub fencing_token: u64,
-    /// When its claim ends.
+    /// When the provisional lease expires.
     pub until: BootTime,
-    /// Where to tell it.
+    /// The address at which to notify the waiter's client.
     pub channel: u64,
 }
 
-/// The rows of one lock within one step.
+/// The records of one lock, within one transaction.
 pub trait LockTable {
-    /// What reading or writing can fail with.
+    /// The error of a failed read or write.
     type Error: From<crate::Error>;
 
-    /// The lock's name.
+    /// Returns the lock's name.
     fn name(&self) -> &Name;
 
-    /// One of the tenures, expired or not: of several the one with the smallest token.
+    /// Returns the lease with the smallest attempt id, even if it has expired.
     fn holder(&mut self) -> Result<Option<LeaseRecord>, Self::Error>;
-    /// This token's tenure, expired or not.
+    /// Returns the lease of `attempt_id`, even if it has expired.
     fn lease(&mut self, attempt_id: &AttemptId) -> Result<Option<LeaseRecord>, Self::Error>;
-    /// What all tenures come to, expired or not.
+    /// Returns aggregates over all leases, including expired ones.
     fn totals(&mut self) -> Result<HolderTotals, Self::Error>;
-    /// Adds a tenure, or replaces that of its token.
+    /// Adds a lease, or replaces the one with the same attempt id.
     fn set_lease(&mut self, lease: &LeaseRecord) -> Result<(), Self::Error>;
-    /// Removes this token's tenure.
+    /// Removes the lease of `attempt_id`.
     fn remove_lease(&mut self, attempt_id: &AttemptId) -> Result<(), Self::Error>;
-    /// Removes the tenures that ended by `now`, and answers whose they were, and when each ended.
+    /// Removes the leases that have expired by `now`, and returns their attempt ids and expiries.
     fn take_expired(&mut self, now: BootTime) -> Result<Vec<(AttemptId, BootTime)>, Self::Error>;
-    /// Confirms and prolongs the tenure of `attempt_id` if it is live at `now`, and says whether it is;
-    /// never shortens. Apart from the above because it is what a store does most.
+    /// Confirms and extends the lease of `attempt_id` if it is live at `now`, and returns whether
+    /// it was. It never shortens a lease.
+    ///
+    /// This is a separate method so that renewal, the most frequent operation, needs one write and
+    /// no read.
     fn extend(
         &mut self,
         attempt_id: &AttemptId,
@@ -135,39 +138,41 @@ pub trait LockTable {
         now: BootTime,
     ) -> Result<bool, Self::Error>;
 
-    /// The waiter that goes first: readers after all others, then by largest priority, then by
-    /// smallest `seq`.
+    /// Returns the first waiter, live or dead. Readers sort last, and waiters are otherwise ordered
+    /// by descending priority, then by ascending `seq`.
     fn head(&mut self) -> Result<Option<QueueHead>, Self::Error>;
-    /// The readers in the queue, alive or dead, in their order.
+    /// Returns the waiting readers, live or dead, in queue order.
     fn readers(&mut self) -> Result<Vec<WaiterRecord>, Self::Error>;
-    /// This token's entry.
+    /// Returns the waiter with `attempt_id`, live or dead.
     fn waiter(&mut self, attempt_id: &AttemptId) -> Result<Option<WaiterRecord>, Self::Error>;
-    /// Adds or replaces an entry.
+    /// Adds a waiter, or replaces the one with the same attempt id.
     fn set_waiter(&mut self, waiter: &WaiterRecord) -> Result<(), Self::Error>;
-    /// Removes this token's entry; whether there was one.
+    /// Removes the waiter with `attempt_id`, and returns whether it existed.
     fn remove_waiter(&mut self, attempt_id: &AttemptId) -> Result<bool, Self::Error>;
-    /// Whether `limit` or more live waiters are in the queue. Must not cost O(n) while the queue is
-    /// far from the limit.
+    /// Returns whether the queue has at least `limit` live waiters. This must not cost O(n) while
+    /// the queue is far below the limit.
     fn is_queue_full(&mut self, limit: u64, now: BootTime) -> Result<bool, Self::Error>;
-    /// A number larger than that of every entry of this priority, among the readers or the others.
+    /// Returns a `seq` greater than that of every waiter with this priority. Readers may be
+    /// numbered separately from other waiters.
     fn next_seq(&mut self, mode: LockMode, priority: i32) -> Result<u64, Self::Error>;
 
-    /// What the semaphore's number of permits was changed to, if that is still remembered at `now`.
+    /// Returns the record of the last resize, unless it has expired by `now`.
     fn capacity(&mut self, now: BootTime) -> Result<Option<CapacityRecord>, Self::Error>;
-    /// Remembers it. Removes what was forgotten by `now`.
+    /// Stores the record of a resize, and removes the records that have expired by `now`.
     fn set_capacity(&mut self, capacity: &CapacityRecord, now: BootTime)
     -> Result<(), Self::Error>;
-    /// Has the tenures and entries, alive or dead, that are of `from` permits be of `to`, and removes
-    /// the entries that ask for more than that.
+    /// Changes the capacity from `from` to `to` in all leases and waiters, live or not, and removes
+    /// the waiters that request more than `to` permits.
     fn update_capacity(&mut self, from: u32, to: u32) -> Result<(), Self::Error>;
 
-    /// This token's tombstone, if it still stands at `now`.
+    /// Returns the tombstone of `attempt_id`, unless it has expired by `now`.
     fn tombstone(
         &mut self,
         attempt_id: &AttemptId,
         now: BootTime,
     ) -> Result<Option<TombstoneReason>, Self::Error>;
-    /// Puts up a tombstone; never shortens one. Removes those that ended by `now`.
+    /// Writes a tombstone, and removes those that have expired by `now`. An existing tombstone
+    /// keeps its reason and is never shortened.
     fn put_tombstone(
         &mut self,
         attempt_id: &AttemptId,
@@ -176,8 +181,8 @@ pub trait LockTable {
         until: BootTime,
     ) -> Result<(), Self::Error>;
 
-    /// The largest fence ever granted here.
+    /// Returns the highest fencing token that this store has allocated.
     fn last_token(&mut self) -> Result<u64, Self::Error>;
-    /// Remembers the fence just granted.
+    /// Records a newly allocated fencing token.
     fn set_last_token(&mut self, fencing_token: u64) -> Result<(), Self::Error>;
 }

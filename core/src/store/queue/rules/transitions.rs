@@ -1,21 +1,21 @@
-//! The steps of a lock: acquire, renew, release, evict. For all kinds, with one queue by arrival,
-//! hand-off, tombstones and fences; whose turn it is says turn.rs.
+//! The state transitions of a lock: acquire, convert, renew, release and force release.
 //!
-//! Each function is one atomic step. What makes it right (docs/hazards.md):
-//! * a token becomes holder once: by grant or hand-off, never after a tombstone, never again after
-//!   its tenure ended (the tenure's end removes the only row that names it);
-//! * whoever finds that a waiter can be granted grants it before anything else, so no order of steps
-//!   loses a wake-up;
-//! * a dead waiter costs nothing when its heartbeat lapsed, and its claim when it died after being
-//!   chosen;
-//! * expiry is strict: a tenure ends at `until`, and a renewal at that instant comes too late;
-//! * each holder has a tenure of its own: what one does or fails to do prolongs and ends no other's.
+//! Each public function runs in one transaction and handles every lock mode. `grant_policy` decides
+//! which waiters are granted. The transitions maintain these invariants (see docs/hazards.md):
+//! * An attempt gets at most one lease, by direct grant or by hand-off. It is never granted while
+//!   it has a tombstone, and the end of its lease removes the only record that could grant it.
+//! * A transition that finds an eligible waiter grants it before serving a new request, so no order
+//!   of operations loses a wake-up.
+//! * A dead waiter causes no delay once its heartbeat has lapsed. If it is chosen before that, it
+//!   delays the queue by one provisional lease.
+//! * Expiry is strict: a lease ends at `until`, and a renewal at that instant is too late.
+//! * Every holder has its own lease, which other holders can neither extend nor end.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::grant_policy::{
-    QueueState, allocate_tokens, can_grant, first_live, grant, grant_readers, grant_waiters,
+    QueueState, allocate_tokens, can_grant, grant, grant_readers, grant_waiters, live_head,
 };
 use super::resize::resolve_capacity;
 use super::table::{HandOff, LeaseRecord, LockTable, TombstoneReason, WaiterRecord};
@@ -28,312 +28,322 @@ use crate::sys::Timestamp;
 use crate::sys::{AttemptId, BootTime};
 use crate::{LostReason, Name};
 
-/// How long the token of an ended tenure is refused: longer than any request can be on its way.
+/// How long an attempt is rejected after its lease expired. This is longer than any request can be
+/// in flight.
 pub(crate) const EXPIRED_TOMBSTONE_TTL: Duration = Duration::from_secs(60);
 
-/// Asks for the lock; `channel` is where a later grant is to be told. Grants made to other waiters
-/// are added to `handoffs`.
+/// Grants the lock to `request`, queues the request, or rejects it.
+///
+/// If the request is queued, a later hand-off is notified on `channel`. Grants to other waiters are
+/// appended to `handoffs`.
 ///
 /// # Errors
-/// As the rows fail, and where no larger fence exists.
-pub fn acquire<R: LockTable>(
-    rows: &mut R,
+/// Any error of the table, or of [`next_token`](super::next_token).
+pub fn acquire<T: LockTable>(
+    table: &mut T,
     request: &AcquireRequest,
     channel: u64,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<AcquireResponse, R::Error> {
-    let (request, refused) = resolve_capacity(rows, request, at)?;
+) -> Result<AcquireResponse, T::Error> {
+    let (request, capacity_conflict) = resolve_capacity(table, request, at)?;
     let request = &*request;
-    let (holder, ended) = live_holder(rows, at.now)?;
-    if rows.tombstone(&request.attempt_id, at.now)?.is_some() {
-        grant_waiters(rows, holder, ended, None, at, handoffs)?;
+    let (holder, ended) = live_holder(table, at.now)?;
+    if table.tombstone(&request.attempt_id, at.now)?.is_some() {
+        grant_waiters(table, holder, ended, None, at, handoffs)?;
         return Ok(AcquireResponse::Cancelled);
     }
-    if let Some(own) = own_tenure(rows, holder.as_ref(), &request.attempt_id)? {
-        grant_waiters(rows, holder, ended, None, at, handoffs)?;
-        return reacquire(rows, own, request, at, handoffs);
+    if let Some(own) = find_lease(table, holder.as_ref(), &request.attempt_id)? {
+        grant_waiters(table, holder, ended, None, at, handoffs)?;
+        return reacquire(table, own, request, at, handoffs);
     }
-    let turn = grant_waiters(rows, holder, ended, Some(&request.attempt_id), at, handoffs)?;
-    if let Some(used) = turn.waits_for_other(request) {
-        leave_for_other(rows, turn, ended, request, at, handoffs)?;
-        return Ok(AcquireResponse::ModeConflict { current: used });
+    let state = grant_waiters(table, holder, ended, Some(&request.attempt_id), at, handoffs)?;
+    if let Some(current) = state.conflicting_queued_mode(request) {
+        dequeue_conflicting(table, state, ended, request, at, handoffs)?;
+        return Ok(AcquireResponse::ModeConflict { current });
     }
     if let Some(lease) =
-        turn.holder.as_ref().filter(|lease| !lease.mode.is_compatible(request.mode))
+        state.holder.as_ref().filter(|lease| !lease.mode.is_compatible(request.mode))
     {
         return Ok(AcquireResponse::ModeConflict { current: lease.mode });
     }
-    if let Some(used) = refused {
-        return Ok(AcquireResponse::ModeConflict { current: used });
+    if let Some(current) = capacity_conflict {
+        return Ok(AcquireResponse::ModeConflict { current });
     }
-    if !can_grant(rows, &turn, request)? {
-        return enqueue_or_busy(rows, request, channel, &turn, at);
+    if !can_grant(table, &state, request)? {
+        return enqueue_or_busy(table, request, channel, &state, at);
     }
-    let waited = turn.waits_as(request).is_some();
-    if waited {
-        rows.remove_waiter(&request.attempt_id)?;
+    let was_queued = state.queued_mode(request).is_some();
+    if was_queued {
+        table.remove_waiter(&request.attempt_id)?;
     }
-    let epoch = turn.holder.map(|lease| lease.fencing_token);
-    let lease = grant(rows, request, epoch, at)?;
+    let epoch = state.holder.map(|lease| lease.fencing_token);
+    let lease = grant(table, request, epoch, at)?;
     let response = granted(&lease, request);
-    if waited {
-        // Others may fit beside it.
-        grant_waiters(rows, Some(lease), None, None, at, handoffs)?;
+    if was_queued {
+        // The waiters behind it may be able to hold the lock concurrently.
+        grant_waiters(table, Some(lease), None, None, at, handoffs)?;
     }
     Ok(response)
 }
 
-/// Has the tenure of `request`'s attempt be held as it asks; of one that has none, makes none.
+/// Upgrades or downgrades the attempt's lease to the requested mode. If the attempt has no lease,
+/// returns [`AcquireResponse::Cancelled`] instead of creating one.
 ///
 /// # Errors
-/// As the rows fail, and where no larger fence exists.
-pub fn convert<R: LockTable>(
-    rows: &mut R,
+/// Any error of the table, or of [`next_token`](super::next_token).
+pub fn convert<T: LockTable>(
+    table: &mut T,
     request: &AcquireRequest,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<AcquireResponse, R::Error> {
-    let (request, _) = resolve_capacity(rows, request, at)?;
-    let (holder, ended) = live_holder(rows, at.now)?;
-    let own = own_tenure(rows, holder.as_ref(), &request.attempt_id)?;
-    grant_waiters(rows, holder, ended, None, at, handoffs)?;
+) -> Result<AcquireResponse, T::Error> {
+    let (request, _) = resolve_capacity(table, request, at)?;
+    let (holder, ended) = live_holder(table, at.now)?;
+    let own = find_lease(table, holder.as_ref(), &request.attempt_id)?;
+    grant_waiters(table, holder, ended, None, at, handoffs)?;
     match own {
-        Some(own) => reacquire(rows, own, &request, at, handoffs),
+        Some(own) => reacquire(table, own, &request, at, handoffs),
         None => Ok(AcquireResponse::Cancelled),
     }
 }
 
-/// Whether `request` would be granted now; grants nothing to it. For all-or-nothing calls.
+/// Returns the response that rejects `request`, or `None` if it can be granted now.
+///
+/// Atomic batches call this for every request before they grant any. It does not grant the request,
+/// but it does hand the lock off to eligible waiters.
 ///
 /// # Errors
-/// As the rows fail.
-pub fn check_grantable<R: LockTable>(
-    rows: &mut R,
+/// Any error of the table, or of [`next_token`](super::next_token).
+pub fn check_grantable<T: LockTable>(
+    table: &mut T,
     request: &AcquireRequest,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<Option<AcquireResponse>, R::Error> {
-    let (request, refused) = resolve_capacity(rows, request, at)?;
+) -> Result<Option<AcquireResponse>, T::Error> {
+    let (request, capacity_conflict) = resolve_capacity(table, request, at)?;
     let request = &*request;
-    let (holder, ended) = live_holder(rows, at.now)?;
-    let waits = rows.waiter(&request.attempt_id)?.filter(|entry| entry.alive_until > at.now);
-    if let Some(entry) = waits.filter(|entry| entry.mode != request.mode) {
-        // Or one that waits to read would be granted that here, and go on to write before the writers
-        // that came first.
-        rows.remove_waiter(&request.attempt_id)?;
-        grant_waiters(rows, holder, ended, None, at, handoffs)?;
+    let (holder, ended) = live_holder(table, at.now)?;
+    let queued = table.waiter(&request.attempt_id)?.filter(|entry| entry.alive_until > at.now);
+    if let Some(entry) = queued.filter(|entry| entry.mode != request.mode) {
+        // Otherwise a waiting reader could be granted below and then upgrade, overtaking the
+        // writers that arrived before it.
+        table.remove_waiter(&request.attempt_id)?;
+        grant_waiters(table, holder, ended, None, at, handoffs)?;
         return Ok(Some(AcquireResponse::ModeConflict { current: entry.mode }));
     }
-    // If it waits for this lock and its turn has come, it holds it from here on.
-    let turn = grant_waiters(rows, holder, ended, None, at, handoffs)?;
-    if rows.tombstone(&request.attempt_id, at.now)?.is_some() {
+    // If this attempt is itself an eligible waiter, it receives the lock by hand-off here.
+    let state = grant_waiters(table, holder, ended, None, at, handoffs)?;
+    if table.tombstone(&request.attempt_id, at.now)?.is_some() {
         return Ok(Some(AcquireResponse::Cancelled));
     }
-    let Some(lease) = &turn.holder else {
-        if let Some(used) = refused {
-            return Ok(Some(AcquireResponse::ModeConflict { current: used }));
+    let Some(lease) = &state.holder else {
+        if let Some(current) = capacity_conflict {
+            return Ok(Some(AcquireResponse::ModeConflict { current }));
         }
         return Ok(
-            (!can_grant(rows, &turn, request)?).then_some(AcquireResponse::Busy { holder: None })
+            (!can_grant(table, &state, request)?).then_some(AcquireResponse::Busy { holder: None })
         );
     };
-    if let Some(own) = own_tenure(rows, Some(lease), &request.attempt_id)? {
+    if let Some(own) = find_lease(table, Some(lease), &request.attempt_id)? {
         return Ok(match (own.mode, request.mode) {
             (LockMode::Exclusive, LockMode::Shared) => None,
-            (LockMode::Shared, LockMode::Exclusive) if rows.totals()?.leases == 1 => None,
-            (held, asked) if held == asked => None,
-            (held, asked) if held.is_compatible(asked) => {
+            (LockMode::Shared, LockMode::Exclusive) if table.totals()?.leases == 1 => None,
+            (held, requested) if held == requested => None,
+            (held, requested) if held.is_compatible(requested) => {
                 Some(AcquireResponse::Busy { holder: None })
             }
-            (used, _) => Some(AcquireResponse::ModeConflict { current: used }),
+            (current, _) => Some(AcquireResponse::ModeConflict { current }),
         });
     }
-    Ok(match (lease.mode, refused) {
-        (used, _) if !used.is_compatible(request.mode) => {
-            Some(AcquireResponse::ModeConflict { current: used })
+    Ok(match (lease.mode, capacity_conflict) {
+        (current, _) if !current.is_compatible(request.mode) => {
+            Some(AcquireResponse::ModeConflict { current })
         }
-        (_, Some(used)) => Some(AcquireResponse::ModeConflict { current: used }),
-        _ if can_grant(rows, &turn, request)? => None,
-        _ => Some(AcquireResponse::Busy { holder: Some(holding(rows, lease, at.now)?) }),
+        (_, Some(current)) => Some(AcquireResponse::ModeConflict { current }),
+        _ if can_grant(table, &state, request)? => None,
+        _ => Some(AcquireResponse::Busy { holder: Some(current_holder(table, lease, at.now)?) }),
     })
 }
 
-/// Prolongs a tenure.
+/// Extends a live lease, or reports why it was lost.
 ///
 /// # Errors
-/// As the rows fail.
-pub fn renew<R: LockTable>(
-    rows: &mut R,
-    hold: &LeaseRef,
+/// Any error of the table.
+pub fn renew<T: LockTable>(
+    table: &mut T,
+    lease: &LeaseRef,
     at: Timestamp,
-) -> Result<RenewResponse, R::Error> {
-    let (until, handoffs) = (at.now + hold.ttl + hold.lock_delay, at.now + hold.ttl);
-    if rows.extend(&hold.attempt_id, until, handoffs, at.now)? {
-        return Ok(RenewResponse::Renewed { granted_ttl: hold.ttl + hold.lock_delay });
+) -> Result<RenewResponse, T::Error> {
+    let (until, holder_deadline) = (at.now + lease.ttl + lease.lock_delay, at.now + lease.ttl);
+    if table.extend(&lease.attempt_id, until, holder_deadline, at.now)? {
+        return Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay });
     }
-    Ok(RenewResponse::Lost(match rows.tombstone(&hold.attempt_id, at.now)? {
+    Ok(RenewResponse::Lost(match table.tombstone(&lease.attempt_id, at.now)? {
         Some(TombstoneReason::Revoked) => LostReason::Revoked,
-        _ if superseded(rows, hold, at.now)? => LostReason::Superseded,
+        _ if is_superseded(table, lease, at.now)? => LostReason::Superseded,
         _ => LostReason::Expired,
     }))
 }
 
-/// Ends a tenure or leaves the queue, and grants what can then be granted.
+/// Releases the attempt's lease or removes it from the queue, then grants the eligible waiters.
+///
+/// With `tombstone_ttl`, later requests of the attempt are rejected for that long.
 ///
 /// # Errors
-/// As the rows fail.
-pub fn release<R: LockTable>(
-    rows: &mut R,
+/// Any error of the table, or of [`next_token`](super::next_token).
+pub fn release<T: LockTable>(
+    table: &mut T,
     attempt_id: &AttemptId,
     tombstone_ttl: Option<Duration>,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<ReleaseResponse, R::Error> {
-    if let Some(span) = tombstone_ttl {
-        rows.put_tombstone(attempt_id, TombstoneReason::Cancelled, at.now, at.now + span)?;
+) -> Result<ReleaseResponse, T::Error> {
+    if let Some(ttl) = tombstone_ttl {
+        table.put_tombstone(attempt_id, TombstoneReason::Cancelled, at.now, at.now + ttl)?;
     }
-    let waited = rows.remove_waiter(attempt_id)?;
-    let (mut holder, mut ended) = live_holder(rows, at.now)?;
-    let own = own_tenure(rows, holder.as_ref(), attempt_id)?;
+    let was_queued = table.remove_waiter(attempt_id)?;
+    let (mut holder, mut ended) = live_holder(table, at.now)?;
+    let own = find_lease(table, holder.as_ref(), attempt_id)?;
     if let Some(own) = &own {
-        rows.remove_lease(attempt_id)?;
+        table.remove_lease(attempt_id)?;
         ended = Some(own.mode);
-        // Of several it may have been the one that stood for all.
-        holder = if own.mode == LockMode::Exclusive { None } else { rows.holder()? };
+        // `holder` may be the lease that was just removed, so look up another.
+        holder = if own.mode == LockMode::Exclusive { None } else { table.holder()? };
     }
-    grant_waiters(rows, holder, ended, None, at, handoffs)?;
-    Ok(match (own.is_some(), waited) {
+    grant_waiters(table, holder, ended, None, at, handoffs)?;
+    Ok(match (own.is_some(), was_queued) {
         (true, _) => ReleaseResponse::Released,
         (false, true) => ReleaseResponse::Dequeued,
         (false, false) => ReleaseResponse::NotHeld,
     })
 }
 
-/// Ends the tenures of a lock from outside, or those with the fence that is given: their tokens never
-/// hold again, and the fence moves on.
+/// Ends all leases of a lock, or only those with the fencing token in `options`.
+///
+/// Their attempts get tombstones, the fencing token advances, and eligible waiters are granted.
 ///
 /// # Errors
-/// As the rows fail, and where no larger fence exists.
-pub fn force_release<R: LockTable>(
-    rows: &mut R,
-    reason: &ForceReleaseOptions,
+/// Any error of the table, or of [`next_token`](super::next_token).
+pub fn force_release<T: LockTable>(
+    table: &mut T,
+    options: &ForceReleaseOptions,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<ForceReleaseResult, R::Error> {
-    let (mut holder, ended) = live_holder(rows, at.now)?;
+) -> Result<ForceReleaseResult, T::Error> {
+    let (mut holder, ended) = live_holder(table, at.now)?;
     let mut kept = Vec::new();
     let mut first: Option<LeaseRecord> = None;
     while let Some(lease) = holder {
-        rows.remove_lease(&lease.attempt_id)?;
+        table.remove_lease(&lease.attempt_id)?;
         let exclusive = lease.mode == LockMode::Exclusive;
-        if reason.fencing_token.is_none_or(|fencing_token| fencing_token == lease.fencing_token) {
-            // For its next renewal, which a long one may be far from.
+        if options.fencing_token.is_none_or(|fencing_token| fencing_token == lease.fencing_token) {
+            // The tombstone must last until the next renewal, which is far off for a long ttl.
             let until = lease.until.max(at.now + EXPIRED_TOMBSTONE_TTL);
-            rows.put_tombstone(&lease.attempt_id, TombstoneReason::Revoked, at.now, until)?;
+            table.put_tombstone(&lease.attempt_id, TombstoneReason::Revoked, at.now, until)?;
             first.get_or_insert(lease);
         } else {
             kept.push(lease);
         }
-        holder = if exclusive { None } else { rows.holder()? };
+        holder = if exclusive { None } else { table.holder()? };
     }
     for lease in &kept {
-        rows.set_lease(lease)?;
+        table.set_lease(lease)?;
     }
     let Some(lease) = first else {
-        grant_waiters(rows, kept.into_iter().next(), ended, None, at, handoffs)?;
+        grant_waiters(table, kept.into_iter().next(), ended, None, at, handoffs)?;
         return Ok(ForceReleaseResult::NotHeld);
     };
-    allocate_tokens(rows, 1, at)?;
-    grant_waiters(rows, kept.into_iter().next(), Some(lease.mode), None, at, handoffs)?;
+    allocate_tokens(table, 1, at)?;
+    grant_waiters(table, kept.into_iter().next(), Some(lease.mode), None, at, handoffs)?;
     Ok(ForceReleaseResult::Released {
         fencing_token: lease.fencing_token,
         client_info: lease.client_info,
     })
 }
 
-/// An attempt that is first in line for one thing and asks for another loses its place: it is not one
-/// for what it asks now, and what it kept from others is theirs.
-fn leave_for_other<R: LockTable>(
-    rows: &mut R,
-    turn: QueueState,
+/// Dequeues an attempt that is queued in one mode but now requests another, and grants the waiters
+/// that it was blocking.
+fn dequeue_conflicting<T: LockTable>(
+    table: &mut T,
+    state: QueueState,
     ended: Option<LockMode>,
     request: &AcquireRequest,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<(), R::Error> {
-    rows.remove_waiter(&request.attempt_id)?;
-    grant_waiters(rows, turn.holder, ended, None, at, handoffs).map(drop)
+) -> Result<(), T::Error> {
+    table.remove_waiter(&request.attempt_id)?;
+    grant_waiters(table, state.holder, ended, None, at, handoffs).map(drop)
 }
 
-/// The answer to an attempt that holds the lock already: asked before, handed over, or to be held
-/// otherwise from now on.
-fn reacquire<R: LockTable>(
-    rows: &mut R,
+/// Handles a request from an attempt that already holds the lock. It is a retry, the confirmation
+/// of a hand-off, or an upgrade or downgrade.
+fn reacquire<T: LockTable>(
+    table: &mut T,
     mut own: LeaseRecord,
     request: &AcquireRequest,
     at: Timestamp,
     handoffs: &mut Vec<HandOff>,
-) -> Result<AcquireResponse, R::Error> {
+) -> Result<AcquireResponse, T::Error> {
     let before = own.mode;
     match (before, request.mode) {
         (LockMode::Shared, LockMode::Exclusive) => {
-            let sum = rows.totals()?;
-            if sum.leases > 1 {
-                let cycle = reader_among(&request.name, sum.leases - 1);
+            let totals = table.totals()?;
+            if totals.leases > 1 {
+                let cycle = upgrade_cycle(&request.name, totals.leases - 1);
                 return Ok(AcquireResponse::Deadlock { cycle });
             }
-            own.fencing_token = allocate_tokens(rows, request.token_count(), at)?;
+            own.fencing_token = allocate_tokens(table, request.token_count(), at)?;
         }
         (LockMode::Exclusive, LockMode::Shared) => {}
-        (held, asked) if held == asked => {}
+        (held, requested) if held == requested => {}
         _ => return Ok(AcquireResponse::ModeConflict { current: before }),
     }
     own.mode = request.mode;
     own.until = (at.now + request.ttl + request.lock_delay).max(own.until);
     own.holder_deadline = own.holder_deadline.max(at.now + request.ttl);
     own.provisional = false;
-    rows.set_lease(&own)?;
+    table.set_lease(&own)?;
     let response = granted(&own, request);
     if (before, request.mode) == (LockMode::Exclusive, LockMode::Shared) {
-        // The writer's phase has ended.
-        grant_readers(rows, Some(&own), None, at, handoffs)?;
+        // A downgrade ends the write phase, so the waiting readers are granted.
+        grant_readers(table, Some(&own), None, at, handoffs)?;
     }
     Ok(response)
 }
 
-/// The cycle that a reader of `name` would close which waits to write beside `others`.
-pub(crate) fn reader_among(name: &Name, others: u64) -> Vec<String> {
+/// Describes the deadlock of a reader that tries to upgrade while `others` readers hold the lock.
+pub(crate) fn upgrade_cycle(name: &Name, others: u64) -> Vec<String> {
     vec![
-        format!("a reader of lock {name} that asks to write"),
-        format!("{others} other readers, itself among those they exclude"),
+        format!("a reader of lock {name} that is upgrading to a write lock"),
+        format!("{others} other readers, which block the upgrade"),
     ]
 }
 
-/// The answer to an ask for a lock that others hold: a place in the queue, or busy.
-fn enqueue_or_busy<R: LockTable>(
-    rows: &mut R,
+/// Queues a request that cannot be granted, or returns `Busy` if it does not wait.
+fn enqueue_or_busy<T: LockTable>(
+    table: &mut T,
     request: &AcquireRequest,
     channel: u64,
-    turn: &QueueState,
+    state: &QueueState,
     at: Timestamp,
-) -> Result<AcquireResponse, R::Error> {
-    let Some(lease) = &turn.holder else { return Ok(AcquireResponse::Busy { holder: None }) };
-    let holder = holding(rows, lease, at.now)?;
+) -> Result<AcquireResponse, T::Error> {
+    let Some(lease) = &state.holder else { return Ok(AcquireResponse::Busy { holder: None }) };
+    let holder = current_holder(table, lease, at.now)?;
     let Some(wait) = request.wait else {
         return Ok(AcquireResponse::Busy { holder: Some(holder) });
     };
-    let known = rows.waiter(&request.attempt_id)?;
-    if let Some(entry) = known.as_ref().filter(|entry| entry.mode != request.mode) {
-        rows.remove_waiter(&request.attempt_id)?;
+    let existing = table.waiter(&request.attempt_id)?;
+    if let Some(entry) = existing.as_ref().filter(|entry| entry.mode != request.mode) {
+        table.remove_waiter(&request.attempt_id)?;
         return Ok(AcquireResponse::ModeConflict { current: entry.mode });
     }
-    if known.is_none() && rows.is_queue_full(u64::from(wait.max_queue), at.now)? {
+    if existing.is_none() && table.is_queue_full(u64::from(wait.max_queue), at.now)? {
         return Ok(AcquireResponse::QueueFull { limit: wait.max_queue });
     }
-    let (priority, seq) = match &known {
+    let (priority, seq) = match &existing {
         Some(entry) => (entry.priority, entry.seq),
-        None => (wait.priority, rows.next_seq(request.mode, wait.priority)?),
+        None => (wait.priority, table.next_seq(request.mode, wait.priority)?),
     };
     let waiter = WaiterRecord {
         attempt_id: request.attempt_id,
@@ -347,94 +357,95 @@ fn enqueue_or_busy<R: LockTable>(
         owner: request.owner,
         client_info: Arc::clone(&request.client_info),
     };
-    rows.set_waiter(&waiter)?;
-    let first =
-        first_live(rows, at.now)?.is_some_and(|head| head.waiter.attempt_id == request.attempt_id);
+    table.set_waiter(&waiter)?;
+    let is_head =
+        live_head(table, at.now)?.is_some_and(|head| head.waiter.attempt_id == request.attempt_id);
     Ok(AcquireResponse::Queued {
-        is_head: first,
-        retry_after: next_look(first, holder.expires_in, &wait),
+        is_head,
+        retry_after: retry_delay(is_head, holder.expires_in, &wait),
     })
 }
 
-/// Returns when a waiter should repeat its request: at its heartbeat, or earlier if a lease expires.
+/// Returns when a waiter should repeat its request: at its heartbeat, or when a lease expires.
 ///
 /// Waiters behind the head also check, because they are not notified when they become the head.
 /// Their checks are spaced out, so that a stream of expiring permits cannot cause a busy loop.
-pub(crate) fn next_look(
-    first: bool,
+pub(crate) fn retry_delay(
+    is_head: bool,
     expires_in: Option<Duration>,
     wait: &QueueOptions,
 ) -> Duration {
     const MIN_FOLLOWER_DELAY: Duration = Duration::from_millis(100);
-    let floor = if first { Duration::ZERO } else { MIN_FOLLOWER_DELAY };
+    let floor = if is_head { Duration::ZERO } else { MIN_FOLLOWER_DELAY };
     expires_in.map_or(wait.heartbeat_interval, |left| left.max(floor).min(wait.heartbeat_interval))
 }
 
-/// One of the live tenures, and how that was held which was found to have run out. What ran out is
-/// cleared away and its token buried: a waiter that slept through its claim must not come back as
-/// the holder of a second tenure.
-pub(super) fn live_holder<R: LockTable>(
-    rows: &mut R,
+/// Removes expired leases. Returns a live lease, if any, and the mode of the expired ones.
+///
+/// Expired attempts get tombstones, so that a waiter that missed its provisional lease cannot be
+/// granted a second one.
+pub(super) fn live_holder<T: LockTable>(
+    table: &mut T,
     now: BootTime,
-) -> Result<(Option<LeaseRecord>, Option<LockMode>), R::Error> {
-    let Some(lease) = rows.holder()? else { return Ok((None, None)) };
+) -> Result<(Option<LeaseRecord>, Option<LockMode>), T::Error> {
+    let Some(lease) = table.holder()? else { return Ok((None, None)) };
     if lease.mode == LockMode::Exclusive {
         if lease.until > now {
             return Ok((Some(lease), None));
         }
-        rows.remove_lease(&lease.attempt_id)?;
-        bury_expired(rows, &lease.attempt_id, lease.until, now)?;
+        table.remove_lease(&lease.attempt_id)?;
+        tombstone_expired(table, &lease.attempt_id, lease.until, now)?;
         return Ok((None, Some(lease.mode)));
     }
-    let expired = rows.take_expired(now)?;
+    let expired = table.take_expired(now)?;
     if expired.is_empty() {
         return Ok((Some(lease), None));
     }
     for (attempt_id, until) in &expired {
-        bury_expired(rows, attempt_id, *until, now)?;
+        tombstone_expired(table, attempt_id, *until, now)?;
     }
-    Ok((rows.holder()?, Some(lease.mode)))
+    Ok((table.holder()?, Some(lease.mode)))
 }
 
-/// Buries the token of a tenure that ran out at `until`; not where that was found out too late to
-/// matter.
-fn bury_expired<R: LockTable>(
-    rows: &mut R,
+/// Writes the tombstone for a lease that expired at `until`, unless it would have expired too.
+fn tombstone_expired<T: LockTable>(
+    table: &mut T,
     attempt_id: &AttemptId,
     until: BootTime,
     now: BootTime,
-) -> Result<(), R::Error> {
-    let buried = until + EXPIRED_TOMBSTONE_TTL;
-    if buried > now {
-        rows.put_tombstone(attempt_id, TombstoneReason::Expired, now, buried)
+) -> Result<(), T::Error> {
+    let tombstone_until = until + EXPIRED_TOMBSTONE_TTL;
+    if tombstone_until > now {
+        table.put_tombstone(attempt_id, TombstoneReason::Expired, now, tombstone_until)
     } else {
         Ok(())
     }
 }
 
-/// The tenure of `attempt_id`, of the live ones.
-fn own_tenure<R: LockTable>(
-    rows: &mut R,
+/// Returns the lease of `attempt_id`, given the result of [`live_holder`].
+fn find_lease<T: LockTable>(
+    table: &mut T,
     holder: Option<&LeaseRecord>,
     attempt_id: &AttemptId,
-) -> Result<Option<LeaseRecord>, R::Error> {
+) -> Result<Option<LeaseRecord>, T::Error> {
     match holder {
         Some(lease) if lease.attempt_id == *attempt_id => Ok(Some(lease.clone())),
-        Some(lease) if lease.mode != LockMode::Exclusive => rows.lease(attempt_id),
+        Some(lease) if lease.mode != LockMode::Exclusive => table.lease(attempt_id),
         _ => Ok(None),
     }
 }
 
-/// Whether another took the place of `hold`, whose own tenure is over: one that may be held beside it did not.
-fn superseded<R: LockTable>(
-    rows: &mut R,
-    hold: &LeaseRef,
+/// Returns whether another holder has replaced the `lost` lease. A holder that could have held the
+/// lock concurrently with it does not count.
+fn is_superseded<T: LockTable>(
+    table: &mut T,
+    lost: &LeaseRef,
     now: BootTime,
-) -> Result<bool, R::Error> {
-    Ok(match rows.holder()? {
-        Some(lease) if lease.mode == LockMode::Exclusive => lease.attempt_id != hold.attempt_id,
-        // Of several the first may be its own.
-        Some(_) => hold.mode == LockMode::Exclusive && rows.totals()?.last_end > now,
+) -> Result<bool, T::Error> {
+    Ok(match table.holder()? {
+        Some(lease) if lease.mode == LockMode::Exclusive => lease.attempt_id != lost.attempt_id,
+        // The lease that was found may be the caller's own, so check that one is still live.
+        Some(_) => lost.mode == LockMode::Exclusive && table.totals()?.last_end > now,
         None => false,
     })
 }
@@ -446,17 +457,17 @@ fn granted(lease: &LeaseRecord, request: &AcquireRequest) -> AcquireResponse {
     }
 }
 
-/// What an ask is told of those who hold the lock. Of readers that is when the last of them ends, of
-/// permits when the first does: then there may be room.
-fn holding<R: LockTable>(
-    rows: &mut R,
+/// Describes the holders for a `Busy` or `Queued` response. The expiry is the time when the request
+/// may next fit: that of the last reader, or of the first permit holder.
+fn current_holder<T: LockTable>(
+    table: &mut T,
     lease: &LeaseRecord,
     now: BootTime,
-) -> Result<CurrentHolder, R::Error> {
+) -> Result<CurrentHolder, T::Error> {
     let until = match lease.mode {
         LockMode::Exclusive => lease.until,
-        LockMode::Shared => rows.totals()?.last_end,
-        LockMode::Permits { .. } => rows.totals()?.first_end,
+        LockMode::Shared => table.totals()?.last_end,
+        LockMode::Permits { .. } => table.totals()?.first_end,
     };
     Ok(CurrentHolder {
         expires_in: Some(until.since(now)),

@@ -23,7 +23,7 @@ internal class AdaptiveTest {
     fun `it follows what is taken`(store: Store) = store.test { client ->
         val reports = AdaptiveTtl()
         assertEquals(30.seconds to 0, reports.choose().let { it.ttl to it.holds })
-        assertContains(reports.choose().words, "says nothing yet")
+        assertContains(reports.choose().words, "not enough samples")
         val report = reports.adapt(client.lock("report", ttl = 1.hours, note = "a report"))
         repeat(5) {
             report.withLock { lease ->

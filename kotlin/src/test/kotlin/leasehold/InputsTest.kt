@@ -126,7 +126,7 @@ internal class InputsTest {
         "locks.db" to "locks.db",
         "ftp://host" to "unknown scheme \"ftp\"",
         "sqlite://" to "path is missing",
-        "sqlite://host/x.db" to "host has no place",
+        "sqlite://host/x.db" to "cannot have a host",
         "sqlite:///x.db?mode=ro" to "no parameters",
         "sqlite:///a%00b" to "NUL",
         "memory://a/b" to "memory",
