@@ -120,8 +120,8 @@ fn assert_no_row(url: &str) {
     let path = url.strip_prefix("sqlite://").expect("a path");
     let rows = || {
         let database = Connection::open(path).expect("a database");
-        let count = "SELECT (SELECT count(*) FROM tenure) + (SELECT count(*) FROM waiting)
-            + (SELECT count(*) FROM tomb) + (SELECT count(*) FROM cell)
+        let count = "SELECT (SELECT count(*) FROM lease) + (SELECT count(*) FROM waiter)
+            + (SELECT count(*) FROM tombstone) + (SELECT count(*) FROM kv)
             + (SELECT count(*) FROM watch)";
         database.query_row(count, [], |row| row.get::<_, i64>(0)).expect("a number")
     };

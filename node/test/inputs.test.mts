@@ -152,7 +152,7 @@ describe("URLs", () => {
     ["sqlite:///a%00b", InvalidInputError, /NUL/],
     ["memory://a/b", InvalidInputError, /memory/],
     ["redis://", InvalidInputError, /no host/],
-    ["etcd://host", UnsupportedError, /etcd/],
+    ["zookeeper://host", UnsupportedError, /zookeeper/],
     ["sqlite:///\udc80", InvalidInputError, /lone surrogate/],
     [Buffer.from("memory://"), TypeError, /store URL is <Buffer/],
     [7, TypeError, /store URL is 7/],

@@ -130,7 +130,7 @@ def test_names_that_look_alike_are_two_locks(client: leasehold.Client) -> None:
         ("sqlite:///a%00b", InvalidInput, "NUL"),
         ("memory://a/b", InvalidInput, "memory"),
         ("redis://", InvalidInput, "no host"),
-        ("etcd://host", Unsupported, "etcd"),
+        ("zookeeper://host", Unsupported, "zookeeper"),
         ("sqlite:///\udc80", InvalidInput, "lone surrogate"),
         (b"memory://", TypeError, "store URL is of type bytes"),
         (7, TypeError, "store URL is of type int"),

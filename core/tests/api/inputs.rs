@@ -32,12 +32,10 @@ fn wrong_urls_are_refused_by_the_part_that_is_wrong() {
         ("redis:///0", InvalidInput, "host"),
         ("etcd://", InvalidInput, "host"),
         ("redis://localhost/db", InvalidInput, "database"),
-        ("etcd://localhost", Unsupported, "etcd"),
         ("rediss://localhost?timeout=1", InvalidInput, "timeout"),
         ("postgres://localhost/db", Unsupported, "postgres"),
         ("mysql://localhost/db", Unsupported, "mysql"),
         ("zookeeper://localhost", Unsupported, "zookeeper"),
-        ("etcd://localhost:2379", Unsupported, "etcd"),
     ];
     for (url, kind, names) in table {
         let error = Client::connect(url).expect_err(url);

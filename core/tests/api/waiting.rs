@@ -357,6 +357,6 @@ fn names_that_ran_out_are_forgotten() {
         world.advance(seconds(2));
         assert!(!lease.is_held());
     }
-    let (kept, _, tombs) = store.kept();
+    let (kept, _, tombs) = store.record_counts();
     assert!(kept < 150 && tombs < 150, "{kept} names and {tombs} tombstones are kept");
 }

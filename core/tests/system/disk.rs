@@ -149,7 +149,7 @@ fn a_reboot_keeps_a_changed_number() {
     drop(client);
     let connection = rusqlite::Connection::open(&path).expect("a database");
     let reboot =
-        "UPDATE meta SET boot = 'an earlier one'; UPDATE cell SET value = x'00' WHERE name = x''";
+        "UPDATE meta SET boot = 'an earlier one'; UPDATE kv SET value = x'00' WHERE name = x''";
     connection.execute_batch(reboot).expect("as an earlier boot left it");
     drop(connection);
     let client = Client::connect(&url).expect("a client");

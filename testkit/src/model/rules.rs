@@ -87,7 +87,7 @@ impl Subject for Rules {
 
     fn see(&mut self, name: usize) -> Seen {
         let (name, now) = (name_of(name), self.at.now);
-        let (tenures, queue) = self.locks.look(&name, now);
+        let (tenures, queue) = self.locks.live_records(&name, now);
         let (holding, waiting) = (tenures.len() as u64, queue.len() as u64);
         seen(&LockInfo::of(&name, now, (tenures, holding), (queue, waiting)))
     }

@@ -121,7 +121,7 @@ impl Shared {
 impl MemoryStore {
     /// Returns the number of key-value entries and the number of watches, for leak tests.
     #[must_use]
-    pub fn cells_kept(&self) -> (usize, usize) {
+    pub fn kv_counts(&self) -> (usize, usize) {
         self.shared.kv(self.clock.now()).counts()
     }
 

@@ -57,10 +57,10 @@ impl MemoryStore {
     }
 
     /// Returns the number of stored leases, waiters and tombstones, for leak tests. See
-    /// [`Locks::kept`].
+    /// [`Locks::record_counts`].
     #[must_use]
-    pub fn kept(&self) -> (usize, usize, usize) {
-        self.shared.state().locks.kept()
+    pub fn record_counts(&self) -> (usize, usize, usize) {
+        self.shared.state().locks.record_counts()
     }
 
     /// Runs `operation` atomically, then delivers its hand-offs outside the mutex.
@@ -211,7 +211,7 @@ impl QueueBackend for MemoryStore {
 
 impl WaitForGraph for MemoryStore {
     fn edges(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<WaitEdge>>> {
-        resolved(self.transact(|locks, at, _| Ok(locks.wants(owner, at.now))))
+        resolved(self.transact(|locks, at, _| Ok(locks.wait_edges(owner, at.now))))
     }
 }
 
@@ -222,7 +222,7 @@ impl Drop for MemoryStore {
 }
 
 fn snapshot(locks: &Locks, name: &Name, at: Timestamp) -> LockInfo {
-    let (leases, queue) = locks.look(name, at.now);
+    let (leases, queue) = locks.live_records(name, at.now);
     let (holder_count, waiter_count) = (leases.len() as u64, queue.len() as u64);
     LockInfo::of(name, at.now, (leases, holder_count), (queue, waiter_count))
 }

@@ -61,14 +61,18 @@ impl Locks {
             .map(|(name, _)| name)
             .take_while(move |name| name.as_str().starts_with(prefix))
             .filter(move |name| {
-                let (leases, queue) = self.look(name, now);
+                let (leases, queue) = self.live_records(name, now);
                 !leases.is_empty() || !queue.is_empty()
             })
     }
 
     /// Returns a lock's live leases, and its live waiters in queue order.
     #[must_use]
-    pub fn look(&self, name: &Name, now: BootTime) -> (Vec<&LeaseRecord>, Vec<&WaiterRecord>) {
+    pub fn live_records(
+        &self,
+        name: &Name,
+        now: BootTime,
+    ) -> (Vec<&LeaseRecord>, Vec<&WaiterRecord>) {
         match self.locks.get(name) {
             None => (Vec::new(), Vec::new()),
             Some(lock) => (
@@ -80,7 +84,7 @@ impl Locks {
 
     /// Returns a wait-for edge for each live waiter of `owner`.
     #[must_use]
-    pub fn wants(&self, owner: Owner, now: BootTime) -> Vec<WaitEdge> {
+    pub fn wait_edges(&self, owner: Owner, now: BootTime) -> Vec<WaitEdge> {
         let own = self.waiters_by_owner.get(&owner).into_iter().flatten();
         own.filter_map(|(attempt_id, name)| {
             let lock = self.locks.get(name)?;
@@ -109,7 +113,7 @@ impl Locks {
     /// Returns the number of stored leases, waiters and tombstones, for leak tests. A stored lock
     /// without a lease counts as one lease.
     #[must_use]
-    pub fn kept(&self) -> (usize, usize, usize) {
+    pub fn record_counts(&self) -> (usize, usize, usize) {
         let waiting = self.locks.values().map(|lock| lock.queue.len()).sum();
         let held = self.locks.values().map(|lock| lock.leases().count().max(1)).sum();
         (held, waiting, self.tombstones.len())

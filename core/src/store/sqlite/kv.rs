@@ -27,7 +27,7 @@ struct KvTransaction<'c>(&'c Connection);
 impl KvTransaction<'_> {
     fn get(&self, name: &Name, now: BootTime) -> Sql<Option<KvEntry>> {
         let mut statement = self.0.prepare_cached(
-            "SELECT value, version, until FROM cell
+            "SELECT value, version, until FROM kv
               WHERE name = ?1 AND (until IS NULL OR until > ?2)",
         )?;
         let found = statement.query_row(params![bytes(name), to_sql_time(now)], |row| {
@@ -43,8 +43,7 @@ impl KvTransaction<'_> {
 
     /// Removes the expired entries and watches of all names.
     fn sweep(&self, now: BootTime) -> Sql<()> {
-        for statement in
-            ["DELETE FROM cell WHERE until <= ?1", "DELETE FROM watch WHERE until <= ?1"]
+        for statement in ["DELETE FROM kv WHERE until <= ?1", "DELETE FROM watch WHERE until <= ?1"]
         {
             self.0.prepare_cached(statement)?.execute([to_sql_time(now)])?;
         }
@@ -61,18 +60,16 @@ impl KvTransaction<'_> {
     ) -> Sql<Vec<u64>> {
         let last: i64 = self
             .0
-            .prepare_cached("SELECT version FROM cell WHERE name = x''")?
+            .prepare_cached("SELECT version FROM kv WHERE name = x''")?
             .query_row([], |row| row.get(0))?;
         let version = next_token(last.unsigned_abs(), at.wall_us)? as i64;
-        self.0
-            .prepare_cached("UPDATE cell SET version = ?1 WHERE name = x''")?
-            .execute([version])?;
+        self.0.prepare_cached("UPDATE kv SET version = ?1 WHERE name = x''")?.execute([version])?;
         if ttl == Some(Duration::ZERO) {
-            self.0.prepare_cached("DELETE FROM cell WHERE name = ?1")?.execute([bytes(name)])?;
+            self.0.prepare_cached("DELETE FROM kv WHERE name = ?1")?.execute([bytes(name)])?;
         } else {
             let until = ttl.map(|ttl| to_sql_time(at.now + ttl));
             self.0
-                .prepare_cached("INSERT OR REPLACE INTO cell VALUES (?1, ?2, ?3, ?4)")?
+                .prepare_cached("INSERT OR REPLACE INTO kv VALUES (?1, ?2, ?3, ?4)")?
                 .execute(params![bytes(name), version, until, value])?;
         }
         let mut statement =

@@ -60,10 +60,10 @@ impl SqliteTransaction<'_> {
     ) -> Result<Vec<Name>> {
         let after = after.map_or(&b""[..], |name| name.as_str().as_bytes());
         let mut statement = self.0.prepare_cached(
-            "SELECT name FROM tenure
+            "SELECT name FROM lease
               WHERE name >= ?1 AND substr(name, 1, ?2) = ?1 AND name > ?3 AND until > ?4
              UNION
-             SELECT name FROM waiting
+             SELECT name FROM waiter
               WHERE name >= ?1 AND substr(name, 1, ?2) = ?1 AND name > ?3 AND alive_until > ?4
              ORDER BY name LIMIT ?5",
         )?;
@@ -83,17 +83,17 @@ impl SqliteTransaction<'_> {
     ) -> Result<(Vec<WaiterRecord>, u64)> {
         let bytes = name.as_str().as_bytes();
         let mut statement = self.0.prepare_cached(
-            "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,
-                    profile
-               FROM waiting WHERE name = ?1 AND alive_until > ?2
-              ORDER BY reads, rank, seq LIMIT ?3",
+            "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
+                    client_info
+               FROM waiter WHERE name = ?1 AND alive_until > ?2
+              ORDER BY is_reader, rank, seq LIMIT ?3",
         )?;
         let found =
             statement.query_map(params![bytes, to_sql_time(now), limit as i64], waiter_from_row)?;
         let waiters = found.collect::<rusqlite::Result<Vec<_>>>()?;
         let count: i64 = self
             .0
-            .prepare_cached("SELECT count(*) FROM waiting WHERE name = ?1 AND alive_until > ?2")?
+            .prepare_cached("SELECT count(*) FROM waiter WHERE name = ?1 AND alive_until > ?2")?
             .query_row(params![bytes, to_sql_time(now)], |row| row.get(0))?;
         Ok((waiters, count.unsigned_abs()))
     }
@@ -101,9 +101,9 @@ impl SqliteTransaction<'_> {
     /// Returns a wait-for edge for each live waiter of `owner`.
     pub(super) fn wait_edges(&self, owner: Owner, now: BootTime) -> Result<Vec<WaitEdge>> {
         let mut statement = self.0.prepare_cached(
-            "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,
-                    profile, name
-               FROM waiting WHERE owner = ?1 AND alive_until > ?2",
+            "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
+                    client_info, name
+               FROM waiter WHERE owner = ?1 AND alive_until > ?2",
         )?;
         let found = statement
             .query_map(params![owner_bytes(Some(owner)), to_sql_time(now)], |row| {
@@ -127,15 +127,15 @@ impl SqliteTransaction<'_> {
     ) -> Result<(Vec<LeaseRecord>, u64)> {
         let bytes = name.as_str().as_bytes();
         let mut statement = self.0.prepare_cached(
-            "SELECT token, kind, count, capacity, fence, until, told, claimed, owner, profile
-               FROM tenure WHERE name = ?1 AND until > ?2 ORDER BY token LIMIT ?3",
+            "SELECT attempt_id, kind, count, capacity, fencing_token, until, deadline, provisional, owner, client_info
+               FROM lease WHERE name = ?1 AND until > ?2 ORDER BY attempt_id LIMIT ?3",
         )?;
         let found =
             statement.query_map(params![bytes, to_sql_time(now), limit as i64], lease_from_row)?;
         let leases = found.collect::<rusqlite::Result<Vec<_>>>()?;
         let count: i64 = self
             .0
-            .prepare_cached("SELECT count(*) FROM tenure WHERE name = ?1 AND until > ?2")?
+            .prepare_cached("SELECT count(*) FROM lease WHERE name = ?1 AND until > ?2")?
             .query_row(params![bytes, to_sql_time(now)], |row| row.get(0))?;
         Ok((leases, count.unsigned_abs()))
     }
@@ -162,16 +162,16 @@ impl LockTable for SqliteLockTable<'_> {
 
     fn holder(&mut self) -> Result<Option<LeaseRecord>> {
         let mut statement = self.connection.prepare_cached(
-            "SELECT token, kind, count, capacity, fence, until, told, claimed, owner, profile
-               FROM tenure WHERE name = ?1 ORDER BY token LIMIT 1",
+            "SELECT attempt_id, kind, count, capacity, fencing_token, until, deadline, provisional, owner, client_info
+               FROM lease WHERE name = ?1 ORDER BY attempt_id LIMIT 1",
         )?;
         Ok(statement.query_row([self.key()], lease_from_row).optional()?)
     }
 
     fn lease(&mut self, attempt_id: &AttemptId) -> Result<Option<LeaseRecord>> {
         let mut statement = self.connection.prepare_cached(
-            "SELECT token, kind, count, capacity, fence, until, told, claimed, owner, profile
-               FROM tenure WHERE name = ?1 AND token = ?2",
+            "SELECT attempt_id, kind, count, capacity, fencing_token, until, deadline, provisional, owner, client_info
+               FROM lease WHERE name = ?1 AND attempt_id = ?2",
         )?;
         Ok(statement
             .query_row(params![self.key(), attempt_id.as_bytes()], lease_from_row)
@@ -181,7 +181,7 @@ impl LockTable for SqliteLockTable<'_> {
     fn totals(&mut self) -> Result<HolderTotals> {
         let mut statement = self.connection.prepare_cached(
             "SELECT count(*), ifnull(sum(count), 0), ifnull(min(until), ?2), ifnull(max(until), 0)
-               FROM tenure WHERE name = ?1",
+               FROM lease WHERE name = ?1",
         )?;
         Ok(statement.query_row(params![self.key(), to_sql_time(BootTime::NEVER)], |row| {
             Ok(HolderTotals {
@@ -197,8 +197,8 @@ impl LockTable for SqliteLockTable<'_> {
         let (mode, count, capacity) = mode_columns(lease.mode);
         self.connection
             .prepare_cached(
-                "REPLACE INTO tenure (name, token, kind, count, capacity, fence, until, told,
-                                      claimed, owner, profile)
+                "REPLACE INTO lease (name, attempt_id, kind, count, capacity, fencing_token, until, deadline,
+                                      provisional, owner, client_info)
                  VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)",
             )?
             .execute(params![
@@ -219,14 +219,14 @@ impl LockTable for SqliteLockTable<'_> {
 
     fn remove_lease(&mut self, attempt_id: &AttemptId) -> Result<()> {
         self.connection
-            .prepare_cached("DELETE FROM tenure WHERE name = ?1 AND token = ?2")?
+            .prepare_cached("DELETE FROM lease WHERE name = ?1 AND attempt_id = ?2")?
             .execute(params![self.key(), attempt_id.as_bytes()])?;
         Ok(())
     }
 
     fn take_expired(&mut self, now: BootTime) -> Result<Vec<(AttemptId, BootTime)>> {
         let mut statement = self.connection.prepare_cached(
-            "DELETE FROM tenure WHERE name = ?1 AND until <= ?2 RETURNING token, until",
+            "DELETE FROM lease WHERE name = ?1 AND until <= ?2 RETURNING attempt_id, until",
         )?;
         let found = statement.query_map(params![self.key(), to_sql_time(now)], |row| {
             Ok((AttemptId::from_bytes(row.get(0)?), from_sql_time(row.get(1)?)))
@@ -244,8 +244,8 @@ impl LockTable for SqliteLockTable<'_> {
         let changed = self
             .connection
             .prepare_cached(
-                "UPDATE tenure SET until = max(until, ?3), told = max(told, ?4), claimed = 0
-                  WHERE name = ?1 AND token = ?2 AND until > ?5",
+                "UPDATE lease SET until = max(until, ?3), deadline = max(deadline, ?4), provisional = 0
+                  WHERE name = ?1 AND attempt_id = ?2 AND until > ?5",
             )?
             .execute(params![
                 self.key(),
@@ -259,9 +259,9 @@ impl LockTable for SqliteLockTable<'_> {
 
     fn head(&mut self) -> Result<Option<QueueHead>> {
         let mut statement = self.connection.prepare_cached(
-            "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,
-                    profile, EXISTS (SELECT 1 FROM waiting WHERE name = ?1 AND reads = 1)
-               FROM waiting WHERE name = ?1 ORDER BY reads, rank, seq LIMIT 1",
+            "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
+                    client_info, EXISTS (SELECT 1 FROM waiter WHERE name = ?1 AND is_reader = 1)
+               FROM waiter WHERE name = ?1 ORDER BY is_reader, rank, seq LIMIT 1",
         )?;
         let head =
             |row: &Row<'_>| Ok(QueueHead { waiter: waiter_from_row(row)?, readers: row.get(11)? });
@@ -270,9 +270,9 @@ impl LockTable for SqliteLockTable<'_> {
 
     fn readers(&mut self) -> Result<Vec<WaiterRecord>> {
         let mut statement = self.connection.prepare_cached(
-            "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,
-                    profile
-               FROM waiting WHERE name = ?1 AND reads = 1 ORDER BY rank, seq",
+            "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
+                    client_info
+               FROM waiter WHERE name = ?1 AND is_reader = 1 ORDER BY rank, seq",
         )?;
         let found = statement.query_map([self.key()], waiter_from_row)?;
         Ok(found.collect::<rusqlite::Result<Vec<_>>>()?)
@@ -280,9 +280,9 @@ impl LockTable for SqliteLockTable<'_> {
 
     fn waiter(&mut self, attempt_id: &AttemptId) -> Result<Option<WaiterRecord>> {
         let mut statement = self.connection.prepare_cached(
-            "SELECT token, kind, count, capacity, rank, seq, alive_until, claim, channel, owner,
-                    profile
-               FROM waiting WHERE token = ?1 AND name = ?2",
+            "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
+                    client_info
+               FROM waiter WHERE attempt_id = ?1 AND name = ?2",
         )?;
         Ok(statement
             .query_row(params![attempt_id.as_bytes(), self.key()], waiter_from_row)
@@ -296,8 +296,8 @@ impl LockTable for SqliteLockTable<'_> {
         }
         self.connection
             .prepare_cached(
-                "REPLACE INTO waiting (name, reads, rank, seq, token, kind, count, capacity,
-                                       alive_until, claim, channel, owner, profile)
+                "REPLACE INTO waiter (name, is_reader, rank, seq, attempt_id, kind, count, capacity,
+                                       alive_until, handoff_ttl, channel, owner, client_info)
                  VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)",
             )?
             .execute(params![
@@ -321,7 +321,7 @@ impl LockTable for SqliteLockTable<'_> {
     fn remove_waiter(&mut self, attempt_id: &AttemptId) -> Result<bool> {
         let removed = self
             .connection
-            .prepare_cached("DELETE FROM waiting WHERE token = ?1 AND name = ?2")?
+            .prepare_cached("DELETE FROM waiter WHERE attempt_id = ?1 AND name = ?2")?
             .execute(params![attempt_id.as_bytes(), self.key()])?;
         Ok(removed > 0)
     }
@@ -331,13 +331,14 @@ impl LockTable for SqliteLockTable<'_> {
     fn is_queue_full(&mut self, limit: u64, now: BootTime) -> Result<bool> {
         let first_row = |filter: &str, order: &str| -> Result<Option<(bool, i64, i64)>> {
             let sql = format!(
-                "SELECT reads, rank, seq FROM waiting WHERE name = ?1{filter} ORDER BY {order} LIMIT 1"
+                "SELECT is_reader, rank, seq FROM waiter WHERE name = ?1{filter} ORDER BY {order} LIMIT 1"
             );
             let mut statement = self.connection.prepare_cached(&sql)?;
             let columns = |row: &Row<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?));
             Ok(statement.query_row([self.key()], columns).optional()?)
         };
-        let (ascending, descending) = ("reads, rank, seq", "reads DESC, rank DESC, seq DESC");
+        let (ascending, descending) =
+            ("is_reader, rank, seq", "is_reader DESC, rank DESC, seq DESC");
         let (Some(first), Some(last)) = (first_row("", ascending)?, first_row("", descending)?)
         else {
             return Ok(limit == 0);
@@ -349,9 +350,9 @@ impl LockTable for SqliteLockTable<'_> {
             span(first, last)
         } else {
             let writers =
-                first_row(" AND reads = 0", descending)?.and_then(|last| span(first, last));
+                first_row(" AND is_reader = 0", descending)?.and_then(|last| span(first, last));
             let readers =
-                first_row(" AND reads = 1", ascending)?.and_then(|first| span(first, last));
+                first_row(" AND is_reader = 1", ascending)?.and_then(|first| span(first, last));
             writers.zip(readers).map(|(writers, readers)| writers + readers)
         };
         if bound.is_some_and(|bound| bound < limit) {
@@ -361,7 +362,7 @@ impl LockTable for SqliteLockTable<'_> {
             .connection
             .prepare_cached(
                 "SELECT count(*) FROM
-                   (SELECT 1 FROM waiting WHERE name = ?1 AND alive_until > ?2 LIMIT ?3)",
+                   (SELECT 1 FROM waiter WHERE name = ?1 AND alive_until > ?2 LIMIT ?3)",
             )?
             .query_row(params![self.key(), to_sql_time(now), limit as i64], |row| row.get(0))?;
         Ok(live.unsigned_abs() >= limit)
@@ -369,7 +370,7 @@ impl LockTable for SqliteLockTable<'_> {
 
     fn next_seq(&mut self, mode: LockMode, priority: i32) -> Result<u64> {
         let mut statement = self.connection.prepare_cached(
-            "SELECT seq FROM waiting WHERE name = ?1 AND reads = ?2 AND rank = ?3
+            "SELECT seq FROM waiter WHERE name = ?1 AND is_reader = ?2 AND rank = ?3
               ORDER BY seq DESC LIMIT 1",
         )?;
         let last: Option<i64> = statement
@@ -383,7 +384,7 @@ impl LockTable for SqliteLockTable<'_> {
     fn capacity(&mut self, now: BootTime) -> Result<Option<CapacityRecord>> {
         let mut statement = self
             .connection
-            .prepare_cached("SELECT value, version, until FROM cell WHERE name = ?1")?;
+            .prepare_cached("SELECT value, version, until FROM kv WHERE name = ?1")?;
         let key = capacity_key(self.name);
         let found = statement.query_row([&key], |row| {
             let numbers = row.get::<_, String>(0)?;
@@ -398,7 +399,7 @@ impl LockTable for SqliteLockTable<'_> {
         let found = found.optional()?;
         if found.as_ref().is_some_and(|record| record.until <= now) {
             // Delete it now, because a reboot would give it a new expiry.
-            self.connection.prepare_cached("DELETE FROM cell WHERE name = ?1")?.execute([&key])?;
+            self.connection.prepare_cached("DELETE FROM kv WHERE name = ?1")?.execute([&key])?;
             return Ok(None);
         }
         Ok(found)
@@ -406,13 +407,13 @@ impl LockTable for SqliteLockTable<'_> {
 
     fn set_capacity(&mut self, capacity: &CapacityRecord, now: BootTime) -> Result<()> {
         self.connection
-            .prepare_cached("DELETE FROM cell WHERE until <= ?1")?
+            .prepare_cached("DELETE FROM kv WHERE until <= ?1")?
             .execute([to_sql_time(now)])?;
         let numbers = std::iter::once(&capacity.permits).chain(&capacity.previous);
         let numbers: Vec<String> = numbers.map(u32::to_string).collect();
         let (version, until) = (capacity.version as i64, to_sql_time(capacity.until));
         self.connection
-            .prepare_cached("INSERT OR REPLACE INTO cell VALUES (?1, ?2, ?3, ?4)")?
+            .prepare_cached("INSERT OR REPLACE INTO kv VALUES (?1, ?2, ?3, ?4)")?
             .execute(params![capacity_key(self.name), version, until, numbers.join(" ")])?;
         Ok(())
     }
@@ -420,9 +421,9 @@ impl LockTable for SqliteLockTable<'_> {
     fn update_capacity(&mut self, from: u32, to: u32) -> Result<()> {
         let change = params![self.key(), from, to];
         for statement in [
-            "UPDATE tenure SET capacity = ?3 WHERE name = ?1 AND kind = 2 AND capacity = ?2",
-            "DELETE FROM waiting WHERE name = ?1 AND kind = 2 AND capacity = ?2 AND count > ?3",
-            "UPDATE waiting SET capacity = ?3 WHERE name = ?1 AND kind = 2 AND capacity = ?2",
+            "UPDATE lease SET capacity = ?3 WHERE name = ?1 AND kind = 2 AND capacity = ?2",
+            "DELETE FROM waiter WHERE name = ?1 AND kind = 2 AND capacity = ?2 AND count > ?3",
+            "UPDATE waiter SET capacity = ?3 WHERE name = ?1 AND kind = 2 AND capacity = ?2",
         ] {
             self.connection.prepare_cached(statement)?.execute(change)?;
         }
@@ -436,7 +437,7 @@ impl LockTable for SqliteLockTable<'_> {
     ) -> Result<Option<TombstoneReason>> {
         let mut statement = self
             .connection
-            .prepare_cached("SELECT kind FROM tomb WHERE token = ?1 AND until > ?2")?;
+            .prepare_cached("SELECT kind FROM tombstone WHERE attempt_id = ?1 AND until > ?2")?;
         let reason: Option<i64> = statement
             .query_row(params![attempt_id.as_bytes(), to_sql_time(now)], |row| row.get(0))
             .optional()?;
@@ -455,7 +456,7 @@ impl LockTable for SqliteLockTable<'_> {
         until: BootTime,
     ) -> Result<()> {
         self.connection
-            .prepare_cached("DELETE FROM tomb WHERE until <= ?1")?
+            .prepare_cached("DELETE FROM tombstone WHERE until <= ?1")?
             .execute([to_sql_time(now)])?;
         let reason = match tombstone {
             TombstoneReason::Cancelled => 0,
@@ -464,8 +465,8 @@ impl LockTable for SqliteLockTable<'_> {
         };
         self.connection
             .prepare_cached(
-                "INSERT INTO tomb (token, kind, until) VALUES (?1, ?2, ?3)
-                 ON CONFLICT (token) DO UPDATE SET until = max(until, excluded.until)",
+                "INSERT INTO tombstone (attempt_id, kind, until) VALUES (?1, ?2, ?3)
+                 ON CONFLICT (attempt_id) DO UPDATE SET until = max(until, excluded.until)",
             )?
             .execute(params![attempt_id.as_bytes(), reason, to_sql_time(until)])?;
         Ok(())
@@ -474,14 +475,14 @@ impl LockTable for SqliteLockTable<'_> {
     fn last_token(&mut self) -> Result<u64> {
         let fencing_token: i64 = self
             .connection
-            .prepare_cached("SELECT fence FROM tenure WHERE name = x''")?
+            .prepare_cached("SELECT fencing_token FROM lease WHERE name = x''")?
             .query_row([], |row| row.get(0))?;
         Ok(fencing_token.unsigned_abs())
     }
 
     fn set_last_token(&mut self, fencing_token: u64) -> Result<()> {
         self.connection
-            .prepare_cached("UPDATE tenure SET fence = ?1 WHERE name = x''")?
+            .prepare_cached("UPDATE lease SET fencing_token = ?1 WHERE name = x''")?
             .execute([fencing_token as i64])?;
         Ok(())
     }

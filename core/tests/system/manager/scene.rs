@@ -119,12 +119,12 @@ impl Scene {
     fn left(&self) -> Vec<String> {
         match &self.store {
             Store::Memory(shared) => {
-                let (cells, watches) = memory(shared).cells_kept();
+                let (cells, watches) = memory(shared).kv_counts();
                 (0..cells + watches).map(|_| "a cell or a watch".to_owned()).collect()
             }
             Store::Sqlite(database) => {
                 let database = database.lock().expect("no panic");
-                let query = "SELECT CAST(name AS TEXT) AS it FROM cell WHERE it LIKE ?1
+                let query = "SELECT CAST(name AS TEXT) AS it FROM kv WHERE it LIKE ?1
                    UNION ALL SELECT CAST(name AS TEXT) AS it FROM watch WHERE it LIKE ?1";
                 let mut rows = database.prepare(query).expect("a query");
                 let found = rows.query_map([format!("{CELL}%")], |row| row.get(0));

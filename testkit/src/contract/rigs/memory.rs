@@ -88,7 +88,8 @@ impl Rig for MemoryRig {
 
     fn kept(&self) -> Option<usize> {
         let store = self.first.store.as_ref()?;
-        let ((locks, waiters, tombs), (cells, watchers)) = (store.kept(), store.cells_kept());
+        let ((locks, waiters, tombs), (cells, watchers)) =
+            (store.record_counts(), store.kv_counts());
         Some(locks + waiters + tombs + cells + watchers)
     }
 }

@@ -153,9 +153,9 @@ impl Rig for SqliteRig {
         let file = Connection::open_with_flags(path, only_read).expect("the database opens");
         // The rows without a name are the largest fence and version, one of each for the whole file.
         let count =
-            "SELECT (SELECT count(*) FROM tenure WHERE name > x'') + (SELECT count(*) FROM waiting)
-                          + (SELECT count(*) FROM tomb) + (SELECT count(*) FROM watch)
-                          + (SELECT count(*) FROM cell WHERE name > x'')";
+            "SELECT (SELECT count(*) FROM lease WHERE name > x'') + (SELECT count(*) FROM waiter)
+                          + (SELECT count(*) FROM tombstone) + (SELECT count(*) FROM watch)
+                          + (SELECT count(*) FROM kv WHERE name > x'')";
         let rows: i64 = file.query_row(count, [], |row| row.get(0)).expect("the rows are counted");
         usize::try_from(rows).ok()
     }

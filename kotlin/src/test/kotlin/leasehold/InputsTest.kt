@@ -131,10 +131,10 @@ internal class InputsTest {
         "sqlite:///a%00b" to "NUL",
         "memory://a/b" to "memory",
         "redis://" to "no host",
-        "etcd://host" to "etcd",
+        "zookeeper://host" to "zookeeper",
         "sqlite:///\udc80" to "lone surrogate",
     ).map { (url, says) ->
-        val kind = if (url.startsWith("etcd")) UnsupportedException::class else InvalidInputException::class
+        val kind = if (url.startsWith("zookeeper")) UnsupportedException::class else InvalidInputException::class
         dynamicTest(shown(url)) { runBlocking { refused(kind, says) { Leasehold.connect(url) } } }
     }
 
