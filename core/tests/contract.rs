@@ -26,7 +26,9 @@ fn main() {
     all.extend(trials("sqlite", sqlite, &cases));
     all.extend(trials("sqlite-real", real, &instant));
     let simulated: Make = || Ok(Box::new(SimRedisRig::new(1)));
-    all.extend(trials("redis-simulated", simulated, &cases));
+    // The simulated server searches its hashes linearly, so its speed says nothing about the scripts.
+    let untimed = trials("redis-simulated", simulated, &cases).into_iter();
+    all.extend(untimed.filter(|trial| !trial.name().ends_with("costs_a_request_no_more")));
     let redis: Make = || RedisRig::new(Flavour::Redis, Way::Plain).map(|rig| Box::new(rig) as _);
     let valkey: Make = || RedisRig::new(Flavour::Valkey, Way::Plain).map(|rig| Box::new(rig) as _);
     let redis6: Make = || RedisRig::new(Flavour::Redis6, Way::Plain).map(|rig| Box::new(rig) as _);

@@ -42,7 +42,7 @@ use crate::{RequestReleaseOptions, RequestReleaseResult};
 /// let lease = manager.lock("invoice:42")?.await?;
 /// assert!(manager.is_locked("invoice:42").await?);
 /// let permit = manager.semaphore("workers")?.permits(1).await?;
-/// The configuration defines this name as a semaphore.
+/// // The configuration defines this name as a semaphore.
 /// assert!(manager.lock("workers").is_err());
 /// # drop(permit); lease.release().await;
 /// # Ok(()) }) }

@@ -37,9 +37,9 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// let client = leasehold::Client::connect("memory://")?;
 /// let step = client.double_barrier("step", 1);
 /// let inside = step.enter(None).await?;
-/// All parties have entered.
+/// // All parties have entered.
 /// inside.leave(None).await?;
-/// All parties have left.
+/// // All parties have left.
 /// # Ok(()) }) }
 /// ```
 #[derive(Clone, Debug)]

@@ -123,7 +123,7 @@ fn what_is_wrong_is_named_with_its_place() {
         ("", "stores.main.url = 5", InvalidInput, &["line 1", "integer `5`", "expected a string"]),
         ("", "stores.main.uri = \"memory://\"", InvalidInput, &["unknown field `uri`", "`url`"]),
         ("", "stores.main.url = \"nonsense://x\"", InvalidInput, &["store \"main\"", "nonsense"]),
-        ("", "stores.main.url = \"etcd://x\"", Unsupported, &["store \"main\"", "etcd"]),
+        ("", "stores.main.url = \"zookeeper://x\"", Unsupported, &["store \"main\"", "zookeeper"]),
         (STORE, "sotres = 1", InvalidInput, &["line 2, column 1", "unknown field `sotres`"]),
         (STORE, "[defaults]\nttl = \"1 parsec\"", InvalidInput, &["line 3", "1 parsec", "30s"]),
         (STORE, "[defaults]\nttl = -1", InvalidInput, &["line 3", "-1"]),
