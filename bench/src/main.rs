@@ -14,8 +14,7 @@ use worker::Worker;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// The proxy adds this delay in each direction. Its own overhead makes up the rest of 0.5 ms.
-const ONE_WAY_DELAY: Duration = Duration::from_micros(150);
+const ROUND_TRIP: Duration = Duration::from_micros(500);
 
 #[derive(Parser)]
 struct Arguments {
@@ -46,9 +45,9 @@ struct Target {
 }
 
 impl Target {
-    fn new(scheme: &str, address: SocketAddr) -> Self {
+    fn new(scheme: &str, address: SocketAddr, delay: Duration) -> Self {
         let proxy = Proxy::start(address);
-        proxy.set_all(Fault::Delay(ONE_WAY_DELAY));
+        proxy.set_all(Fault::Delay(delay));
         let delayed = format!("{scheme}://{}", proxy.address());
         Self { delayed, loopback: format!("{scheme}://{address}"), proxy }
     }
@@ -62,7 +61,8 @@ impl Target {
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let server = RedisServer::start(&RedisSetup::new(Flavour::Redis))?;
-    let redis = Target::new("redis", server.address());
+    let delay = calibrate(server.address())?;
+    let redis = Target::new("redis", server.address(), delay);
     println!("Round trip through the proxy: {:.2?}\n", rust::round_trip(redis.proxy.address())?);
     println!(
         "| cycles per second | | 0.5 ms, 1 task | 0.5 ms, 64 tasks | loopback, 1 task | loopback, 64 tasks |"
@@ -85,11 +85,21 @@ fn main() -> Result<()> {
     {
         use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
         let cluster = EtcdCluster::start(EtcdSetup::Single)?;
-        let etcd = Target::new("etcd", cluster.address(0));
+        let etcd = Target::new("etcd", cluster.address(0), delay);
         let implementations = ["leasehold", "raw transaction and delete"];
         compare("Rust on etcd", rust::runner()?, &implementations, &etcd, &arguments)?;
     }
     Ok(())
+}
+
+/// Returns the one-way delay that gives [`ROUND_TRIP`], together with the proxy's own overhead.
+fn calibrate(redis: SocketAddr) -> Result<Duration> {
+    let mut delay = ROUND_TRIP / 4;
+    for _ in 0..5 {
+        let measured = rust::round_trip(Target::new("redis", redis, delay).proxy.address())?;
+        delay = (delay + ROUND_TRIP / 2).saturating_sub(measured / 2).max(Duration::from_micros(1));
+    }
+    Ok(delay)
 }
 
 /// Prints a row for each implementation. They alternate within each round, because the speed of a

@@ -4,15 +4,18 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
-import java.util.function.Consumer;
 import leasehold.Leasehold;
 import org.redisson.Redisson;
 import org.redisson.config.Config;
 
 /** The JVM worker. The protocol is in src/worker.rs. */
 public final class Worker {
+    private interface Cycle {
+        void run(String name) throws Exception;
+    }
+
     /** Connects, and returns one acquire/release cycle. Both libraries default to a 30 s ttl. */
-    private static Consumer<String> connect(String implementation, String url) {
+    private static Cycle connect(String implementation, String url) {
         if (implementation.equals("leasehold")) {
             var client = Leasehold.connect(url).blocking();
             return name -> client.acquire(name).close();
@@ -29,7 +32,7 @@ public final class Worker {
 
     public static void main(String[] arguments) throws Exception {
         var input = new BufferedReader(new InputStreamReader(System.in));
-        var connected = new HashMap<String, Consumer<String>>();
+        var connected = new HashMap<String, Cycle>();
         var pool = Executors.newCachedThreadPool();
         System.out.println("ready");
         for (String line; (line = input.readLine()) != null; ) {
@@ -43,7 +46,7 @@ public final class Worker {
                 loops.add(() -> {
                     int cycles = 0;
                     for (; System.nanoTime() < deadline; cycles++) {
-                        cycle.accept(name);
+                        cycle.run(name);
                     }
                     return cycles;
                 });

@@ -212,9 +212,16 @@ impl EtcdStore {
         wait_key: impl Fn(&AcquireRequest) -> Option<String>,
     ) -> Txn {
         let absent = |key: String| Compare::create_revision(key, CompareOp::Equal, 0);
-        let (mut conditions, mut puts, mut gets) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut conditions, mut puts) = (Vec::new(), Vec::new());
+        let (mut read_after, mut read_otherwise) = (Vec::new(), Vec::new());
         for (request, attempt) in requests.iter().zip(attempts) {
-            gets.push(self.keys.read_lock(&request.name, None));
+            let read_lock = self.keys.read_lock(&request.name, None);
+            read_after.push(match (when, attempt.create_revision) {
+                // The new key is the only one. A range would also scan all uncompacted deletions.
+                (Create::IfUnused, None) => TxnOp::get(attempt.key.clone(), None),
+                _ => read_lock.clone(),
+            });
+            read_otherwise.push(read_lock);
             // A key that was deleted must not be created again.
             if attempt.create_revision.is_some() {
                 continue;
@@ -230,7 +237,7 @@ impl EtcdStore {
                 wait_key(request).map(|key| TxnOp::put(key, request.name.as_str(), on_session())),
             );
         }
-        Txn::new().when(conditions).and_then([puts, gets.clone()].concat()).or_else(gets)
+        Txn::new().when(conditions).and_then([puts, read_after].concat()).or_else(read_otherwise)
     }
 
     /// Forgets the attempts whose session has ended, so that they start again on a new one. Returns

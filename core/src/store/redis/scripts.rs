@@ -45,6 +45,10 @@ impl Scripts {
         let queue = [&holders, include_str!("lua/queue.lua")].concat();
         let capacity = [&queue, include_str!("lua/capacity.lua")].concat();
         let kv = include_str!("lua/kv.lua");
+        // The early returns know only the plain layout.
+        let early = |source| if layout == "string" && dual.is_empty() { source } else { "" };
+        let acquire = [early(include_str!("lua/acquire_free.lua")), &capacity].concat();
+        let release = [early(include_str!("lua/release_last.lua")), &queue].concat();
         macro_rules! script {
             ($name:literal, $library:expr, resend: $resend:literal) => {
                 Script::new(
@@ -55,9 +59,9 @@ impl Scripts {
             };
         }
         Self {
-            acquire: script!("acquire", &capacity, resend: false),
+            acquire: script!("acquire", &acquire, resend: false),
             renew: script!("renew", &holders, resend: true),
-            release: script!("release", &queue, resend: true),
+            release: script!("release", &release, resend: true),
             force_release: script!("force_release", &queue, resend: false),
             resize: script!("resize", &capacity, resend: false),
             inspect: script!("inspect", &queue, resend: true),

@@ -150,7 +150,10 @@ async fn those_who_wait_are_told_without_polling(scene: Scene) {
         leaving.await.expect("no panic").expect("all left");
     }
     println!("told after {quickest:.2?} at best");
-    assert!(quickest < HEARTBEAT_INTERVAL * 2 / 3, "{quickest:?}: that is a heartbeat's, not a push's");
+    assert!(
+        quickest < HEARTBEAT_INTERVAL * 2 / 3,
+        "{quickest:?}: that is a heartbeat's, not a push's"
+    );
 }
 
 async fn a_wait_that_runs_out_is_a_timeout_and_leaves_nothing(scene: Scene) {

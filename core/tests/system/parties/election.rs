@@ -108,7 +108,10 @@ async fn what_the_leader_says_is_told_without_polling(scene: Scene) {
         quickest = quickest.min(at.saturating_duration_since(begin));
     }
     println!("told after {quickest:.2?} at best");
-    assert!(quickest < HEARTBEAT_INTERVAL * 2 / 3, "{quickest:?}: that is a heartbeat's, not a push's");
+    assert!(
+        quickest < HEARTBEAT_INTERVAL * 2 / 3,
+        "{quickest:?}: that is a heartbeat's, not a push's"
+    );
 }
 
 async fn a_leader_that_resigned_leads_no_more(scene: Scene) {

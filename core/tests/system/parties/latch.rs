@@ -100,7 +100,10 @@ async fn those_who_wait_are_told_without_polling(scene: Scene) {
         quickest = quickest.min(at.saturating_duration_since(begin));
     }
     println!("told after {quickest:.2?} at best");
-    assert!(quickest < HEARTBEAT_INTERVAL * 2 / 3, "{quickest:?}: that is a heartbeat's, not a push's");
+    assert!(
+        quickest < HEARTBEAT_INTERVAL * 2 / 3,
+        "{quickest:?}: that is a heartbeat's, not a push's"
+    );
 }
 
 async fn a_wait_that_runs_out_is_a_timeout(scene: Scene) {
