@@ -50,7 +50,7 @@ export LEASEHOLD_SERVERS := $(CURDIR)/.cache/servers
 # Where they find the locks of others that `peers` made.
 export LEASEHOLD_PEERS := $(CURDIR)/.cache/peers
 # What Maven and npm fetch stays with the rest, not in the home folder, which may be read-only.
-MAVEN := kotlin/scripts/maven $(CURDIR)/.cache/maven
+MAVEN := bindings/kotlin/scripts/maven $(CURDIR)/.cache/maven
 export npm_config_cache := $(CURDIR)/.cache/npm
 # A store that the caller's shell names must not be what a test locks.
 unexport LEASEHOLD_URL
@@ -66,7 +66,7 @@ export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the runners of the scenarios say what they have played.
 PLAYED := $(CARGO_TARGET_DIR)/scenarios
-SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 kotlin/scripts/maven kotlin/scripts/place node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
 ##@ To begin with
 
@@ -118,7 +118,7 @@ fix: preflight-check $(VENV)/ready ## Format, and apply what the lints suggest
 .PHONY: bench
 bench: PROFILE := release
 bench: preflight servers peers $(VENV)/bench ## Compare each language with its usual library and with the raw protocol (release build)
-	$(CARGO_BUILD) --workspace --lib --bin bench --bin leasehold-kotlin-bindgen
+	$(CARGO_BUILD) --workspace --lib --bin bench --bin leasehold-bindgen
 	@$(MAKE) --no-print-directory python build-node build-kotlin PROFILE=$(PROFILE) CARGO_BUILD=true
 	$(NATIVE)/bench $(ARGS)
 
@@ -137,9 +137,14 @@ soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each loc
 
 soak-bindings: test-bindings ## The bindings' tests on every store, and the wheel
 
+.PHONY: stubs
+stubs: preflight $(VENV)/ready ## Generate each language's records and message encoders from bindings/ffi
+	cargo build --workspace $(FEATURES) --bin stubs
+	$(CARGO_TARGET_DIR)/debug/stubs
+
 .PHONY: docs
 docs: preflight $(VENV)/ready ## Build the Rust documentation into target/doc
-	cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-kotlin --no-deps --lib
+	cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --no-deps --lib
 	@echo "$(CARGO_TARGET_DIR)/doc/leasehold/index.html"
 
 .PHONY: clean
@@ -147,7 +152,7 @@ clean: ## Remove what was built, and the virtual environment
 	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache
 	find . -name __pycache__ -prune -exec rm -rf {} +
 	rm -rf node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
-	rm -rf kotlin/target kotlin/generated kotlin/generated.* kotlin/binaries kotlin/binaries.*
+	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
 	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so
 
 ##@ Parts of the above
@@ -212,8 +217,8 @@ NODE_BUILT_QUIETLY := { $(NODE_BUILT); } >/dev/null
 kotlin: build-kotlin test-kotlin ## Build and test the Kotlin package, where Java and Maven are
 build-kotlin: preflight $(VENV)/ready
 	@if scripts/preflight --kotlin; then \
-	  $(CARGO_BUILD) -p leasehold-kotlin -p leasehold-kotlin-bindgen && \
-	  kotlin/scripts/place $(NATIVE) && \
+	  $(CARGO_BUILD) -p leasehold-uniffi -p leasehold-bindgen && \
+	  bindings/kotlin/scripts/place $(NATIVE) && \
 	  { $(MAVEN) --quiet install dependency:build-classpath -DskipTests \
 	    -DincludeScope=runtime -Dmdep.outputFile=target/classpath || [ $$? = 2 ]; }; \
 	fi
@@ -323,7 +328,7 @@ check-features: preflight-check $(VENV)/ready
 .PHONY: check-docs
 check-docs: preflight-check $(VENV)/ready
 	@RUSTDOCFLAGS="-D warnings" $(SUITE) run docs -- \
-	  cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-kotlin --no-deps --lib
+	  cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --no-deps --lib
 
 .PHONY: check-wasm32
 check-wasm32: preflight-check
@@ -334,7 +339,7 @@ check-wasm32: preflight-check
 .PHONY: check-apple
 check-apple: preflight-check
 	@env -u PYO3_PYTHON PYO3_NO_PYTHON=1 $(SUITE) run apple --absent 2 -- scripts/apple \
-	  -p leasehold-cli -p leasehold-python -p leasehold-node -p leasehold-kotlin
+	  -p leasehold-cli -p leasehold-python -p leasehold-node -p leasehold-uniffi
 
 .PHONY: check-types
 check-types: preflight-check python

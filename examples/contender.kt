@@ -13,6 +13,7 @@ import java.lang.ProcessBuilder.Redirect.INHERIT
 import kotlin.time.Duration.Companion.seconds
 import kotlinx.coroutines.runBlocking
 import leasehold.Leasehold
+import leasehold.code
 
 internal fun main(arguments: Array<String>) = runBlocking {
     val (lock, url, folder, who) = arguments
@@ -20,7 +21,7 @@ internal fun main(arguments: Array<String>) = runBlocking {
     while (readlnOrNull() == "take") {
         println("waits")
         val lease = client.lock(lock, ttl = 2.seconds).acquire()
-        println("held ${lease.fence}")
+        println("held ${lease.fencingToken}")
         if (readlnOrNull() != "write") {
             lease.release()
             break
@@ -28,11 +29,11 @@ internal fun main(arguments: Array<String>) = runBlocking {
         // However long the order took, or this whole process was stopped: ask the lease first.
         if (lease.isHeld) {
             val step = ProcessBuilder("oracle-step", folder, who, "--hold-ms", "20").redirectError(INHERIT)
-            step.environment()["LEASEHOLD_FENCE"] = lease.fence.toString()
+            step.environment()["LEASEHOLD_FENCING_TOKEN"] = lease.fencingToken.toString()
             check(step.start().waitFor() == 0) { "the section failed" }
-            println("wrote ${lease.fence}")
+            println("wrote ${lease.fencingToken}")
         } else {
-            println("refused ${lease.fence} ${lease.lostReason?.code}")
+            println("refused ${lease.fencingToken} ${lease.lostReason?.code}")
         }
         lease.release()
     }

@@ -24,13 +24,13 @@ while ((await order()) === "take") {
   console.log("waits");
   const lease = await client.acquire(lock, { ttl: "2s" });
   try {
-    console.log(`held ${lease.fence}`);
+    console.log(`held ${lease.fencingToken}`);
     if ((await order()) !== "write") {
       break;
     }
     // However long the order took, or this whole process was stopped: ask the lease first.
     if (lease.isHeld) {
-      const env = { ...process.env, LEASEHOLD_FENCE: String(lease.fence) };
+      const env = { ...process.env, LEASEHOLD_FENCING_TOKEN: String(lease.fencingToken) };
       const step = spawnSync("oracle-step", [folder, who, "--hold-ms", "20"], {
         env,
         stdio: "inherit",
@@ -38,9 +38,9 @@ while ((await order()) === "take") {
       if (step.status !== 0) {
         throw step.error ?? new Error(`oracle-step ended with ${step.status}`);
       }
-      console.log(`wrote ${lease.fence}`);
+      console.log(`wrote ${lease.fencingToken}`);
     } else {
-      console.log(`refused ${lease.fence} ${lease.lostReason}`);
+      console.log(`refused ${lease.fencingToken} ${lease.lostReason}`);
     }
   } finally {
     await lease.release();

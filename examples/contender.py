@@ -26,9 +26,9 @@ def main(lock: str, url: str, folder: Path, who: str) -> None:
             print("waits", flush=True)
             lease = client.lock(lock, ttl=TTL).acquire()
             start = time.clock_gettime_ns(CLOCK)
-            log.write(f"S {start} {os.getpid()} {lease.fence} {who}\n".encode())
+            log.write(f"S {start} {os.getpid()} {lease.fencing_token} {who}\n".encode())
             number = int(counter.read_text())
-            print("held", lease.fence, flush=True)
+            print("held", lease.fencing_token, flush=True)
 
             if sys.stdin.readline() != "write\n":
                 lease.release()
@@ -37,10 +37,10 @@ def main(lock: str, url: str, folder: Path, who: str) -> None:
             if lease.is_held():
                 counter.write_text(str(number + 1))
                 end = time.clock_gettime_ns(CLOCK)
-                log.write(f"E {start} {end} {os.getpid()} {lease.fence} {who}\n".encode())
-                print("wrote", lease.fence, flush=True)
+                log.write(f"E {start} {end} {os.getpid()} {lease.fencing_token} {who}\n".encode())
+                print("wrote", lease.fencing_token, flush=True)
             else:
-                print("refused", lease.fence, lease.lost_reason, flush=True)
+                print("refused", lease.fencing_token, lease.lost_reason, flush=True)
             lease.release()
 
 

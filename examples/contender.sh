@@ -10,11 +10,11 @@ set -eu
 
 # Under the lock: this script again, called by `leasehold run` below.
 if [ "$1" = --held ]; then
-  echo "held $LEASEHOLD_FENCE"
+  echo "held $LEASEHOLD_FENCING_TOKEN"
   read -r order || exit 0
   if [ "$order" = write ]; then
     oracle-step "$2" "$3" --hold-ms 20
-    echo "wrote $LEASEHOLD_FENCE"
+    echo "wrote $LEASEHOLD_FENCING_TOKEN"
   fi
   exit 0
 fi

@@ -1,7 +1,7 @@
-"""The first Python program: take a lock, act under it, give it back."""
+"""The first Python program: acquire a lock, use it, and release it."""
 
 import leasehold
 
 client = leasehold.connect()
 with client.lock("invoice:42", ttl=30, wait=5) as lease:
-    print(lease.name, "is ours, fence", lease.fence)
+    print(lease.name, "is ours, fence", lease.fencing_token)

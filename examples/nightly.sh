@@ -18,7 +18,7 @@ mkdir -p "$to"
 
 # Fences only grow, so each backup is named by that of its run: one that was held up, wherever that was,
 # and overtaken by a later run, can't take the place of the newer backup.
-part=$to/nightly.$LEASEHOLD_FENCE.part
+part=$to/nightly.$LEASEHOLD_FENCING_TOKEN.part
 status=0
 tar -cf "$part" -C "$from" . || status=$?
 # With 1 GNU tar says that a file changed while it was read, and others say that anything went wrong: the
@@ -27,7 +27,7 @@ if [ "$status" -gt 1 ]; then
   rm -f "$part"
   exit 1
 fi
-mv "$part" "$to/nightly.$LEASEHOLD_FENCE.tar"
+mv "$part" "$to/nightly.$LEASEHOLD_FENCING_TOKEN.tar"
 [ "$status" = 0 ] || exit 1
 
 # What earlier runs left, finished or not.
@@ -35,5 +35,5 @@ for old in "$to"/nightly.*; do
   fence=${old##*/nightly.}
   fence=${fence%.*}
   case $fence in *[!0-9]*) continue ;; esac
-  [ "$fence" -ge "$LEASEHOLD_FENCE" ] || rm "$old"
+  [ "$fence" -ge "$LEASEHOLD_FENCING_TOKEN" ] || rm "$old"
 done

@@ -30,9 +30,9 @@ impl Worker {
     }
 
     pub(crate) fn jvm() -> Result<Runner> {
-        let libraries = std::fs::read_to_string(root().join("kotlin/target/classpath"))?;
+        let libraries = std::fs::read_to_string(root().join("bindings/kotlin/target/classpath"))?;
         let classpath =
-            format!("kotlin/target/classes:{}:.cache/peers/jvm/lib/*", libraries.trim());
+            format!("bindings/kotlin/target/classes:{}:.cache/peers/jvm/lib/*", libraries.trim());
         Self::start(Command::new("java").args(["-cp", &classpath, "bench/workers/Worker.java"]))
     }
 

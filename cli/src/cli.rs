@@ -10,11 +10,11 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
-use crate::commands::{ask_back, completions, elect, evict, ls, man, run, show};
+use crate::commands::{completions, elect, force_release, ls, man, request_release, run, show};
 use crate::exit::{Exit, code};
-use crate::print;
+use crate::output;
 
-/// Runs a program under a distributed lock, shows locks and ends them.
+/// Runs programs under distributed locks, and inspects and releases locks.
 #[derive(Debug, Parser)]
 #[command(name = "leasehold", version, propagate_version = true, after_long_help = STORES,
     disable_help_subcommand = true)]
@@ -28,14 +28,14 @@ pub(crate) struct Cli {
 /// What every subcommand understands.
 #[derive(Debug, Args)]
 pub(crate) struct Common {
-    /// Where the locks live, such as sqlite:///var/lib/app/locks.db
+    /// The store's URL, such as sqlite:///var/lib/app/locks.db
     ///
-    /// Default: the environment variable LEASEHOLD_URL, else the file
-    /// ~/.local/state/leasehold/locks.db of the effective user: locks of this user on this host. A
-    /// URL with a password belongs in LEASEHOLD_URL, for others can read a command line.
+    /// Default: $LEASEHOLD_URL, or else the effective user's ~/.local/state/leasehold/locks.db, which
+    /// is local to this user and host. Put a URL that contains a password in LEASEHOLD_URL, because
+    /// other users can read the command line.
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) store: Option<OsString>,
-    /// Tells on stderr what happens; -vv and -vvv tell more
+    /// Logs events to stderr; -vv and -vvv add detail
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
     pub(crate) verbose: u8,
 }
@@ -46,26 +46,26 @@ pub(crate) enum Command {
     Elect(elect::ElectArgs),
     Ls(ls::LsArgs),
     Show(show::ShowArgs),
-    AskBack(ask_back::AskBackArgs),
-    Evict(evict::EvictArgs),
+    RequestRelease(request_release::RequestReleaseArgs),
+    ForceRelease(force_release::ForceReleaseArgs),
     Completions(completions::CompletionsArgs),
     Man(man::ManArgs),
 }
 
 const STORES: &str = "\
 Stores:
-  sqlite:///path   one database file: every process of one user on one host
-  redis://host     one Redis or Valkey server; rediss:// for TLS
-  etcd://h1,h2,h3  an etcd cluster, in builds with the feature `etcd`
+  sqlite:///path   a database file, shared by one user's processes on one host
+  redis://host     a Redis or Valkey server; rediss:// for TLS
+  etcd://h1,h2,h3  an etcd cluster (requires the build feature `etcd`)
 
-Exit status of all commands but run and elect, which pass on that of their program:
-  0   done
-  1   evict, ask-back: nobody held the lock, or not with that fence
-  64  wrong usage or input
-  69  the store did not answer
-  71  the operating system refused, or a bug
-  74  the store is unusable: rights, disk full, not a database
-  75  ask-back: the lock is still held";
+Exit status (run and elect return their program's):
+  0   success
+  1   force-release, request-release: the lock has no matching holder
+  64  invalid usage or input
+  69  the store is unavailable
+  71  operating system error or internal error
+  74  the store is unusable: permission denied, disk full, not a database
+  75  request-release: the lock is still held";
 
 /// Parses the command line; the exit for help, version and wrong usage.
 pub(crate) fn parse() -> Result<Cli, Exit> {
@@ -77,8 +77,8 @@ pub(crate) fn parse() -> Result<Cli, Exit> {
         }
         _ => {
             let text = error.render().to_string();
-            let lines: Vec<String> = text.trim_end().split('\n').map(print::line).collect();
-            print::tell(&lines.join("\n"));
+            let lines: Vec<String> = text.trim_end().split('\n').map(output::line).collect();
+            output::eprint(&lines.join("\n"));
             Exit::Code(code::USAGE)
         }
     })
@@ -86,8 +86,9 @@ pub(crate) fn parse() -> Result<Cli, Exit> {
 
 /// An argument that must be text, with an error that names the one that isn't.
 pub(crate) fn text() -> impl TypedValueParser<Value = String> {
-    OsStringValueParser::new()
-        .try_map(|value| value.into_string().map_err(|value| format!("{value:?} is not UTF-8")))
+    OsStringValueParser::new().try_map(|value| {
+        value.into_string().map_err(|value| format!("{value:?} is not valid UTF-8"))
+    })
 }
 
 /// An argument that must be so many of so many permits.
@@ -98,7 +99,7 @@ pub(crate) fn permits() -> impl TypedValueParser<Value = (u32, u32)> {
         });
         match parts.flatten() {
             Some((count, capacity)) if 0 < count && count <= capacity => Ok((count, capacity)),
-            _ => Err("COUNT/CAPACITY is needed, from 1/1, with COUNT at most CAPACITY: 2/10"),
+            _ => Err("expected COUNT/CAPACITY with 1 <= COUNT <= CAPACITY, such as 2/10"),
         }
     })
 }

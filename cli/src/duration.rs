@@ -7,7 +7,7 @@ pub(crate) fn short(span: Duration) -> String {
     let (seconds, millis) = (span.as_secs(), span.subsec_millis());
     match seconds {
         // What a lock without an expiry has left.
-        u64::MAX => "for ever".to_owned(),
+        u64::MAX => "forever".to_owned(),
         0 => format!("{millis}ms"),
         1..60 => format!("{seconds}.{}s", millis / 100),
         60..3_600 => format!("{}m {}s", seconds / 60, seconds % 60),
@@ -32,6 +32,6 @@ mod tests {
         ] {
             assert_eq!(short(Duration::from_millis(millis)), text);
         }
-        assert_eq!(short(Duration::MAX), "for ever");
+        assert_eq!(short(Duration::MAX), "forever");
     }
 }

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use leasehold::ErrorKind;
 use rustix::process::Signal;
 
-use crate::print;
+use crate::output;
 
 /// The exit codes besides 0 and those of the program that is run.
 pub(crate) mod code {
@@ -89,10 +89,10 @@ impl Failure {
     }
 
     /// Says it on stderr.
-    pub(crate) fn tell(&self) -> Exit {
-        print::complain(&self.message);
+    pub(crate) fn report(&self) -> Exit {
+        output::complain(&self.message);
         for cause in &self.causes {
-            print::complain(&format!("  caused by: {cause}"));
+            output::complain(&format!("  caused by: {cause}"));
         }
         Exit::Code(self.code)
     }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter, Serializer};
 
 use crate::exit::{Failure, code};
-use crate::print;
+use crate::output;
 
 /// What `ls` shows.
 #[derive(Serialize)]
@@ -24,48 +24,44 @@ pub(crate) struct Locks<'a> {
 pub(crate) struct Lock<'a> {
     name: &'a str,
     held: bool,
-    holder: Option<Holder<'a>>,
-    holding: u64,
-    others: Vec<Holder<'a>>,
-    waiting: u64,
-    queue: Vec<Waiter<'a>>,
+    holder_count: u64,
+    holders: Vec<Holder<'a>>,
+    waiter_count: u64,
+    waiters: Vec<Waiter<'a>>,
 }
 
 /// What `elect --observe` shows.
 #[derive(Serialize)]
-pub(crate) struct Led<'a> {
+pub(crate) struct LeaderJson<'a> {
     name: &'a str,
     leader: Option<Leader<'a>>,
 }
 
 #[derive(Serialize)]
 struct Leader<'a> {
-    fence: u64,
-    #[serde(flatten)]
-    who: Who<'a>,
+    fencing_token: u64,
+    client: ClientJson<'a>,
     value: Option<&'a str>,
     value_hex: Option<String>,
 }
 
 #[derive(Serialize)]
 struct Holder<'a> {
-    fence: u64,
-    #[serde(flatten)]
-    who: Who<'a>,
-    confirmed: bool,
-    told_ms: u64,
-    stored_ms: u64,
+    fencing_token: u64,
+    client: ClientJson<'a>,
+    provisional: bool,
+    remaining_ttl_ms: u64,
+    store_ttl_ms: u64,
 }
 
 #[derive(Serialize)]
 struct Waiter<'a> {
-    #[serde(flatten)]
-    who: Who<'a>,
-    alive_ms: u64,
+    client: ClientJson<'a>,
+    waiter_ttl_ms: u64,
 }
 
 #[derive(Serialize)]
-struct Who<'a> {
+struct ClientJson<'a> {
     host: &'a str,
     pid: u32,
     language: &'a str,
@@ -85,23 +81,22 @@ impl<'a> Lock<'a> {
         Self {
             name: view.name.as_str(),
             held: view.holder.is_some(),
-            holder: view.holder.as_ref().map(Holder::of),
-            holding: view.holder_count,
-            others: view.others.iter().map(Holder::of).collect(),
-            waiting: view.waiter_count,
-            queue: view.waiters.iter().map(Waiter::of).collect(),
+            holder_count: view.holder_count,
+            holders: view.holder.iter().chain(&view.others).map(Holder::of).collect(),
+            waiter_count: view.waiter_count,
+            waiters: view.waiters.iter().map(Waiter::of).collect(),
         }
     }
 }
 
-impl<'a> Led<'a> {
+impl<'a> LeaderJson<'a> {
     pub(crate) fn of(name: &'a str, leader: Option<&'a leasehold::Leader>) -> Self {
         let leader = leader.map(|leader| {
             let value = std::str::from_utf8(&leader.value).ok();
             let hex = || leader.value.iter().map(|byte| format!("{byte:02x}")).collect();
             Leader {
-                fence: leader.fencing_token,
-                who: Who::of(&leader.client_info),
+                fencing_token: leader.fencing_token,
+                client: ClientJson::of(&leader.client_info),
                 value,
                 value_hex: if value.is_none() { Some(hex()) } else { None },
             }
@@ -113,25 +108,25 @@ impl<'a> Led<'a> {
 impl<'a> Holder<'a> {
     fn of(view: &'a HolderInfo) -> Self {
         Self {
-            fence: view.fencing_token,
-            who: Who::of(&view.client_info),
-            confirmed: !view.provisional,
-            told_ms: millis(view.remaining_ttl),
-            stored_ms: millis(view.store_ttl),
+            fencing_token: view.fencing_token,
+            client: ClientJson::of(&view.client_info),
+            provisional: view.provisional,
+            remaining_ttl_ms: millis(view.remaining_ttl),
+            store_ttl_ms: millis(view.store_ttl),
         }
     }
 }
 
 impl<'a> Waiter<'a> {
     fn of(view: &'a WaiterInfo) -> Self {
-        Self { who: Who::of(&view.client_info), alive_ms: millis(view.waiter_ttl) }
+        Self { client: ClientJson::of(&view.client_info), waiter_ttl_ms: millis(view.waiter_ttl) }
     }
 }
 
-impl<'a> Who<'a> {
-    fn of(profile: &'a ClientInfo) -> Self {
-        let ClientInfo { host, pid, language, note, .. } = profile;
-        let since = crate::table::is_known(profile).then(|| crate::table::wall(profile.since_us));
+impl<'a> ClientJson<'a> {
+    fn of(client: &'a ClientInfo) -> Self {
+        let ClientInfo { host, pid, language, note, .. } = client;
+        let since = crate::table::is_known(client).then(|| crate::table::wall(client.since_us));
         Self { host, pid: *pid, language, since, note }
     }
 }
@@ -143,24 +138,24 @@ fn millis(span: std::time::Duration) -> u64 {
 /// Writes `document` to stdout, on one line; whether anyone reads on.
 pub(crate) fn out(document: &impl Serialize) -> Result<bool, Failure> {
     let mut bytes = Vec::new();
-    document
-        .serialize(&mut Serializer::with_formatter(&mut bytes, Harmless))
-        .map_err(|cause| Failure::new(code::SYSTEM, format!("the JSON failed: {cause}")))?;
+    document.serialize(&mut Serializer::with_formatter(&mut bytes, EscapingFormatter)).map_err(
+        |cause| Failure::new(code::SYSTEM, format!("failed to serialize JSON: {cause}")),
+    )?;
     bytes.push(b'\n');
-    print::out(&bytes)
+    output::out(&bytes)
 }
 
 /// Compact, with what a terminal could obey as `\uXXXX`.
-struct Harmless;
+struct EscapingFormatter;
 
-impl Formatter for Harmless {
+impl Formatter for EscapingFormatter {
     fn write_string_fragment<W: ?Sized + Write>(
         &mut self,
         writer: &mut W,
         fragment: &str,
     ) -> io::Result<()> {
         let mut rest = fragment;
-        while let Some((at, c)) = rest.char_indices().find(|(_, c)| print::unfit(*c)) {
+        while let Some((at, c)) = rest.char_indices().find(|(_, c)| output::unfit(*c)) {
             CompactFormatter.write_string_fragment(writer, &rest[..at])?;
             for unit in c.encode_utf16(&mut [0; 2]) {
                 write!(writer, "\\u{unit:04x}")?;
@@ -179,9 +174,9 @@ mod tests {
     fn nothing_in_it_moves_a_cursor_and_all_of_it_comes_back() {
         let text = "a\u{1b}[2J\u{9b}2J\u{202e}\u{e0041}\u{7f}\"\\\n\u{0}größe 🔒";
         let mut bytes = Vec::new();
-        text.serialize(&mut Serializer::with_formatter(&mut bytes, Harmless)).unwrap();
+        text.serialize(&mut Serializer::with_formatter(&mut bytes, EscapingFormatter)).unwrap();
         let written = String::from_utf8(bytes).unwrap();
-        assert!(!written.chars().any(print::unfit), "{written}");
+        assert!(!written.chars().any(output::unfit), "{written}");
         assert_eq!(serde_json::from_str::<String>(&written).unwrap(), text);
     }
 }

@@ -6,7 +6,7 @@ mod duration;
 mod exit;
 mod json;
 mod logging;
-mod print;
+mod output;
 mod store;
 mod supervise;
 mod table;
@@ -18,11 +18,11 @@ use std::time::Duration;
 const LAST_RELEASE: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    if std::env::args_os().nth(1).is_some_and(|word| word == supervise::GUARD) {
-        return supervise::guard_main();
+    if std::env::args_os().nth(1).is_some_and(|word| word == supervise::KILLER_ARG) {
+        return supervise::killer_main();
     }
     let exit = match cli::parse() {
-        Ok(cli) => commands::execute(cli).unwrap_or_else(|failure| failure.tell()),
+        Ok(cli) => commands::execute(cli).unwrap_or_else(|failure| failure.report()),
         Err(early) => early,
     };
     leasehold::release_all(LAST_RELEASE);

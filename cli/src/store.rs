@@ -32,7 +32,7 @@ pub(crate) fn audited(store: Option<&OsStr>, audit: Option<PathBuf>) -> Result<C
 /// Where `name` was looked for: that no one holds it there may be because it is the wrong store.
 pub(crate) fn not_held(client: &Client, name: &str) -> String {
     let place = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
-    format!("nobody holds the lock {name:?} so{place}")
+    format!("lock {name:?} has no matching holder{place}")
 }
 
 fn opened(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failure> {
@@ -40,18 +40,21 @@ fn opened(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failure
         Some(url) => url
             .to_str()
             // Not shown: it may hold a password.
-            .ok_or_else(|| Failure::new(code::USAGE, "the URL given with --store is not UTF-8"))?
+            .ok_or_else(|| {
+                Failure::new(code::USAGE, "the URL given with --store is not valid UTF-8")
+            })?
             .to_owned(),
         None => leasehold::default_url()?,
     };
     let audit = audit.map(AuditFile::open).transpose()?.map(|file| Arc::new(file) as _);
-    let options = ClientOptions { language: Some("cli"), audit, ..ClientOptions::default() };
+    let options =
+        ClientOptions { language: Some("cli".to_owned()), audit, ..ClientOptions::default() };
     let client = Client::with_options(&url, options)?;
     if let Some(memory @ StoreUrl::Memory { .. }) = client.url() {
         return Err(Failure::new(
             code::USAGE,
             format!(
-                "the store {memory} lives and dies with this process and would exclude nobody: use \
+                "the store {memory} is private to this process and cannot exclude others: use \
                  sqlite:///path or redis://host"
             ),
         ));

@@ -8,11 +8,11 @@ use leasehold::store::LockInfo;
 use unicode_width::UnicodeWidthStr;
 
 use crate::duration::short;
-use crate::print::word;
+use crate::output::word;
 
 /// One row per lock. `now_us` is the wall-clock time in microseconds since 1970.
 pub(crate) fn locks(views: &[LockInfo], now_us: u64) -> String {
-    let head = ["NAME", "HOLDER", "FENCE", "HELD FOR", "LEFT", "WAITING", "NOTE"];
+    let head = ["NAME", "HOLDER", "TOKEN", "HELD FOR", "TTL", "WAITERS", "NOTE"];
     let mut rows = vec![head.map(str::to_owned)];
     rows.extend(views.iter().map(|view| row(view, now_us)));
     let width = |column: usize| rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
@@ -36,18 +36,18 @@ fn row(view: &LockInfo, now_us: u64) -> [String; 7] {
     let Some(holder) = &view.holder else {
         return [word(view.name.as_str()), none(), none(), none(), none(), waiting, none()];
     };
-    let profile = &holder.client_info;
+    let client = &holder.client_info;
     [
         word(view.name.as_str()),
         match view.holder_count {
-            0 | 1 => who(profile),
-            many => format!("{} and {} more", who(profile), many - 1),
+            0 | 1 => client_name(client),
+            many => format!("{} and {} more", client_name(client), many - 1),
         },
         holder.fencing_token.to_string(),
-        if is_known(profile) { short(age(profile, now_us)) } else { none() },
+        if is_known(client) { short(age(client, now_us)) } else { none() },
         short(holder.remaining_ttl),
         waiting,
-        if profile.note.is_empty() { none() } else { word(&profile.note) },
+        if client.note.is_empty() { none() } else { word(&client.note) },
     ]
 }
 
@@ -63,40 +63,46 @@ pub(crate) fn lock(view: &LockInfo, store: &str, now_us: u64) -> String {
     match &view.holder {
         None => say("held", "no"),
         Some(holder) => {
-            let profile = &holder.client_info;
-            say("held by", &who(profile));
-            if is_known(profile) {
-                let age = short(age(profile, now_us));
-                say("since", &format!("{} ({age} ago)", wall(profile.since_us)));
+            let client = &holder.client_info;
+            say("held by", &client_name(client));
+            if is_known(client) {
+                let age = short(age(client, now_us));
+                say("since", &format!("{} ({age} ago)", wall(client.since_us)));
             }
-            say("fence", &holder.fencing_token.to_string());
-            let state = if holder.provisional { ", not yet confirmed by the holder" } else { "" };
-            let (told, stored) = (short(holder.remaining_ttl), short(holder.store_ttl));
-            say("lease", &format!("the holder was told {told}, the store keeps {stored}{state}"));
-            if !profile.note.is_empty() {
-                say("note", &word(&profile.note));
+            say("token", &holder.fencing_token.to_string());
+            let state = if holder.provisional { " (provisional)" } else { "" };
+            let (remaining, stored) = (short(holder.remaining_ttl), short(holder.store_ttl));
+            say(
+                "lease",
+                &format!("{remaining} remaining, expires in the store in {stored}{state}"),
+            );
+            if !client.note.is_empty() {
+                say("note", &word(&client.note));
             }
         }
     }
     for other in &view.others {
-        let profile = &other.client_info;
-        let age = short(age(profile, now_us));
-        say("and by", &format!("{}, for {age}, fence {}", who(profile), other.fencing_token));
+        let client = &other.client_info;
+        let age = short(age(client, now_us));
+        say(
+            "and by",
+            &format!("{}, for {age}, token {}", client_name(client), other.fencing_token),
+        );
     }
     let hidden = view.holder_count.saturating_sub(view.others.len() as u64 + 1);
     if hidden > 0 {
         say("", &format!("and {hidden} more"));
     }
-    say("waiting", &view.waiter_count.to_string());
+    say("waiters", &view.waiter_count.to_string());
     for (index, waiter) in view.waiters.iter().enumerate() {
-        let profile = &waiter.client_info;
-        let note = if profile.note.is_empty() {
+        let client = &waiter.client_info;
+        let note = if client.note.is_empty() {
             String::new()
         } else {
-            format!(", {}", word(&profile.note))
+            format!(", {}", word(&client.note))
         };
-        let age = short(age(profile, now_us));
-        say("", &format!("{}. {}, for {age}{note}", index + 1, who(profile)));
+        let age = short(age(client, now_us));
+        say("", &format!("{}. {}, for {age}{note}", index + 1, client_name(client)));
     }
     let hidden = view.waiter_count.saturating_sub(view.waiters.len() as u64);
     if hidden > 0 {
@@ -106,20 +112,20 @@ pub(crate) fn lock(view: &LockInfo, store: &str, now_us: u64) -> String {
 }
 
 /// Of another library's holder nothing is written down.
-pub(crate) fn is_known(profile: &ClientInfo) -> bool {
-    profile.since_us > 0
+pub(crate) fn is_known(client: &ClientInfo) -> bool {
+    client.since_us > 0
 }
 
 /// Whose it is: "unknown" where another library's.
-pub(crate) fn who(profile: &ClientInfo) -> String {
-    if !is_known(profile) {
+pub(crate) fn client_name(client: &ClientInfo) -> String {
+    if !is_known(client) {
         return "unknown".to_owned();
     }
-    format!("{}@{}:{}", word(&profile.language), word(&profile.host), profile.pid)
+    format!("{}@{}:{}", word(&client.language), word(&client.host), client.pid)
 }
 
-fn age(profile: &ClientInfo, now_us: u64) -> Duration {
-    Duration::from_micros(now_us.saturating_sub(profile.since_us))
+fn age(client: &ClientInfo, now_us: u64) -> Duration {
+    Duration::from_micros(now_us.saturating_sub(client.since_us))
 }
 
 /// A wall-clock time in RFC 3339, UTC. A holder's own text: it may be beyond any calendar.
@@ -139,7 +145,7 @@ mod tests {
 
     #[test]
     fn of_a_holder_that_nothing_is_known_of_nothing_is_made_up() {
-        let profile =
+        let client =
             ClientInfo { note: "held by another library".to_owned(), ..ClientInfo::default() };
         let holder = HolderInfo {
             mode: LockMode::Exclusive,
@@ -148,7 +154,7 @@ mod tests {
             store_ttl: Duration::MAX,
             provisional: false,
             owner: None,
-            client_info: profile.into(),
+            client_info: client.into(),
         };
         let view = LockInfo {
             name: Name::new("x").unwrap(),
@@ -158,12 +164,11 @@ mod tests {
             waiters: Vec::new(),
             waiter_count: 0,
         };
-        let row =
-            "x     unknown  0      -         for ever  0        \"held by another library\"\n";
+        let row = "x     unknown  0      -         forever  0        \"held by another library\"\n";
         let all = locks(std::slice::from_ref(&view), 1_800_000_000_000_000);
         assert!(all.ends_with(row), "{all}");
         let one = lock(&view, "redis://host", 1_800_000_000_000_000);
-        assert!(one.contains("held by  unknown\nfence    0\n"), "{one}");
+        assert!(one.contains("held by  unknown\ntoken    0\n"), "{one}");
     }
 
     #[test]

@@ -33,6 +33,8 @@ mod recipes;
 pub mod runtime;
 pub mod store;
 pub mod sys;
+#[cfg(feature = "native")]
+pub mod testing;
 mod watchdog;
 
 pub use acquire::DeadlockStats;
@@ -47,7 +49,7 @@ pub use name::Name;
 #[cfg(feature = "native")]
 pub use observability::AuditFile;
 pub use observability::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
-pub use options::{LockOptions, Order, WaitTimeout};
+pub use options::{LockOptions, WaitTimeout};
 pub use owner::{ClientInfo, Owner};
 pub use recipes::{
     AdaptiveTtl, BarrierGuard, Batcher, Campaign, CountDownLatch, DoubleBarrier, Election, Leader,

@@ -52,43 +52,6 @@ impl WaitTimeout {
     }
 }
 
-/// The order in which waiters are granted a lock.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Order {
-    /// By priority and then by arrival, across all processes. Every waiter joins the store's queue.
-    #[default]
-    Fifo,
-    /// Prefers waiters of the same client, trading fairness for throughput.
-    ///
-    /// The waiters of a client queue locally, and one of them waits in the store on behalf of all.
-    /// A release hands the lock to the next local waiter without a request to the store. After
-    /// 1,024 holders, 50 ms or half the ttl, whichever comes first, the lock is released in the
-    /// store and the client queues again behind the other clients.
-    ///
-    /// Each holder has its own lease and fencing token. The store lists the first of them as the
-    /// holder, with the largest token that they may use.
-    ///
-    /// Requires an exclusive lock without an owner, and a store that derives fencing tokens from
-    /// its clock. Otherwise acquiring fails with [`Unsupported`](crate::ErrorKind::Unsupported).
-    Throughput,
-}
-
-impl Order {
-    /// Parses an order from its name, `fifo` or `throughput`.
-    ///
-    /// # Errors
-    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for any other name.
-    pub fn named(name: &str) -> Result<Self> {
-        match name {
-            "fifo" => Ok(Self::Fifo),
-            "throughput" => Ok(Self::Throughput),
-            _ => Err(Error::invalid_input(format!(
-                "order is {name:?}: expected \"fifo\" or \"throughput\""
-            ))),
-        }
-    }
-}
-
 /// Options for acquiring a lock. The defaults are a renewed 30 s lease and an unbounded wait.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LockOptions {
@@ -102,6 +65,12 @@ pub struct LockOptions {
     /// The maximum time to hold the lock, regardless of renewals, so that a stuck holder cannot
     /// keep it forever. Default: no limit; 10 ms to 365 days.
     pub max_hold: Option<Duration>,
+    /// The minimum time for which the lock stays held after its grant. Default 0; at most the ttl.
+    ///
+    /// An earlier release returns immediately, and leaves the lock to expire in the store, even if
+    /// the process exits. Together with a wait of zero, this makes a short job run once although
+    /// several hosts start it at slightly different times (ShedLock's `lockAtLeastFor`).
+    pub min_hold: Duration,
     /// The identity for reentrancy and deadlock detection. Default: none.
     pub owner: Option<Owner>,
     /// Free text that is shown when the lock is inspected, at most 256 bytes. Default empty.
@@ -114,8 +83,21 @@ pub struct LockOptions {
     /// The number of existing waiters at which acquiring fails with
     /// [`QueueFull`](crate::ErrorKind::QueueFull) instead of waiting. Default 10,000.
     pub max_queue: u32,
-    /// The order in which waiters are granted the lock. Default [`Order::Fifo`].
-    pub order: Order,
+    /// Whether waiters are granted the lock by priority and arrival across all processes. Default
+    /// true.
+    ///
+    /// If false, the waiters of a client queue locally, and one of them waits in the store on behalf
+    /// of all. A release hands the lock to the next local waiter without a request to the store.
+    /// After 1,024 holders, 50 ms or half the ttl, whichever comes first, the lock is released in the
+    /// store and the client queues again behind the other clients.
+    ///
+    /// Each holder has its own lease and fencing token. The store lists the first of them as the
+    /// holder, with the largest token that they may use.
+    ///
+    /// False requires an exclusive lock without an owner or `min_hold`, and a store that derives
+    /// fencing tokens from its clock. Otherwise acquiring fails with
+    /// [`Unsupported`](crate::ErrorKind::Unsupported).
+    pub fair: bool,
 }
 
 impl Default for LockOptions {
@@ -125,12 +107,13 @@ impl Default for LockOptions {
             wait: WaitTimeout::Unbounded,
             renew: true,
             max_hold: None,
+            min_hold: Duration::ZERO,
             owner: None,
             note: String::new(),
             priority: 0,
             deadlock_priority: None,
             max_queue: DEFAULT_MAX_WAITERS,
-            order: Order::Fifo,
+            fair: true,
         }
     }
 }
@@ -154,6 +137,12 @@ impl LockOptions {
         {
             return Err(Error::invalid_input(format!(
                 "max_hold is {limit:?}: 10 ms to 365 days are allowed"
+            )));
+        }
+        if self.min_hold > self.ttl {
+            let Self { min_hold, ttl, .. } = self;
+            return Err(Error::invalid_input(format!(
+                "min_hold is {min_hold:?}, but may not exceed the ttl of {ttl:?}: raise the ttl"
             )));
         }
         if self.note.len() > ClientInfo::MAX_NOTE {
@@ -184,7 +173,7 @@ pub(crate) fn validate_depth(depth: u32) -> Result<u32> {
     if (1..=10_000).contains(&depth) {
         return Ok(depth);
     }
-    Err(Error::invalid_input(format!("deadlock_depth is {depth}: 1 to 10,000 are allowed")))
+    Err(Error::invalid_input(format!("deadlock_search_depth is {depth}: 1 to 10,000 are allowed")))
 }
 
 /// Returns how long the store keeps a lease beyond its ttl: 10 % of the ttl, and at least 500 ms.
@@ -249,16 +238,6 @@ mod tests {
             assert!(error.message().starts_with(&format!("ttl is {expected}")), "{error}");
         }
         assert_eq!(duration_from_secs("ttl", 1.5).unwrap(), Duration::from_millis(1500));
-    }
-
-    #[test]
-    fn parses_order_names() {
-        assert_eq!(Order::named("fifo").unwrap(), Order::default());
-        assert_eq!(Order::named("throughput").unwrap(), Order::Throughput);
-        for name in ["", "FIFO", "throughput "] {
-            let error = Order::named(name).unwrap_err();
-            assert!(error.message().contains(&format!("{name:?}")), "{error}");
-        }
     }
 
     #[cfg(feature = "manager")]

@@ -15,13 +15,13 @@ pub struct Owner(u128);
 impl Owner {
     /// Creates an owner from its numeric id.
     #[must_use]
-    pub const fn from_number(number: u128) -> Self {
-        Self(number)
+    pub const fn from_id(id: u128) -> Self {
+        Self(id)
     }
 
     /// Returns the numeric id. It is not a secret.
     #[must_use]
-    pub const fn number(self) -> u128 {
+    pub const fn id(self) -> u128 {
         self.0
     }
 }
@@ -58,7 +58,7 @@ pub struct ClientInfo {
 pub(crate) struct ProcessInfo {
     pub(crate) host: String,
     pub(crate) pid: u32,
-    pub(crate) language: &'static str,
+    pub(crate) language: String,
 }
 
 impl ProcessInfo {
@@ -67,7 +67,7 @@ impl ProcessInfo {
         ClientInfo {
             host: self.host.clone(),
             pid: self.pid,
-            language: self.language.to_owned(),
+            language: self.language.clone(),
             since_us: now.wall_us,
             note: options.note.clone(),
             deadlock_priority: options.deadlock_priority,

@@ -108,6 +108,7 @@ fn declared() -> Result<(), Failed> {
         queue: true,
         priorities: true,
         upgrade: true,
+        transfer: true,
         tombstones: true,
         max_atomic_batch: usize::MAX,
         unrenewed_leases_expire: true,
@@ -133,6 +134,7 @@ fn declared() -> Result<(), Failed> {
         tombstones: false,
         priorities: false,
         upgrade: false,
+        transfer: false,
         max_atomic_batch: 1,
         ..dual
     };

@@ -28,7 +28,7 @@ fn client() -> Client {
 /// A lease that is lost in a moment.
 fn short(client: &Client, millis: u64) -> Lease {
     let lock = client.lock(format!("short-{millis}")).ttl(Duration::from_millis(millis));
-    lock.non_renewing().acquire_blocking().expect("free")
+    lock.auto_renew(false).acquire_blocking().expect("free")
 }
 
 /// As one that writes to a full disk, and says so to a stream that nobody reads any more.

@@ -76,7 +76,7 @@ fn used_once(url: &str, left: impl FnOnce(usize)) -> Completion {
             let (client, other) = (client.lock(name(number)), other.lock(name(number)));
             let (client, other) = (client.ttl(seconds(2)), other.ttl(seconds(2)));
             match number % 16 {
-                3 => give_back(client.owner(leasehold::Owner::from_number(number as u128))).await,
+                3 => give_back(client.owner(leasehold::Owner::from_id(number as u128))).await,
                 7 => {
                     let (one, two) = tokio::join!(give_back(client), give_back(other));
                     one.and(two)

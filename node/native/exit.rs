@@ -1,44 +1,61 @@
-//! Releases leases when the process exits.
+//! Releases leases when a worker or the process exits.
 //!
-//! Node's "exit" event is too early for that, because workers and the thread pool still run after it. The C
-//! library's exit hook runs after Node has stopped both.
+//! A terminated worker runs no more JavaScript, so its environment's cleanup hook releases its leases.
+//! For the process, Node's "exit" event is too early, because workers and the thread pool still run
+//! after it. The C library's exit hook runs after Node has stopped both.
 
-#![allow(unsafe_code, reason = "C functions, for which the standard library has no others")]
+#![allow(unsafe_code, reason = "the standard library has no exit hooks")]
 
+use std::cell::RefCell;
 use std::ffi::c_int;
 use std::sync::Once;
 use std::time::Duration;
 
+use leasehold_ffi::LeaseHandle;
 use napi::Env;
 use napi::bindgen_prelude::{JsValue, Unknown};
 use napi_derive::napi;
 
-use crate::holdings;
+/// The longest that the exit is delayed. A lease that is not released by then expires.
+const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long the exit may be delayed. What could not be given back in time expires.
-const GRACE: Duration = Duration::from_secs(1);
+thread_local! {
+    /// The leases that this thread has received. Ended ones are removed when the list would grow.
+    static LEASES: RefCell<Vec<LeaseHandle>> = RefCell::default();
+}
 
 // SAFETY: declared as in stdlib.h, and safe to call from any thread with any function.
 unsafe extern "C" {
     safe fn atexit(hook: extern "C" fn()) -> c_int;
-    /// The way in which Bun ends on Linux. macOS has none.
+    /// Bun exits this way on Linux. macOS does not have the function.
     #[cfg(target_os = "linux")]
     safe fn at_quick_exit(hook: extern "C" fn()) -> c_int;
 }
 
-/// Has the process give everything back at its end. To be called when there is a thread-safe function, for whose sake
-/// napi keeps this module loaded: to unload it would call the hook, under a lock that new threads need.
-pub(crate) fn give_back_at_exit() {
+/// Registers the hooks. A thread-safe function must exist, so that napi never unloads this module.
+pub(crate) fn register(env: &Env) -> napi::Result<()> {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        // Refused only without memory: then what is held expires.
-        atexit(hook);
+        // These fail only without memory, in which case the leases expire.
+        atexit(at_process_exit);
         #[cfg(target_os = "linux")]
-        at_quick_exit(hook);
+        at_quick_exit(at_process_exit);
+    });
+    let release = |()| LEASES.take().iter().for_each(|lease| drop(lease.release()));
+    env.add_env_cleanup_hook((), release).map(drop)
+}
+
+pub(crate) fn release_with_thread(lease: &LeaseHandle) {
+    LEASES.with_borrow_mut(|leases| {
+        if leases.len() == leases.capacity() {
+            leases.retain(LeaseHandle::any_held);
+            leases.reserve(leases.len());
+        }
+        leases.push(lease.clone());
     });
 }
 
-/// The `globalThis` of Node itself, whatever sandbox the package was loaded in.
+/// Returns Node's own `globalThis`, even if the package was loaded in a sandbox.
 #[napi]
 pub fn realm(env: Env) -> napi::Result<Unknown<'static>> {
     Ok(env.get_global()?.to_unknown())
@@ -46,15 +63,14 @@ pub fn realm(env: Env) -> napi::Result<Unknown<'static>> {
 
 /// Called on the "exit" event. If Node then hangs while it joins its thread pool, the leases expire.
 #[napi]
-pub fn begin_exit() {
-    holdings::cancel_waiting();
-    leasehold_bridge::stop_renewing();
+pub fn stop_renewing() {
+    leasehold_ffi::stop_renewing();
 }
 
-extern "C" fn hook() {
-    // In a thread of its own: the thread-locals of this one, which waiting needs, are gone.
-    #[allow(clippy::disallowed_methods, reason = "sys::thread can't be waited for")]
-    let thread = std::thread::Builder::new().spawn(|| leasehold_bridge::shutdown(GRACE));
+extern "C" fn at_process_exit() {
+    // Waiting needs thread-locals, and those of this thread have been destroyed.
+    #[allow(clippy::disallowed_methods, reason = "sys::thread cannot be joined")]
+    let thread = std::thread::Builder::new().spawn(|| leasehold_ffi::shutdown(TIMEOUT));
     if let Ok(thread) = thread {
         let _ = thread.join();
     }

@@ -1,33 +1,176 @@
-//! The native half of `leasehold` for Node: arguments in, completions out.
+//! Exports the five types of `leasehold-ffi` to Node. They are documented there.
 //!
-//! The public API is TypeScript (`node/src`), so that errors have classes, codes, causes and stacks
-//! there: what a native function throws has none of them. Nothing here decides anything about locks,
-//! and no thread of the library's ever waits for JavaScript: a completion is a number in a
-//! [`mailbox`], and JavaScript takes all of them in one turn of its loop.
+//! A failure is thrown as an `Error` whose message is the error's JSON. The TypeScript layer turns it
+//! into an error with a class, a code and a stack.
+#![allow(missing_docs, reason = "each item is documented in leasehold-ffi")]
 
-mod adaptive;
-mod attempt;
-mod call;
-mod client;
 pub mod exit;
-pub mod guard;
-mod holdings;
-mod latch;
-mod mailbox;
-mod manager;
-mod observer;
-mod plain;
 
+use leasehold_ffi as ffi;
+use napi::bindgen_prelude::{Env, Function, Result};
+use napi::threadsafe_function::ThreadsafeFunctionCallMode;
 use napi_derive::napi;
 
-/// Every error code of the library.
-#[napi]
-pub fn error_codes() -> Vec<&'static str> {
-    leasehold_bridge::error_codes()
+fn throw(error: ffi::Error) -> napi::Error {
+    napi::Error::from_reason(ffi::error_json(&error))
 }
 
-/// Every reason for which a lease is lost.
 #[napi]
-pub fn lost_reasons() -> Vec<&'static str> {
-    leasehold_bridge::lost_reasons()
+#[derive(Default)]
+pub struct Handle(ffi::Handle);
+
+#[napi]
+impl Handle {
+    #[napi(constructor)]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    #[napi]
+    pub fn open(&self, name: String, json: String) -> Result<Handle> {
+        self.0.open(&name, &json).map(Self).map_err(throw)
+    }
+
+    #[napi]
+    pub fn start(&self, name: String, json: String) -> Operation {
+        Operation(self.0.start(&name, &json))
+    }
+
+    #[napi]
+    pub fn acquire(&self, name: String, json: String) -> Operation {
+        Operation(self.0.acquire(&name, &json))
+    }
+
+    #[napi]
+    pub fn subscribe(&self, name: String, json: String) -> Result<Subscription> {
+        self.0.subscribe(&name, &json).map(Subscription).map_err(throw)
+    }
+
+    #[napi]
+    pub fn join(&self, other: &Handle) -> Handle {
+        Self(self.0.join(&other.0))
+    }
+}
+
+#[napi]
+pub struct Operation(ffi::Operation);
+
+#[napi]
+impl Operation {
+    #[napi]
+    pub fn notify(&self, queue: &CompletionQueue, id: i64) -> bool {
+        self.0.notify(&queue.0, id.cast_unsigned())
+    }
+
+    #[napi]
+    pub fn take_json(&self) -> Result<String> {
+        self.0.take().map(ffi::Output::into_json).map_err(throw)
+    }
+
+    #[napi]
+    pub fn take_lease(&self) -> Result<Option<LeaseHandle>> {
+        let lease = self.0.take().map_err(throw)?.into_lease();
+        Ok(lease.inspect(exit::release_with_thread).map(LeaseHandle))
+    }
+
+    #[napi]
+    pub fn cancel(&self) {
+        self.0.cancel();
+    }
+}
+
+#[napi]
+pub struct LeaseHandle(ffi::LeaseHandle);
+
+#[napi]
+impl LeaseHandle {
+    #[napi]
+    pub fn handle(&self) -> Handle {
+        Handle(self.0.handle())
+    }
+
+    #[napi]
+    pub fn parts(&self) -> Vec<LeaseHandle> {
+        self.0.parts().into_iter().map(Self).collect()
+    }
+
+    #[napi]
+    pub fn name(&self) -> String {
+        self.0.name()
+    }
+
+    /// A token is at most 2^53 - 1, so a JavaScript number represents it exactly.
+    #[napi]
+    pub fn fencing_token(&self) -> Result<f64> {
+        self.0.fencing_token().map(|token| token as f64).map_err(throw)
+    }
+
+    #[napi]
+    pub fn is_held(&self) -> bool {
+        self.0.is_held()
+    }
+
+    #[napi]
+    pub fn any_held(&self) -> bool {
+        self.0.any_held()
+    }
+
+    #[napi]
+    pub fn remaining_seconds(&self) -> f64 {
+        self.0.remaining().as_secs_f64()
+    }
+
+    #[napi]
+    pub fn lost_reason(&self) -> Option<&'static str> {
+        self.0.lost_reason()
+    }
+
+    #[napi]
+    pub fn notify_lost(&self, queue: &CompletionQueue, id: i64) {
+        self.0.notify_lost(&queue.0, id.cast_unsigned());
+    }
+
+    #[napi]
+    pub fn release(&self) -> Operation {
+        Operation(self.0.release())
+    }
+}
+
+#[napi]
+pub struct Subscription(ffi::Subscription);
+
+#[napi]
+impl Subscription {
+    #[napi]
+    pub fn ready(&self) -> Operation {
+        Operation(self.0.ready())
+    }
+
+    #[napi]
+    pub fn try_next(&self) -> Option<String> {
+        self.0.try_next()
+    }
+}
+
+#[napi]
+pub struct CompletionQueue(ffi::CompletionQueue);
+
+#[napi]
+impl CompletionQueue {
+    /// Creates the queue of this thread. `wake` is called on its event loop when there are ids, and
+    /// does not keep the loop alive.
+    #[napi(constructor)]
+    pub fn new(env: Env, wake: Function<'_, (), ()>) -> Result<Self> {
+        let wake =
+            wake.build_threadsafe_function().callee_handled::<false>().weak::<true>().build()?;
+        exit::register(&env)?;
+        // The call fails only if the thread has ended.
+        let wake = move || _ = wake.call((), ThreadsafeFunctionCallMode::NonBlocking);
+        Ok(Self(ffi::CompletionQueue::with_callback(wake)))
+    }
+
+    #[napi]
+    pub fn drain(&self) -> Vec<i64> {
+        self.0.drain().into_iter().map(u64::cast_signed).collect()
+    }
 }

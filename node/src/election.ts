@@ -1,222 +1,127 @@
-/** Leader election: a lock whose holder says something to all. */
+/** Leader election. */
 
-import { inspect } from "node:util";
+import { EventStream } from "./event-stream.js";
+import { Lease } from "./lease.js";
+import { call, subscribe, tryAcquire } from "./messages.js";
+import type { Handle } from "./native.js";
+import { ABORT_KEYS, LOCK_KEYS, TRY_KEYS, encodeLock } from "./options.js";
+import type { AbortOptions, LockOptions, TryOptions } from "./options.js";
+import { INSPECT } from "./platform.js";
+import * as protocol from "./protocol.js";
+import type { Leader, ReleaseStatus } from "./records.js";
+import { forbidUsing, runWithLease, splitArguments } from "./scope.js";
+import type { Callback, ScopeArguments } from "./scope.js";
+import { encodeBytes, requireName, requireOptions } from "./validate.js";
 
-import { bytes, maybeSeconds, options, signalOf, text, throwIfAborted } from "./convert.js";
-import { KNOWN, Lock, TRY_KNOWN, bodyOf, taken, under } from "./kinds.js";
-import { Lease, tryResult } from "./lease.js";
-import type { Attempt, Client, Observer as NativeObserver } from "./native.js";
-import {
-  type LockOptions,
-  type ReleaseState,
-  type TryOptions,
-  type WaiterInfo,
-  waiterInfo,
-} from "./plain.js";
-import * as post from "./post.js";
+/** The value that a leader publishes, at most 60 KiB. A string is encoded as UTF-8. */
+export type LeaderValue = string | Uint8Array;
 
-/** What a leader may say: at most 60 KiB, of text in UTF-8. */
-export type Value = string | Uint8Array;
-
-/** How the lead is asked for by who waits for it. */
-export interface CampaignOptions extends LockOptions {
-  /** What all are told while this candidate leads; empty. */
-  readonly value?: Value | undefined;
-}
-
-/** How the lead is asked for. */
+/** The options of `tryCampaign`. */
 export interface TryCampaignOptions extends TryOptions {
-  /** What all are told while this candidate leads; empty. */
-  readonly value?: Value | undefined;
+  /** The value to publish as leader. Default: empty. */
+  readonly value?: LeaderValue | undefined;
 }
 
-/** Who leads. */
-export interface Leader {
-  /** The fence of its lease: larger than that of every leader before. */
-  readonly fence: number;
-  /** What it said last; `String(value)` where it is text. */
-  readonly value: Buffer;
-  /** Who it is, and since when it has campaigned. */
-  readonly who: WaiterInfo;
-}
+/** The options of `campaign`. */
+export interface CampaignOptions extends LockOptions, TryCampaignOptions {}
 
-/** What is done by who leads. */
-export type BodyOfLeader<T> = (leadership: Leadership) => T | PromiseLike<T>;
+/** A function that runs while this process is the leader. */
+export type LeaderCallback<T> = Callback<Leadership, T>;
 
-const CAMPAIGN = new Set([...KNOWN, "value"]);
-const TRY_CAMPAIGN = new Set([...TRY_KNOWN, "value"]);
-const ONLY_SIGNAL = new Set(["signal"]);
+/** The stream of an election's leaders, from `election.observe()`. Null means that there is none. */
+export type LeaderObserver = EventStream<Leader | null>;
 
-/**
- * An election, from `client.election(name)`: one leader at a time, for as long as its lease lasts, and all
- * may know who it is.
- */
+/** An election with at most one leader at a time, from `client.election(name)`. */
 export class Election {
-  /** Its name, which is also that of the lock that the leader holds. */
+  /** The election's name, which is also the name of the leader's lock. */
   readonly name: string;
-  readonly #client: Client;
+  readonly #client: Handle;
 
   /** @internal */
-  constructor(client: Client, name: string) {
+  constructor(client: Handle, name: string) {
     this.#client = client;
     this.name = name;
   }
 
-  /**
-   * Waits until nobody else leads, takes the lead and has all be told `value`; resign yourself, best with
-   * `await using`, or use `lead`. Rejects as `client.acquire`, and with `InvalidInputError` for a name
-   * that another kind uses; nothing is left behind then.
-   */
+  /** Waits to become the leader, and publishes `value`. Rejects like `client.acquire`. */
   campaign(options?: CampaignOptions): Promise<Leadership> {
-    // An attempt that waits has a lease or an error.
-    return this.#take(false, options) as Promise<Leadership>;
+    return this.#campaign(options, false) as Promise<Leadership>;
   }
 
-  /** Takes the lead if nobody has it; null where another leads. */
+  /** Becomes the leader if there is none, and otherwise returns null. */
   async tryCampaign(options?: TryCampaignOptions): Promise<Leadership | null> {
-    return tryResult(await this.#take(true, options));
+    const leadership = await this.#campaign(options, true);
+    return leadership && forbidUsing(leadership);
+  }
+
+  /** Campaigns, runs `callback` as the leader, and resigns. See `client.withLock`. */
+  withLeadership<T>(callback: LeaderCallback<T>): Promise<T>;
+  withLeadership<T>(options: CampaignOptions | undefined, callback: LeaderCallback<T>): Promise<T>;
+  async withLeadership<T>(...args: ScopeArguments<CampaignOptions, Leadership, T>): Promise<T> {
+    const [options, callback] = splitArguments(args);
+    return runWithLease(await this.campaign(options), options, callback);
+  }
+
+  /** Returns the current leader, or null. Use `TextDecoder` to read a value that is text. */
+  async leader(options?: AbortOptions): Promise<Leader | null> {
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    const request = protocol.getLeader({ name: requireName(this.name) });
+    return call(this.#client, request, this.name, signal);
   }
 
   /**
-   * Runs `body` while it leads, and resigns; as `client.withLock`. `leadership.signal` tells the body of
-   * the loss.
-   */
-  lead<T>(body: BodyOfLeader<T>): Promise<T>;
-  lead<T>(options: CampaignOptions | undefined, body: BodyOfLeader<T>): Promise<T>;
-  async lead<T>(
-    optionsOrBody: CampaignOptions | BodyOfLeader<T> | undefined,
-    bodyOrNothing?: BodyOfLeader<T>,
-  ): Promise<T> {
-    const [options, body] = bodyOf<CampaignOptions, BodyOfLeader<T>>(optionsOrBody, bodyOrNothing);
-    return under(await this.campaign(options), options, body);
-  }
-
-  /** Who leads now, or null. */
-  async leader(given?: { readonly signal?: AbortSignal | undefined }): Promise<Leader | null> {
-    const { value } = await this.observe(given).next();
-    return value ?? null;
-  }
-
-  /**
-   * Who leads now, and then each change of that or of what the leader says: null while nobody leads. Of
-   * several changes in a row only the last may be seen; the fences of those shown only grow.
+   * Returns the current leader, and then each change of the leader or its value. Rapid changes may be
+   * merged, but fencing tokens never decrease.
    *
-   * A leader that resigned or was followed by another is told of at once; one that died or was evicted,
-   * when its lease was to end, or when the next leads. It ends when the loop is left, or with the reason
-   * of `signal` when that is aborted; where the store fails for longer than 15 s, with that error. While
-   * it is awaited it keeps the process alive.
+   * A resignation is reported immediately. A crash or force release is reported when the lease would
+   * have expired, or when there is a new leader. An outage of more than 15 s rejects.
    */
-  observe(given?: { readonly signal?: AbortSignal | undefined }): Observer {
-    const signal = signalOf(options(given, ONLY_SIGNAL).signal);
-    const name = text("the lock name", this.name);
-    return new Observer(this.#client.observe(name), name, signal);
+  observe(options?: AbortOptions): LeaderObserver {
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    const topic = protocol.leaderChanges({ name: requireName(this.name) });
+    const subscription = subscribe(this.#client, topic, this.name);
+    return new EventStream(subscription, topic.convert, this.name, signal);
   }
 
   /** @internal */
-  [inspect.custom](): string {
+  [INSPECT](): string {
     return `<Election ${JSON.stringify(this.name)}>`;
   }
 
-  async #take(tryOnly: boolean, given: CampaignOptions | undefined): Promise<Leadership | null> {
-    const { name } = this;
-    const { value = "", ...lock } = options(given, tryOnly ? TRY_CAMPAIGN : CAMPAIGN);
-    const signal = signalOf(lock.signal);
-    throwIfAborted(signal);
-    const asked = new Lock(this.#client, name).askedWith(this.#client, lock);
-    const wait = maybeSeconds("wait", lock.wait);
-    const attempt = this.#client.campaign(asked, wait, tryOnly, bytes("value", value));
-    return (await taken(attempt, signal, name)) ? new Leadership(name, attempt) : null;
+  async #campaign(
+    options: CampaignOptions | undefined,
+    tryOnly: boolean,
+  ): Promise<Leadership | null> {
+    const keys = [...(tryOnly ? TRY_KEYS : LOCK_KEYS), "value"];
+    const { value = "", ...lock } = requireOptions(options, keys);
+    const message = protocol.campaign({
+      lock: encodeLock(this.name, lock),
+      value: encodeBytes("value", value),
+      try_only: tryOnly,
+    });
+    const lease = await tryAcquire(this.#client, message, this.name, lock.signal);
+    return lease && new Leadership(this.name, lease);
   }
 }
 
-/**
- * The lead, for as long as its lease lasts: a `Lease` with a word to all, from `election.campaign()` or in
- * the body of `election.lead()`. Whoever acts as the leader should carry its `fence` to where that takes
- * effect.
- *
- * `await using leadership = …` resigns at the end of the block.
- */
+/** The lease of an election's leader. `await using` resigns at the end of the block. */
 export class Leadership extends Lease {
-  readonly #attempt: Attempt;
-
-  /** @internal */
-  constructor(name: string, attempt: Attempt) {
-    super(name, attempt);
-    this.#attempt = attempt;
-  }
-
-  /** Whether it leads, as far as can be known here and now: `isHeld`. */
+  /** Whether this process is still the leader. It equals `isHeld`. */
   get isLeader(): boolean {
     return this.isHeld;
   }
 
   /**
-   * Has all be told `value` from now on. Rejects with `LockLostError` where it leads no more, and as the
-   * store fails; it leads on then, and which of its values is told is not known.
+   * Publishes a new value. Rejects with `LockLostError` if the leadership has ended. After a store
+   * error the leadership continues, with either the old or the new value.
    */
-  async proclaim(value: Value): Promise<void> {
-    await post.finish(this.#attempt.proclaim(bytes("value", value)), this.name);
+  async proclaim(value: LeaderValue): Promise<void> {
+    const request = protocol.proclaim({ value: encodeBytes("value", value) });
+    await call(this.native.handle(), request, this.name);
   }
 
-  /** Ends the lead, and tells those who observe: `release` by its name here. */
-  resign(): Promise<ReleaseState> {
+  /** Ends the leadership and notifies observers. It equals `release`. */
+  resign(): Promise<ReleaseStatus> {
     return this.release();
-  }
-}
-
-/** Tells who leads, whenever that changes; from `election.observe()`, for `for await`. */
-export class Observer implements AsyncIterableIterator<Leader | null>, AsyncDisposable {
-  readonly #native: NativeObserver;
-  readonly #name: string;
-  readonly #signal: AbortSignal | undefined;
-  readonly #end = new AbortController();
-
-  /** @internal */
-  constructor(native: NativeObserver, name: string, signal: AbortSignal | undefined) {
-    this.#native = native;
-    this.#name = name;
-    this.#signal = signal;
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this;
-  }
-
-  /**
-   * At the first call who leads now, at each later one as soon as that or what the leader says has
-   * changed. After an error of the store's it may be called again, and has lost nothing.
-   */
-  async next(): Promise<IteratorResult<Leader | null, undefined>> {
-    while (!this.#end.signal.aborted) {
-      throwIfAborted(this.#signal);
-      const changed = post.waited(this.#native.changed(), this.#name, [
-        this.#signal,
-        this.#end.signal,
-      ]);
-      await changed.catch((error: unknown) => {
-        if (!this.#end.signal.aborted) {
-          throw error;
-        }
-      });
-      // None where another call of this was first, or its end.
-      const change = this.#end.signal.aborted ? null : this.#native.take();
-      if (change !== null) {
-        const { leader } = change;
-        const value = leader === undefined ? null : { ...leader, who: waiterInfo(leader.who) };
-        return { done: false, value };
-      }
-    }
-    return { done: true, value: undefined };
-  }
-
-  /** Ends it, and whatever waits for its next change. */
-  async return(): Promise<IteratorResult<Leader | null, undefined>> {
-    this.#end.abort();
-    return { done: true, value: undefined };
-  }
-
-  /** The end of an `await using` block: `return()`. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.return();
   }
 }

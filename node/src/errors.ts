@@ -1,96 +1,91 @@
-/**
- * What can go wrong: one class for each code of the library's one list of codes. Told apart by what
- * the caller does next, as the comments say.
- */
-
-import { inspect } from "node:util";
+/** One error class for each of the library's error codes. */
 
 import type { Failure } from "./native.js";
-import type { LostReason } from "./plain.js";
+import type { LostReason } from "./records.js";
 
-/** Any error of leasehold. The message names the input or the place that was wrong. */
+/** The base class of all leasehold errors. */
 export class LockError extends Error {
-  /** The stable code, the same in every language. */
+  /** A stable code that is the same in every language. */
   readonly code: string = "LOCK_ERROR";
-  /** Whether the same call may succeed later with nothing changed. */
+  /** Whether the same call may succeed later. */
   readonly retryable: boolean = false;
-  /** Why the lease was lost, if that is what the error says. */
+  /** Why the lease was lost, if the error reports a loss. */
   readonly reason: LostReason | undefined;
-  /** The lock's name, where the error is about one lock. */
+  /** The lock's name, if the error concerns a lock. */
   readonly lock: string | undefined;
 
-  constructor(message: string, details: Details = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause });
-    this.reason = details.reason;
-    this.lock = details.lock;
+  constructor(message: string, options: LockErrorOptions = {}) {
+    super(message, options.cause === undefined ? undefined : { cause: options.cause });
+    this.reason = options.reason;
+    this.lock = options.lock;
   }
 }
 
-/** What an error has beside its message. */
-export interface Details {
+/** The optional fields of an error. */
+export interface LockErrorOptions {
   readonly cause?: unknown;
   readonly reason?: LostReason | undefined;
   readonly lock?: string | undefined;
   readonly cycle?: readonly string[];
 }
 
-/** The call's own input is wrong: change it. */
+/** A name, option, URL or ticket is invalid. */
 export class InvalidInputError extends LockError {
   override readonly code = "INVALID_INPUT";
 }
 
-/** This store, platform or build can't do it: ask for something else. */
+/** The store, platform or build does not support the operation. */
 export class UnsupportedError extends LockError {
   override readonly code = "UNSUPPORTED";
 }
 
-/** The wait ran out, while another held the lock or the store was silent: try again, or don't. */
+/** The `wait` expired. */
 export class LockTimeoutError extends LockError {
   override readonly code = "LOCK_TIMEOUT";
   override readonly retryable = true;
 }
 
-/** The lock's queue is at its limit: shed load, or try again later. */
+/** The lock already has `maxQueue` waiters. Shed load, or retry later. */
 export class QueueFullError extends LockError {
   override readonly code = "QUEUE_FULL";
   override readonly retryable = true;
 }
 
-/** The attempt was cancelled and yields no lease. (An abort of your signal throws its own reason.) */
+/** The call was cancelled. A call whose `signal` aborts rejects with the signal's reason instead. */
 export class CancelledError extends LockError {
   override readonly code = "CANCELLED";
   override readonly retryable = true;
 }
 
-/** Waiting would never end: release what you hold before you try again. */
+/** Waiting would deadlock. Release your other locks before you retry. */
 export class DeadlockError extends LockError {
   override readonly code = "DEADLOCK";
-  /** Each wait in the cycle, one line each: who waits for what, held by whom. Your own first. */
+  /** One line for each wait in the cycle, starting with the caller's. */
   readonly cycle: readonly string[];
 
-  constructor(message: string, details: Details = {}) {
-    super(message, details);
-    this.cycle = details.cycle ?? [];
+  constructor(message: string, options: LockErrorOptions = {}) {
+    super(message, options);
+    this.cycle = options.cycle ?? [];
   }
 }
 
-/** The lease ended before its release, for `reason`: stop acting under it. */
+/** The lease ended before its release. Stop the work that it protected. */
 export class LockLostError extends LockError {
   override readonly code: string = "LOCK_LOST";
 }
 
-/** The store did not answer, or not in time: try again. */
+/** The store did not respond in time. */
 export class StoreUnavailableError extends LockError {
   override readonly code = "STORE_UNAVAILABLE";
   override readonly retryable = true;
 }
 
-/** The store refused, or is unusable or broken: have it mended. */
+/** The store rejected the request, or is misconfigured or corrupt. */
 export class StoreFailedError extends LockError {
   override readonly code = "STORE_FAILED";
 }
 
-/** The lease, or the call, is the parent's, inherited through `fork`: take your own. */
+/** The lease or call was inherited through `fork`, and belongs to the parent process. */
 export class ForkedError extends LockLostError {
   override readonly code = "FORKED";
 }
@@ -100,20 +95,19 @@ export class StateLostError extends LockError {
   override readonly code = "STATE_LOST";
 }
 
-/** The client was shut down: make a new one. */
+/** The client was closed. */
 export class ShutDownError extends LockError {
   override readonly code = "SHUT_DOWN";
 }
 
-/** A bug in leasehold: please report it with the message. */
+/** A bug in leasehold. Please report it with the message. */
 export class InternalError extends LockError {
   override readonly code = "INTERNAL";
 }
 
-type Kind = new (message: string, details?: Details) => LockError;
+type ErrorClass = new (message: string, options?: LockErrorOptions) => LockError;
 
-/** The class of each code. */
-export const BY_CODE: Readonly<Record<string, Kind>> = {
+export const BY_CODE: Readonly<Record<string, ErrorClass>> = {
   INVALID_INPUT: InvalidInputError,
   UNSUPPORTED: UnsupportedError,
   LOCK_TIMEOUT: LockTimeoutError,
@@ -129,28 +123,30 @@ export const BY_CODE: Readonly<Record<string, Kind>> = {
   INTERNAL: InternalError,
 };
 
-// On the prototypes, as the built-in errors have it: a stack begins with it, and it is not printed as
-// a property of each error.
-for (const kind of [LockError, ...Object.values(BY_CODE)]) {
-  Object.defineProperty(kind.prototype, "name", { value: kind.name, configurable: true });
+// As in the built-in errors, the name is on the prototype, so that stack traces start with it.
+for (const errorClass of [LockError, ...Object.values(BY_CODE)]) {
+  const name = { value: errorClass.name, configurable: true };
+  Object.defineProperty(errorClass.prototype, "name", name);
 }
 
-/** The error for `failure`, with its causes chained, nearest first. */
+/** Creates the error for a failure, with its causes chained. */
 export function fromFailure(failure: Failure, lock?: string): LockError {
-  const cause = failure.causes.reduceRight<Error | undefined>(
-    (below, line) => new Error(line, below && { cause: below }),
+  const { code, message, reason, cycle, causes } = failure;
+  const cause = causes.reduceRight<Error | undefined>(
+    (inner, line) => new Error(line, inner && { cause: inner }),
     undefined,
   );
-  const kind = BY_CODE[failure.code] ?? InternalError;
-  return new kind(failure.message, { cause, reason: failure.reason, lock, cycle: failure.cycle });
+  const errorClass = BY_CODE[code] ?? InternalError;
+  return new errorClass(message, { cause, reason: reason ?? undefined, lock, cycle });
 }
 
-/** A wrong input that the core never sees. */
-export function invalid(message: string): InvalidInputError {
-  return new InvalidInputError(message);
+/** Decodes an error that the native module threw. Other errors are returned unchanged. */
+export function fromNativeError(error: unknown, lock?: string): unknown {
+  const { message } = Object(error) as { message?: string };
+  return message?.startsWith("{") ? fromFailure(JSON.parse(message), lock) : error;
 }
 
-/** A value in a message, on one line. */
-export function shown(value: unknown): string {
-  return inspect(value, { depth: 0, breakLength: Infinity, maxStringLength: 80 });
+/** Sets the lock's name on an error that was part of a response. */
+export function withLockName(error: LockError, lock: string): LockError {
+  return Object.assign(error, { lock });
 }

@@ -1,6 +1,3 @@
-/**
- * The same module for `import`. It is a window to the CommonJS one, not a second copy: with two, an
- * error of the one would be no instance of the other's class.
- */
+/** The ES module entry point. It re-exports the CommonJS module, so that each class exists once. */
 
 export * from "./index.js";

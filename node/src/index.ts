@@ -1,33 +1,35 @@
 /**
- * A distributed lock: at most one holder at a time, and a fence that says which.
+ * Distributed locks with leases and fencing tokens.
  *
  *     import { connect } from "leasehold";
  *
- *     const client = connect();               // the embedded store of this user on this host
+ *     const client = connect("redis://localhost");
  *     await client.withLock("invoice:42", { ttl: "30s", wait: "5s" }, async (lease) => {
- *       await write(row, { fence: lease.fence, signal: lease.signal });
+ *       await save(row, { token: lease.fencingToken, signal: lease.signal });
  *     });
  *
- * Durations are milliseconds or strings such as "30s".
+ * Durations are milliseconds, or strings such as "30s".
  *
  * @packageDocumentation
  */
 
-export { AdaptiveTtl } from "./adaptive.js";
-export type { AdaptedLock, AdaptedOptions, Choice } from "./adaptive.js";
-export type { Requests } from "./asked.js";
-export { Barrier } from "./barrier.js";
-export type { BodyInside, EnterOptions, Inside } from "./barrier.js";
+export { AdaptiveTtl } from "./adaptive-ttl.js";
+export type { AdaptiveLock, AdaptiveLockOptions } from "./adaptive-ttl.js";
+export type { ClientOptions, ForceReleaseOptions, ListOptions } from "./client-base.js";
 export { Client, connect } from "./client.js";
+export type { Config, LockConfig } from "./config.js";
+export { CountDownLatch } from "./count-down-latch.js";
+export type { CountDownLatchOptions } from "./count-down-latch.js";
+export { DoubleBarrier } from "./double-barrier.js";
+export type { BarrierCallback, BarrierGuard, EnterOptions } from "./double-barrier.js";
 export { Election } from "./election.js";
 export type {
-  BodyOfLeader,
   CampaignOptions,
-  Leader,
+  LeaderCallback,
+  LeaderObserver,
+  LeaderValue,
   Leadership,
-  Observer,
   TryCampaignOptions,
-  Value,
 } from "./election.js";
 export {
   CancelledError,
@@ -45,32 +47,36 @@ export {
   StoreUnavailableError,
   UnsupportedError,
 } from "./errors.js";
-export * as guard from "./guard.js";
-export { Lock, RwLock, Semaphore } from "./kinds.js";
-export type { Body } from "./kinds.js";
-export { Latch } from "./latch.js";
+export type { LockErrorOptions } from "./errors.js";
+export * as fencing from "./fencing.js";
 export type { Lease } from "./lease.js";
+export { Lock } from "./lock.js";
+export type { LockCallback } from "./lock.js";
 export { Manager } from "./manager.js";
-export type { Config, Health, Placed, Settings, Usage } from "./manager.js";
-export type { BodyOfAll, Leases, Lockable, Wanted } from "./multi.js";
-export { Owner } from "./plain.js";
+export type { LockLike, LockSpec, MultiLease, MultiLockCallback } from "./multi-lock.js";
+export type { AbortOptions, Duration, LockOptions, TryOptions, WaitOptions } from "./options.js";
+export { Owner } from "./owner.js";
 export type {
-  AskBackOptions,
-  AskedBack,
-  ClientOptions,
-  Deadlocks,
-  Duration,
-  EvictOptions,
+  ClientInfo,
+  DeadlockStats,
   HolderInfo,
-  Kind,
+  Leader,
   LockInfo,
-  LockOptions,
+  LockMode,
+  LockUsage,
+  LogEvent,
+  LogLevel,
   LostReason,
-  Order,
-  ReleaseState,
-  ReturnState,
-  Returned,
-  TryOptions,
-  WaitOptions,
+  ReleaseRequest,
+  ReleaseStatus,
+  RequestReleaseResult,
+  RequestReleaseStatus,
+  StoreHealth,
+  StoreLockInfo,
+  TtlEstimate,
   WaiterInfo,
-} from "./plain.js";
+} from "./records.js";
+export type { ReleaseRequestStream, RequestReleaseOptions } from "./release-request.js";
+export { RwLock } from "./rwlock.js";
+export type { TryResult } from "./scope.js";
+export { Semaphore } from "./semaphore.js";

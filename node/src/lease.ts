@@ -1,307 +1,144 @@
-/** One tenure of one lock, and the truth about it. */
+/** One grant of one lock. */
 
-import { AsyncResource } from "node:async_hooks";
-import { inspect } from "node:util";
-
-import { Ear, Requests } from "./asked.js";
-import { options, seconds, signalOf } from "./convert.js";
-import { LockLostError, fromFailure } from "./errors.js";
-import type { LockError } from "./errors.js";
-import type { Attempt } from "./native.js";
-import {
-  type AskedBack,
-  type Duration,
-  type Kind,
-  type LostReason,
-  Owner,
-  type ReleaseState,
-} from "./plain.js";
-import * as post from "./post.js";
-
-const ONLY_SIGNAL = new Set(["signal"]);
-
-/** Those that a lease was taken together with, kept as long as it: they own what it holds. */
-const wholes = new WeakMap<Lease, Lease>();
+import { UnsupportedError, fromNativeError } from "./errors.js";
+import { EventStream, forwardEvents } from "./event-stream.js";
+import { LeaseBase } from "./lease-base.js";
+import { call, callSync, subscribe } from "./messages.js";
+import type { Subscription } from "./native.js";
+import { ABORT_KEYS, type AbortOptions } from "./options.js";
+import { type Owner, decodeOwner } from "./owner.js";
+import { INSPECT, bindContext } from "./platform.js";
+import * as protocol from "./protocol.js";
+import type { LeaseDetails, LockMode, ReleaseRequest } from "./records.js";
+import type { ReleaseRequestStream } from "./release-request.js";
+import { requireCallback, requireOptions } from "./validate.js";
 
 /**
- * Leases with a signal or a callback, until they end. They must be able to report their loss even if only the
- * code that waits for it refers to them.
- */
-const kept = new Set<Lease>();
-
-/**
- * One tenure of one lock, from `client.acquire()` or in the body of `client.withLock()`; of an election it
- * is the `Leadership`, of a barrier the place `Inside`.
+ * One grant of a lock, from its acquisition until it is released or lost.
  *
- * It is a belief with a deadline: `isHeld` compares it with the clock on each look, so it is right at
- * once even after the whole process was paused. What is done under the lock should carry the `fence` to
- * where it takes effect.
- *
- * `await using lease = …` gives it back at the end of the block. Garbage collection never releases a
- * lease: an unreachable one stays held and renewed, and a process warning is emitted.
+ * `await using lease = …` releases it at the end of the block. Garbage collection never releases a
+ * lease: an unreachable one stays held and renewed, and causes a process warning.
  */
-export class Lease implements AsyncDisposable {
-  /** The lock's name. */
-  readonly name: string;
-  readonly #attempt: Attempt;
-  /** Made with the controller: most leases have neither. */
-  #listener: post.Listener | undefined;
-  #controller: AbortController | undefined;
-  #key: number | undefined;
-  #over = false;
-  /** Made with the first: most leases have none. */
-  #ears: Ear[] | undefined;
-  #fence: number | undefined;
-
-  /** @internal */
-  constructor(name: string, attempt: Attempt, together?: Lease) {
-    this.name = name;
-    this.#attempt = attempt;
-    if (together !== undefined) {
-      wholes.set(this, together);
-    }
-  }
+export class Lease extends LeaseBase {
+  #releaseRequests: Subscription | undefined;
 
   /**
-   * The fencing token: larger than that of every tenure of this lock before, and at most 2^53 - 1.
-   * Only an upgrade changes it: read it again then. Of a reader it is the `epoch`, of permits a number of their own:
-   * neither is to be written with. 0 where the store has no fences (Redis with `lua=no`): then it guards nothing.
+   * A number that is greater than the token of every earlier grant of this lock, and at most
+   * 2^53 - 1. Send it with each write, so that the resource can reject a stale holder. Do not write
+   * with the token of a read lease or of permits. `upgrade()` changes it.
+   *
+   * Throws `UnsupportedError` if the store has no fencing tokens (Redis with `lua=no`).
    */
-  get fence(): number {
-    return (this.#fence ??= this.#attempt.fence());
+  get fencingToken(): number {
+    try {
+      return this.native.fencingToken();
+    } catch (error) {
+      throw fromNativeError(error, this.name);
+    }
   }
 
   /** How the lock is held. */
-  get kind(): Kind {
-    return this.#attempt.kind() ?? "exclusive";
+  get mode(): LockMode {
+    return this.#details().mode;
   }
 
-  /**
-   * What a reader knows of the writers: it came after each whose fence is not larger than this, and
-   * before all others. Absent for who does not just read.
-   */
+  /** For a read lease, the fencing token of the last writer before it. */
   get epoch(): number | undefined {
-    return this.#attempt.epoch() ?? undefined;
+    return this.#details().epoch ?? undefined;
   }
 
-  /** The identity it was taken with. */
+  /** The owner with which the lock was acquired, if any. */
   get owner(): Owner | undefined {
-    const number = this.#attempt.owner();
-    return number === null ? undefined : new Owner(number);
-  }
-
-  /** Whether the lock is this tenure's, as far as can be known here and now. Once false, always. */
-  get isHeld(): boolean {
-    return this.#attempt.isHeld();
-  }
-
-  /** Milliseconds for which `isHeld` stays true without a renewal; 0 when it is over. */
-  get remaining(): number {
-    return this.#attempt.remaining() * 1000;
-  }
-
-  /** Why it ended, if it ended before its release. */
-  get lostReason(): LostReason | undefined {
-    return this.#attempt.lostReason() ?? undefined;
+    const { owner } = this.#details();
+    return owner === null ? undefined : decodeOwner(owner);
   }
 
   /**
-   * Aborted when the lease is lost, with the `LockLostError` as its reason; never, if it is released.
-   * It does not keep the process alive.
+   * Returns the requests that `client.requestRelease` sends to this lease, until the lease ends. The
+   * holder decides whether to comply. If a lease has several listeners, each request goes to one.
    */
-  get signal(): AbortSignal {
-    if (this.#controller === undefined) {
-      this.#controller = new AbortController();
-      if (!this.#over) {
-        this.#listener = { lost: () => this.#lost() };
-        this.#key = post.listen(this.#attempt, this.#listener);
-        kept.add(this);
-      }
-    }
-    // The news may wait for a turn of the loop, this look need not.
-    this.#lost();
-    return this.#controller.signal;
+  releaseRequests(options?: AbortOptions): ReleaseRequestStream {
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    return new EventStream(this.#subscription(), protocol.toReleaseRequest, this.name, signal);
   }
 
   /**
-   * Calls `callback(reason)` once if the lease is lost; soon, but never before this returns, if it is
-   * lost already; never, if it is released. It does not keep the process alive, but the lease.
+   * Calls `callback` with each release request until the lease ends. Listening adds one read of the
+   * store per renewal, and does not keep the process alive.
    */
-  onLost(callback: (reason: LostReason) => void): void {
-    if (typeof callback !== "function") {
-      throw new TypeError(`the callback is ${inspect(callback)}: a function is needed`);
-    }
-    const signal = this.signal;
-    const tell = AsyncResource.bind((): void => callback(this.lostReason ?? "expired"));
-    if (signal.aborted) {
-      queueMicrotask(tell);
-    } else {
-      signal.addEventListener("abort", tell, { once: true });
-    }
+  onReleaseRequested(callback: (request: ReleaseRequest) => void): void {
+    const listener = bindContext(requireCallback(callback));
+    // Reading the signal keeps the lease reachable until it ends.
+    void this.signal;
+    void forwardEvents("release requests", this.#subscription(), (request) =>
+      listener(protocol.toReleaseRequest(request)),
+    );
   }
 
   /**
-   * The requests to give it back (`client.askBack`), for `for await`: it ends with the lease, or with the
-   * reason of `signal` when that is aborted. To follow one is the holder's choice.
-   */
-  askedBack(given?: { readonly signal?: AbortSignal | undefined }): Requests {
-    const signal = signalOf(options(given, ONLY_SIGNAL).signal);
-    // Not its own, which whoever listens would keep from being forgotten.
-    return new Requests(this.#attempt.share(), this.name, signal);
-  }
-
-  /**
-   * Calls `callback(request)` with each request to give it back, until it is over; of several who listen for one
-   * lease, each request goes to one. It costs a look at the store with each renewal, and does not keep the process
-   * alive, but the lease.
-   */
-  onAskedBack(callback: (asked: AskedBack) => void): void {
-    if (typeof callback !== "function") {
-      throw new TypeError(`the callback is ${inspect(callback)}: a function is needed`);
-    }
-    if (!this.#over) {
-      (this.#ears ??= []).push(new Ear(this.#attempt, callback));
-      // Reading the signal keeps the lease reachable until it ends.
-      void this.signal;
-    }
-  }
-
-  /**
-   * Returns while at least `minRemaining` is left: what takes a second should not start with half of
-   * one. Throws `LockLostError` otherwise.
-   */
-  check(minRemaining: Duration = 0): void {
-    const failure = this.#attempt.check(seconds("minRemaining", minRemaining));
-    if (failure !== null) {
-      throw fromFailure(failure, this.name);
-    }
-  }
-
-  /**
-   * Renews the lease now for `ttl`, and uses that ttl for later renewals. This also works for a non-renewing
-   * lease. It never shortens the current deadline.
+   * Turns a write lease into a read lease, with no other writer in between. It keeps its token.
    *
-   * Rejects with `LockLostError` if the lease has ended, `InvalidInputError` for a ttl out of bounds, or a
-   * store error, in which case the lease keeps its deadline.
-   */
-  async extend(ttl: Duration): Promise<void> {
-    await post.finish(this.#attempt.extend(seconds("ttl", ttl)), this.name);
-  }
-
-  /**
-   * Has a writer read on, with no other writer in between: it keeps its fence, which is the epoch of
-   * those who now read with it. Rejects with `InvalidInputError` for permits and `LockLostError` where
-   * the lease is over; where the store fails it is a reader's lease that may keep other readers out
-   * until it is released or this is called again.
+   * Rejects with `InvalidInputError` for permits, and `LockLostError` if the lease has ended. After a
+   * store error it is a read lease that may block other readers until it is released or downgraded again.
    */
   async downgrade(): Promise<void> {
-    await post.finish(this.#attempt.downgrade(), this.name);
-    this.#fence = undefined;
+    await call(this.native.handle(), protocol.downgrade(), this.name);
   }
 
   /**
-   * Has the only reader write, with a fence of its own. Rejects with `DeadlockError` where others read
-   * too: two that waited for each other to leave would wait for ever, so none may. It reads on then, as
-   * it does when the store fails.
+   * Turns the only read lease into a write lease, with a new fencing token.
+   *
+   * Rejects with `DeadlockError` if there are other readers. After an error it remains a read lease.
    */
   async upgrade(): Promise<void> {
-    await post.finish(this.#attempt.upgrade(), this.name);
-    this.#fence = this.#attempt.fence();
-  }
-
-  /** A sign of life: `maxHold` counts anew from now. */
-  touch(): void {
-    this.#attempt.touch();
+    await call(this.native.handle(), protocol.upgrade(), this.name);
   }
 
   /**
-   * Gives the lock back and says what became of it. May be called again, and never touches another's
-   * tenure. Waits for the store at most one second and not beyond the lease's end, then goes on in the
-   * background.
+   * Ends this lease without releasing the lock, and returns a single-use ticket for `client.resume`
+   * in any process or language. The lock stays held for one ttl, without renewals.
+   *
+   *     const lease = await client.acquire("export:7", { ttl: "10m" });
+   *     await queue.add({ ticket: await lease.detach() });
+   *
+   * Rejects with `LockLostError` if the lease has ended. Rejects with `UnsupportedError`, and stays
+   * held, if the lease is re-entered, is not `fair`, has a pending `minHold`, or is in a store that
+   * cannot transfer leases. After a store error the lock is released.
    */
-  release(): Promise<ReleaseState> {
-    const released = post.release(this.#attempt, this.name);
-    // The news of a loss may be on its way, and nobody would hear it after this.
-    this.settle();
-    return released;
-  }
-
-  /**
-   * The end of an `await using` block: `release()`, whatever became of it. A loss is not thrown here,
-   * where it would mask the block's own error: look at `signal`, or call `check()` at the end.
-   */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.release().catch(() => undefined);
-  }
-
-  /** @internal Its lock was given back together with others. */
-  settle(): void {
-    this.#lost();
-    this.#end();
-  }
-
-  /** @internal The error that says that it was lost. */
-  loss(): LockError {
-    const failure = this.#attempt.loss();
-    return failure === null
-      ? new LockLostError(`the lease of lock ${JSON.stringify(this.name)} was lost`, {
-          lock: this.name,
-        })
-      : fromFailure(failure, this.name);
+  async detach(): Promise<string> {
+    try {
+      return await call(this.native.handle(), protocol.detach(), this.name);
+    } finally {
+      if (!this.isHeld) {
+        this.markEnded();
+      }
+    }
   }
 
   /** @internal */
-  [inspect.custom](): string {
-    const state = this.isHeld ? "held" : (this.lostReason ?? "released");
-    return `<${this.constructor.name} of ${JSON.stringify(this.name)}, fence ${this.fence}, ${state}>`;
-  }
-
-  #lost(): void {
-    const controller = this.#controller;
-    if (controller !== undefined && !controller.signal.aborted && !this.#over) {
-      if (this.#attempt.lostReason() !== null) {
-        kept.delete(this);
-        controller.abort(this.loss());
+  [INSPECT](): string {
+    let token = "";
+    try {
+      token = `, fencing token ${this.fencingToken}`;
+    } catch (error) {
+      if (!(error instanceof UnsupportedError)) {
+        throw error;
       }
     }
+    const name = JSON.stringify(this.name);
+    return `<${this.constructor.name} of ${name}${token}, ${this.describeState()}>`;
   }
 
-  #end(): void {
-    if (!this.#over) {
-      this.#over = true;
-      this.#ears = undefined;
-      kept.delete(this);
-      const whole = wholes.get(this);
-      if (
-        whole !== undefined &&
-        kept.has(whole) &&
-        !whole.#attempt.each().some((one) => one.isHeld())
-      ) {
-        whole.settle();
-      }
-      if (this.#key !== undefined) {
-        post.forget(this.#key);
-      }
-    }
+  #details(): LeaseDetails {
+    return callSync(this.native.handle(), protocol.describeLease(), this.name);
   }
-}
 
-/**
- * Makes `await using` fail for the result of a call such as `tryAcquire`.
- *
- * `await using` accepts null, so it would run its block without the lock when the lock is busy. Failing when
- * the lock is free exposes that mistake on the first run.
- */
-export function tryResult<L extends AsyncDisposable>(lease: L | null): L | null {
-  if (lease === null) {
-    return null;
+  #subscription(): Subscription {
+    this.#releaseRequests ??= subscribe(
+      this.native.handle(),
+      protocol.releaseRequests(),
+      this.name,
+    );
+    return this.#releaseRequests;
   }
-  return Object.defineProperty(lease, Symbol.asyncDispose, {
-    get() {
-      throw new TypeError(
-        "`await using` on the result of a try call would run its block without the lock when the " +
-          "lock is busy: check the result for null, and call release() in `finally`",
-      );
-    },
-  });
 }

@@ -1,318 +1,127 @@
-/** Locks by name, of the stores and kinds that one configuration says. */
+/** Named locks from a configuration. */
 
-import { inspect } from "node:util";
-
-import { ask } from "./asked.js";
-import { clientOptions } from "./client.js";
-import { flag, options, seconds, text, whole } from "./convert.js";
-import { type LockError, fromFailure, invalid, shown } from "./errors.js";
-import "./exit.js";
-import { Lock, RwLock, Semaphore } from "./kinds.js";
-import { native } from "./native.js";
-import type { Failure, Managed, Manager as NativeManager, Usage as NativeUsage } from "./native.js";
-import { lockInfo } from "./plain.js";
+import { ClientBase, encodePage, openClient } from "./client-base.js";
+import type { ClientOptions, ListOptions } from "./client-base.js";
+import { type Config, encodeConfig } from "./config.js";
+import { Lock } from "./lock.js";
+import { ROOT, call, callSync, open } from "./messages.js";
+import type { Handle } from "./native.js";
+import { INSPECT } from "./platform.js";
+import * as protocol from "./protocol.js";
 import type {
-  AskBackOptions,
-  ClientOptions,
-  Duration,
-  EvictOptions,
   HolderInfo,
-  LockInfo,
-  Order,
-  Returned,
-} from "./plain.js";
-import * as post from "./post.js";
+  LockUsage,
+  RequestReleaseResult,
+  StoreHealth,
+  StoreLockInfo,
+} from "./records.js";
+import { type RequestReleaseOptions, encodeReleaseRequest } from "./release-request.js";
+import { RwLock } from "./rwlock.js";
+import { Semaphore } from "./semaphore.js";
+import { requireName, requireString } from "./validate.js";
 
-const PAGE = new Set(["after", "limit"]);
-const EVICTION = new Set(["fence", "why", "foreign"]);
-const SPANS = new Set(["ttl", "wait", "max_hold"]);
+/** An encoded configuration, which the factory methods pass to the constructor. */
+class ConfigSource implements Config {
+  readonly stores = {};
 
-/** What is said of some locks. Durations are milliseconds or text such as `"30s"`; in TOML a number is seconds. */
-export interface Settings {
-  /** The store, by its name in the configuration. */
-  readonly store?: string;
-  /** `"exclusive"` where it is absent. */
-  readonly kind?: "exclusive" | "rwlock" | "semaphore";
-  /** How many permits there are, of a semaphore. */
-  readonly capacity?: number;
-  readonly ttl?: number | string;
-  /** A span, `"forever"` or `"none"`. */
-  readonly wait?: number | string;
-  readonly renew?: boolean;
-  readonly max_hold?: number | string;
-  readonly priority?: number;
-  readonly deadlock_priority?: number;
-  readonly max_queue?: number;
-  readonly order?: Order;
-  readonly note?: string;
-}
-
-/** Which names go where, with the keys of the TOML file; see docs/manager.md. */
-export interface Config {
-  /** The stores, by the names that the settings use. */
-  readonly stores: Readonly<Record<string, { readonly url: string }>>;
-  /** What counts where nothing else is said. */
-  readonly defaults?: Settings;
-  /** Settings of single names. */
-  readonly name?: Readonly<Record<string, Settings>>;
-  /** Settings of all names that begin so; the longest counts. */
-  readonly prefix?: Readonly<Record<string, Settings>>;
-  /** What this program may do to the tenures of others. */
-  readonly permissions?: { readonly force_release?: boolean };
-}
-
-/** A lock in one of the manager's stores. */
-export interface Placed {
-  /** The store's name in the configuration. */
-  readonly store: string;
-  readonly lock: LockInfo;
-}
-
-/** One store of a manager at one moment. */
-export interface Health {
-  /** Its name in the configuration. */
-  readonly store: string;
-  /** Its URL, without secrets. */
-  readonly url: string;
-  /** How many milliseconds it took to answer; absent where it did not. */
-  readonly roundTrip?: number;
-  /** Why it did not. */
-  readonly error?: LockError;
-  /** Leases in it that this process holds through the manager. */
-  readonly held: number;
-  /** Attempts of this process that ask or wait for locks in it. */
-  readonly waiting: number;
-}
-
-/** How this process uses one name at this moment. */
-export interface Usage {
-  readonly name: string;
-  /** Leases that are held. */
-  readonly held: number;
-  /** Calls that ask or wait for it. */
-  readonly waiting: number;
-  /** Locks that are described, and leases that are over and not collected yet. */
-  readonly idle: number;
-  /** When it was last asked for, granted, given back or lost; absent where it is only described so far. */
-  readonly lastUsed?: Date;
+  constructor(
+    readonly format: protocol.ConfigFormat,
+    readonly text: string,
+  ) {}
 }
 
 /**
- * Locks by name. What a name is, in which store it lives and how it is taken, one configuration says for all
- * parts of a program. Safe to share; a store is opened with the first lock in it. Each worker thread makes its
- * own.
+ * Provides locks by name. One configuration specifies each name's store, type and options. A store
+ * is opened on first use. Options that are passed when acquiring override the configuration.
  *
- *     const manager = new Manager({
+ *     await using manager = new Manager({
  *       stores: { main: { url: "redis://localhost" }, local: { url: "sqlite:a.db" } },
  *       defaults: { store: "main", ttl: "30s" },
  *       prefix: { "report:": { store: "local", wait: "5s" } },
  *       name: { workers: { kind: "semaphore", capacity: 10 } },
- *       permissions: { force_release: true },
  *     });
- *     await manager.lock("report:2031").withLock(async (lease) => {});
- *
- * What is said when a lock is taken goes before the configuration; a wait for ever, priority 0 and no note are
- * what is not said. Throws `InvalidInputError`, with the place,
- * for what is no configuration.
+ *     await manager.lock("report:2031").withLock(async (lease) => { … });
  */
-export class Manager implements AsyncDisposable {
-  readonly #native: NativeManager;
-
+export class Manager extends ClientBase {
+  /** Creates a manager. Throws `InvalidInputError` for an invalid configuration. */
   constructor(config: Config, options?: ClientOptions) {
-    if (config instanceof Opened) {
-      this.#native = config.native;
-      return;
-    }
-    if (typeof config !== "object" || config === null) {
-      throw new TypeError(`the configuration is ${shown(config)}: an object is needed`);
-    }
-    this.#native = open("json", JSON.stringify(config, inSeconds), options);
+    const { format, text } =
+      config instanceof ConfigSource ? config : new ConfigSource("json", encodeConfig(config));
+    super(
+      openClient(ROOT, options, (client) => protocol.openManager({ format, config: text, client })),
+    );
   }
 
-  /** A manager of what a TOML text says. */
-  static fromToml(config: string, options?: ClientOptions): Manager {
-    return made(open("toml", text("the configuration", config), options));
+  /** Creates a manager from TOML text. */
+  static fromToml(toml: string, options?: ClientOptions): Manager {
+    return new Manager(new ConfigSource("toml", requireString("the configuration", toml)), options);
   }
 
-  /** A manager of what a TOML file says. Throws `StoreFailedError` for one that can't be read. */
+  /** Creates a manager from a TOML file. Throws `StoreFailedError` if it cannot be read. */
   static fromFile(path: string, options?: ClientOptions): Manager {
-    return made(open("file", text("the path", path), options));
+    return new Manager(new ConfigSource("file", requireString("the path", path)), options);
   }
 
-  /**
-   * Describes a lock, with the settings of its name. Throws `InvalidInputError` for a name that the
-   * configuration sends nowhere or says to be of another kind.
-   */
+  /** Returns an exclusive lock. Throws `InvalidInputError` if the name has no store or another type. */
   lock(name: string): Lock {
-    return new Lock(this.#describe(name, "exclusive"), name);
+    return new Lock(this.#open(name, "exclusive"), name);
   }
 
-  /** Describes a lock that many may hold to read, or one to write; see `lock`. */
+  /** Returns a read-write lock. Throws like `lock`. */
   rwlock(name: string): RwLock {
-    return new RwLock(this.#describe(name, "rwlock"), name);
+    return new RwLock(this.#open(name, "rwlock"), name);
   }
 
-  /** Describes a semaphore of the capacity that the configuration says; see `lock`. */
+  /** Returns a semaphore with the configured capacity. Throws like `lock`. */
   semaphore(name: string): Semaphore {
-    const managed = this.#describe(name, "semaphore");
-    return new Semaphore(managed, name, managed.capacity());
+    const handle = this.#open(name, "semaphore");
+    return new Semaphore(handle, name, callSync(handle, protocol.managedCapacity()));
   }
 
-  /** Whether anybody holds the lock in any way, now. Take the lock rather than act on this. */
-  async isLocked(name: string): Promise<boolean> {
-    return (await this.holder(name)) !== null;
-  }
-
-  /** Who holds the lock: host, process, language, since when, with which note. Of several one. */
+  /** Returns one holder of a lock, or null if it is free. `inspect` returns all holders. */
   async holder(name: string): Promise<HolderInfo | null> {
-    return (await this.inspect(name)).holder ?? null;
-  }
-
-  /** The lock, as people see it: who holds it and who waits, now. */
-  async inspect(name: string): Promise<LockInfo> {
-    return lockInfo(await post.finish(this.#native.inspect(text("the lock name", name)), name));
+    return call(this.handle, protocol.getHolder({ name: requireName(name) }), name);
   }
 
   /**
-   * Locks that are held or waited for and whose names start with `prefix`, in order of name, of each store
-   * that the configuration may send such a name to: at most `limit` (100), only those after `after`. What a
-   * store has besides, under a name that belongs elsewhere, is left out.
+   * Returns a page of the locks that start with `prefix` and have holders or waiters, by name, from
+   * all stores. A lock is omitted if the configuration routes its name to another store.
    */
-  async list(
-    prefix = "",
-    page?: { readonly after?: string | undefined; readonly limit?: number | undefined },
-  ): Promise<Placed[]> {
-    const { after, limit = 100 } = options(page, PAGE);
-    const call = this.#native.list(
-      text("prefix", prefix),
-      after === undefined ? after : text("after", after),
-      whole("limit", limit, 0, 2 ** 32 - 1),
-    );
-    const found = await post.finish(call);
-    return found.map(({ store, lock }) => ({ store, lock: lockInfo(lock) }));
-  }
-
-  /** Asks whoever holds the lock to give it back; see `client.askBack`. */
-  askBack(name: string, options: AskBackOptions): Promise<Returned> {
-    return ask(name, options, (...asked) => this.#native.askBack(...asked));
+  async list(prefix = "", options?: ListOptions): Promise<readonly StoreLockInfo[]> {
+    return call(this.handle, protocol.listManagedLocks(encodePage(prefix, options)));
   }
 
   /**
-   * Ends the tenures of a lock from outside, as `client.evict` does. Rejects with `UnsupportedError` where the
-   * configuration does not permit it (`permissions.force_release`).
+   * Requests a release, and force-releases the leases that remain after the grace period, unless
+   * `signal` has aborted. Rejects with `UnsupportedError` unless `permissions.force_release` is set.
    */
-  async evict(name: string, given: EvictOptions): Promise<number | null> {
-    const { why, fence, foreign = false } = options(given, EVICTION);
-    const call = this.#native.evict(
-      text("the lock name", name),
-      fence === undefined ? fence : whole("fence", fence, 0, Number.MAX_SAFE_INTEGER),
-      text("why", why),
-      flag("foreign", foreign),
-    );
-    const ended = await post.finish(call, name);
-    return ended === false ? null : ended;
+  async revoke(name: string, options: RequestReleaseOptions): Promise<RequestReleaseResult> {
+    const request = encodeReleaseRequest(name, options);
+    return call(this.handle, protocol.revoke({ request }), name, options.signal);
   }
 
-  /**
-   * Takes a lock away: asks for it back first, and ends those tenures that are not given back within the
-   * grace, one for each fence. Where the configuration doesn't permit the rest, rejects with
-   * `UnsupportedError` and asks nobody. Once its signal is aborted it ends nothing any more.
-   */
-  revoke(name: string, options: AskBackOptions): Promise<Returned> {
-    return ask(name, options, (...asked) => this.#native.revoke(...asked));
+  /** Checks all stores concurrently, within 5 s. A store's failure is part of its result. */
+  health(): Promise<readonly StoreHealth[]> {
+    return call(this.handle, protocol.checkHealth());
   }
 
-  /**
-   * How each store is, in order of name, asked all at once: within the 5 s that a request may take, whatever
-   * they do. What fails is in the answer.
-   */
-  async health(): Promise<Health[]> {
-    const found = await post.finish(this.#native.health());
-    return found.map(({ store, url, roundTrip, error, held, waiting }) => ({
-      store,
-      url,
-      held,
-      waiting,
-      ...(roundTrip === undefined ? {} : { roundTrip: roundTrip * 1000 }),
-      ...(error === undefined ? {} : { error: fromFailure(error) }),
-    }));
+  /** Returns this manager's use of a lock, or null if it is not in use. */
+  usage(name: string): LockUsage | null {
+    return callSync(this.handle, protocol.getUsage({ name: requireName(name) }), name);
   }
 
-  /** How this process uses `name` through this manager; null where it doesn't now. */
-  usage(name: string): Usage | null {
-    const found = this.#native.usage(text("the lock name", name));
-    return found === null ? null : usageOf(found);
-  }
-
-  /** How this process uses each name that it uses, in order of name. */
-  usages(): Usage[] {
-    return this.#native.usages().map(usageOf);
-  }
-
-  /**
-   * Ends the clients of all stores: holders are told, waiters refused, leases given back. Waits for that at
-   * most `grace`; says whether it was enough.
-   */
-  async shutdown(grace: Duration = 1000): Promise<boolean> {
-    return post.finish(this.#native.shutdown(seconds("grace", grace)));
-  }
-
-  /** The end of an `await using` block: `shutdown()`. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.shutdown();
+  /** Returns this manager's use of each lock that is in use, by name. */
+  listUsage(): readonly LockUsage[] {
+    return callSync(this.handle, protocol.listUsage());
   }
 
   /** @internal */
-  [inspect.custom](): string {
-    return `<Manager of ${this.usages().length} names in use>`;
+  [INSPECT](): string {
+    return `<Manager of ${this.listUsage().length} names in use>`;
   }
 
-  #describe(name: string, kind: string): Managed {
-    const managed = this.#native.describe(text("the lock name", name), kind);
-    if ("code" in managed) {
-      throw fromFailure(managed, name);
-    }
-    return managed;
+  #open(name: string, type: protocol.LockType): Handle {
+    const spec = protocol.openManagedLock({ name: requireName(name), lock_type: type });
+    return open(this.handle, spec, name);
   }
-}
-
-/** What a manager is made of that was opened already. */
-class Opened {
-  readonly stores = {};
-  readonly native: NativeManager;
-
-  constructor(native: NativeManager) {
-    this.native = native;
-  }
-}
-
-function made(native: NativeManager): Manager {
-  return new Manager(new Opened(native));
-}
-
-/**
- * `value`, or if it is a duration, the seconds that a configuration has as a number. JSON has no NaN and no
- * infinity: they would be taken for nothing said.
- */
-function inSeconds(key: string, value: unknown): unknown {
-  // Text without a unit would be seconds there, and is refused everywhere else.
-  if (SPANS.has(key) && (typeof value === "number" || /^\s*[\d.]+\s*$/.test(String(value)))) {
-    return seconds(key, value as Duration);
-  }
-  if (typeof value === "number" && !Number.isFinite(value)) {
-    throw invalid(`${key} is ${value}: a number is needed`);
-  }
-  return value;
-}
-
-function open(form: string, config: string, given: ClientOptions | undefined): NativeManager {
-  const found: NativeManager | Failure = native.Manager.open(form, config, ...clientOptions(given));
-  if ("code" in found) {
-    throw fromFailure(found);
-  }
-  return found;
-}
-
-function usageOf({ lastUsed, ...rest }: NativeUsage): Usage {
-  return lastUsed === undefined ? rest : { ...rest, lastUsed: new Date(lastUsed * 1000) };
 }

@@ -10,20 +10,32 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 
 import { connect } from "leasehold";
-import type { Client, Lease, Leases } from "leasehold";
+import type { Client, Leader, Lease, MultiLease } from "leasehold";
 
-import { HERE, STORES, block, eventually, nothingLeft, queued, randomness, run } from "./help.mjs";
+import {
+  HERE,
+  STORES,
+  block,
+  eventually,
+  nothingLeft,
+  queued,
+  randomness,
+  run,
+  valueOf,
+} from "./helpers.mjs";
 
 const TRIES = 200;
 const ttl = "1h";
 const reason = new Error("enough");
 
 /** What can be taken, and given up meanwhile: of the lock "a", and of others. */
-const TAKEN: readonly [string, (client: Client, signal: AbortSignal) => Promise<Lease | Leases>][] =
-  [
-    ["a campaign", (client, signal) => client.election("a").campaign({ value: "v", ttl, signal })],
-    ["several locks", (client, signal) => client.acquireAll(["b", "a", "c"], { ttl, signal })],
-  ];
+const TAKEN: readonly [
+  string,
+  (client: Client, signal: AbortSignal) => Promise<Lease | MultiLease>,
+][] = [
+  ["a campaign", (client, signal) => client.election("a").campaign({ value: "v", ttl, signal })],
+  ["several locks", (client, signal) => client.acquireAll(["b", "a", "c"], { ttl, signal })],
+];
 
 /** The result, or the error that it came to. */
 const outcome = (taken: Promise<unknown>): Promise<unknown> =>
@@ -43,7 +55,7 @@ for (const store of STORES) {
         const url = store.name === "memory" ? `memory://${crypto.randomUUID()}` : store.url();
         const [client, other] = [connect(url), connect(url)];
         await body(client, other);
-        await Promise.all([client.shutdown(5000), other.shutdown(5000)]);
+        await Promise.all([client.close(5000), other.close(5000)]);
       });
     };
     const nothing = (client: Client): Promise<void> =>
@@ -51,17 +63,17 @@ for (const store of STORES) {
 
     on("a signal that is aborted already", async (client) => {
       const signal = AbortSignal.abort(reason);
-      const inside = await client.barrier("in", 1).enter({ ttl });
+      const inside = await client.doubleBarrier("in", 1).enter({ ttl });
       const given = [
         ...TAKEN.map(([, take]) => take(client, signal)),
         client.election("a").tryCampaign({ signal }),
-        client.election("a").lead({ signal }, () => assert.fail("it leads")),
+        client.election("a").withLeadership({ signal }, () => assert.fail("it leads")),
         client.election("a").leader({ signal }),
         client.election("a").observe({ signal }).next(),
-        client.latch("l", 1).wait({ signal }),
-        client.barrier("a", 1).enter({ signal }),
-        client.barrier("a", 1).within({ signal }, () => assert.fail("it is inside")),
-        client.tryEach(["a"], { signal }),
+        client.countDownLatch("l", 1).wait({ signal }),
+        client.doubleBarrier("a", 1).enter({ signal }),
+        client.doubleBarrier("a", 1).withBarrier({ signal }, () => assert.fail("it is inside")),
+        client.tryAcquireEach(["a"], { signal }),
         client.tryAcquireAll(["a"], { signal }),
       ];
       for (const one of given) {
@@ -145,7 +157,7 @@ for (const store of STORES) {
       const random = randomness();
       for (let tries = 0; tries < TRIES; tries += 1) {
         const abort = new AbortController();
-        const taken = outcome(client.tryEach(["a", "b"], { ttl, signal: abort.signal }));
+        const taken = outcome(client.tryAcquireEach(["a", "b"], { ttl, signal: abort.signal }));
         await turns(Math.floor(random() * 8));
         abort.abort(reason);
         const result = await taken;
@@ -163,9 +175,9 @@ for (const store of STORES) {
       const came = { inside: 0, aborted: 0 };
       for (let tries = 0; tries < TRIES; tries += 1) {
         const abort = new AbortController();
-        const one = outcome(client.barrier("b", 2).enter({ ttl, signal: abort.signal }));
+        const one = outcome(client.doubleBarrier("b", 2).enter({ ttl, signal: abort.signal }));
         const stay = new AbortController();
-        const two = outcome(other.barrier("b", 2).enter({ ttl, signal: stay.signal }));
+        const two = outcome(other.doubleBarrier("b", 2).enter({ ttl, signal: stay.signal }));
         await turns(Math.floor(random() * 40));
         abort.abort(reason);
         const result = await one;
@@ -182,7 +194,7 @@ for (const store of STORES) {
 
     on("a barrier, aborted on the way out: the others go on", async (client, other) => {
       for (let tries = 0; tries < TRIES / 10; tries += 1) {
-        const enter = (which: Client) => which.barrier("b", 2).enter({ ttl });
+        const enter = (which: Client) => which.doubleBarrier("b", 2).enter({ ttl });
         const [one, two] = await Promise.all([enter(client), enter(other)]);
         const abort = new AbortController();
         const leaving = outcome(one.leave({ signal: abort.signal }));
@@ -198,17 +210,17 @@ for (const store of STORES) {
       "a latch, aborted while it is waited for, and at any time around its end",
       async (client, other) => {
         const random = randomness();
-        const never = client.latch("never", 1);
+        const never = client.countDownLatch("never", 1);
         const aborts = Array.from({ length: 50 }, () => new AbortController());
         const waiting = aborts.map(({ signal }) => outcome(never.wait({ signal })));
         await turns(4);
         aborts.forEach((one) => one.abort(reason));
         assert.ok((await Promise.all(waiting)).every((error) => error === reason));
         for (let tries = 0; tries < TRIES / 4; tries += 1) {
-          const latch = client.latch(`l${tries}`, 1);
+          const latch = client.countDownLatch(`l${tries}`, 1);
           const abort = new AbortController();
           const wait = outcome(latch.wait({ signal: abort.signal }));
-          const counted = other.latch(`l${tries}`, 1).countDown();
+          const counted = other.countDownLatch(`l${tries}`, 1).countDown();
           await turns(Math.floor(random() * 12));
           abort.abort(reason);
           assert.ok([undefined, reason].includes((await wait) as undefined));
@@ -230,15 +242,15 @@ for (const store of STORES) {
       for (let tries = 1; tries < TRIES / 2; tries += 1) {
         const abort = new AbortController();
         const observer = other.election("e").observe({ signal: abort.signal });
-        assert.equal(String((await observer.next()).value?.value), String(tries - 1));
+        assert.equal(valueOf((await observer.next()).value), String(tries - 1));
         const next = outcome(observer.next());
         const proclaimed = leadership.proclaim(String(tries));
         await turns(Math.floor(random() * 12));
         abort.abort(reason);
         const result = await next;
         if (result !== reason) {
-          const { value } = result as IteratorResult<{ value: Buffer }>;
-          assert.equal(String(value.value), String(tries));
+          const { value } = result as IteratorResult<Leader>;
+          assert.equal(valueOf(value), String(tries));
         }
         await proclaimed;
       }
@@ -263,7 +275,7 @@ for (const store of STORES) {
       await observer.next();
       for (let tries = 1; tries < 20; tries += 1) {
         const change = observer.next();
-        const latch = client.latch(`l${tries}`, 1);
+        const latch = client.countDownLatch(`l${tries}`, 1);
         const wait = latch.wait({ signal });
         await leadership.proclaim(String(tries));
         await latch.countDown();
@@ -302,15 +314,15 @@ test("an error in what an abort ends keeps no other from its end", async () => {
   const program = `
     import { once } from "node:events";
     import { createRequire } from "node:module";
-    const { settled } = createRequire("/")(process.argv[1]);
+    const { awaitDone } = createRequire("/")(process.argv[1]);
     const abort = new AbortController();
-    const wait = (cancel) => settled({ notify: () => true, cancel }, [abort.signal]);
+    const wait = (cancel) => awaitDone({ notify: () => true, cancel }, [abort.signal]);
     wait(() => { throw new Error("mine"); });
     const other = wait(() => {});
     const thrown = once(process, "uncaughtException");
     abort.abort();
     console.log(await other, (await thrown)[0].message);
   `;
-  const end = await run(program, [join(HERE, "dist", "post.js")]);
-  assert.deepEqual(end, { code: 0, out: "0 mine\n", err: "" });
+  const end = await run(program, [join(HERE, "dist", "dispatcher.js")]);
+  assert.deepEqual(end, { code: 0, out: "undefined mine\n", err: "" });
 });

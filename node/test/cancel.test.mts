@@ -11,7 +11,7 @@ import { describe, test } from "node:test";
 import { connect } from "leasehold";
 import type { Client, Lease } from "leasehold";
 
-import { STORES, block, nothingLeft, queued, randomness } from "./help.mjs";
+import { STORES, block, nothingLeft, queued, randomness } from "./helpers.mjs";
 
 const TRIES = 1000;
 const ttl = "1h";
@@ -26,7 +26,7 @@ for (const store of STORES) {
       test(what, async () => {
         const client = connect(store.url());
         await body(client);
-        await client.shutdown(5000);
+        await client.close(5000);
       });
     };
 

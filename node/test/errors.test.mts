@@ -9,7 +9,7 @@ import { test } from "node:test";
 import * as leasehold from "leasehold";
 import { LockError, LockLostError, LockTimeoutError, StoreFailedError, connect } from "leasehold";
 
-import { HERE, folder } from "./help.mjs";
+import { HERE, folder } from "./helpers.mjs";
 
 const require = createRequire(import.meta.url);
 const internal = (name: string): Record<string, unknown> =>
@@ -18,12 +18,15 @@ const { BY_CODE, fromFailure } = internal("errors") as unknown as {
   BY_CODE: Record<string, new (message: string) => LockError>;
   fromFailure: (failure: object, lock?: string) => LockError;
 };
-const { native } = internal("native") as {
-  native: { errorCodes(): string[]; lostReasons(): string[] };
+const { ROOT, callSync } = internal("messages") as {
+  ROOT: object;
+  callSync(handle: object, request: object): string[];
 };
+const { errorCodes } = internal("protocol") as { errorCodes(): object };
+const CODES = callSync(ROOT, errorCodes());
 
 test("every code of the core has a class of its own, which is exported", () => {
-  assert.deepEqual(Object.keys(BY_CODE).sort(), native.errorCodes().sort());
+  assert.deepEqual(Object.keys(BY_CODE).sort(), CODES.toSorted());
   for (const [code, kind] of Object.entries(BY_CODE)) {
     const error = new kind("what was wrong");
     assert.equal(error.code, code);
@@ -32,16 +35,11 @@ test("every code of the core has a class of its own, which is exported", () => {
     assert.ok(error instanceof LockError && error instanceof Error);
     assert.match(String(error.stack), new RegExp(`^${kind.name}: what was wrong`));
   }
-  assert.equal(new Set(Object.values(BY_CODE)).size, native.errorCodes().length);
-});
-
-test("every reason for a loss is known", () => {
-  const { LOST_REASONS } = internal("plain") as { LOST_REASONS: string[] };
-  assert.deepEqual([...LOST_REASONS].sort(), native.lostReasons().sort());
+  assert.equal(new Set(Object.values(BY_CODE)).size, CODES.length);
 });
 
 test("an error of each code carries the core's message, causes and word on a retry", () => {
-  for (const code of native.errorCodes()) {
+  for (const code of CODES) {
     const retryable = ["LOCK_TIMEOUT", "QUEUE_FULL", "CANCELLED", "STORE_UNAVAILABLE"].includes(
       code,
     );
@@ -98,5 +96,5 @@ test("an error that comes later has its caller in the stack, too", async () => {
     assert.match(String(error.stack), /at async caller/);
     return true;
   });
-  await client.shutdown();
+  await client.close();
 });

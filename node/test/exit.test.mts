@@ -14,7 +14,7 @@ import { describe, test } from "node:test";
 
 import { LockTimeoutError, connect } from "leasehold";
 
-import { HERE, SHARED, folder, nothingLeft, run } from "./help.mjs";
+import { HERE, SHARED, folder, nothingLeft, run } from "./helpers.mjs";
 
 const START = `
   import { connect } from "leasehold";
@@ -30,7 +30,7 @@ const ENDS: readonly [string, string, number][] = [
     "process.exit beside a waiter",
     `await client.acquire("a", { ttl });
      client.acquire("a", { ttl });
-     while ((await client.inspect("a")).waiting === 0);
+     while ((await client.inspect("a")).waiterCount === 0);
      process.exit(4);`,
     4,
   ],
@@ -50,23 +50,23 @@ const ENDS: readonly [string, string, number][] = [
   ],
   [
     "a place inside a barrier",
-    `globalThis.inside = await client.barrier("p", 1).enter({ ttl });`,
+    `globalThis.inside = await client.doubleBarrier("p", 1).enter({ ttl });`,
     0,
   ],
   [
     "some of several",
     `globalThis.both = await client.acquireAll(["b", "a"], { ttl });
      await both.each[0].release();
-     globalThis.each = await client.tryEach(["c", "d"], { ttl });`,
+     globalThis.each = await client.tryAcquireEach(["c", "d"], { ttl });`,
     0,
   ],
   [
     "process.exit beside a candidate, a latch and half a barrier",
     `globalThis.lead = await client.election("a").campaign({ ttl });
      client.election("a").campaign({ ttl });
-     client.latch("l", 1).wait();
-     client.barrier("b", 2).enter({ ttl });
-     while ((await client.inspect("a")).waiting === 0 || !(await client.isLocked("b")));
+     client.countDownLatch("l", 1).wait();
+     client.doubleBarrier("b", 2).enter({ ttl });
+     while ((await client.inspect("a")).waiterCount === 0 || !(await client.isLocked("b")));
      process.exit(5);`,
     5,
   ],

@@ -8,7 +8,7 @@ import { test } from "node:test";
 
 import { connect } from "leasehold";
 
-import { HERE, collect, eventually, folder, nothingLeft, run } from "./help.mjs";
+import { HERE, collect, eventually, folder, nothingLeft, run } from "./helpers.mjs";
 
 test("the global setInterval is not used: it may be a browser's, or fake", async () => {
   // The wait ends by itself, so the process must be kept alive meanwhile.

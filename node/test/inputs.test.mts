@@ -8,7 +8,7 @@ import { describe, test } from "node:test";
 import { InvalidInputError, Owner, StoreFailedError, UnsupportedError, connect } from "leasehold";
 import type { Client } from "leasehold";
 
-import { STORES, folder } from "./help.mjs";
+import { STORES, folder } from "./helpers.mjs";
 
 type Take = (client: Client) => unknown;
 type Kind = new (message: string) => Error;
@@ -23,16 +23,32 @@ const BAD: readonly [string, Take, Kind, RegExp][] = [
   ["ttl NaN", (c) => c.acquire("a", { ttl: NaN }), InvalidInputError, /ttl is NaN/],
   ["ttl Infinity", (c) => c.acquire("a", { ttl: Infinity }), InvalidInputError, /ttl is Infinity/],
   ["ttl 2^63", (c) => c.acquire("a", { ttl: 2 ** 63 }), InvalidInputError, /ttl is 92233720/],
-  ["ttl 2^64 s", (c) => c.acquire("a", { ttl: `${2n ** 64n}s` }), InvalidInputError, /ttl is 1844/],
+  [
+    "ttl 2^64 s",
+    (c) => c.acquire("a", { ttl: `${2n ** 64n}s` }),
+    InvalidInputError,
+    /ttl is "1844/,
+  ],
   ["ttl 1e308", (c) => c.acquire("a", { ttl: 1e308 }), InvalidInputError, /ttl is 1000/],
-  ["ttl 9 ms", (c) => c.acquire("a", { ttl: 9 }), InvalidInputError, /ttl is 9ms/],
-  ["ttl 1e-9", (c) => c.acquire("a", { ttl: 1e-9 }), InvalidInputError, /ttl is 0ns/],
+  ["ttl 9 ms", (c) => c.acquire("a", { ttl: "9ms" }), InvalidInputError, /ttl is 9ms/],
+  ["ttl 1e-9", (c) => c.acquire("a", { ttl: 1e-9 }), InvalidInputError, /ttl is 1e-9/],
+  ["ttl 30", (c) => c.acquire("a", { ttl: 30 }), InvalidInputError, /milliseconds.*"30s"/],
+  ["ttl 99", (c) => c.doubleBarrier("a", 1).enter({ ttl: 99 }), InvalidInputError, /"99ms"/],
+  [
+    "minHold over ttl",
+    (c) => c.acquire("a", { ttl: 100, minHold: 101 }),
+    InvalidInputError,
+    /min_hold/,
+  ],
+  ["maxQueue -1", (c) => c.acquire("a", { maxQueue: -1 }), InvalidInputError, /maxQueue is -1/],
+  ["fair 0", (c) => c.acquire("a", { fair: wrong(0) }), TypeError, /fair is 0/],
+  ["ticket 1", (c) => c.resume(wrong(1)), TypeError, /ticket is 1/],
   ["ttl '0s'", (c) => c.acquire("a", { ttl: "0s" }), InvalidInputError, /ttl is 0/],
   ["ttl '30'", (c) => c.acquire("a", { ttl: "30" }), InvalidInputError, /ttl is '30'/],
   ["ttl ''", (c) => c.acquire("a", { ttl: "" }), InvalidInputError, /ttl is ''/],
-  ["ttl '-1s'", (c) => c.acquire("a", { ttl: "-1s" }), InvalidInputError, /ttl is '-1s'/],
-  ["ttl '1e3s'", (c) => c.acquire("a", { ttl: "1e3s" }), InvalidInputError, /ttl is '1e3s'/],
-  ["ttl '1 year'", (c) => c.acquire("a", { ttl: "1 year" }), InvalidInputError, /'1 year'/],
+  ["ttl '-1s'", (c) => c.acquire("a", { ttl: "-1s" }), InvalidInputError, /ttl is "-1s"/],
+  ["ttl '1e3s'", (c) => c.acquire("a", { ttl: "1e3s" }), InvalidInputError, /ttl is "1e3s"/],
+  ["ttl '1 year'", (c) => c.acquire("a", { ttl: "1 year" }), InvalidInputError, /365 days/],
   ["ttl '366d'", (c) => c.acquire("a", { ttl: "366d" }), InvalidInputError, /365 days/],
   ["ttl true", (c) => c.acquire("a", { ttl: wrong(true) }), TypeError, /ttl is true/],
   ["ttl null", (c) => c.acquire("a", { ttl: wrong(null) }), TypeError, /ttl is null/],
@@ -50,7 +66,7 @@ const BAD: readonly [string, Take, Kind, RegExp][] = [
   ["owner 7", (c) => c.acquire("a", { owner: wrong(7n) }), TypeError, /owner is 7n/],
   ["owner 2^128", () => new Owner(1n << 128n), InvalidInputError, /128 bits/],
   ["owner -1", () => new Owner(-1n), InvalidInputError, /128 bits/],
-  ["owner 1", () => new Owner(wrong(1)), TypeError, /bigint, not 1/],
+  ["owner 1", () => new Owner(wrong(1)), TypeError, /is 1: expected a bigint/],
   ["priority 2^31", (c) => c.acquire("a", { priority: 2 ** 31 }), InvalidInputError, /214748364/],
   ["priority 1.5", (c) => c.acquire("a", { priority: 1.5 }), InvalidInputError, /priority is 1.5/],
   ["priority '1'", (c) => c.acquire("a", { priority: wrong("1") }), TypeError, /priority is '1'/],
@@ -70,15 +86,15 @@ const BAD: readonly [string, Take, Kind, RegExp][] = [
   ["options tll", (c) => c.acquire("a", wrong({ tll: 5 })), InvalidInputError, /'tll' is unknown/],
   ["signal {}", (c) => c.acquire("a", { signal: wrong({}) }), TypeError, /signal is \{\}/],
   ["signal null", (c) => c.acquire("a", { signal: wrong(null) }), TypeError, /signal is null/],
-  ["no body", (c) => c.withLock("a", wrong({})), TypeError, /body is undefined/],
-  ["body 5", (c) => c.withLock("a", {}, wrong(5)), TypeError, /body is 5/],
+  ["no body", (c) => c.withLock("a", wrong({})), TypeError, /callback is undefined/],
+  ["body 5", (c) => c.withLock("a", {}, wrong(5)), TypeError, /callback is 5/],
   ["inspect empty", (c) => c.inspect(""), InvalidInputError, /lock name is empty/],
   ["inspect surrogate", (c) => c.isLocked("\udc80"), InvalidInputError, /lone surrogate/],
   ["list after", (c) => c.list("", { after: "\udc80" }), InvalidInputError, /after/],
   ["list prefix", (c) => c.list("\udc80"), InvalidInputError, /prefix/],
   ["list limit", (c) => c.list("", { limit: -1 }), InvalidInputError, /limit is -1/],
-  ["shutdown grace", (c) => c.shutdown(-1), InvalidInputError, /grace is -1/],
-  ["shutdown null", (c) => c.shutdown(wrong(null)), TypeError, /grace is null/],
+  ["close timeout", (c) => c.close(-1), InvalidInputError, /timeout is -1/],
+  ["close null", (c) => c.close(wrong(null)), TypeError, /timeout is null/],
 ];
 
 for (const store of STORES) {
@@ -94,7 +110,7 @@ for (const store of STORES) {
         assert.match(error.message, match);
         assert.ok(!error.message.includes("\n"), "one line");
         assert.deepEqual(await client.list(), []);
-        await client.shutdown();
+        await client.close();
       });
     }
 
@@ -110,7 +126,7 @@ for (const store of STORES) {
       await assert.rejects(lease.extend(5), InvalidInputError);
       assert.throws(() => lease.onLost(wrong("f")), TypeError);
       assert.ok(lease.isHeld);
-      await client.shutdown();
+      await client.close();
     });
 
     test("odd names are names", async () => {
@@ -128,7 +144,7 @@ for (const store of STORES) {
         await lease.release();
       }
       assert.deepEqual(await client.list(), []);
-      await client.shutdown();
+      await client.close();
     });
 
     test("names that look alike are two locks", async () => {
@@ -136,7 +152,7 @@ for (const store of STORES) {
       const leases = ["é", "e\u0301", "a", "a\0"].map((name) => client.acquire(name));
       await Promise.all(leases);
       assert.equal((await client.list()).length, 4);
-      await client.shutdown();
+      await client.close();
     });
   });
 }
@@ -205,20 +221,21 @@ test("durations as people write them", async () => {
     ["5m", 300_000],
     ["1h", 3_600_000],
     ["1d", 86_400_000],
+    ["1h 30m", 5_400_000],
     [2500, 2500],
   ] as const) {
     const { remaining } = await client.acquire(`${ttl}`, { ttl });
     assert.ok(remaining <= ms && remaining > ms * 0.99 - 1000, `${ttl}: ${remaining}`);
   }
-  await client.shutdown();
+  await client.close();
 });
 
 test("an owner is any number of 128 bits", async () => {
   const client = connect("memory://");
   for (const number of [0n, 1n, 1n << 64n, (1n << 128n) - 1n]) {
     const lease = await client.acquire("a", { owner: new Owner(number) });
-    assert.equal(lease.owner?.number, number);
+    assert.equal(lease.owner?.id, number);
     await lease.release();
   }
-  await client.shutdown();
+  await client.close();
 });

@@ -9,7 +9,15 @@ import { inspect } from "node:util";
 import { LockLostError, LockTimeoutError, ShutDownError, connect } from "leasehold";
 import type { Client, Lease } from "leasehold";
 
-import { PATIENCE, STORES, collect, collected, eventually, nothingLeft, queued } from "./help.mjs";
+import {
+  PATIENCE,
+  STORES,
+  collect,
+  collected,
+  eventually,
+  nothingLeft,
+  queued,
+} from "./helpers.mjs";
 
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
@@ -17,7 +25,7 @@ for (const store of STORES) {
       test(what, async () => {
         const client = connect(store.url());
         await body(client);
-        await client.shutdown(5000);
+        await client.close(5000);
       });
     };
 
@@ -25,13 +33,13 @@ for (const store of STORES) {
       const lease = await client.acquire("a");
       assert.equal(lease.name, "a");
       assert.ok(lease.isHeld && lease.remaining > 25_000 && lease.remaining <= 30_000);
-      assert.ok(Number.isSafeInteger(lease.fence) && lease.fence > 0);
+      assert.ok(Number.isSafeInteger(lease.fencingToken) && lease.fencingToken > 0);
       assert.equal(lease.lostReason, undefined);
       assert.ok(!lease.signal.aborted);
       assert.equal(await lease.release(), "released");
       assert.ok(!lease.isHeld);
       assert.equal(lease.remaining, 0);
-      assert.equal(await lease.release(), "repeated");
+      assert.equal(await lease.release(), "already_released");
       assert.ok(!lease.signal.aborted, "a release is no loss");
       assert.equal(lease.lostReason, undefined);
     });
@@ -40,9 +48,9 @@ for (const store of STORES) {
       const first = await client.acquire("a");
       await first.release();
       const second = await client.acquire("a");
-      assert.equal(await first.release(), "repeated");
+      assert.equal(await first.release(), "already_released");
       assert.ok(second.isHeld);
-      assert.ok(second.fence > first.fence);
+      assert.ok(second.fencingToken > first.fencingToken);
       assert.equal(await client.tryAcquire("a"), null);
     });
 
@@ -89,7 +97,7 @@ for (const store of STORES) {
       for (let index = 0; index < 10; index += 1) {
         const take = async (): Promise<void> => {
           const lease = await client.acquire("a");
-          order.push([index, lease.fence]);
+          order.push([index, lease.fencingToken]);
           await lease.release();
         };
         waiting.push(take());
@@ -241,7 +249,7 @@ for (const store of STORES) {
     });
 
     on("a loss that the release finds", async (client) => {
-      const lease = await client.acquire("a", { ttl: 50, renew: false });
+      const lease = await client.acquire("a", { ttl: "50ms", renew: false });
       const told: string[] = [];
       lease.onLost((reason) => told.push(reason));
       // In one turn of the loop, as after a pause: the news has to wait for it.
@@ -271,12 +279,13 @@ for (const store of STORES) {
       const waiting = client.acquire("a:1");
       await queued(client, "a:1");
       const info = await client.inspect("a:1");
-      assert.equal(info.holder?.fence, lease.fence);
-      assert.ok(info.holder.told <= 30_000 && info.holder.stored > info.holder.told);
-      const { who } = info.holder;
+      const [holder] = info.holders;
+      assert.equal(holder?.fencingToken, lease.fencingToken);
+      assert.ok(holder.remainingTtl <= 30_000 && holder.storeTtl > holder.remainingTtl);
+      const who = holder.client;
       assert.deepEqual([who.pid, who.language, who.note], [process.pid, "node", "for people"]);
       assert.ok(Math.abs(Date.now() - who.since.getTime()) < PATIENCE);
-      assert.equal(info.queue.length, 1);
+      assert.equal(info.waiters.length, 1);
       await client.acquire("a:2");
       await client.acquire("b");
       const names = async (...args: Parameters<Client["list"]>): Promise<string[]> =>
@@ -284,25 +293,25 @@ for (const store of STORES) {
       assert.deepEqual(await names(), ["a:1", "a:2", "b"]);
       assert.deepEqual(await names("a:"), ["a:1", "a:2"]);
       assert.deepEqual(await names("", { after: "a:1", limit: 1 }), ["a:2"]);
-      assert.equal((await client.inspect("nobody's")).holder, undefined);
+      assert.deepEqual((await client.inspect("nobody's")).holders, []);
       await lease.release();
       await (await waiting).release();
     });
 
     on("a lease has the owner that it was taken with", async (client) => {
-      const owner = client.owner();
+      const owner = client.newOwner();
       await using lease = await client.acquire("a", { owner });
-      assert.equal(lease.owner?.number, owner.number);
+      assert.equal(lease.owner?.id, owner.id);
       await using other = await client.acquire("b");
       assert.equal(other.owner, undefined);
-      assert.notEqual(client.owner().number, owner.number);
+      assert.notEqual(client.newOwner().id, owner.id);
     });
 
     on("shutdown tells holders and refuses waiters", async (client) => {
       const lease = await client.acquire("a");
       const waiting = client.acquire("a").catch((error: unknown) => error);
       await queued(client, "a");
-      assert.ok(await client.shutdown("5s"));
+      assert.ok(await client.close("5s"));
       assert.equal(lease.lostReason, "shutdown");
       assert.ok(lease.signal.aborted);
       assert.ok((await waiting) instanceof ShutDownError);
@@ -333,7 +342,7 @@ for (const store of STORES) {
       await (async (): Promise<void> => {
         await client.acquire("lost-a", { ttl: "1s" });
         await client.acquireAll(["lost-b", "lost-c"]);
-        await client.tryEach(["lost-d"]);
+        await client.tryAcquireEach(["lost-d"]);
       })();
       const ours = (): Error[] => warnings.filter(({ message }) => message.includes('"lost-'));
       await eventually(() => (collect(), ours().length >= 3), "the warnings");
@@ -357,12 +366,12 @@ for (const store of STORES) {
       client.withLock("a", body).catch(() => undefined);
       client
         .election("b")
-        .lead(body)
+        .withLeadership(body)
         .catch(() => undefined);
       await eventually(() => events.length === 2, "both bodies run");
       await collected();
       assert.equal((await client.list()).length, 2);
-      await client.shutdown();
+      await client.close();
       await eventually(() => events.length === 4, "both bodies see the loss");
     });
 
@@ -370,7 +379,7 @@ for (const store of STORES) {
       const { signal } = await client.acquire("a", { ttl: "1h" });
       await collected();
       assert.ok(await client.isLocked("a"));
-      await client.shutdown();
+      await client.close();
       await eventually(() => signal.aborted, "the news of the shutdown");
     });
 
@@ -398,7 +407,7 @@ for (const store of STORES) {
       for (const name of ["a", "b", "c"]) {
         assert.ok(await client.isLocked(name), name);
       }
-      await client.shutdown();
+      await client.close();
       await eventually(() => told.length === 2, "the news of the shutdown");
       assert.deepEqual(told, ["shutdown", "shutdown"]);
     });
@@ -424,7 +433,7 @@ test("clients and leases show what they are, and no secret", async () => {
   const client = connect("memory://");
   await using lease = await client.acquire("a");
   assert.equal(inspect(client), "<Client of memory://>");
-  assert.equal(inspect(lease), `<Lease of "a", fence ${lease.fence}, held>`);
+  assert.equal(inspect(lease), `<Lease of "a", fencing token ${lease.fencingToken}, held>`);
   const secret = connect("redis://user:c4n4ry@127.0.0.1:1/");
   assert.doesNotMatch(`${inspect(secret)} ${secret.url} ${JSON.stringify(secret)}`, /c4n4ry/);
 });

@@ -20,7 +20,7 @@ import {
   connect,
 } from "leasehold";
 
-import { eventually, folder } from "./help.mjs";
+import { eventually, folder } from "./helpers.mjs";
 
 const toml = (local: string): string => `
   [stores.main]
@@ -50,7 +50,7 @@ const toml = (local: string): string => `
 function managed(context: TestContext): [manager: Manager, local: string] {
   const local = `sqlite://${folder()}/locks.db`;
   const manager = Manager.fromToml(toml(local));
-  context.after(() => manager.shutdown(5000));
+  context.after(() => manager.close(5000));
   return [manager, local];
 }
 
@@ -60,8 +60,8 @@ test("the configuration says what a name is", async (context) => {
     assert.ok(lease.remaining > 0 && lease.remaining <= 20_000);
     assert.ok(await manager.isLocked("a"));
     const holder = await manager.holder("a");
-    assert.equal(holder?.fence, lease.fence);
-    const { host, pid, language, note } = holder.who;
+    assert.equal(holder?.fencingToken, lease.fencingToken);
+    const { host, pid, language, note } = holder.client;
     assert.deepEqual([host, pid, language, note], [hostname(), process.pid, "node", "by default"]);
   });
   assert.equal(await manager.holder("a"), null);
@@ -71,8 +71,8 @@ test("the configuration says what a name is", async (context) => {
     await assert.rejects(manager.lock("report:1").acquire(), LockTimeoutError);
     assert.equal(await manager.lock("report:1").tryAcquire(), null);
     // In the other store, by its plain name.
-    const held = (await connect(local).inspect("report:1")).holder;
-    assert.deepEqual([held?.fence, held?.who.note], [lease.fence, "said here"]);
+    const held = (await connect(local).inspect("report:1")).holders[0];
+    assert.deepEqual([held?.fencingToken, held?.client.note], [lease.fencingToken, "said here"]);
   });
   const [one, other] = [
     await manager.rwlock("prices").read().acquire(),
@@ -117,15 +117,21 @@ test("all stores are listed", async (context) => {
 test("a lock is taken away", async (context) => {
   const [manager] = managed(context);
   const lease = await manager.lock("a").acquire();
-  const heard = lease.askedBack().next();
-  const revoked = await manager.revoke("a", { why: "now", grace: 1000 });
-  assert.equal((await heard).value?.why, "now");
-  assert.deepEqual([revoked.state, revoked.fence], ["evicted", lease.fence]);
+  const heard = lease.releaseRequests().next();
+  const revoked = await manager.revoke("a", { reason: "now", gracePeriod: 1000 });
+  assert.equal((await heard).value?.reason, "now");
+  assert.deepEqual([revoked.status, revoked.fencingToken], ["force_released", lease.fencingToken]);
   await assert.rejects(lease.extend("20s"), { code: "LOCK_LOST" });
   const other = await manager.lock("a").acquire();
-  assert.equal(await manager.evict("a", { why: "now", fence: lease.fence }), null);
-  assert.equal((await manager.askBack("a", { why: "now", grace: 20 })).state, "still_held");
-  assert.equal(await manager.evict("a", { why: "now" }), other.fence);
+  assert.equal(
+    await manager.forceRelease("a", { reason: "now", fencingToken: lease.fencingToken }),
+    null,
+  );
+  assert.equal(
+    (await manager.requestRelease("a", { reason: "now", gracePeriod: 20 })).status,
+    "still_held",
+  );
+  assert.equal(await manager.forceRelease("a", { reason: "now" }), other.fencingToken);
   await other.release();
 });
 
@@ -133,7 +139,7 @@ test("with a signal that is aborted already nothing is taken away", async (conte
   const [manager] = managed(context);
   const lease = await manager.lock("a").acquire();
   const signal = AbortSignal.abort(new Error("enough"));
-  const revoking = manager.revoke("a", { why: "now", grace: 20, signal });
+  const revoking = manager.revoke("a", { reason: "now", gracePeriod: 20, signal });
   await assert.rejects(revoking, { message: "enough" });
   await lease.extend("20s");
   assert.equal(await lease.release(), "released");
@@ -143,11 +149,20 @@ test("what is not permitted is refused", async () => {
   const audit = join(folder(), "audit.jsonl");
   const manager = new Manager({ stores: { main: { url: "memory://" } } }, { audit });
   const lease = await manager.lock("a").acquire();
-  await assert.rejects(manager.evict("a", { why: "now" }), UnsupportedError);
-  await assert.rejects(manager.revoke("a", { why: "now", grace: 20 }), UnsupportedError);
+  await assert.rejects(manager.forceRelease("a", { reason: "now" }), UnsupportedError);
+  await assert.rejects(manager.revoke("a", { reason: "now", gracePeriod: 20 }), UnsupportedError);
   assert.ok(lease.isHeld);
   await lease.release();
-  await manager.shutdown();
+  await manager.close();
+});
+
+test("await using closes a manager", async () => {
+  const manager = new Manager({ stores: { main: { url: "memory://" } } });
+  const lease = await manager.lock("a").acquire();
+  {
+    await using _ = manager;
+  }
+  assert.equal(lease.lostReason, "shutdown");
 });
 
 test("an object says the same", async () => {
@@ -163,7 +178,7 @@ test("an object says the same", async () => {
     assert.equal((await manager.list())[0]?.store, "other");
   });
   assert.equal(manager.semaphore("s").capacity, 2);
-  await manager.shutdown();
+  await manager.close();
 });
 
 test("what is wrong is named, without a secret", () => {
@@ -175,8 +190,9 @@ test("what is wrong is named, without a secret", () => {
     [{ stores, prefix: { "r:": { store: "n" } } }, /prefix "r:".*no store "n"/],
     [{ stores, name: { s: { kind: "semaphore" } } }, /name "s"/],
     [{ stores, defaults: { ttl: true } }, /number of seconds/],
-    [{ stores, defaults: { ttl: -1 } }, /ttl is -1: a number of milliseconds/],
-    [{ stores, defaults: { ttl: "30000" } }, /ttl is '30000': a number and ms/],
+    [{ stores, defaults: { ttl: -1 } }, /ttl is -1: .* number of milliseconds/],
+    [{ stores, defaults: { ttl: 30 } }, /ttl is 30: a number means milliseconds/],
+    [{ stores, defaults: { ttl: "30000" } }, /ttl is '30000': expected a number with a unit/],
     [{ stores, defaults: { max_queue: Infinity } }, /max_queue is Infinity/],
     [{ stores, name: { s: { kind: "semaphore", capacity: NaN } } }, /capacity is NaN/],
     [{ stores: { m: "redis://u:canary@host" } }, /the configuration/],
@@ -223,7 +239,7 @@ test("usage is counted by name", async (context) => {
   assert.equal(usage?.held, 1);
   assert.ok(usage.lastUsed instanceof Date && usage.lastUsed.getTime() > 1.6e12);
   assert.deepEqual(
-    manager.usages().map(({ name }) => name),
+    manager.listUsage().map(({ name }) => name),
     ["a"],
   );
   await lease.release();
@@ -242,9 +258,9 @@ test("health says what each store does", async () => {
   const [bad, good] = await manager.health();
   assert.deepEqual([bad?.store, good?.store], ["bad", "good"]);
   assert.ok(bad?.error instanceof LockError);
-  assert.equal(bad.roundTrip, undefined);
-  assert.ok(good?.roundTrip !== undefined && good.roundTrip >= 0);
-  assert.deepEqual([good.held, good.waiting, good.error], [1, 0, undefined]);
+  assert.equal(bad.roundTrip, null);
+  assert.ok(good?.roundTrip != null && good.roundTrip >= 0);
+  assert.deepEqual([good.held, good.waiting, good.error], [1, 0, null]);
   await lease.release();
-  await manager.shutdown();
+  await manager.close();
 });

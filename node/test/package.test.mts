@@ -1,20 +1,20 @@
 /** What is packed works where it is installed, with nothing but npm; and says so where it can't. */
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { promisify } from "node:util";
 
-import { HERE, PATIENCE, folder, run } from "./help.mjs";
+import { HERE, PATIENCE, folder, run } from "./helpers.mjs";
 
 const call = promisify(execFile);
 
 describe("the packed package", () => {
   const project = folder();
   const url = `sqlite://${project}/locks.db`;
-  const take = `await connect(process.argv[1]).withLock("a", ({ fence }) => console.log(fence > 0));`;
+  const take = `await connect(process.argv[1]).withLock("a", ({ fencingToken: fence }) => console.log(fence > 0));`;
 
   before(async () => {
     const options = { cwd: project, timeout: 2 * PATIENCE };
@@ -44,6 +44,25 @@ describe("the packed package", () => {
     assert.equal(await start("first.cjs", program), "true\n");
   });
 
+  for (const [runtime, ...args] of [["bun"], ["deno", "run", "--allow-all"]] as const) {
+    const skip = spawnSync(runtime, ["--version"]).status !== 0 && `${runtime} is not on PATH`;
+    test(`${runtime} waits for a lock, and releases it at exit`, { skip }, async () => {
+      const program = `
+        import { connect } from "leasehold";
+        const client = connect(${JSON.stringify(url)});
+        await client.acquire("${runtime}", { ttl: 200, renew: false, wait: "5s" });
+        console.log(String((await client.acquire("${runtime}", { ttl: "1h" })).isHeld));
+      `;
+      writeFileSync(join(project, "runtime.mjs"), program);
+      // The second run acquires the lock only if the first has released it.
+      for (let round = 0; round < 2; round += 1) {
+        const options = { cwd: project, timeout: PATIENCE };
+        const { stdout } = await call(runtime, [...args, "runtime.mjs"], options);
+        assert.equal(stdout, "true\n");
+      }
+    });
+  }
+
   test("has types for both", async () => {
     const body = `
       async function main(): Promise<number> {
@@ -55,32 +74,35 @@ describe("the packed package", () => {
         // @ts-expect-error no such option
         await client.acquire("b", { tll: 1 });
         for await (const leader of client.election("e").observe({ signal: lease.signal })) {
-          const said: string = String(leader?.value ?? leader?.who.host);
+          const said: string = String(leader?.value ?? leader?.client.host);
           if (said !== "") break;
         }
-        const led: boolean = await client.election("e").lead((leadership) => leadership.isLeader);
-        const left: number = led ? await client.latch("l", 2, { keep: "1h" }).countDown() : 0;
-        await client.barrier("b", 1).within({ wait: 5 }, (inside) => inside.fence + left);
+        const led: boolean = await client.election("e").withLeadership((leadership) => leadership.isLeader);
+        const left: number = led ? await client.countDownLatch("l", 2, { retention: "1h" }).countDown() : 0;
+        await client.doubleBarrier("b", 1).withBarrier({ wait: 5 }, (inside) => inside.fencingToken + left);
         // @ts-expect-error a place has no renew
-        await client.barrier("b", 1).enter({ renew: false });
-        for (const tried of await client.tryEach(["d", lease.name])) {
+        await client.doubleBarrier("b", 1).enter({ renew: false });
+        for (const tried of await client.tryAcquireEach(["d", lease.name])) {
           if (tried.status === "fulfilled") await tried.value?.release();
         }
-        const adapted: Lease = await new AdaptiveTtl().adapt(client.lock("f")).acquire({ note: "n" });
+        const adapted: Lease = await new AdaptiveTtl().wrap(client.lock("f")).acquire({ note: "n" });
         // @ts-expect-error its ttl is chosen
-        await new AdaptiveTtl().adapt(client.lock("f")).acquire({ ttl: 1 });
-        const run: guard.Run<guard.Changed> = (sql, [resource]) => sql.length + resource.length;
-        new guard.Table("fences", "mysql").admitSync(run, "a", adapted.fence);
+        await new AdaptiveTtl().wrap(client.lock("f")).acquire({ ttl: 1 });
+        const run: fencing.ExecuteFn<fencing.ExecuteResult> = (sql, [resource]) => sql.length + resource.length;
+        new fencing.FencingTable("fences", "mysql").validateSync(run, "a", adapted.fencingToken);
         // @ts-expect-error no such database
-        new guard.Table("fences", "oracle");
-        const both: [number, string] = await client.withLock("c", async (x) => [x.fence, x.name]);
-        return both[0] + (maybe?.fence ?? 0);
+        new fencing.FencingTable("fences", "oracle");
+        const tried = await new TestStore().client().tryWithLock("t", () => 1);
+        if (tried.acquired) tried.value.toFixed();
+        const both: [number, string] = await client.withLock("c", async (x) => [x.fencingToken, x.name]);
+        return both[0] + (maybe?.fencingToken ?? 0);
       }
       export { main };
     `;
-    const names = "{ AdaptiveTtl, connect, guard, type Client, type Lease }";
-    writeFileSync(join(project, "typed.mts"), `import ${names} from "leasehold"; ${body}`);
-    writeFileSync(join(project, "typed.cts"), `import ${names} from "leasehold"; ${body}`);
+    const kit = 'import { TestStore } from "leasehold/testing";';
+    const names = "{ AdaptiveTtl, connect, fencing, type Client, type Lease }";
+    writeFileSync(join(project, "typed.mts"), `import ${names} from "leasehold"; ${kit} ${body}`);
+    writeFileSync(join(project, "typed.cts"), `import ${names} from "leasehold"; ${kit} ${body}`);
     const flags = [
       "--noEmit",
       "--strict",

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { HERE, folder, run } from "./help.mjs";
+import { HERE, folder, run } from "./helpers.mjs";
 
 const pages = ["README.md", "../README.md"].map((name) => readFileSync(join(HERE, name), "utf8"));
 const programs = pages.flatMap((text) =>

@@ -8,13 +8,17 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
+import { join } from "node:path";
 import { afterEach, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { inspect } from "node:util";
 
 import { LockLostError, StoreUnavailableError, connect } from "leasehold";
 import type { Client, Lease } from "leasehold";
 
-import { HERE, PATIENCE, block, noRedis, queued, redis } from "./help.mjs";
+import { HERE, PATIENCE, block, eventually, folder, noRedis, queued, redis } from "./helpers.mjs";
 
 /** Short enough to be waited out. */
 const TTL = 1000;
@@ -40,8 +44,8 @@ describe("redis", { skip: noRedis }, () => {
       await body(client, other);
       await redis?.do("heal");
       await redis?.do("plug");
-      await client.shutdown();
-      await other.shutdown();
+      await client.close();
+      await other.close();
     });
   };
   const tell = async (command: string): Promise<void> => void (await redis?.do(command));
@@ -75,7 +79,7 @@ describe("redis", { skip: noRedis }, () => {
     assert.ok(!lease.isHeld);
     assert.deepEqual(told, ["store_unreachable"]);
     const theirs = await rival;
-    assert.ok(theirs.fence > lease.fence);
+    assert.ok(theirs.fencingToken > lease.fencingToken);
     await tell("heal");
     assert.equal(await lease.release(), "lost");
     assert.equal(await theirs.release(), "released");
@@ -103,7 +107,7 @@ describe("redis", { skip: noRedis }, () => {
     const { signal } = lease;
     block(2 * KEPT);
     assert.ok(lease.isHeld, lease.lostReason);
-    assert.equal((await other.inspect("a")).holder?.fence, lease.fence);
+    assert.equal((await other.inspect("a")).holders[0]?.fencingToken, lease.fencingToken);
     // Nothing that was put off meanwhile says otherwise.
     await sleep(50);
     assert.ok(lease.isHeld && !signal.aborted);
@@ -126,7 +130,7 @@ describe("redis", { skip: noRedis }, () => {
       const client = connect(${JSON.stringify(redis?.direct)});
       await new Promise((resolve) => setTimeout(resolve, ${2 * KEPT}));
       const locks = await Promise.all(${JSON.stringify(names)}.map((name) => client.inspect(name)));
-      console.log(JSON.stringify(locks.map((lock) => lock.holder?.fence)));
+      console.log(JSON.stringify(locks.map((lock) => lock.holders[0]?.fencingToken)));
     `;
     const seen = execFileSync(process.execPath, ["--input-type=module", "--eval", look], {
       cwd: import.meta.dirname,
@@ -135,7 +139,7 @@ describe("redis", { skip: noRedis }, () => {
     const leases = await Promise.all([waiting, ...asked]);
     // Else they expired before anyone knew of them, and were taken a second time.
     assert.deepEqual(
-      leases.map((lease) => lease.fence),
+      leases.map((lease) => lease.fencingToken),
       JSON.parse(seen.toString()),
     );
     assert.ok(leases.every((lease) => lease.isHeld));
@@ -171,11 +175,13 @@ describe("redis", { skip: noRedis }, () => {
     const lease = await client.acquire("a", { ttl: "1h" });
     await tell("black-hole");
     const started = performance.now();
-    assert.equal(await lease.release(), "background");
+    assert.equal(await lease.release(), "pending");
     assert.ok(performance.now() - started < 1000 + SLACK);
     assert.ok(!lease.isHeld);
     await tell("heal");
-    await other.withLock("a", { wait: PATIENCE }, (next) => assert.ok(next.fence > lease.fence));
+    await other.withLock("a", { wait: PATIENCE }, (next) =>
+      assert.ok(next.fencingToken > lease.fencingToken),
+    );
   });
 
   on("a stopped server", async (client) => {
@@ -186,8 +192,8 @@ describe("redis", { skip: noRedis }, () => {
     await tell("wake");
     assert.ok(long.isHeld);
     assert.equal(await short.release(), "lost");
-    await client.withLock("short", { wait: PATIENCE }, ({ fence }) =>
-      assert.ok(fence > short.fence),
+    await client.withLock("short", { wait: PATIENCE }, ({ fencingToken: fence }) =>
+      assert.ok(fence > short.fencingToken),
     );
   });
 
@@ -222,7 +228,9 @@ describe("redis", { skip: noRedis }, () => {
     const lease = await client.acquire("a", { ttl: 3 * TTL });
     await tell("restart");
     assert.match((await lost(lease)).reason ?? "", /^(expired|superseded)$/);
-    await client.withLock("a", { wait: PATIENCE }, ({ fence }) => assert.ok(fence > lease.fence));
+    await client.withLock("a", { wait: PATIENCE }, ({ fencingToken: fence }) =>
+      assert.ok(fence > lease.fencingToken),
+    );
   });
 
   test("an unreachable server is named, its password isn't", async () => {
@@ -235,4 +243,29 @@ describe("redis", { skip: noRedis }, () => {
       return true;
     });
   });
+});
+
+const REDIS_8 = join(process.env["LEASEHOLD_SERVERS"] ?? "", "redis8", "bin", "redis-server");
+const noRedis8 = !existsSync(REDIS_8) && `${REDIS_8} is missing: make servers`;
+
+test("reading the fencing token fails with lua=no", { skip: noRedis8 }, async (context) => {
+  const probe = createServer().listen(0, "127.0.0.1");
+  await once(probe, "listening");
+  const { port } = probe.address() as AddressInfo;
+  await once(probe.close(), "close");
+  const args = ["--bind", "127.0.0.1", "--port", String(port), "--dir", folder()];
+  const server = spawn(REDIS_8, args, { stdio: "ignore" });
+  context.after(() => server.kill("SIGKILL"));
+  await using client = connect(`redis://127.0.0.1:${port}?lua=no`);
+  await eventually(
+    () =>
+      client.ping().then(
+        () => true,
+        () => false,
+      ),
+    "the server responds",
+  );
+  await using lease = await client.acquire("a");
+  assert.throws(() => lease.fencingToken, { code: "UNSUPPORTED", lock: "a" });
+  assert.equal(inspect(lease), '<Lease of "a", held>');
 });

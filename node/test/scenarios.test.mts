@@ -13,18 +13,18 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LockError, Owner, connect } from "leasehold";
 import type {
   Client,
-  Inside,
-  Latch,
+  BarrierGuard,
+  CountDownLatch,
   Leader,
   Leadership,
   Lease,
-  Leases,
+  MultiLease,
   Lock,
   LockOptions,
-  Observer,
+  LeaderObserver,
 } from "leasehold";
 
-import { HERE, PATIENCE, STORES, TARGET, nothingLeft, queued, redis } from "./help.mjs";
+import { HERE, PATIENCE, STORES, TARGET, nothingLeft, queued, redis, valueOf } from "./helpers.mjs";
 
 const FOLDER = join(HERE, "..", "scenarios");
 
@@ -46,6 +46,8 @@ interface Step {
   readonly wait?: number;
   readonly renew?: boolean;
   readonly max_hold?: number;
+  readonly min_hold?: number;
+  readonly max_queue?: number;
   readonly priority?: number;
   readonly note?: string;
   readonly read?: boolean;
@@ -64,8 +66,9 @@ interface Step {
 
 class Runner {
   readonly #clients: readonly [Client, Client];
-  readonly #leases = new Map<string, Lease | Leases>();
-  readonly #observers = new Map<string, Observer>();
+  readonly #leases = new Map<string, Lease | MultiLease>();
+  readonly #observers = new Map<string, LeaderObserver>();
+  readonly #tickets = new Map<string, string>();
   readonly #asks = new Map<string, Promise<string>>();
   readonly #started = new Map<string, { abort: AbortController; outcome: Promise<string> }>();
 
@@ -98,7 +101,10 @@ class Runner {
       case "release":
         return assert.equal(await this.#lease(who).release(), expect);
       case "extend":
-        return assert.equal(await code(() => this.#lease(who).extend(step.ttl ?? 0)), expect);
+        return assert.equal(
+          await code(() => this.#lease(who).extend(millis(step.ttl) ?? 0)),
+          expect,
+        );
       case "downgrade":
         return assert.equal(await code(() => this.#one(who).downgrade()), expect);
       case "upgrade":
@@ -108,7 +114,7 @@ class Runner {
         return assert.equal(await code(() => lead.proclaim(step.value ?? "")), expect);
       }
       case "leave": {
-        const inside = this.#lease(who) as Inside;
+        const inside = this.#lease(who) as BarrierGuard;
         return assert.equal(await code(() => inside.leave({ wait: step.wait })), expect);
       }
       case "each":
@@ -121,34 +127,37 @@ class Runner {
         return assert.ok(this.#shows(step, await this.#client(step).election(lock).leader()));
       case "count_down":
         return assert.equal(await number(() => this.#latch(step).countDown(step.count)), expect);
-      case "left":
-        return assert.equal(await number(() => this.#latch(step).left()), expect);
-      case "kind":
-        return assert.equal(this.#one(who).kind, expect);
+      case "count":
+        return assert.equal(await number(() => this.#latch(step).count()), expect);
+      case "mode":
+        return assert.equal(this.#one(who).mode, expect);
       case "epoch":
         return assert.equal(this.#one(who).epoch, this.#fence(step.holder));
       case "resize": {
         const slots = this.#client(step).semaphore(lock, step.capacity ?? 0);
         return assert.equal(await code(() => slots.resize(step.permits ?? 0)), expect);
       }
-      case "ask_back": {
-        const asked = { why: step.note ?? "", grace: step.wait ?? 0 };
+      case "request_release": {
+        const asked = { reason: step.note ?? "", gracePeriod: step.wait ?? 0 };
         const state = this.#client(step)
-          .askBack(lock, asked)
+          .requestRelease(lock, asked)
           .then(
-            (returned) => returned.state as string,
+            (returned) => returned.status as string,
             (error: unknown) => (error instanceof LockError ? error.code : String(error)),
           );
         return void this.#asks.set(who, state);
       }
-      case "asked":
-        return assert.equal((await this.#one(who).askedBack().next()).value?.why, step.note);
-      case "returned":
-        return assert.equal(await this.#asks.get(who), expect);
-      case "evict": {
-        const fence = who === "" ? undefined : this.#one(who).fence;
+      case "release_requested":
         return assert.equal(
-          (await observer.evict(lock, { fence, why: "a test" })) !== null,
+          (await this.#one(who).releaseRequests().next()).value?.reason,
+          step.note,
+        );
+      case "request_result":
+        return assert.equal(await this.#asks.get(who), expect);
+      case "force_release": {
+        const fence = who === "" ? undefined : this.#one(who).fencingToken;
+        return assert.equal(
+          (await observer.forceRelease(lock, { fencingToken: fence, reason: "a test" })) !== null,
           expect,
         );
       }
@@ -166,16 +175,37 @@ class Runner {
       case "free":
         return nothingLeft(observer, lock);
       case "inspect": {
-        const { holder, waiting } = await observer.inspect(lock);
-        assert.deepEqual([holder?.fence, waiting], [this.#fence(step.holder), step.waiting]);
-        return assert.equal(holder?.who.note, step.note ?? holder?.who.note);
+        const {
+          holders: [holder],
+          waiterCount: waiting,
+        } = await observer.inspect(lock);
+        assert.deepEqual([holder?.fencingToken, waiting], [this.#fence(step.holder), step.waiting]);
+        return assert.equal(holder?.client.note, step.note ?? holder?.client.note);
       }
-      case "fences": {
-        const fences = (step.order ?? []).map((name) => this.#one(name).fence);
+      case "fencing_tokens": {
+        const fences = (step.order ?? []).map((name) => this.#one(name).fencingToken);
         return fences.forEach((fence, n) => assert.ok(n === 0 || fence > Number(fences[n - 1])));
       }
+      case "holders": {
+        const { holders, holderCount } = await observer.inspect(lock);
+        const expected = (step.order ?? []).map((name) => this.#fence(name));
+        assert.deepEqual(holders.map((it) => it.fencingToken).sort(), expected.sort());
+        return assert.equal(holderCount, expected.length);
+      }
+      case "detach": {
+        const detach = async () => this.#tickets.set(who, await this.#one(who).detach());
+        return assert.equal(await code(detach), expect);
+      }
+      case "resume": {
+        const ticket = `${this.#tickets.get(step.holder ?? "")}${step.value ?? ""}`;
+        const result = await code(async () => {
+          this.#leases.set(who, await this.#client(step).resume(ticket));
+          assert.equal(this.#fence(who), this.#fence(step.holder));
+        });
+        return assert.equal(result === "ok" ? "held" : result, expect);
+      }
       case "shutdown":
-        return void (await this.#client(step).shutdown(5000));
+        return void (await this.#client(step).close(5000));
       case "partition":
         return void (await redis?.do("black-hole"));
       case "heal":
@@ -213,13 +243,22 @@ class Runner {
   async end(): Promise<void> {
     await redis?.do("heal");
     this.#others.forEach((other) => other.kill("SIGKILL"));
-    await Promise.all(this.#clients.map((client) => client.shutdown(5000)));
+    await Promise.all(this.#clients.map((client) => client.close(5000)));
   }
 
   async #take(step: Step, signal?: AbortSignal): Promise<string> {
-    const { lock = "", who = "", ttl, wait, renew, max_hold: maxHold, priority, note } = step;
+    const { lock = "", who = "", wait, renew, max_hold: maxHold, priority, note } = step;
+    const ttl = millis(step.ttl);
     const owner = step.owner === undefined ? undefined : new Owner(BigInt(step.owner));
-    const common: LockOptions = { ttl, renew, maxHold, note, owner, signal };
+    const common: LockOptions = {
+      ttl,
+      renew,
+      maxHold,
+      minHold: step.min_hold,
+      note,
+      owner,
+      signal,
+    };
     const client = this.#client(step);
     const described = (name: string): Lock => {
       if (step.permits !== undefined) {
@@ -227,8 +266,14 @@ class Runner {
       }
       return step.read === true ? client.rwlock(name).read() : client.lock(name);
     };
-    const all = { ...common, wait, priority, deadlockPriority: step.deadlock_priority };
-    const take = async (): Promise<Lease | Leases | null> => {
+    const all = {
+      ...common,
+      wait,
+      priority,
+      deadlockPriority: step.deadlock_priority,
+      maxQueue: step.max_queue,
+    };
+    const take = async (): Promise<Lease | MultiLease | null> => {
       if (step.value !== undefined) {
         const [election, { value }] = [client.election(lock), step];
         return step.do === "try"
@@ -236,7 +281,7 @@ class Runner {
           : election.campaign({ ...all, value });
       }
       if (step.parties !== undefined) {
-        return client.barrier(lock, step.parties).enter({ ttl, note, wait, signal });
+        return client.doubleBarrier(lock, step.parties).enter({ ttl, note, wait, signal });
       }
       if (step.locks !== undefined) {
         const locks = step.locks.map(described);
@@ -265,7 +310,7 @@ class Runner {
   async #each(step: Step): Promise<readonly string[] | string> {
     const { locks = [], who, ttl } = step;
     try {
-      const each = await this.#client(step).tryEach(locks, { ttl });
+      const each = await this.#client(step).tryAcquireEach(locks, { ttl: millis(ttl) });
       return each.map((one, index) => {
         if (one.status === "fulfilled" && one.value !== null) {
           this.#leases.set(`${who}.${locks[index]}`, one.value);
@@ -293,19 +338,22 @@ class Runner {
   }
 
   #shows({ holder, value }: Step, leader: Leader | null): boolean {
-    const told = leader === null ? [] : [leader.fence, String(leader.value)];
+    const told = leader === null ? [] : [leader.fencingToken, valueOf(leader)];
     return told.join() === (holder == null ? "" : [this.#fence(holder), value].join());
   }
 
-  #latch(step: Step): Latch {
-    return this.#client(step).latch(step.lock ?? "", step.latch ?? assert.fail("it is a latch"));
+  #latch(step: Step): CountDownLatch {
+    return this.#client(step).countDownLatch(
+      step.lock ?? "",
+      step.latch ?? assert.fail("it is a latch"),
+    );
   }
 
   #client({ client = 1 }: Step): Client {
     return this.#clients[client - 1] as Client;
   }
 
-  #lease(who: string): Lease | Leases {
+  #lease(who: string): Lease | MultiLease {
     const lease = this.#leases.get(who);
     assert.ok(lease, `${who} has a lease`);
     return lease;
@@ -316,8 +364,13 @@ class Runner {
   }
 
   #fence(who: string | null | undefined): number | undefined {
-    return who == null ? undefined : this.#one(who).fence;
+    return who == null ? undefined : this.#one(who).fencingToken;
   }
+}
+
+/** Adds the unit, because a numeric ttl below 100 is rejected. */
+function millis(ttl: number | undefined): string | undefined {
+  return ttl === undefined ? undefined : `${ttl}ms`;
 }
 
 /** The number that `action` yields, or the code of the error that it throws. */
@@ -340,7 +393,9 @@ async function code(action: () => unknown): Promise<string> {
 let named = 0;
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
-    for (const file of readdirSync(FOLDER).filter((name) => name !== "schema.json")) {
+    for (const file of readdirSync(FOLDER).filter(
+      (name) => name.endsWith(".json") && name !== "schema.json",
+    )) {
       const { scenarios } = JSON.parse(readFileSync(join(FOLDER, file), "utf8")) as {
         scenarios: { name: string; stores?: string[]; steps: Step[] }[];
       };

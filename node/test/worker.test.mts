@@ -11,7 +11,7 @@ import { Worker } from "node:worker_threads";
 
 import { connect } from "leasehold";
 
-import { HERE, SHARED, folder, nothingLeft, run } from "./help.mjs";
+import { HERE, SHARED, folder, nothingLeft, run } from "./helpers.mjs";
 
 const START = `
   const { parentPort, workerData } = require("node:worker_threads");
@@ -81,10 +81,10 @@ for (const store of STORES) {
           url,
           `globalThis.lease = await client.acquire("its", { ttl });
            globalThis.lead = await client.election("its lead").campaign({ ttl });
-           globalThis.inside = await client.barrier("its place", 1).enter({ ttl });
-           globalThis.each = await client.tryEach(["its row"], { ttl });
+           globalThis.inside = await client.doubleBarrier("its place", 1).enter({ ttl });
+           globalThis.each = await client.tryAcquireEach(["its row"], { ttl });
            client.acquire("ours", { ttl }).catch(() => 0);
-           while ((await client.inspect("ours")).waiting === 0);
+           while ((await client.inspect("ours")).waiterCount === 0);
            parentPort.postMessage("held");
            ${last || "process.exitCode = 0; setImmediate(() => process.exit());"}`,
         );

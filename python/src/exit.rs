@@ -9,7 +9,7 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) extern "C" fn release_all() {
-    leasehold_bridge::release_all(TIMEOUT);
+    leasehold_ffi::release_all(TIMEOUT);
 }
 
 #[allow(unsafe_code, reason = "pyo3 has no safe wrapper for Py_AtExit")]

@@ -1,85 +1,191 @@
-//! The native half of `leasehold` for Python: arguments in, completions out.
+//! Exports the five types of `leasehold-ffi` to Python. They are documented there.
 //!
-//! The public API is Python (`python/leasehold`), so that it is typed, documented and debuggable
-//! there. Nothing here decides anything about locks, and no thread of the library's ever takes the
-//! interpreter's lock: a completion is a number in a [`mailbox`], and whoever reads it is Python.
+//! No library thread ever takes the GIL, so a call that does not wait may keep it.
 
-mod adaptive;
-mod attempt;
-mod audit;
-mod body;
-mod call;
-mod client;
-mod convert;
-mod coroutine;
-mod entering;
+mod context_manager;
 mod exit;
-mod guard;
-mod held;
-mod latch;
-mod leaving;
-mod mailbox;
-mod manager;
-mod observer;
-mod plain;
-mod scope;
-mod store;
-mod task;
-mod wait;
 
 /// The module `leasehold._native`.
 #[pyo3::pymodule]
 mod _native {
+    use std::time::Duration;
+
+    use leasehold_ffi as ffi;
     use pyo3::prelude::*;
 
     #[pymodule_export]
-    use crate::adaptive::AdaptiveTtl;
+    use crate::context_manager::ContextManager;
     #[pymodule_export]
-    use crate::attempt::Attempt;
-    #[pymodule_export]
-    use crate::audit::Trail;
-    #[pymodule_export]
-    use crate::call::Call;
-    #[pymodule_export]
-    use crate::client::{Client, Request};
-    #[pymodule_export]
-    use crate::guard::{Gate, fence_column, fences, guard_texts, header, read_header};
-    #[pymodule_export]
-    use crate::held::Held;
-    #[pymodule_export]
-    use crate::latch::Latch;
-    #[pymodule_export]
-    use crate::mailbox::Mailbox;
-    #[pymodule_export]
-    use crate::manager::{Managed, Manager};
-    #[pymodule_export]
-    use crate::observer::Observer;
-    #[pymodule_export]
-    use crate::plain::Failure;
-    #[pymodule_export]
-    use crate::scope::Scope;
+    use crate::failure::Failure;
 
-    /// Every error code of the library.
-    #[pyfunction]
-    fn error_codes() -> Vec<&'static str> {
-        leasehold_bridge::error_codes()
+    fn raise(error: ffi::Error) -> PyErr {
+        Failure::new_err(ffi::error_json(&error))
     }
 
-    /// Every reason for which a lease is lost.
-    #[pyfunction]
-    fn lost_reasons() -> Vec<&'static str> {
-        leasehold_bridge::lost_reasons()
+    #[pyclass(frozen, module = "leasehold._native")]
+    struct Handle(ffi::Handle);
+
+    #[pymethods]
+    impl Handle {
+        #[new]
+        fn new() -> Self {
+            Self(ffi::Handle::default())
+        }
+
+        fn open(&self, py: Python<'_>, name: &str, json: &str) -> PyResult<Self> {
+            py.detach(|| self.0.open(name, json)).map(Self).map_err(raise)
+        }
+
+        /// Releases the GIL, because a request may write to the audit file.
+        fn start(&self, py: Python<'_>, name: &str, json: &str) -> Operation {
+            Operation(py.detach(|| self.0.start(name, json)))
+        }
+
+        fn acquire(&self, name: &str, json: &str) -> Operation {
+            Operation(self.0.acquire(name, json))
+        }
+
+        fn subscribe(&self, name: &str, json: &str) -> PyResult<Subscription> {
+            self.0.subscribe(name, json).map(Subscription).map_err(raise)
+        }
+
+        fn join(&self, other: &Self) -> Self {
+            Self(self.0.join(&other.0))
+        }
     }
 
-    /// Releases the process's leases now. For a process that exits without finalizing Python.
+    #[pyclass(frozen, weakref, module = "leasehold._native")]
+    pub(crate) struct Operation(ffi::Operation);
+
+    #[pymethods]
+    impl Operation {
+        fn is_done(&self) -> bool {
+            self.0.is_done()
+        }
+
+        fn wait_timeout(&self, py: Python<'_>, millis: u64) -> bool {
+            py.detach(|| self.0.wait_timeout(Duration::from_millis(millis)))
+        }
+
+        fn notify(&self, queue: &CompletionQueue, id: u64) -> bool {
+            self.0.notify(&queue.0, id)
+        }
+
+        fn take_json(&self) -> PyResult<String> {
+            self.0.take().map(ffi::Output::into_json).map_err(raise)
+        }
+
+        fn take_lease(&self) -> PyResult<Option<LeaseHandle>> {
+            Ok(self.0.take().map_err(raise)?.into_lease().map(LeaseHandle))
+        }
+
+        pub(crate) fn cancel(&self) {
+            self.0.cancel();
+        }
+    }
+
+    #[pyclass(frozen, module = "leasehold._native")]
+    struct LeaseHandle(ffi::LeaseHandle);
+
+    #[pymethods]
+    impl LeaseHandle {
+        fn handle(&self) -> Handle {
+            Handle(self.0.handle())
+        }
+
+        fn parts(&self) -> Vec<Self> {
+            self.0.parts().into_iter().map(Self).collect()
+        }
+
+        fn name(&self) -> String {
+            self.0.name()
+        }
+
+        fn fencing_token(&self) -> PyResult<u64> {
+            self.0.fencing_token().map_err(raise)
+        }
+
+        fn is_held(&self) -> bool {
+            self.0.is_held()
+        }
+
+        fn any_held(&self) -> bool {
+            self.0.any_held()
+        }
+
+        fn remaining_seconds(&self) -> f64 {
+            self.0.remaining().as_secs_f64()
+        }
+
+        fn lost_reason(&self) -> Option<&'static str> {
+            self.0.lost_reason()
+        }
+
+        fn notify_lost(&self, queue: &CompletionQueue, id: u64) {
+            self.0.notify_lost(&queue.0, id);
+        }
+
+        fn release(&self) -> Operation {
+            Operation(self.0.release())
+        }
+    }
+
+    #[pyclass(frozen, module = "leasehold._native")]
+    struct Subscription(ffi::Subscription);
+
+    #[pymethods]
+    impl Subscription {
+        fn ready(&self) -> Operation {
+            Operation(self.0.ready())
+        }
+
+        fn try_next(&self) -> Option<String> {
+            self.0.try_next()
+        }
+    }
+
+    #[pyclass(frozen, module = "leasehold._native")]
+    struct CompletionQueue(ffi::CompletionQueue);
+
+    #[pymethods]
+    impl CompletionQueue {
+        #[new]
+        fn new() -> PyResult<Self> {
+            ffi::CompletionQueue::new().map(Self).map_err(raise)
+        }
+
+        fn fileno(&self) -> i32 {
+            self.0.descriptor().unwrap_or(-1)
+        }
+
+        fn is_inherited(&self) -> bool {
+            self.0.is_inherited()
+        }
+
+        fn push(&self, id: u64) {
+            self.0.push(id);
+        }
+
+        fn drain(&self) -> Vec<u64> {
+            self.0.drain()
+        }
+    }
+
+    /// Releases the process's leases now, for a process that exits without finalizing Python.
     #[pyfunction]
     fn release_all(py: Python<'_>) {
         py.detach(|| crate::exit::release_all());
     }
 
     #[pymodule_init]
-    fn init(_module: &Bound<'_, PyModule>) -> PyResult<()> {
+    fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
         crate::exit::register();
-        Ok(())
+        module.add("VERSION", env!("CARGO_PKG_VERSION"))
     }
+}
+
+mod failure {
+    use pyo3::exceptions::PyException;
+
+    pyo3::create_exception!(_native, Failure, PyException, "Its argument is the error's JSON.");
 }

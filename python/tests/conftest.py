@@ -141,7 +141,7 @@ def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold
         url = f"{request.getfixturevalue('one_redis').direct}?prefix={uuid.uuid4()}:"
     client = leasehold.connect(url)
     yield client
-    client.shutdown(5)
+    client.close(5)
 
 
 @pytest.fixture(params=["sqlite", *ON_REDIS])
@@ -150,6 +150,10 @@ def url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     if request.param == "sqlite":
         return f"sqlite://{tmp_path}/locks.db"
     return f"{request.getfixturevalue('one_redis').direct}?prefix={uuid.uuid4()}:"
+
+
+def first_holder(info: leasehold.LockInfo) -> leasehold.HolderInfo | None:
+    return info.holders[0] if info.holders else None
 
 
 def eventually(condition: Callable[[], bool], what: str) -> None:
@@ -168,7 +172,7 @@ def nothing_left(client: leasehold.Client, name: str) -> None:
 
     def free() -> bool:
         info = client.inspect(name)
-        return info.holder is None and info.waiting == 0
+        return first_holder(info) is None and info.waiter_count == 0
 
     eventually(free, f"lock {name} free and without waiters")
     assert time.monotonic() - started < PATIENCE
@@ -176,7 +180,7 @@ def nothing_left(client: leasehold.Client, name: str) -> None:
 
 def queued(client: leasehold.Client, name: str, count: int = 1) -> None:
     """Waits until ``count`` attempts wait for the lock."""
-    eventually(lambda: client.inspect(name).waiting == count, f"{count} waiters of {name}")
+    eventually(lambda: client.inspect(name).waiter_count == count, f"{count} waiters of {name}")
 
 
 def collected() -> None:
@@ -248,4 +252,4 @@ def each_client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leas
         url = "memory://" if request.param == "memory" else f"sqlite://{tmp_path}/locks.db"
     client = leasehold.connect(url)
     yield client
-    client.shutdown()
+    client.close()

@@ -27,21 +27,26 @@ def test_a_function_is_told_before_and_after() -> None:
     log = Log()
     client = leasehold.connect("memory://", audit=log.events.put)
     lease = client.lock("a", note="mine").acquire()
-    assert client.evict("a", why="a test") == lease.fence
+    assert client.force_release("a", reason="a test") == lease.fencing_token
     lease.release()
     begun, done = log.next(), log.next()
-    assert (begun.action, begun.outcome, begun.lock, begun.why) == ("evict", "begun", "a", "a test")
-    assert (begun.fence, begun.holder, begun.error) == (None, None, None)
-    assert (done.outcome, done.fence) == ("evicted", lease.fence)
+    assert (begun.action, begun.outcome, begun.lock, begun.reason) == (
+        "force_release",
+        "started",
+        "a",
+        "a test",
+    )
+    assert (begun.fencing_token, begun.holder, begun.error) == (None, None, None)
+    assert (done.outcome, done.fencing_token) == ("force_released", lease.fencing_token)
     assert done.holder is not None
     assert done.holder.note == "mine"
-    assert done.by.language == "python"
+    assert done.actor.language == "python"
     assert done.store == client.url
     assert begun.at <= done.at
-    assert client.ask_back("a", why="now", grace=1).state == "not_held"
-    assert [log.next().outcome for _ in range(2)] == ["begun", "not_held"]
+    assert client.request_release("a", reason="now", grace_period=1).status == "not_held"
+    assert [log.next().outcome for _ in range(2)] == ["started", "not_held"]
     with pytest.raises(leasehold.InvalidInput):
-        client.ask_back("a", why="now", grace=0)
+        client.request_release("a", reason="now", grace_period=0)
     assert log.events.empty()
 
 
@@ -51,32 +56,32 @@ def test_from_a_loop_it_is_told_in_a_thread_of_ours() -> None:
     async def main() -> None:
         client = leasehold.connect("memory://", audit=log.events.put)
         async with client.lock("a"):
-            returned = await client.ask_back_async("a", why="now", grace=0.05)
-            assert returned.state == "still_held"
+            returned = await client.request_release_async("a", reason="now", grace_period=0.05)
+            assert returned.status == "still_held"
 
     asyncio.run(main())
-    assert [log.next().outcome for _ in range(2)] == ["begun", "still_held"]
+    assert [log.next().outcome for _ in range(2)] == ["started", "still_held"]
 
 
 def test_what_fails_stops_nothing(caplog: pytest.LogCaptureFixture) -> None:
     log = Log()
     client = leasehold.connect("memory://", audit=log.events.put)
-    client.shutdown()
+    client.close()
     with pytest.raises(leasehold.ShutDown):
-        client.evict("a", why="late")
+        client.force_release("a", reason="late")
     other = leasehold.connect("memory://", audit=log.events.put)
-    assert other.evict("a", why="none") is None
-    assert [log.next().outcome for _ in range(2)] == ["begun", "not_held"]
+    assert other.force_release("a", reason="none") is None
+    assert [log.next().outcome for _ in range(2)] == ["started", "not_held"]
 
 
 def test_a_file_gets_a_line_each(tmp_path: Path) -> None:
     path = tmp_path / "audit.jsonl"
     client = leasehold.connect("memory://", audit=path)
     with client.lock("a") as lease:
-        assert client.ask_back("a", why="now", grace=0.05).state == "still_held"
+        assert client.request_release("a", reason="now", grace_period=0.05).status == "still_held"
     lines = [json.loads(line) for line in path.read_text().splitlines()]
     assert [line["outcome"] for line in lines] == ["started", "still_held"]
-    assert lines[1]["fencing_token"] == lease.fence
+    assert lines[1]["fencing_token"] == lease.fencing_token
     with pytest.raises(leasehold.StoreFailed):
         leasehold.connect("memory://", audit=tmp_path / "none" / "audit.jsonl")
     with pytest.raises(TypeError):
@@ -92,10 +97,10 @@ def test_at_the_end_of_the_process_all_is_told() -> None:
         )
         with client.lock("a") as lease:
             for _ in range(50):
-                client.evict("a", why="a test", fence=lease.fence + 1)
+                client.force_release("a", reason="a test", fencing_token=lease.fencing_token + 1)
         """
     )
-    assert (code, out.split(), err) == (0, ["begun", "not_held"] * 50, "")
+    assert (code, out.split(), err) == (0, ["started", "not_held"] * 50, "")
 
 
 EARLY = """
@@ -105,7 +110,7 @@ def interfere():
     global client
     client = leasehold.connect("memory://", audit=lambda event: print(event.outcome, flush=True))
     for _ in range(50):
-        client.evict("a", why="a test")
+        client.force_release("a", reason="a test")
 
 class Early:
     def __reduce__(self):
@@ -130,14 +135,14 @@ def test_at_the_end_of_a_child_of_multiprocessing_all_is_told() -> None:
                 "memory://", audit=lambda event: print(event.outcome, flush=True)
             )
             for _ in range(50):
-                client.evict("a", why="a test")
+                client.force_release("a", reason="a test")
 
         worker = multiprocessing.get_context("fork").Process(target=work)
         worker.start()
         worker.join()
         """
     )
-    assert (code, out.split(), err) == (0, ["begun", "not_held"] * 50, "")
+    assert (code, out.split(), err) == (0, ["started", "not_held"] * 50, "")
 
 
 def test_at_the_end_of_a_child_all_is_told_that_it_did_while_it_was_set_up(tmp_path: Path) -> None:
@@ -150,15 +155,15 @@ def test_at_the_end_of_a_child_all_is_told_that_it_did_while_it_was_set_up(tmp_p
         """,
         str(script),
     )
-    assert (code, out.split(), err) == (0, ["begun", "not_held"] * 50, "")
+    assert (code, out.split(), err) == (0, ["started", "not_held"] * 50, "")
 
 
 def test_what_a_forgotten_client_did_is_told() -> None:
     log = Log()
     client = leasehold.connect("memory://", audit=log.events.put)
-    client.evict("a", why="a test")
+    client.force_release("a", reason="a test")
     del client
-    assert [log.next().outcome for _ in range(2)] == ["begun", "not_held"]
+    assert [log.next().outcome for _ in range(2)] == ["started", "not_held"]
 
 
 class Recorder:
@@ -166,7 +171,7 @@ class Recorder:
 
     def __init__(self) -> None:
         self.client = leasehold.connect("memory://recorder", audit=self.record)
-        self.client.evict("none", why="to be told")
+        self.client.force_release("none", reason="to be told")
 
     def record(self, event: leasehold.AuditEvent) -> None: ...
 
@@ -189,21 +194,21 @@ def test_a_forked_child_tells_its_own(tmp_path: Path) -> None:
         warnings.simplefilter("ignore", DeprecationWarning)
         told = []
         client = leasehold.connect("sqlite://" + sys.argv[1], audit=told.append)
-        client.evict("a", why="parent")
+        client.force_release("a", reason="parent")
         while len(told) < 2:
             pass
         pid = os.fork()
         if pid == 0:
-            client.evict("a", why="child")
+            client.force_release("a", reason="child")
             while len(told) < 4:
                 pass
-            assert [event.why for event in told] == ["parent"] * 2 + ["child"] * 2
+            assert [event.reason for event in told] == ["parent"] * 2 + ["child"] * 2
             os._exit(0)
         assert os.waitpid(pid, 0)[1] == 0
-        client.evict("a", why="again")
+        client.force_release("a", reason="again")
         while len(told) < 4:
             pass
-        print([event.why for event in told])
+        print([event.reason for event in told])
         """,
         str(tmp_path / "locks.db"),
     )
@@ -220,7 +225,7 @@ def test_a_failing_function_stops_nothing(monkeypatch: pytest.MonkeyPatch) -> No
     failures: list[object] = []
     monkeypatch.setattr("threading.excepthook", failures.append)
     client = leasehold.connect("memory://", audit=fail)
-    client.evict("a", why="a test")
-    client.evict("a", why="a test")
-    eventually(lambda: told == ["begun", "not_held"] * 2, "all are told")
+    client.force_release("a", reason="a test")
+    client.force_release("a", reason="a test")
+    eventually(lambda: told == ["started", "not_held"] * 2, "all are told")
     eventually(lambda: len(failures) == 4, "and each failure is reported")

@@ -13,8 +13,8 @@ from typing import Any
 import leasehold
 import pytest
 import uvloop
-from conftest import eventually, nothing_left
-from leasehold.lock import Takeable
+from conftest import eventually, first_holder, nothing_left
+from leasehold._acquirable import _Acquirable
 from test_interrupt import KINDS
 
 Runner = Callable[[Coroutine[Any, Any, None]], None]
@@ -31,12 +31,12 @@ async def turns(count: int) -> None:
         await asyncio.sleep(0)
 
 
-async def scoped(lock: Takeable[Any]) -> None:
+async def scoped(lock: _Acquirable[Any]) -> None:
     async with lock:
         await asyncio.sleep(0)
 
 
-async def unscoped(lock: Takeable[Any]) -> None:
+async def unscoped(lock: _Acquirable[Any]) -> None:
     lease = await lock.acquire_async()
     try:
         await asyncio.sleep(0)
@@ -47,7 +47,7 @@ async def unscoped(lock: Takeable[Any]) -> None:
     await lease.release_async()
 
 
-Taker = Callable[[Takeable[Any]], Coroutine[Any, Any, None]]
+Taker = Callable[[_Acquirable[Any]], Coroutine[Any, Any, None]]
 both = pytest.mark.parametrize("take", [scoped, unscoped])
 
 
@@ -80,7 +80,7 @@ def test_cancelled_after_n_turns_contended(
                 task.cancel()
                 with pytest.raises(asyncio.CancelledError):
                     await task
-            eventually(lambda: client.inspect("a").waiting == 0, "an empty queue")
+            eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
         nothing_left(client, "a")
 
     run(main())
@@ -97,9 +97,9 @@ def test_cancelled_after_the_grant_before_its_delivery(
         lease = client.lock("a")
         async with lease as held:
             task = asyncio.create_task(take(client.lock("a")))
-            while client.inspect("a").waiting == 0:
+            while client.inspect("a").waiter_count == 0:
                 await asyncio.sleep(0)
-            fence = held.fence
+            fence = held.fencing_token
         # Polled without a turn of the loop, so that the task can't run.
         eventually(lambda: _holder(client) not in (None, fence), "the waiter's grant")
         task.cancel()
@@ -108,8 +108,8 @@ def test_cancelled_after_the_grant_before_its_delivery(
         nothing_left(client, "a")
 
     def _holder(client: leasehold.Client) -> int | None:
-        holder = client.inspect("a").holder
-        return None if holder is None else holder.fence
+        holder = first_holder(client.inspect("a"))
+        return None if holder is None else holder.fencing_token
 
     run(main())
 
@@ -144,7 +144,7 @@ def test_closed_at_every_await_free_and_contended(
         async with client.lock("a"):
             for polls in range(3):
                 assert await drop_after(polls)
-                eventually(lambda: client.inspect("a").waiting == 0, "an empty queue")
+                eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
         nothing_left(client, "a")
 
     run(main())
@@ -158,7 +158,7 @@ def test_a_timeout_around_an_acquire(client: leasehold.Client, run: Runner) -> N
                     await client.lock("a").acquire_async()
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(client.lock("a").acquire_async(), 0.05)
-            eventually(lambda: client.inspect("a").waiting == 0, "an empty queue")
+            eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
         nothing_left(client, "a")
 
     run(main())

@@ -12,8 +12,8 @@ from conftest import PATIENCE, eventually, queued
 
 def test_they_are_counted(each_client: leasehold.Client) -> None:
     client = each_client
-    assert client.deadlocks() == leasehold.Deadlocks(0, 0, 0, 0, 0, 0, 0)
-    one, other = client.owner(), client.owner()
+    assert client.deadlock_stats() == leasehold.DeadlockStats(0, 0, 0, 0, 0, 0, 0)
+    one, other = client.new_owner(), client.new_owner()
     first = client.lock("a", owner=one).acquire()
     second = client.lock("b", owner=other).acquire()
     ended: list[leasehold.Lease | leasehold.LockError] = []
@@ -36,17 +36,17 @@ def test_they_are_counted(each_client: leasehold.Client) -> None:
         thread.join(PATIENCE)
     (error,) = [it for it in ended if isinstance(it, leasehold.Deadlock)]
     assert len(error.cycle) == 2
-    counts = client.deadlocks()
-    assert (counts.victims, counts.longest, counts.cut) == (1, 2, 0)
-    assert counts.looks >= counts.found >= 1
-    assert counts.severest == 2
-    assert counts.deepest >= 2
+    counts = client.deadlock_stats()
+    assert (counts.victims, counts.max_cycle_len, counts.truncated_checks) == (1, 2, 0)
+    assert counts.checks >= counts.cycles_found >= 1
+    assert counts.max_blocked_waiters == 2
+    assert counts.max_chain_len >= 2
     for lease in (first, second, *(it for it in ended if isinstance(it, leasehold.Lease))):
         lease.release()
     eventually(lambda: client.list() == [], "all free")
-    client.shutdown()
+    client.close()
     with pytest.raises(leasehold.ShutDown):
-        client.deadlocks()
+        client.deadlock_stats()
 
 
 def test_the_victim_is_the_wait_of_smallest_deadlock_priority(
@@ -54,7 +54,7 @@ def test_the_victim_is_the_wait_of_smallest_deadlock_priority(
 ) -> None:
     """Not that of smallest priority in the queue, and not the last that came."""
     client = each_client
-    one, other = client.owner(), client.owner()
+    one, other = client.new_owner(), client.new_owner()
     first = client.lock("a", owner=one).acquire()
     second = client.lock("b", owner=other).acquire()
     found: dict[str, leasehold.Lease | leasehold.LockError] = {}
@@ -87,12 +87,12 @@ def test_the_victim_is_the_wait_of_smallest_deadlock_priority(
 
 def test_how_deep_a_search_goes() -> None:
     for wrong in (0, 10_001):
-        with pytest.raises(leasehold.InvalidInput, match="deadlock_depth"):
-            leasehold.connect("memory://", deadlock_depth=wrong)
+        with pytest.raises(leasehold.InvalidInput, match="deadlock_search_depth"):
+            leasehold.connect("memory://", deadlock_search_depth=wrong)
     url = f"memory://{uuid.uuid4()}"
-    shallow = leasehold.connect(url, deadlock_depth=1)
+    shallow = leasehold.connect(url, deadlock_search_depth=1)
     deep = leasehold.connect(url)
-    owners = [deep.owner() for _ in range(3)]
+    owners = [deep.new_owner() for _ in range(3)]
     held = [
         deep.lock(name, owner=owner).acquire() for name, owner in zip("abc", owners, strict=True)
     ]
@@ -114,6 +114,6 @@ def test_how_deep_a_search_goes() -> None:
     for thread in waits:
         thread.join(PATIENCE)
     assert ended == ["LOCK_TIMEOUT"] * 3
-    assert shallow.deadlocks().cut > 0
+    assert shallow.deadlock_stats().truncated_checks > 0
     for lease in held:
         lease.release()

@@ -26,8 +26,8 @@ def test_a_campaign_is_a_scope(client: leasehold.Client) -> None:
     with campaign as lead:
         leader = next(observer)
         assert leader is not None
-        assert (leader.fence, leader.value) == (lead.fence, b"10.0.0.7:5432")
-        assert (leader.who.note, leader.who.pid) == ("first", os.getpid())
+        assert (leader.fencing_token, leader.value) == (lead.fencing_token, b"10.0.0.7:5432")
+        assert (leader.client.note, leader.client.pid) == ("first", os.getpid())
         assert election.leader() == leader
         assert (lead.is_held(), lead.name, lead.lost_reason) == (True, "e", None)
         assert election.campaign().acquire(blocking=False) is None
@@ -35,15 +35,15 @@ def test_a_campaign_is_a_scope(client: leasehold.Client) -> None:
         told = next(observer)
         assert told is not None
         assert told.value == b"\xff"
-        assert repr(lead) == f"<Leadership of 'e', fence {lead.fence}, leads>"
+        assert repr(lead) == f"<Leadership of 'e', fencing token {lead.fencing_token}, held>"
     # Far before the lease's end.
     assert next(observer) is None
-    assert lead.resign() is leasehold.Release.REPEATED
+    assert lead.resign() is leasehold.ReleaseStatus.ALREADY_RELEASED
     with pytest.raises(leasehold.LockLost):
         lead.proclaim("late")
     # The description may be used again.
     with campaign as again:
-        assert again.fence > lead.fence
+        assert again.fencing_token > lead.fencing_token
     nothing_left(client, "e")
 
 
@@ -56,7 +56,7 @@ def test_one_waits_for_the_lead(client: leasehold.Client) -> None:
     queued(client, "e")
     with pytest.raises(leasehold.LockTimeout):
         election.campaign(wait=0.05).acquire()
-    assert lead.resign() is leasehold.Release.RELEASED
+    assert lead.resign() is leasehold.ReleaseStatus.RELEASED
     thread.join(PATIENCE)
     assert won[0].is_held()
     won[0].resign()
@@ -70,7 +70,7 @@ def test_with_asyncio(client: leasehold.Client) -> None:
         async with election.campaign("one", ttl=3600) as lead:
             leader = await anext(observer)
             assert leader is not None
-            assert leader.fence == lead.fence
+            assert leader.fencing_token == lead.fencing_token
             await lead.proclaim_async("two")
             async for leader in observer:
                 assert leader is not None
@@ -84,7 +84,7 @@ def test_with_asyncio(client: leasehold.Client) -> None:
         assert await anext(observer) is None
         assert await election.leader_async() is None
         lost = await election.campaign().acquire_async()
-        assert await lost.resign_async() is leasehold.Release.RELEASED
+        assert await lost.resign_async() is leasehold.ReleaseStatus.RELEASED
 
     asyncio.run(main())
     nothing_left(client, "e")
@@ -100,7 +100,7 @@ def test_the_loss_of_the_lead_cancels_the_body(client: leasehold.Client) -> None
     asyncio.run(main())
     # In a thread the scope says it at its end.
     with pytest.raises(leasehold.LockLost), client.election("e").campaign(ttl=0.3) as lead:
-        client.evict("e", why="a test")
+        client.force_release("e", reason="a test")
         assert lead.lost.wait(PATIENCE)
         assert not lead.is_held()
 
@@ -174,7 +174,7 @@ def test_what_is_wrong_is_said(client: leasehold.Client) -> None:
             call()
     with election.campaign():
         with pytest.raises(leasehold.InvalidInput, match="latch"):
-            client.latch("e", 1).count_down()
+            client.count_down_latch("e", 1).count_down()
 
     async def main() -> None:
         with pytest.raises(RuntimeError, match="async for"):
@@ -197,6 +197,6 @@ def test_an_observer_ends_with_its_client() -> None:
 
     thread = threading.Thread(target=watch)
     thread.start()
-    client.shutdown()
+    client.close()
     assert ended.wait(PATIENCE)
     thread.join()

@@ -8,19 +8,17 @@ from pathlib import Path
 
 import leasehold
 import pytest
-from leasehold import _native, errors
+from leasehold import _protocol, errors
+from leasehold._operation import ROOT, call_local
 
 
 def test_every_code_has_a_class() -> None:
-    assert set(errors.BY_CODE) == set(_native.error_codes())
+    codes = call_local(ROOT, _protocol.error_codes())
+    assert set(errors.BY_CODE) == set(codes)
     for code, kind in errors.BY_CODE.items():
         assert kind.code == code
         assert issubclass(kind, leasehold.LockError)
         assert getattr(leasehold, kind.__name__) is kind, "exported"
-
-
-def test_every_reason_has_a_member() -> None:
-    assert {reason.value for reason in leasehold.LostReason} == set(_native.lost_reasons())
 
 
 @pytest.mark.parametrize(
@@ -66,7 +64,7 @@ def test_causes_are_chained(tmp_path: Path) -> None:
     while cause is not None:
         chain.append(cause)
         cause = cause.__cause__
-    assert chain and all(isinstance(each, errors.Cause) for each in chain)
+    assert chain and all(isinstance(each, errors.NativeCause) for each in chain)
 
 
 def test_no_class_is_missing_from_the_module() -> None:

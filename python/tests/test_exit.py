@@ -29,7 +29,7 @@ ENDS = [
         """
     lease = lock.acquire()
     threading.Thread(target=client.lock("a", wait=3600).acquire, daemon=True).start()
-    while client.inspect("a").waiting == 0: time.sleep(0.005)
+    while client.inspect("a").waiter_count == 0: time.sleep(0.005)
     """,
         0,
     ),
@@ -40,7 +40,7 @@ ENDS = [
     lease = lock.acquire()
     for n in range(20):
         threading.Thread(target=client.lock("a", wait=3600).acquire, daemon=True).start()
-    while client.inspect("a").waiting < 20: time.sleep(0.005)
+    while client.inspect("a").waiter_count < 20: time.sleep(0.005)
     """,
         0,
     ),
@@ -61,7 +61,7 @@ ENDS = [
         global lease
         lease = await lock.acquire_async()
         tasks = [asyncio.create_task(client.lock("a").acquire_async()) for _ in range(10)]
-        while client.inspect("a").waiting < 10: await asyncio.sleep(0.005)
+        while client.inspect("a").waiter_count < 10: await asyncio.sleep(0.005)
     asyncio.run(main())
     """,
         0,
@@ -75,7 +75,7 @@ ENDS = [
     lease = loop.run_until_complete(lock.acquire_async())
     waiting = loop.create_task(client.lock("a").acquire_async())
     waiting._log_destroy_pending = False
-    while client.inspect("a").waiting == 0: loop.run_until_complete(asyncio.sleep(0.005))
+    while client.inspect("a").waiter_count == 0: loop.run_until_complete(asyncio.sleep(0.005))
     """,
         0,
     ),
@@ -193,4 +193,4 @@ def test_many_exits_with_work_pending(url: str) -> None:
         for _ in range(10):
             code, out, err = run(program, url)
             assert (code, out, err) == (0, "", "")
-        eventually(lambda: client.inspect("a").waiting == 0, "an empty queue")
+        eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")

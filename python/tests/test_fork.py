@@ -64,15 +64,15 @@ def test_an_inherited_lease_is_inert(url: str) -> None:
             else:
                 raise AssertionError("no error")
         lease.touch()
-        assert lease.release() is leasehold.Release.LOST
-        assert (lease.name, lease.fence) == ("a", fence)
+        assert lease.release() is leasehold.ReleaseStatus.LOST
+        assert (lease.name, lease.fencing_token) == ("a", fence)
 
-    fence = lease.fence
+    fence = lease.fencing_token
     in_child(child)
     assert lease.is_held() and not told
     lease.extend(100)
-    assert client.inspect("a").holder.fence == fence
-    assert lease.release() is leasehold.Release.RELEASED
+    assert client.inspect("a").holders[0].fencing_token == fence
+    assert lease.release() is leasehold.ReleaseStatus.RELEASED
     print("done")
     """,
         url,
@@ -158,7 +158,7 @@ def test_forked_while_others_wait(url: str) -> None:
 
     for _ in range(3):
         in_child(child)
-    assert lease.release() is leasehold.Release.RELEASED
+    assert lease.release() is leasehold.ReleaseStatus.RELEASED
     for waiter in waiters:
         waiter.join(60)
         assert not waiter.is_alive()
@@ -175,7 +175,7 @@ def test_forked_in_a_running_loop(url: str) -> None:
     async def main():
         async with client.lock("a") as lease:
             waiting = asyncio.create_task(client.lock("a", wait=60).acquire_async())
-            while client.inspect("a").waiting == 0:
+            while client.inspect("a").waiter_count == 0:
                 await asyncio.sleep(0.005)
             def child():
                 assert not lease.is_held()

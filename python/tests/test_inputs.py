@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import tomllib
 from collections.abc import Callable
 from datetime import timedelta
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import Any
 
 import leasehold
 import pytest
+from conftest import run
 from leasehold import InvalidInput, StoreFailed, Unsupported
 
 Take = Callable[[leasehold.Client], Any]
@@ -22,7 +24,7 @@ BAD_VALUES: list[tuple[str, Take, type[Exception], str]] = [
     ("ttl inf", lambda c: c.lock("a", ttl=math.inf).acquire(), InvalidInput, "ttl is inf"),
     ("ttl 2^63", lambda c: c.lock("a", ttl=2**63).acquire(), InvalidInput, "ttl is 92233720"),
     ("ttl 2^64", lambda c: c.lock("a", ttl=2**64).acquire(), InvalidInput, "ttl is 184467440"),
-    ("ttl huge", lambda c: c.lock("a", ttl=10**400), InvalidInput, "ttl is a number"),
+    ("ttl huge", lambda c: c.lock("a", ttl=10**400).acquire(), InvalidInput, "ttl is inf"),
     ("ttl tiny", lambda c: c.lock("a", ttl=1e-9).acquire(), InvalidInput, "ttl is 1ns"),
     (
         "ttl delta",
@@ -31,7 +33,7 @@ BAD_VALUES: list[tuple[str, Take, type[Exception], str]] = [
         "ttl is -1",
     ),
     ("ttl bool", lambda c: c.lock("a", ttl=True), TypeError, "ttl is True"),
-    ("ttl str", lambda c: c.lock("a", ttl="30"), TypeError, "ttl is '30'"),  # type: ignore[arg-type]
+    ("ttl str", lambda c: c.lock("a", ttl="soon").acquire(), InvalidInput, 'ttl is "soon"'),
     ("ttl None", lambda c: c.lock("a", ttl=None), TypeError, "ttl is None"),  # type: ignore[arg-type]
     ("wait -1", lambda c: c.lock("a", wait=-1).acquire(), InvalidInput, "wait is -1"),
     ("wait nan", lambda c: c.lock("a", wait=math.nan).acquire(), InvalidInput, "wait is NaN"),
@@ -45,16 +47,21 @@ BAD_VALUES: list[tuple[str, Take, type[Exception], str]] = [
     ("owner big", lambda c: leasehold.Owner(1 << 128), InvalidInput, "128 bits"),
     ("owner neg", lambda c: leasehold.Owner(-1), InvalidInput, "128 bits"),
     ("owner bool", lambda c: leasehold.Owner(True), TypeError, "True"),
-    ("prio big", lambda c: c.lock("a", priority=1 << 31), InvalidInput, "priority is 2147483648"),
+    (
+        "prio big",
+        lambda c: c.lock("a", priority=1 << 31).acquire(),
+        InvalidInput,
+        "priority.*2147483648",
+    ),
     ("prio bool", lambda c: c.lock("a", priority=True), TypeError, "priority is True"),
     ("prio float", lambda c: c.lock("a", priority=1.5), TypeError, "priority is 1.5"),  # type: ignore[arg-type]
-    ("order", lambda c: c.lock("a", order="fast").acquire(), InvalidInput, 'order is "fast"'),  # type: ignore[arg-type]
-    ("order int", lambda c: c.lock("a", order=1), TypeError, "order is 1"),  # type: ignore[arg-type]
+    ("unknown", lambda c: c.lock("a", order="fast"), TypeError, "unknown option 'order'"),  # type: ignore[call-arg]
+    ("fair int", lambda c: c.lock("a", fair=1), TypeError, "fair is 1"),  # type: ignore[arg-type]
     (
-        "order owner",
-        lambda c: c.lock("a", order="throughput", owner=c.owner()).acquire(),
+        "fair owner",
+        lambda c: c.lock("a", fair=False, owner=c.new_owner()).acquire(),
         Unsupported,
-        'order=throughput on lock "a"',
+        'fair=false on lock "a"',
     ),
     ("note long", lambda c: c.lock("a", note="x" * 257).acquire(), InvalidInput, "257"),
     ("note surrogate", lambda c: c.lock("a", note="\ud800"), InvalidInput, "note"),
@@ -65,14 +72,14 @@ BAD_VALUES: list[tuple[str, Take, type[Exception], str]] = [
     ("name surrogate", lambda c: c.lock("a\ud800b"), InvalidInput, r"'a\\ud800b'.*index 1"),
     ("name low", lambda c: c.lock("\udfff"), InvalidInput, r"'\\udfff'"),
     ("name None", lambda c: c.lock(None), TypeError, "lock name is None"),  # type: ignore[arg-type]
-    ("name bytes", lambda c: c.lock(b"a"), TypeError, "lock name is b'a'"),  # type: ignore[arg-type]
+    ("name bytes", lambda c: c.lock(b"\xff"), InvalidInput, "lock name is b.*UTF-8"),
     ("name int", lambda c: c.lock(3), TypeError, "lock name is 3"),  # type: ignore[arg-type]
     ("inspect empty", lambda c: c.inspect(""), InvalidInput, "lock name is empty"),
     ("inspect surrogate", lambda c: c.is_locked("\udc80"), InvalidInput, "lone surrogate"),
     ("list after", lambda c: c.list(after="\udc80"), InvalidInput, "after"),
     ("list prefix", lambda c: c.list("\udc80"), InvalidInput, "prefix"),
-    ("list limit", lambda c: c.list(limit=-1), InvalidInput, "limit is -1"),
-    ("shutdown grace", lambda c: c.shutdown(-1), InvalidInput, "grace is -1"),
+    ("list limit", lambda c: c.list(limit=-1), InvalidInput, "limit.*-1"),
+    ("close timeout", lambda c: c.close(-1), InvalidInput, "timeout is -1"),
     ("locked ttl", lambda c: c.locked("a", ttl=True), TypeError, "ttl is True"),
     ("locked name", lambda c: c.locked("\udc80"), InvalidInput, "lone surrogate"),
 ]
@@ -89,7 +96,7 @@ def test_bad_values(
     assert client.list() == []
 
 
-@pytest.mark.parametrize("value", [-1, math.nan, True, "1"])
+@pytest.mark.parametrize("value", [-1, math.nan, True, "soon"])
 def test_bad_values_of_a_lease(client: leasehold.Client, value: Any) -> None:
     with client.lock("a") as lease:
         for call in (lease.check, lease.extend):
@@ -133,6 +140,7 @@ def test_names_that_look_alike_are_two_locks(client: leasehold.Client) -> None:
         ("zookeeper://host", Unsupported, "zookeeper"),
         ("sqlite:///\udc80", InvalidInput, "lone surrogate"),
         (b"memory://", TypeError, "store URL is of type bytes"),
+        (None, TypeError, "store URL is None"),
         (7, TypeError, "store URL is of type int"),
     ],
 )
@@ -182,7 +190,7 @@ def test_a_database_that_is_read_only(tmp_path: Path) -> None:
     path = tmp_path / "locks.db"
     client = leasehold.connect(f"sqlite://{path}")
     client.lock("a").acquire().release()
-    client.shutdown()
+    client.close()
     path.chmod(0o400)
     with pytest.raises(StoreFailed, match=r"locks\.db"):
         leasehold.connect(f"sqlite://{path}").lock("a").acquire()
@@ -202,17 +210,29 @@ def test_the_default_store_is_the_environments(
         leasehold.connect()
 
 
-def test_the_scope_of_the_default_store_is_said_once(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    from leasehold import client
-
+def test_the_scope_of_the_default_store_is_said_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("LEASEHOLD_URL", raising=False)
-    client._scopes_said.clear()
-    with caplog.at_level("INFO", logger="leasehold"):
+    program = """
+        import logging, leasehold
+        logging.basicConfig(level="INFO")
         leasehold.connect()
         leasehold.connect()
         leasehold.connect("memory://")
-    (record,) = caplog.records
-    assert "this user on this host" in record.getMessage()
-    assert "locks.db" in record.getMessage()
+    """
+    (line,) = run(program)[2].splitlines()
+    assert "this user on this host" in line
+    assert "locks.db" in line
+
+
+def test_bytes_names_and_text_durations(client: leasehold.Client) -> None:
+    with client.lock("größe".encode(), ttl="2m", wait="500ms") as lease:
+        assert lease.name == "größe"
+        assert client.is_locked("größe") and client.is_locked("größe".encode())
+        assert 60 < lease.remaining <= 120
+        lease.extend("1h")
+        lease.check("30m")
+
+
+def test_the_version_is_that_of_the_workspace() -> None:
+    manifest = tomllib.loads((Path(__file__).parents[2] / "Cargo.toml").read_text())
+    assert leasehold.__version__ == manifest["workspace"]["package"]["version"]

@@ -17,8 +17,8 @@ from typing import Any
 import leasehold
 import pytest
 from conftest import Child, eventually, nothing_left, queued
-from leasehold.lease import Tenure
-from leasehold.lock import Takeable
+from leasehold._acquirable import _Acquirable
+from leasehold.lease import _LeaseBase
 
 PACKAGE = str(Path(leasehold.__file__).parent)
 
@@ -52,7 +52,7 @@ def test_it_ends_a_wait_at_once(url: str, wait: str) -> None:
             child.process.send_signal(signal.SIGINT)
             assert child.line() == "interrupted"
             took.append(time.monotonic() - started)
-            eventually(lambda: client.inspect("a").waiting == 0, "an empty queue")
+            eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
         assert child.line() == "done"
         code, _, err = child.finish()
     assert (code, err) == (0, "")
@@ -148,12 +148,12 @@ def interrupt_at(step: int) -> Callable[[], bool]:
     return end
 
 
-def scoped(lock: Takeable[Any], kept: list[Tenure]) -> None:
+def scoped(lock: _Acquirable[Any], kept: list[_LeaseBase]) -> None:
     with lock as lease:
         kept.append(lease)
 
 
-def unscoped(lock: Takeable[Any], kept: list[Tenure]) -> None:
+def unscoped(lock: _Acquirable[Any], kept: list[_LeaseBase]) -> None:
     try:
         lock.acquire().release()
     except Interrupted:
@@ -163,12 +163,12 @@ def unscoped(lock: Takeable[Any], kept: list[Tenure]) -> None:
         raise
 
 
-KINDS: dict[str, Callable[[leasehold.Client], Takeable[Any]]] = {
+KINDS: dict[str, Callable[[leasehold.Client], _Acquirable[Any]]] = {
     "lock": lambda client: client.lock("a", ttl=3600),
-    "each": lambda client: client.try_each([client.lock("a", ttl=3600)]),
+    "each": lambda client: client.try_acquire_each([client.lock("a", ttl=3600)]),
     "campaign": lambda client: client.election("a").campaign("x", ttl=3600),
-    "barrier": lambda client: client.barrier("a", 1, ttl=3600),
-    "adapted": lambda client: leasehold.AdaptiveTtl().adapt(client.lock("a")),
+    "barrier": lambda client: client.double_barrier("a", 1, ttl=3600),
+    "adapted": lambda client: leasehold.AdaptiveTtl().wrap(client.lock("a")),
 }
 
 
@@ -178,11 +178,11 @@ KINDS: dict[str, Callable[[leasehold.Client], Takeable[Any]]] = {
 @pytest.mark.parametrize("take", [scoped, unscoped])
 @pytest.mark.parametrize("kind", KINDS)
 def test_at_every_instruction(
-    take: Callable[[Takeable[Any], list[Tenure]], None], kind: str
+    take: Callable[[_Acquirable[Any], list[_LeaseBase]], None], kind: str
 ) -> None:
     """The lock object lives on, and so does the scope's lease: nothing but our own care gives it
     back."""
-    kept: list[Tenure] = []
+    kept: list[_LeaseBase] = []
     client = leasehold.connect("memory://")
     lock = KINDS[kind](client)
     step = 1
@@ -229,17 +229,17 @@ def test_on_the_way_out_of_an_async_with(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The lock object and the lease live on: nothing but our own care gives it back."""
-    kept: list[Tenure] = []
+    kept: list[_LeaseBase] = []
     lock = client.lock("a", ttl=3600)
 
-    def interrupted(self: Tenure, succeeded: bool) -> None:
+    def interrupted(self: _LeaseBase, succeeded: bool) -> None:
         raise KeyboardInterrupt
 
     async def main() -> None:
         async with lock as lease:
             kept.append(lease)
 
-    monkeypatch.setattr(Tenure, "_start_end", interrupted)
+    monkeypatch.setattr(_LeaseBase, "_start_exit", interrupted)
     loop = asyncio.new_event_loop()
     with pytest.raises(KeyboardInterrupt):
         loop.run_until_complete(main())
@@ -257,7 +257,8 @@ def test_before_the_way_out_of_an_async_with_is_awaited(
         lock = KINDS[kind](client)
         lease = await lock.__aenter__()
         leaving = lock.__aexit__(None, None, None)
-        del leaving
+        with pytest.warns(RuntimeWarning, match="never awaited"):
+            del leaving
         await asyncio.to_thread(nothing_left, client, "a")
         assert not lease.is_held()
 
@@ -286,7 +287,7 @@ def test_an_exception_sent_to_a_thread(client: leasehold.Client) -> None:
         )
         assert ended.wait(60)
         thread.join(60)
-        eventually(lambda: client.inspect("a").waiting == 0, "an empty queue")
+        eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
     nothing_left(client, "a")
 
 

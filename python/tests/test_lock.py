@@ -13,8 +13,8 @@ from datetime import timedelta
 
 import leasehold
 import pytest
-from conftest import collected, eventually, nothing_left, queued
-from leasehold import Lease, LockTimeout, LostReason, Release
+from conftest import collected, eventually, first_holder, nothing_left, queued
+from leasehold import Lease, LockTimeout, LostReason, ReleaseStatus
 
 
 def test_with_takes_and_gives_back(client: leasehold.Client) -> None:
@@ -22,7 +22,7 @@ def test_with_takes_and_gives_back(client: leasehold.Client) -> None:
         assert lease.is_held()
         assert client.is_locked("a")
         assert lease.name == "a"
-        assert lease.fence > 0
+        assert lease.fencing_token > 0
         assert lease.owner is None
         assert lease.lost_reason is None
         lease.check()
@@ -34,40 +34,40 @@ def test_one_lock_object_serves_all_ways(client: leasehold.Client) -> None:
     lock = client.lock("a")
     fences = []
     with lock as lease:
-        fences.append(lease.fence)
+        fences.append(lease.fencing_token)
 
     async def main() -> None:
         async with lock as lease:
-            fences.append(lease.fence)
+            fences.append(lease.fencing_token)
         lease = await lock.acquire_async()
-        fences.append(lease.fence)
-        assert await lease.release_async() is Release.RELEASED
+        fences.append(lease.fencing_token)
+        assert await lease.release_async() is ReleaseStatus.RELEASED
 
     asyncio.run(main())
     lease = lock.acquire()
-    fences.append(lease.fence)
-    assert lease.release() is Release.RELEASED
+    fences.append(lease.fencing_token)
+    assert lease.release() is ReleaseStatus.RELEASED
     assert fences == sorted(set(fences)), "fences must grow"
 
 
 def test_release_tells_what_happened(client: leasehold.Client) -> None:
     lease = client.lock("a").acquire()
-    assert lease.release() is Release.RELEASED
-    assert lease.release() is Release.REPEATED
+    assert lease.release() is ReleaseStatus.RELEASED
+    assert lease.release() is ReleaseStatus.ALREADY_RELEASED
     assert repr(lease).endswith("released>")
     lost = client.lock("a", ttl=0.05, renew=False).acquire()
     assert lost.lost.wait(30)
-    assert lost.release() is Release.LOST
+    assert lost.release() is ReleaseStatus.LOST
     assert lost.lost_reason is LostReason.EXPIRED
 
 
 def test_released_inside_the_scope_is_no_loss(client: leasehold.Client) -> None:
     with client.lock("a") as lease:
-        assert lease.release() is Release.RELEASED
+        assert lease.release() is ReleaseStatus.RELEASED
 
     async def main() -> None:
         async with client.lock("a") as lease:
-            assert await lease.release_async() is Release.RELEASED
+            assert await lease.release_async() is ReleaseStatus.RELEASED
 
     asyncio.run(main())
 
@@ -78,35 +78,35 @@ def test_a_non_blocking_acquire_returns_none_if_busy(client: leasehold.Client) -
     assert other.acquire(blocking=False) is None
     with pytest.raises(RuntimeError, match="not acquired"):
         other.release()
-    assert lock.release() is leasehold.Release.RELEASED
+    assert lock.release() is leasehold.ReleaseStatus.RELEASED
 
     async def main() -> None:
         assert await lock.acquire_async(blocking=False)
         assert await other.acquire_async(blocking=False) is None
-        assert await lock.release_async() is leasehold.Release.RELEASED
+        assert await lock.release_async() is leasehold.ReleaseStatus.RELEASED
 
     asyncio.run(main())
     assert not client.is_locked("a")
 
 
 def test_no_context_manager_can_run_its_body_without_the_lock() -> None:
-    """Only `try_each` remains, whose body exists to handle a result per lock."""
+    """Only `try_acquire_each` remains, whose body exists to handle a result per lock."""
     classes = [getattr(leasehold, name) for name in leasehold.__all__]
     methods = {name for it in classes if isinstance(it, type) for name in vars(it)}
-    assert {name for name in methods if name.startswith("try_")} == {"try_each"}
+    assert {name for name in methods if name.startswith("try_")} == {"try_acquire_each"}
 
 
 def test_release_through_the_lock_takes_the_callers_own_lease(client: leasehold.Client) -> None:
     lock = client.lock("a", ttl=3600)
     lost = lock.acquire()
-    client.evict("a", why="a test")
+    client.force_release("a", reason="a test")
     with ThreadPoolExecutor(1) as pool:
         successor = pool.submit(lock.acquire).result(60)
         with pytest.raises(leasehold.LockLost):
             lock.release()
         assert (lost.is_held(), successor.is_held()) == (False, True)
     # As with threading.Lock, another thread may release.
-    assert lock.release() is leasehold.Release.RELEASED
+    assert lock.release() is leasehold.ReleaseStatus.RELEASED
 
 
 def test_release_through_the_lock_masks_no_error(client: leasehold.Client) -> None:
@@ -114,7 +114,7 @@ def test_release_through_the_lock_masks_no_error(client: leasehold.Client) -> No
     lock.acquire()
     with pytest.raises(KeyError):
         try:
-            client.evict("a", why="a test")
+            client.force_release("a", reason="a test")
             raise KeyError
         finally:
             lock.release()
@@ -137,14 +137,14 @@ def test_wait_ends_with_the_grant(client: leasehold.Client) -> None:
 
     def wait() -> None:
         with client.lock("a", wait=30) as next_lease:
-            got.append(next_lease.fence)
+            got.append(next_lease.fencing_token)
 
     waiter = threading.Thread(target=wait)
     waiter.start()
     queued(client, "a")
     lease.release()
     waiter.join(60)
-    assert got and got[0] > lease.fence
+    assert got and got[0] > lease.fencing_token
 
 
 def test_durations_may_be_timedeltas(client: leasehold.Client) -> None:
@@ -164,9 +164,9 @@ def test_durations_may_be_timedeltas(client: leasehold.Client) -> None:
 
 def test_the_default_ttl_is_thirty_seconds(client: leasehold.Client) -> None:
     with client.lock("a"):
-        holder = client.inspect("a").holder
+        holder = first_holder(client.inspect("a"))
         assert holder is not None
-        assert 25 < holder.told <= 30
+        assert 25 < holder.remaining_ttl <= 30
 
 
 def test_extend_async(client: leasehold.Client) -> None:
@@ -184,12 +184,12 @@ def test_people_see_who_holds_and_waits(client: leasehold.Client) -> None:
         stop.start()
         queued(client, "job:1")
         info = client.inspect("job:1")
-        assert info.holder is not None
-        assert info.holder.who.language == "python"
-        assert info.holder.who.note == "nightly run"
-        assert info.holder.who.pid > 0
-        assert info.queue[0].pid == info.holder.who.pid
-        assert info.holder.stored > info.holder.told
+        (holder,) = info.holders
+        assert holder.client.language == "python"
+        assert holder.client.note == "nightly run"
+        assert holder.client.pid > 0
+        assert info.waiters[0].client.pid == holder.client.pid
+        assert holder.store_ttl > holder.remaining_ttl
         assert [lock.name for lock in client.list("job:")] == ["job:1", "job:2"]
         assert [lock.name for lock in client.list("job:", after="job:1")] == ["job:2"]
         assert len(client.list(limit=1)) == 1
@@ -197,7 +197,7 @@ def test_people_see_who_holds_and_waits(client: leasehold.Client) -> None:
 
     async def main() -> None:
         async with client.lock("job:1"):
-            assert (await client.inspect_async("job:1")).holder is not None
+            assert first_holder(await client.inspect_async("job:1")) is not None
             assert await client.is_locked_async("job:1")
             assert [lock.name for lock in await client.list_async()] == ["job:1"]
         await client.ping_async()
@@ -207,9 +207,9 @@ def test_people_see_who_holds_and_waits(client: leasehold.Client) -> None:
 
 
 def test_owner_is_an_identity(client: leasehold.Client) -> None:
-    owner = client.owner()
-    assert owner == leasehold.Owner(owner.number)
-    assert owner != client.owner()
+    owner = client.new_owner()
+    assert owner == leasehold.Owner(owner.id)
+    assert owner != client.new_owner()
     with client.lock("a", owner=owner) as lease:
         assert lease.owner == owner
 
@@ -226,7 +226,7 @@ def test_one_lock_object_in_many_threads(client: leasehold.Client) -> None:
             with lock as lease:
                 inside += 1
                 most = max(most, inside)
-                fences.append(lease.fence)
+                fences.append(lease.fencing_token)
                 inside -= 1
 
     threads = [threading.Thread(target=work) for _ in range(6)]
@@ -298,24 +298,12 @@ def test_the_bodys_error_passes(client: leasehold.Client) -> None:
     assert not client.is_locked("a")
 
 
-def test_with_on_a_running_loop_is_refused(client: leasehold.Client) -> None:
-    async def main() -> None:
-        with pytest.raises(RuntimeError, match="`async with`"):
-            with client.lock("a"):
-                pass
-        with pytest.raises(RuntimeError, match="acquire_async"):
-            client.lock("a").acquire()
-
-    asyncio.run(main())
-    assert not client.is_locked("a")
-
-
 UNREACHABLE: dict[str, Callable[[leasehold.Client], object]] = {
     "lock": lambda client: client.lock("a", ttl=1).acquire(),
-    "multi": lambda client: client.lock_all([client.lock("a", ttl=1), "b"]).acquire(),
-    "each": lambda client: client.try_each([client.lock("a", ttl=1), "b"]).acquire(),
+    "multi": lambda client: client.multi_lock([client.lock("a", ttl=1), "b"]).acquire(),
+    "each": lambda client: client.try_acquire_each([client.lock("a", ttl=1), "b"]).acquire(),
     "leader": lambda client: client.election("a").campaign(ttl=1).acquire(),
-    "barrier": lambda client: client.barrier("a", 1, ttl=1).enter(),
+    "barrier": lambda client: client.double_barrier("a", 1, ttl=1).enter(),
 }
 
 
@@ -330,7 +318,7 @@ def test_an_unreachable_lease_stays_held_with_one_warning(kind: str) -> None:
     waiter = client.semaphore("a", 1, wait=2) if kind == "barrier" else client.lock("a", wait=2)
     with pytest.raises(LockTimeout):
         waiter.acquire()
-    client.shutdown()
+    client.close()
 
 
 def test_a_lock_keeps_the_lease_that_its_caller_discards(client: leasehold.Client) -> None:
@@ -345,7 +333,7 @@ def test_a_lock_keeps_the_lease_that_its_caller_discards(client: leasehold.Clien
 @pytest.mark.parametrize("copied", [copy.copy, copy.deepcopy, pickle.dumps])
 def test_a_lease_is_not_copied(client: leasehold.Client, copied: Callable[[Lease], object]) -> None:
     with client.lock("a") as lease:
-        with pytest.raises(TypeError, match="pass on the object itself"):
+        with pytest.raises(TypeError, match="detach"):
             copied(lease)
         collected()
         assert lease.is_held()
@@ -371,7 +359,7 @@ def test_shutdown_ends_everything(client: leasehold.Client) -> None:
     waiter = threading.Thread(target=wait)
     waiter.start()
     queued(client, "a")
-    assert client.shutdown(10)
+    assert client.close(10)
     waiter.join(60)
     assert refused
     assert lease.lost_reason is LostReason.SHUTDOWN
@@ -414,3 +402,28 @@ def test_a_loss_is_seen_without_waiting(client: leasehold.Client) -> None:
         lease.check()
     assert caught.value.reason is LostReason.EXPIRED
     assert caught.value.name == "a"
+
+
+def test_leaving_a_clients_block_closes_it(url: str) -> None:
+    with leasehold.connect(url) as client:
+        first = client.lock("a").acquire()
+
+    async def main() -> Lease:
+        async with leasehold.connect(url) as client:
+            return await client.lock("a", wait=30).acquire_async()
+
+    assert first.lost_reason is asyncio.run(main()).lost_reason is LostReason.SHUTDOWN
+
+
+def test_min_hold_outlasts_the_release_unless_it_is_cancelled(client: leasehold.Client) -> None:
+    with client.lock("a", min_hold="30s"), client.lock("b", min_hold="30s") as lease:
+        lease.cancel_min_hold()
+    assert (client.is_locked("a"), client.is_locked("b")) == (True, False)
+
+
+def test_max_queue_rejects_a_further_waiter(client: leasehold.Client) -> None:
+    with ThreadPoolExecutor(1) as pool, client.lock("a"):
+        pool.submit(lambda: client.lock("a", wait=60).acquire().release())
+        queued(client, "a")
+        with pytest.raises(leasehold.QueueFull):
+            client.lock("a", max_queue=1).acquire()

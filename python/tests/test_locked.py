@@ -7,6 +7,7 @@ import contextlib
 import functools
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterator
+from pathlib import PurePath
 from typing import Any
 
 import leasehold
@@ -122,6 +123,46 @@ def test_what_would_run_without_the_lock_is_refused(client: leasehold.Client) ->
         with pytest.raises(TypeError, match="returned a generator"):
             asyncio.run(client.locked("a")(returns)(hidden))
     for nothing in (leasehold.Client, None, "a"):
-        with pytest.raises(TypeError, match="no function"):
+        with pytest.raises(TypeError, match="expected a function"):
             client.locked("a")(nothing)  # type: ignore[arg-type]
     assert not client.is_locked("a")
+
+
+def test_the_name_is_formatted_from_the_arguments(client: leasehold.Client) -> None:
+    @client.locked("{{eu}}:{path.name}:{number:03}")
+    def names(path: PurePath, number: int = 7) -> list[str]:
+        return [info.name for info in client.list()]
+
+    assert names(PurePath("a/b")) == ["{eu}:b:007"]
+    assert names(number=42, path=PurePath("c")) == ["{eu}:c:042"]
+
+
+@pytest.mark.parametrize("template", ["a:{typo}", "a:{}", "a:{0}", "a:{number", "a:{number!x}"])
+def test_a_template_is_checked_on_decoration(client: leasehold.Client, template: str) -> None:
+    with pytest.raises(leasehold.InvalidInput, match="lock name"):
+        client.locked(template)(lambda number: number)
+
+
+def test_a_call_is_skipped_if_the_lock_is_busy(client: leasehold.Client) -> None:
+    @client.locked("invoice:{number}", if_busy="skip")
+    def send(number: int) -> int:
+        return number
+
+    @client.locked("invoice:{number}", if_busy="skip", wait=0.05)
+    async def send_async(number: int) -> int:
+        return number
+
+    with client.lock("invoice:1"):
+        assert (send(1), send(2)) == (None, 2)
+        assert (asyncio.run(send_async(1)), asyncio.run(send_async(2))) == (None, 2)
+    with pytest.raises(leasehold.InvalidInput, match="if_busy"):
+        client.locked("a", if_busy="drop")  # type: ignore[call-overload]
+
+
+def test_skipping_does_not_hide_a_timeout_in_the_body(client: leasehold.Client) -> None:
+    @client.locked("a", if_busy="skip")
+    def nested() -> None:
+        client.lock("a", wait=0).acquire()
+
+    with pytest.raises(leasehold.LockTimeout):
+        nested()

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import os
 import sys
 import threading
 import warnings
-import weakref
 from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack
 from typing import Any
@@ -18,7 +16,7 @@ import pytest
 import uvloop
 from conftest import collected, eventually, nothing_left
 from conftest import run as run_program
-from leasehold import _loop
+from leasehold import _asyncio
 
 Runner = Callable[[Coroutine[Any, Any, None]], None]
 
@@ -33,7 +31,7 @@ async def contend(client: leasehold.Client) -> None:
     """Has a call come through the loop's courier."""
     async with client.lock("a"):
         task = asyncio.create_task(client.lock("a").acquire_async())
-        while (await client.inspect_async("a")).waiting == 0:
+        while (await client.inspect_async("a")).waiter_count == 0:
             await asyncio.sleep(0)
     await (await task).release_async()
 
@@ -48,7 +46,7 @@ def test_many_loops_cost_no_descriptors(client: leasehold.Client, run: Runner) -
     collected()
     # One loop's courier is let go of when the next loop makes its own.
     assert len(os.listdir("/dev/fd")) <= before + 2
-    assert len(_loop._couriers) <= 2
+    assert len(_asyncio._dispatchers) <= 2
 
 
 def test_loops_in_many_threads(client: leasehold.Client, run: Runner) -> None:
@@ -84,7 +82,7 @@ def test_hundreds_of_tasks_wait_and_each_is_served(client: leasehold.Client, run
     async def main() -> None:
         async with client.lock("a"):
             tasks = [asyncio.create_task(work(number)) for number in range(count)]
-            while (await client.inspect_async("a")).waiting < count:
+            while (await client.inspect_async("a")).waiter_count < count:
                 await asyncio.sleep(0.005)
         await asyncio.gather(*tasks)
 
@@ -113,12 +111,12 @@ def test_a_loop_that_runs_again_within_a_task(url: str) -> None:
         async def main():
             leases = [await client.lock(name).acquire_async() for name in "ab"]
             both.extend((asyncio.create_task(work("a", 1)), asyncio.create_task(work("b", 0))))
-            while sum(info.waiting for info in client.list()) < 2:
+            while sum(info.waiter_count for info in client.list()) < 2:
                 await asyncio.sleep(0.005)
             for lease in leases:
                 lease.release()
             # Both are granted before the loop runs again.
-            while sum(info.waiting for info in client.list()) > 0:
+            while sum(info.waiter_count for info in client.list()) > 0:
                 pass
             await asyncio.gather(*both)
 
@@ -155,25 +153,25 @@ def test_completions_share_a_wake_up() -> None:
     client = leasehold.connect("memory://")
     count = 1000
     wakes = 0
-    arrived = _loop.Courier._arrived
+    arrived = _asyncio.AsyncioDispatcher._drain
 
-    class Counting(_loop.Courier):
-        def _arrived(self) -> None:
+    class Counting(_asyncio.AsyncioDispatcher):
+        def _drain(self) -> None:
             nonlocal wakes
             wakes += 1
             arrived(self)
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        _loop._couriers[id(loop)] = weakref.ref(Counting(loop))
+        _asyncio._dispatchers[id(loop)] = Counting(loop)
         holds = [await client.lock(f"a{n}").acquire_async() for n in range(count)]
         tasks = [asyncio.create_task(client.lock(f"a{n}").acquire_async()) for n in range(count)]
-        while sum(info.waiting for info in client.list(limit=count)) < count:
+        while sum(info.waiter_count for info in client.list(limit=count)) < count:
             await asyncio.sleep(0.005)
         for lease in holds:
             lease.release()
         # All have been granted before the loop runs again.
-        eventually(lambda: client.list(limit=count)[-1].waiting == 0, "all grants")
+        eventually(lambda: client.list(limit=count)[-1].waiter_count == 0, "all grants")
         for lease in await asyncio.gather(*tasks):
             await lease.release_async()
 
@@ -194,12 +192,12 @@ def test_a_loop_that_closes_gives_up_what_its_tasks_wait_for(
         task._log_destroy_pending = False  # type: ignore[attr-defined]
 
     async def turn() -> None:
-        while client.inspect("a").waiting < len(tasks):
+        while client.inspect("a").waiter_count < len(tasks):
             await asyncio.sleep(0)
 
     loop.run_until_complete(turn())
     lease.release()
-    eventually(lambda: client.inspect("a").waiting == 1, "the first grant")
+    eventually(lambda: client.inspect("a").waiter_count == 1, "the first grant")
     loop.close()
     nothing_left(client, "a")
     asyncio.run(contend(client))
@@ -213,7 +211,7 @@ def test_a_loop_that_is_forgotten_gives_up_its_attempts(client: leasehold.Client
     task._log_destroy_pending = False  # type: ignore[attr-defined]
 
     async def turn() -> None:
-        while client.inspect("a").waiting == 0:
+        while client.inspect("a").waiter_count == 0:
             await asyncio.sleep(0)
 
     loop.run_until_complete(turn())
@@ -221,7 +219,7 @@ def test_a_loop_that_is_forgotten_gives_up_its_attempts(client: leasehold.Client
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", ResourceWarning)
         collected()
-    eventually(lambda: client.inspect("a").waiting == 0, "nobody to wait")
+    eventually(lambda: client.inspect("a").waiter_count == 0, "nobody to wait")
     lease.release()
     nothing_left(client, "a")
 
@@ -234,7 +232,7 @@ def test_permits_of_tasks_that_are_forgotten_are_given_back(client: leasehold.Cl
 
     async def body() -> None:
         async with slots as lease:
-            inside.append(lease.fence)
+            inside.append(lease.fencing_token)
             await asyncio.Event().wait()
 
     tasks = [loop.create_task(body()) for _ in range(3)]
@@ -268,7 +266,7 @@ def test_a_task_that_is_forgotten_gives_its_lock_back(client: leasehold.Client) 
     task._log_destroy_pending = False  # type: ignore[attr-defined]
 
     async def turn() -> None:
-        while (await client.inspect_async("a")).waiting == 0:
+        while (await client.inspect_async("a")).waiter_count == 0:
             await asyncio.sleep(0)
 
     async def other() -> None:
@@ -284,19 +282,17 @@ def test_a_task_that_is_forgotten_gives_its_lock_back(client: leasehold.Client) 
     eventually(lambda: client.list() == [], "the locks")
 
 
-def test_the_collector_sees_what_a_way_out_refers_to(client: leasehold.Client, run: Runner) -> None:
-    """An error's traceback has the body's locals, and they may have the task that leaves: with a
-    link that is not seen it would be kept for ever, and its other locks with it."""
-    lock, error = client.lock("a"), ValueError()
+def test_immediate_results_yield_to_other_tasks(run: Runner) -> None:
+    client = leasehold.connect("memory://")
 
-    async def body() -> None:
-        lease = await lock.__aenter__()
-        leaving = lock.__aexit__(ValueError, error, None)
-        seen = gc.get_referents(leaving)
-        assert any(it is error for it in seen) and any(it is lease for it in seen)
-        await leaving
+    async def main() -> None:
+        other = asyncio.create_task(asyncio.sleep(0))
+        for _ in range(100):
+            async with client.lock("a"):
+                pass
+        assert other.done()
 
-    run(body())
+    run(main())
 
 
 def test_an_async_fixture_leaves_in_another_task(client: leasehold.Client, run: Runner) -> None:
@@ -326,7 +322,7 @@ def test_the_ways_in_and_out_are_coroutines(client: leasehold.Client, run: Runne
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(client.lock("a").__aenter__(), 0.05)
         waiting = asyncio.create_task(client.lock("a").__aenter__())
-        while (await client.inspect_async("a")).waiting == 0:
+        while (await client.inspect_async("a")).waiter_count == 0:
             await asyncio.sleep(0)
         assert "__aenter__" in repr(waiting)
         waiting.cancel("mine")

@@ -20,7 +20,8 @@ import leasehold
 import pytest
 import uvloop
 from conftest import PATIENCE, Child, eventually
-from leasehold import LockLost, LostReason, Release, _notice
+from leasehold import LockLost, LostReason, ReleaseStatus, lost_event
+from leasehold._native import CompletionQueue
 
 Runner = Callable[[Coroutine[Any, Any, None]], None]
 
@@ -39,7 +40,7 @@ def test_a_loss_is_told_when_the_loop_is_closed(client: leasehold.Client, run: R
         lease = await client.lock("a", max_hold=1.0).acquire_async()
         lease.on_lost(told.put)
         # It must not keep what its loop alone keeps.
-        lease.on_asked_back(lambda _: None)
+        lease.on_release_requested(lambda _: None)
         leases.append(lease)
 
     run(take())
@@ -196,7 +197,7 @@ def test_the_loss_ends_the_wait_for_it(client: leasehold.Client) -> None:
     assert lease.lost.wait()
     assert lease.lost.is_set()
     assert lease.lost_reason is LostReason.MAX_HOLD
-    assert lease.release() is Release.LOST
+    assert lease.release() is ReleaseStatus.LOST
 
 
 def test_the_release_ends_the_wait_for_the_loss(client: leasehold.Client) -> None:
@@ -213,21 +214,20 @@ def test_the_release_ends_the_wait_for_the_loss(client: leasehold.Client) -> Non
 def test_a_wait_that_could_not_begin_may_be_repeated(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    posted: list[_notice.Notice] = []
-    listen = _notice.Notice.listen_at
+    calls: list[None] = []
 
-    def failing(self: _notice.Notice, postbox: _notice.Postbox) -> None:
-        posted.append(self)
-        if len(posted) == 1:
+    def failing() -> CompletionQueue:
+        calls.append(None)
+        if len(calls) == 1:
             raise OSError("no descriptor is left")
-        listen(self, postbox)
+        return CompletionQueue()
 
-    monkeypatch.setattr(_notice.Notice, "listen_at", failing)
+    monkeypatch.setattr(lost_event, "CompletionQueue", failing)
     lease = client.lock("a", max_hold=1.0).acquire()
     with pytest.raises(OSError, match="no descriptor"):
         lease.lost.wait()
     assert lease.lost.wait(PATIENCE)
-    assert len(posted) == 2, "the second wait is told of the loss"
+    assert len(calls) == 2, "the second wait is told of the loss"
 
 
 def test_touch_starts_the_longest_tenure_anew(client: leasehold.Client) -> None:
@@ -255,7 +255,7 @@ def test_callbacks_run_in_a_thread_of_ours(client: leasehold.Client) -> None:
     lease = client.lock("a", max_hold=0.1).acquire()
     lease.on_lost(callback)
     assert done.wait(60)
-    assert told == [(LostReason.MAX_HOLD, "leasehold-notices", "mine")]
+    assert told == [(LostReason.MAX_HOLD, "leasehold-callbacks", "mine")]
     done.clear()
     lease.on_lost(callback)
     assert done.wait(60), "one that comes after the loss is called as well"
@@ -299,7 +299,7 @@ def test_a_loss_that_the_release_finds_is_told(client: leasehold.Client) -> None
         # In one turn of the interpreter's lock, as after a pause: the news has to wait for it.
         while lease.is_held():
             pass
-        assert lease.release() is Release.LOST
+        assert lease.release() is ReleaseStatus.LOST
         del lease
         assert done.wait(PATIENCE), "nobody was told"
     assert told == [LostReason.EXPIRED] * 20
@@ -449,8 +449,8 @@ def test_an_interrupt_in_a_callback_keeps_no_news_back(client: leasehold.Client)
 def test_a_lost_lease_releases_nobody_else(client: leasehold.Client) -> None:
     old = client.lock("a", ttl=0.05, renew=False).acquire()
     new = client.lock("a", wait=30).acquire()
-    assert new.fence > old.fence
-    assert old.release() is Release.LOST
+    assert new.fencing_token > old.fencing_token
+    assert old.release() is ReleaseStatus.LOST
     assert new.is_held()
     assert client.is_locked("a")
     new.release()
@@ -463,7 +463,7 @@ def test_a_paused_process_knows_at_once(url: str) -> None:
     program = """
         import sys, leasehold
         lease = leasehold.connect(sys.argv[1]).lock("a", ttl=0.5).acquire()
-        print("held", lease.fence)
+        print("held", lease.fencing_token)
         sys.stdin.readline()
         print(lease.is_held(), lease.remaining)
         lease.release()
@@ -474,7 +474,7 @@ def test_a_paused_process_knows_at_once(url: str) -> None:
         try:
             # Granted only when the paused holder's lease is over, in the store's eyes.
             with client.lock("a", wait=30) as lease:
-                assert lease.fence > int(fence)
+                assert lease.fencing_token > int(fence)
                 child.say("look")
                 child.process.send_signal(signal.SIGCONT)
                 assert child.line() == "False 0.0"

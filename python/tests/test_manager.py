@@ -16,8 +16,8 @@ from typing import Any
 
 import leasehold
 import pytest
-from conftest import PATIENCE, Redis, eventually
-from leasehold import Manager, ReturnState
+from conftest import PATIENCE, Redis, eventually, first_holder
+from leasehold import Manager, RequestReleaseStatus
 
 TOML = """
     [stores.main]
@@ -65,9 +65,9 @@ def test_the_configuration_says_what_a_name_is(manager: Manager, local: str) -> 
         assert manager.is_locked("a")
         holder = manager.holder("a")
         assert holder is not None
-        assert (holder.fence, holder.who.note) == (lease.fence, "by default")
-        assert (holder.who.pid, holder.who.language) == (os.getpid(), "python")
-        assert holder.who.host == socket.gethostname()
+        assert (holder.fencing_token, holder.client.note) == (lease.fencing_token, "by default")
+        assert (holder.client.pid, holder.client.language) == (os.getpid(), "python")
+        assert holder.client.host == socket.gethostname()
     assert not manager.is_locked("a")
     assert manager.holder("a") is None
     with manager.lock("report:1", ttl=timedelta(seconds=5), note="said here") as lease:
@@ -77,9 +77,9 @@ def test_the_configuration_says_what_a_name_is(manager: Manager, local: str) -> 
             manager.lock("report:1").acquire()
         assert manager.lock("report:1").acquire(blocking=False) is None
         # In the other store, by its plain name.
-        held = leasehold.connect(local).inspect("report:1").holder
+        held = first_holder(leasehold.connect(local).inspect("report:1"))
         assert held is not None
-        assert (held.fence, held.who.note) == (lease.fence, "said here")
+        assert (held.fencing_token, held.client.note) == (lease.fencing_token, "said here")
     with manager.rwlock("prices").read() as one, manager.rwlock("prices").read() as other:
         assert one.epoch == other.epoch
         assert manager.rwlock("prices").write().acquire(blocking=False) is None
@@ -90,9 +90,9 @@ def test_the_configuration_says_what_a_name_is(manager: Manager, local: str) -> 
         slots.resize(4)
         with slots:
             pass
-    with leasehold.AdaptiveTtl().adapt(manager.lock("a")) as lease:
+    with leasehold.AdaptiveTtl().wrap(manager.lock("a")) as lease:
         assert lease.is_held()
-    assert manager.shutdown(5)
+    assert manager.close(5)
 
 
 def test_with_asyncio(manager: Manager) -> None:
@@ -101,23 +101,23 @@ def test_with_asyncio(manager: Manager) -> None:
             assert await manager.is_locked_async("a")
             holder = await manager.holder_async("a")
             assert holder is not None
-            assert holder.fence == lease.fence
-            assert (await manager.inspect_async("workers")).holder is not None
+            assert holder.fencing_token == lease.fencing_token
+            assert first_holder(await manager.inspect_async("workers")) is not None
             placed = await manager.list_async()
             assert [(it.store, it.lock.name) for it in placed] == [
                 ("main", "a"),
                 ("main", "workers"),
             ]
-            told: asyncio.Queue[leasehold.AskedBack] = asyncio.Queue()
-            lease.on_asked_back(told.put_nowait)
-            returned = await manager.ask_back_async("a", why="now", grace=0.2)
-            assert returned.state is ReturnState.STILL_HELD
-            assert (await asyncio.wait_for(told.get(), PATIENCE)).why == "now"
+            told: asyncio.Queue[leasehold.ReleaseRequest] = asyncio.Queue()
+            lease.on_release_requested(told.put_nowait)
+            returned = await manager.request_release_async("a", reason="now", grace_period=0.2)
+            assert returned.status is RequestReleaseStatus.STILL_HELD
+            assert (await asyncio.wait_for(told.get(), PATIENCE)).reason == "now"
         health = await manager.health_async()
         assert [it.store for it in health] == ["local", "main"]
-        assert await manager.evict_async("a", why="none") is None
-        assert (await manager.revoke_async("a", why="none", grace=1)).state == "not_held"
-        assert await manager.shutdown_async(5)
+        assert await manager.force_release_async("a", reason="none") is None
+        assert (await manager.revoke_async("a", reason="none", grace_period=1)).status == "not_held"
+        assert await manager.close_async(5)
 
     asyncio.run(asyncio.wait_for(main(), PATIENCE))
 
@@ -135,14 +135,20 @@ def test_all_stores_are_listed(manager: Manager, local: str) -> None:
 
 def test_a_lock_is_taken_away(manager: Manager) -> None:
     lease = manager.lock("a").acquire()
-    revoked = manager.revoke("a", why="now", grace=0.05)
-    assert (revoked.state, revoked.fence) == (ReturnState.EVICTED, lease.fence)
+    revoked = manager.revoke("a", reason="now", grace_period=0.05)
+    assert (revoked.status, revoked.fencing_token) == (
+        RequestReleaseStatus.FORCE_RELEASED,
+        lease.fencing_token,
+    )
     with pytest.raises(leasehold.LockLost):
         lease.extend(20)
     assert lease.lost_reason == "revoked"
     other = manager.lock("a").acquire()
-    assert manager.evict("a", why="now", fence=lease.fence) is None
-    assert manager.evict("a", why="now", fence=other.fence) == other.fence
+    assert manager.force_release("a", reason="now", fencing_token=lease.fencing_token) is None
+    assert (
+        manager.force_release("a", reason="now", fencing_token=other.fencing_token)
+        == other.fencing_token
+    )
     other.release()
 
 
@@ -151,18 +157,18 @@ def test_what_is_not_permitted_is_refused_and_told() -> None:
     manager = Manager({"stores": {"main": {"url": "memory://"}}}, audit=told.put)
     with manager.lock("a") as lease:
         for call in (
-            lambda: manager.evict("a", why="now"),
-            lambda: manager.revoke("a", why="now", grace=0.05),
+            lambda: manager.force_release("a", reason="now"),
+            lambda: manager.revoke("a", reason="now", grace_period=0.05),
         ):
             with pytest.raises(leasehold.Unsupported, match="does not permit"):
                 call()
             event = told.get(timeout=PATIENCE)
-            assert (event.outcome, event.lock, event.action) == ("refused", "a", "evict")
+            assert (event.outcome, event.lock, event.action) == ("denied", "a", "force_release")
             assert event.error is not None
         # To ask is permitted.
-        assert manager.ask_back("a", why="now", grace=0.05).state == "still_held"
+        assert manager.request_release("a", reason="now", grace_period=0.05).status == "still_held"
         assert lease.is_held()
-    assert [told.get(timeout=PATIENCE).outcome for _ in range(2)] == ["begun", "still_held"]
+    assert [told.get(timeout=PATIENCE).outcome for _ in range(2)] == ["started", "still_held"]
 
 
 def test_a_mapping_says_the_same() -> None:
@@ -238,7 +244,7 @@ def test_a_name_has_one_kind(manager: Manager) -> None:
     with pytest.raises(leasehold.InvalidInput):
         manager.lock("")
     with pytest.raises(leasehold.InvalidInput, match="another client"):
-        leasehold.connect("memory://").lock_all([manager.lock("a")])
+        leasehold.connect("memory://").multi_lock([manager.lock("a")])
 
 
 def test_a_file(tmp_path: Path) -> None:
@@ -268,13 +274,13 @@ def test_usage_is_counted_by_name(manager: Manager) -> None:
         return usage is not None and (usage.held, usage.waiting) == (1, 1)
 
     eventually(waits, "one holds and one waits")
-    assert [it.name for it in manager.usages()] == ["a"]
+    assert [it.name for it in manager.list_usage()] == ["a"]
     assert repr(manager) == "<Manager of 1 names in use>"
     lease.release()
     waiter.join(PATIENCE)
     released[0].release()
     del described, lease, released[:]
-    eventually(lambda: manager.usages() == [], "nothing is in use")
+    eventually(lambda: manager.list_usage() == [], "nothing is in use")
 
 
 def test_health_says_what_each_store_does(tmp_path: Path) -> None:
@@ -285,9 +291,9 @@ def test_health_says_what_each_store_does(tmp_path: Path) -> None:
     with manager.lock("a"):
         bad, good = manager.health()
     assert (bad.store, good.store) == ("bad", "good")
-    assert not bad.is_reachable
+    assert bad.round_trip is None
     assert isinstance(bad.error, leasehold.LockError)
-    assert good.is_reachable
+    assert good.round_trip is not None
     assert good.error is None
     assert (good.held, good.waiting) == (1, 0)
     assert good.url == "memory://"

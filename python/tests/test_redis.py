@@ -9,18 +9,22 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import os
+import socket
+import subprocess
 import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import leasehold
 import pytest
 import uvloop
-from conftest import PATIENCE, Child, Redis, collected, eventually, queued
-from leasehold import LockLost, LostReason, Release
+from conftest import PATIENCE, Child, Redis, collected, eventually, first_holder, queued
+from leasehold import LockLost, LostReason, ReleaseStatus
 
 Runner = Callable[[Coroutine[Any, Any, None]], None]
 
@@ -68,7 +72,7 @@ BLOCKERS = pytest.mark.parametrize(
 OTHER = """
 import sys, time, leasehold
 lease = leasehold.connect(sys.argv[1]).lock("a").acquire()
-print("held", lease.fence, flush=True)
+print("held", lease.fencing_token, flush=True)
 input()
 time.sleep(float(sys.argv[2]))
 lease.release()
@@ -90,7 +94,7 @@ def test_a_waiting_thread_has_its_grant_while_others_keep_the_interpreter(
             keep_the_interpreter(3.5)
             lease = waiting.result()
             lease.release()
-            assert int(behind.line().split()[1]) > lease.fence
+            assert int(behind.line().split()[1]) > lease.fencing_token
             behind.say("")
 
 
@@ -122,11 +126,11 @@ def test_cut_off_while_holding(
     assert told == [LostReason.STORE_UNREACHABLE]
     rival.join(PATIENCE)
     (theirs,) = granted
-    assert theirs.fence > lease.fence
+    assert theirs.fencing_token > lease.fencing_token
     redis.do("heal")
-    assert lease.release() is Release.LOST
+    assert lease.release() is ReleaseStatus.LOST
     assert theirs.is_held()
-    assert theirs.release() is Release.RELEASED
+    assert theirs.release() is ReleaseStatus.RELEASED
 
 
 def test_cut_off_in_a_scope(redis: Redis, client: leasehold.Client) -> None:
@@ -164,8 +168,8 @@ def test_what_a_blocked_loop_does_not_read_is_read(
         # Time itself is what is waited for: then whatever was not renewed has expired.
         time.sleep(2 * KEPT)
         for name in names:
-            holder = other.inspect(name).holder
-            seen.append(None if holder is None else holder.fence)
+            holder = first_holder(other.inspect(name))
+            seen.append(None if holder is None else holder.fencing_token)
 
     async def main() -> None:
         # From here on the loop reads by itself.
@@ -174,7 +178,7 @@ def test_what_a_blocked_loop_does_not_read_is_read(
         first = await other.lock("b").acquire_async()
         attempts = [client.lock(name, ttl=KEPT).acquire_async() for name in names]
         tasks = [asyncio.ensure_future(attempt) for attempt in attempts]
-        while (await other.inspect_async("b")).waiting != 1:
+        while (await other.inspect_async("b")).waiter_count != 1:
             pass
         tasks.append(asyncio.ensure_future(client.lock("d", ttl=KEPT).acquire_async()))
         names.append("d")
@@ -184,12 +188,12 @@ def test_what_a_blocked_loop_does_not_read_is_read(
         thread.start()
         # The answers, and the push of a grant, lie in the socket.
         thread.join()
-        assert await given_back is Release.RELEASED
+        assert await given_back is ReleaseStatus.RELEASED
         leases = await asyncio.gather(*tasks)
         # Else they expired before anyone knew of them, and were taken a second time.
-        assert [lease.fence for lease in leases] == seen
+        assert [lease.fencing_token for lease in leases] == seen
         for lease in leases:
-            assert await lease.release_async() is Release.RELEASED
+            assert await lease.release_async() is ReleaseStatus.RELEASED
 
     run(main())
 
@@ -233,7 +237,7 @@ def test_a_blocked_loop_keeps_no_thread_waiting(redis: Redis, client: leasehold.
         thread.start()
         thread.join(PATIENCE)
         assert not thread.is_alive()
-        assert await (await asked).release_async() is Release.RELEASED
+        assert await (await asked).release_async() is ReleaseStatus.RELEASED
 
     asyncio.run(main())
 
@@ -264,8 +268,8 @@ def test_a_blocked_loop_keeps_its_lock(
         async with client.lock("a", ttl=KEPT) as lease:
             block(3 * KEPT)
             assert lease.is_held(), lease.lost_reason
-            holder = (await other.inspect_async("a")).holder
-            assert holder is not None and holder.fence == lease.fence
+            holder = first_holder(await other.inspect_async("a"))
+            assert holder is not None and holder.fencing_token == lease.fencing_token
             # Nothing that was put off meanwhile says otherwise.
             await asyncio.sleep(0.05)
             assert lease.is_held(), lease.lost_reason
@@ -299,8 +303,8 @@ def test_a_thread_keeps_its_lock_though_another_keeps_the_interpreter(
         keeper.start()
         keeper.join()
         assert lease.is_held(), lease.lost_reason
-        holder = other.inspect("a").holder
-        assert holder is not None and holder.fence == lease.fence
+        holder = first_holder(other.inspect("a"))
+        assert holder is not None and holder.fencing_token == lease.fencing_token
 
 
 def test_a_thread_is_told_though_another_keeps_the_interpreter(
@@ -345,7 +349,7 @@ def test_a_task_keeps_the_interpreter_while_it_sends(client: leasehold.Client, r
     async def main() -> None:
         async with client.lock("a"):
             waiting = [asyncio.create_task(one()) for _ in range(tasks)]
-            while (await client.inspect_async("a")).waiting < tasks:
+            while (await client.inspect_async("a")).waiter_count < tasks:
                 await asyncio.sleep(0)
         await asyncio.gather(*waiting)
 
@@ -375,9 +379,9 @@ def test_a_stopped_server(redis: Redis, client: leasehold.Client) -> None:
         assert lease.lost_reason is LostReason.STORE_UNREACHABLE
         redis.do("wake")
         assert long.is_held()
-        assert lease.release() is Release.LOST
+        assert lease.release() is ReleaseStatus.LOST
         with client.lock("short", wait=PATIENCE) as newer:
-            assert newer.fence > lease.fence
+            assert newer.fencing_token > lease.fencing_token
 
 
 def test_a_restarted_server(redis: Redis, client: leasehold.Client) -> None:
@@ -387,7 +391,7 @@ def test_a_restarted_server(redis: Redis, client: leasehold.Client) -> None:
     assert lease.lost.wait(PATIENCE)
     assert lease.lost_reason in (LostReason.EXPIRED, LostReason.SUPERSEDED)
     with client.lock("a", wait=PATIENCE) as newer:
-        assert newer.fence > lease.fence
+        assert newer.fencing_token > lease.fencing_token
 
 
 def test_an_unreachable_server_is_named(redis: Redis) -> None:
@@ -403,6 +407,26 @@ def test_a_foreign_key_is_deleted_only_on_request(redis: Redis) -> None:
     client = leasehold.connect(redis.direct)
     redis.do("admin SET a data")
     with pytest.raises(leasehold.InvalidInput, match="foreign"):
-        client.evict("a", why="stuck")
-    assert client.evict("a", why="stuck", foreign=True) == 0
+        client.force_release("a", reason="stuck")
+    assert client.force_release("a", reason="stuck", foreign=True) == 0
     assert not client.is_locked("a")
+
+
+def test_a_store_without_fencing_tokens_raises(tmp_path: Path) -> None:
+    servers = os.environ.get("LEASEHOLD_SERVERS", Path(__file__).parents[2] / ".cache/servers")
+    program = Path(servers) / "redis8/bin/redis-server"
+    if not program.exists():
+        pytest.skip("lua=no requires Redis 8.4: run `make servers`")
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    command = [str(program), "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
+    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            assert any("Ready to accept" in line for line in server.stdout or ())
+            with leasehold.connect(f"redis://127.0.0.1:{port}?lua=no") as client:
+                with client.lock("a") as lease:
+                    with pytest.raises(leasehold.Unsupported):
+                        _ = lease.fencing_token
+                    assert repr(lease) == "<Lease of 'a', held>"
+        finally:
+            server.kill()

@@ -13,9 +13,10 @@ from typing import Any, TypeVar
 
 import leasehold
 import pytest
-from conftest import PATIENCE, TARGET, Redis, nothing_left, queued
-from leasehold.lease import Single, Tenure
-from leasehold.lock import Takeable
+from conftest import PATIENCE, TARGET, Redis, first_holder, nothing_left, queued
+from leasehold import _protocol
+from leasehold._acquirable import _Acquirable
+from leasehold.lease import _LeaseBase, _NamedLease
 
 FOLDER = Path(__file__).parents[2] / "scenarios"
 SCHEMA = json.loads((FOLDER / "schema.json").read_text())["$defs"]["step"]["properties"]
@@ -29,7 +30,7 @@ SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
 ]
 
 Step = dict[str, Any]
-OPTIONS = ("renew", "priority", "deadlock_priority", "note")
+OPTIONS = ("renew", "priority", "deadlock_priority", "note", "max_queue")
 _T = TypeVar("_T")
 
 
@@ -72,8 +73,9 @@ class Runner:
         first = url if network is None else url.replace(network.direct, network.url)
         self.clients = [leasehold.connect(first), leasehold.connect(url)]
         self.others: dict[str, subprocess.Popen[str]] = {}
-        self.leases: dict[str, Tenure] = {}
-        self.observers: dict[str, leasehold.Observer] = {}
+        self.leases: dict[str, _LeaseBase] = {}
+        self.tickets: dict[str, str] = {}
+        self.observers: dict[str, leasehold.LeaderObserver] = {}
         self.started: dict[str, asyncio.Task[str]] = {}
         self.asks: dict[str, asyncio.Task[str]] = {}
         # What is started goes on in a loop of its own, where it can also be cancelled.
@@ -85,10 +87,10 @@ class Runner:
         client: leasehold.Client = self.clients[step.get("client", 1) - 1]
         return client
 
-    def lock(self, step: Step) -> Takeable[Any]:
+    def lock(self, step: Step) -> _Acquirable[Any]:
         options: dict[str, Any] = {
             key: value
-            for key in ("ttl", "wait", "max_hold")
+            for key in ("ttl", "wait", "max_hold", "min_hold")
             if (value := seconds(step, key)) is not None
         }
         options |= {key: step[key] for key in OPTIONS if key in step}
@@ -98,11 +100,11 @@ class Runner:
         if "value" in step:
             return client.election(name).campaign(step["value"], **options)
         if "parties" in step:
-            return client.barrier(name, step["parties"], **options)
+            return client.double_barrier(name, step["parties"], **options)
         if "locks" in step:
             wait = options.pop("wait", None)
             locks = [client.lock(one, **options) for one in step["locks"]]
-            return client.lock_all(locks, wait=wait)
+            return client.multi_lock(locks, wait=wait)
         if "permits" in step:
             slots = client.semaphore(name, step["capacity"], **options)
             return slots.permits(step["permits"])
@@ -110,10 +112,10 @@ class Runner:
             return client.rwlock(name, **options).read()
         return client.lock(name, **options)
 
-    def latch(self, step: Step) -> leasehold.Latch:
-        return self.client(step).latch(step["lock"], step["latch"])
+    def latch(self, step: Step) -> leasehold.CountDownLatch:
+        return self.client(step).count_down_latch(step["lock"], step["latch"])
 
-    def took(self, step: Step, tenure: Tenure | None) -> str:
+    def took(self, step: Step, tenure: _LeaseBase | None) -> str:
         if tenure is None:
             return "busy"
         self.leases[step["who"]] = tenure
@@ -136,10 +138,19 @@ class Runner:
         except leasehold.LockError as error:
             return error.code
 
+    def resume(self, step: Step) -> str:
+        ticket = self.tickets[step["holder"]] + step.get("value", "")
+        try:
+            lease = self.client(step).resume(ticket)
+        except leasehold.LockError as error:
+            return error.code
+        assert lease.fencing_token == self.single(step["holder"]).fencing_token
+        return self.took(step, lease)
+
     def each(self, step: Step) -> list[str] | str:
         """Takes each alone; the leases of those that it got are `who.lock`."""
         try:
-            each = self.client(step).try_each(step["locks"]).acquire()
+            each = self.client(step).try_acquire_each(step["locks"]).acquire()
         except leasehold.LockError as error:
             return error.code
         found = []
@@ -154,12 +165,12 @@ class Runner:
         """Whether this leader is what the step says."""
         if step["holder"] is None:
             return leader is None
-        wanted = (self.single(step["holder"]).fence, step["value"].encode())
-        return leader is not None and (leader.fence, leader.value) == wanted
+        wanted = (self.single(step["holder"]).fencing_token, step["value"].encode())
+        return leader is not None and (leader.fencing_token, leader.value) == wanted
 
-    def single(self, who: str) -> Single:
+    def single(self, who: str) -> _NamedLease:
         tenure = self.leases[who]
-        assert isinstance(tenure, Single)
+        assert isinstance(tenure, _NamedLease)
         return tenure
 
     def lease(self, who: str) -> leasehold.Lease:
@@ -175,12 +186,12 @@ class Runner:
 
     async def ask(self, step: Step) -> str:
         try:
-            returned = await self.client(step).ask_back_async(
-                step["lock"], why=step["note"], grace=step["wait"] / 1000
+            returned = await self.client(step).request_release_async(
+                step["lock"], reason=step.get("note", ""), grace_period=step["wait"] / 1000
             )
         except leasehold.LockError as error:
             return error.code
-        return returned.state
+        return returned.status
 
     async def begin_ask(self, step: Step) -> None:
         self.asks[step["who"]] = asyncio.create_task(self.ask(step))
@@ -215,18 +226,29 @@ class Runner:
                 assert code(self.lease(who).downgrade) == expect
             case "upgrade":
                 assert code(self.lease(who).upgrade) == expect
-            case "kind":
-                assert self.single(who)._held.kind == expect
+            case "mode":
+                assert self.single(who)._call_local(_protocol.describe_lease()).mode == expect
+            case "detach":
+                assert code(lambda: self.tickets.update({who: self.lease(who).detach()})) == expect
+            case "resume":
+                assert self.resume(step) == expect
+            case "holders":
+                info = observer.inspect(lock)
+                tokens = [self.single(name).fencing_token for name in step["order"]]
+                assert sorted(it.fencing_token or 0 for it in info.holders) == sorted(tokens)
+                assert info.holder_count == len(tokens)
             case "epoch":
                 of = step["holder"]
-                assert self.lease(who).epoch == (None if of is None else self.lease(of).fence)
+                assert self.lease(who).epoch == (
+                    None if of is None else self.lease(of).fencing_token
+                )
             case "proclaim":
                 lead = self.leases[who]
                 assert isinstance(lead, leasehold.Leadership)
                 assert code(lambda: lead.proclaim(step["value"])) == expect
             case "leave":
                 inside = self.leases[who]
-                assert isinstance(inside, leasehold.Inside)
+                assert isinstance(inside, leasehold.BarrierGuard)
                 assert code(lambda: inside.leave(seconds(step, "wait"))) == expect
             case "each":
                 assert self.each(step) == expect
@@ -239,20 +261,22 @@ class Runner:
                 assert self.told(step, self.client(step).election(lock).leader())
             case "count_down":
                 assert number(lambda: self.latch(step).count_down(step["count"])) == expect
-            case "left":
-                assert number(self.latch(step).left) == expect
+            case "count":
+                assert number(self.latch(step).count) == expect
             case "resize":
                 slots = self.client(step).semaphore(lock, step["capacity"])
                 assert code(lambda: slots.resize(step["permits"])) == expect
-            case "ask_back":
+            case "request_release":
                 self.on_loop(self.begin_ask(step))
-            case "asked":
-                assert next(self.single(who).asked_back()).why == step["note"]
-            case "returned":
+            case "release_requested":
+                assert next(self.single(who).release_requests()).reason == step["note"]
+            case "request_result":
                 assert self.on_loop(self.returned(who)) == expect
-            case "evict":
-                fence = self.single(who).fence if who else None
-                assert (observer.evict(lock, why="a test", fence=fence) is not None) is expect
+            case "force_release":
+                fence = self.single(who).fencing_token if who else None
+                assert (
+                    observer.force_release(lock, reason="a test", fencing_token=fence) is not None
+                ) is expect
             case "check":
                 assert code(lambda: self.leases[who].check(step["min"] / 1000)) == expect
             case "held":
@@ -266,16 +290,21 @@ class Runner:
                 nothing_left(observer, lock)
             case "inspect":
                 info = observer.inspect(lock)
-                wanted = None if step["holder"] is None else self.single(step["holder"]).fence
-                holder = info.holder
-                assert (holder and holder.fence, info.waiting) == (wanted, step["waiting"])
+                wanted = (
+                    None if step["holder"] is None else self.single(step["holder"]).fencing_token
+                )
+                holder = first_holder(info)
+                assert (holder and holder.fencing_token, info.waiter_count) == (
+                    wanted,
+                    step["waiting"],
+                )
                 if holder is not None:
-                    assert holder.who.note == step.get("note", holder.who.note)
-            case "fences":
-                fences = [self.single(name).fence for name in step["order"]]
+                    assert holder.client.note == step.get("note", holder.client.note)
+            case "fencing_tokens":
+                fences = [self.single(name).fencing_token for name in step["order"]]
                 assert fences == sorted(set(fences))
             case "shutdown":
-                self.clients[step["client"] - 1].shutdown(5)
+                self.client(step).close(5)
             case "partition":
                 assert self.network is not None
                 self.network.do("black-hole")
@@ -308,7 +337,7 @@ class Runner:
             child.kill()
             child.communicate()
         for client in self.clients:
-            client.shutdown(5)
+            client.close(5)
         self.loop.call_soon_threadsafe(self.loop.stop)
         self.thread.join()
         self.loop.close()

@@ -39,7 +39,7 @@ def test_many_threads_wait_at_once(client: leasehold.Client) -> None:
 
     def wait() -> None:
         with client.lock("a", wait=60) as got:
-            fences.append(got.fence)
+            fences.append(got.fencing_token)
 
     threads = [threading.Thread(target=wait) for _ in range(count)]
     for thread in threads:
@@ -60,10 +60,10 @@ def test_threads_pass_a_hot_lock_on(client: leasehold.Client) -> None:
 
     def work() -> None:
         for _ in range(turns):
-            with client.lock("hot", order="throughput", wait=60) as lease:
-                inside.append(lease.fence)
-                assert inside == [lease.fence], "not alone"
-                fences.append(lease.fence)
+            with client.lock("hot", fair=False, wait=60) as lease:
+                inside.append(lease.fencing_token)
+                assert inside == [lease.fencing_token], "not alone"
+                fences.append(lease.fencing_token)
                 inside.pop()
 
     crowd = [threading.Thread(target=work) for _ in range(threads)]
@@ -82,17 +82,17 @@ def test_the_thread_for_callbacks_is_asked_for_while_it_is_made() -> None:
     """By a finalizer or a signal's handler, in the thread that makes it."""
     program = """
         import threading, leasehold
-        from leasehold import _notice
+        from leasehold import _callbacks
 
-        class Entered(_notice.Bellringer):
+        class Entered(_callbacks.ThreadDispatcher):
             def __init__(self):
-                _notice.Bellringer = _notice.Bellringer.__base__
+                _callbacks.ThreadDispatcher = _callbacks.ThreadDispatcher.__base__
                 lease.on_lost(lambda _: told.release())
                 super().__init__()
 
-        _notice.Bellringer = Entered
         told = threading.Semaphore(0)
         lease = leasehold.connect("memory://").lock("a", max_hold=0.1).acquire()
+        _callbacks.ThreadDispatcher, _callbacks._thread_dispatcher = Entered, None
         lease.on_lost(lambda _: told.release())
         for _ in range(2):
             assert told.acquire(timeout=30)
@@ -184,44 +184,3 @@ def test_with_is_refused_in_a_loop_of_trio(
     local.name = None
     with client.lock("a"):
         pass
-
-
-@pytest.mark.parametrize("kind", ["gevent", "eventlet"])
-def test_greenlets_are_not_blocked_and_hear_of_a_loss(kind: str) -> None:
-    """`with` is refused among them, and works in a native thread of theirs, which is then told of a
-    loss though it stands still."""
-    program = """
-        import sys, warnings
-        if sys.argv[1] == "gevent":
-            import gevent, gevent.monkey
-            gevent.monkey.patch_all()
-            native, sleep = gevent.get_hub().threadpool.apply, gevent.sleep
-        else:
-            warnings.simplefilter("ignore")
-            import eventlet, eventlet.tpool
-            eventlet.monkey_patch()
-            native, sleep = eventlet.tpool.execute, eventlet.sleep
-        import leasehold
-
-        client = leasehold.connect("memory://")
-        told, leases = [], []
-        try:
-            with client.lock("a"):
-                pass
-        except RuntimeError as error:
-            print(str(error).rpartition(" ")[2])
-
-        def work():
-            with client.lock("a"):
-                pass
-            lease = client.lock("a", ttl=0.1, renew=False).acquire()
-            lease.on_lost(told.append)
-            leases.append(lease)
-
-        native(work)
-        while not told:
-            sleep(0.01)
-        print(*told)
-    """
-    ways = {"gevent": "gevent.get_hub().threadpool.apply", "eventlet": "eventlet.tpool.execute"}
-    assert run(program, kind) == (0, f"{ways[kind]}\nexpired\n", "")

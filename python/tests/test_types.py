@@ -70,4 +70,4 @@ def test_the_wheel_has_everything(tmp_path: Path) -> None:
     files = set(zipfile.ZipFile(wheel).namelist())
     assert {"leasehold/py.typed", "leasehold/_native.pyi", "leasehold/__init__.py"} <= files
     assert any(name.startswith("leasehold/_native.") and name.endswith(".so") for name in files)
-    assert not [name for name in files if "test" in name]
+    assert not [name for name in files if "tests/" in name]

@@ -11,39 +11,39 @@ client = leasehold.connect()
 def sync() -> None:
     with client.lock("a", ttl=timedelta(seconds=30), wait=5) as lease:
         assert_type(lease, leasehold.Lease)
-        assert_type(lease.fence, int)
+        assert_type(lease.fencing_token, int)
         assert_type(lease.remaining, float)
         assert_type(lease.lost_reason, leasehold.LostReason | None)
     # Neither kind of scope swallows an error: what follows is reachable.
     assert_type(client.lock("a").acquire(), leasehold.Lease)
     assert_type(client.lock("a").acquire(blocking=False), leasehold.Lease | None)
-    assert_type(client.lock("a").acquire().release(), leasehold.Release)
-    assert_type(client.inspect("a").holder, leasehold.HolderInfo | None)
+    assert_type(client.lock("a").acquire().release(), leasehold.ReleaseStatus)
+    assert_type(client.inspect("a").holders, tuple[leasehold.HolderInfo, ...])
     assert_type(client.list("a"), list[leasehold.LockInfo])
-    assert_type(client.shutdown(), bool)
+    assert_type(client.close(), bool)
 
 
 def parties() -> None:
     with client.election("e").campaign("x") as lead:
         assert_type(lead, leasehold.Leadership)
-        assert_type(lead.resign(), leasehold.Release)
+        assert_type(lead.resign(), leasehold.ReleaseStatus)
     assert_type(client.election("e").campaign().acquire(False), leasehold.Leadership | None)
     for leader in client.election("e").observe():
         assert_type(leader, leasehold.Leader | None)
-    with client.barrier("b", 2) as inside:
-        assert_type(inside, leasehold.Inside)
-    assert_type(client.latch("l", 2).count_down(), int)
-    with client.try_each(["a"]) as each:
+    with client.double_barrier("b", 2) as inside:
+        assert_type(inside, leasehold.BarrierGuard)
+    assert_type(client.count_down_latch("l", 2).count_down(), int)
+    with client.try_acquire_each(["a"]) as each:
         assert_type(each[0], leasehold.Lease | leasehold.LockError | None)
-    with leasehold.AdaptiveTtl().adapt(client.lock("a")) as lease:
+    with leasehold.AdaptiveTtl().wrap(client.lock("a")) as lease:
         assert_type(lease, leasehold.Lease)
 
 
 async def with_asyncio() -> None:
     async for leader in client.election("e").observe():
         assert_type(leader, leasehold.Leader | None)
-    async with client.barrier("b", 2) as inside:
-        assert_type(inside, leasehold.Inside)
+    async with client.double_barrier("b", 2) as inside:
+        assert_type(inside, leasehold.BarrierGuard)
     async with client.lock("a") as lease:
         assert_type(lease, leasehold.Lease)
     assert_type(await client.lock("a").acquire_async(blocking=False), leasehold.Lease | None)
@@ -66,9 +66,22 @@ async def later(number: int) -> str:
     return str(number)
 
 
+@client.locked("job:{number}", if_busy="skip")
+def skipped(number: int) -> int:
+    return number
+
+
+@client.locked("job:{number}", if_busy="skip")
+async def skipped_later(number: int) -> int:
+    return number
+
+
 async def calls() -> None:
+    assert_type(skipped(1), int | None)
+    assert_type(await skipped_later(1), int | None)
+    assert_type(client.lock(b"a", ttl="30s").acquire(timeout=1), leasehold.Lease | None)
     assert_type(job(1, word="x"), bytes)
     assert_type(await later(1), str)
     job("1")  # type: ignore[arg-type]
-    client.lock("a", ttl="30")  # type: ignore[arg-type]
+    client.lock("a", ttl=[30])  # type: ignore[arg-type]
     client.lock(1)  # type: ignore[arg-type]

@@ -18,13 +18,13 @@ internal fun main(arguments: Array<String>) = runBlocking {
     println("ready")
     readln()
     repeat(count.toInt()) {
-        client.withLock(name, ttl = 30.seconds) { lease -> section(folder, who, lease.fence) }
+        client.withLock(name, ttl = 30.seconds) { lease -> section(folder, who, lease.fencingToken) }
     }
     println("done")
 }
 
 private fun section(folder: String, who: String, fence: Long) {
     val step = ProcessBuilder(System.getenv("STEP"), folder, who).redirectError(INHERIT)
-    step.environment()["LEASEHOLD_FENCE"] = fence.toString()
+    step.environment()["LEASEHOLD_FENCING_TOKEN"] = fence.toString()
     check(step.start().waitFor() == 0) { "the section failed" }
 }

@@ -15,7 +15,7 @@ const [url, name, count, folder, who] = process.argv.slice(2);
 const client = connect(url);
 
 function section(lease) {
-  const env = { ...process.env, LEASEHOLD_FENCE: String(lease.fence) };
+  const env = { ...process.env, LEASEHOLD_FENCING_TOKEN: String(lease.fencingToken) };
   const step = spawnSync(process.env.STEP, [folder, who], { env, stdio: "inherit" });
   if (step.status !== 0) {
     throw step.error ?? new Error(`the section ended with ${step.status}`);

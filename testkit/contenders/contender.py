@@ -38,7 +38,7 @@ def main() -> None:
     counter = os.path.join(folder, "counter")
     for _ in range(int(times)):
         with client.lock(name, ttl=30) as lease:
-            section(log, counter, lease.fence, who)
+            section(log, counter, lease.fencing_token, who)
     print("done", flush=True)
 
 

@@ -131,14 +131,15 @@ fn kotlin() -> Result<Runner, String> {
     let home = std::env::var_os("JAVA_HOME").map(|home| PathBuf::from(home).join("bin/java"));
     let path = home.filter(|java| java.is_file()).or_else(|| on_path("java"));
     let path = path.ok_or("there is no java on PATH")?;
-    let target = repository().join("kotlin/target");
+    let target = repository().join("bindings/kotlin/target");
     let mut folders = Vec::new();
     for needed in ["test-classes", "classes"] {
         folders.push(target.join(needed));
         there(&target.join(needed)).map_err(|why| format!("{why}: `make build-kotlin`"))?;
     }
-    let others = std::fs::read_to_string(target.join("classpath"))
-        .map_err(|cause| format!("kotlin/target/classpath: {cause}: `make build-kotlin`"))?;
+    let others = std::fs::read_to_string(target.join("classpath")).map_err(|cause| {
+        format!("bindings/kotlin/target/classpath: {cause}: `make build-kotlin`")
+    })?;
     folders.extend(std::env::split_paths(others.trim()));
     let all = std::env::join_paths(folders).map_err(|cause| cause.to_string())?;
     // A program that is short pays for no compiler that pays in the long run.

@@ -6,18 +6,18 @@ use clap_complete::Shell;
 use crate::cli::Cli;
 use crate::exit::{Exit, Failure};
 
-/// Prints the completion script of a shell
+/// Prints a shell completion script
 ///
-/// To use it in this shell: source <(leasehold completions bash)
+/// To load it into the current shell: source <(leasehold completions bash)
 #[derive(Debug, Args)]
 pub(crate) struct CompletionsArgs {
-    /// Whose script
+    /// The shell to generate the script for
     shell: Shell,
 }
 
 pub(crate) fn execute(args: &CompletionsArgs) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "leasehold", &mut script);
-    crate::print::out(&script)?;
+    crate::output::out(&script)?;
     Ok(Exit::Code(0))
 }

@@ -6,18 +6,18 @@ use clap::Args;
 use leasehold::store::LockInfo;
 
 use crate::exit::{Exit, Failure};
-use crate::{cli, json, print, table};
+use crate::{cli, json, output, table};
 
 /// Locks asked for in one request.
 const PAGE: u32 = 500;
 
-/// Lists the locks that are held or waited for
+/// Lists the locks that have holders or waiters
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
-The JSON document:
-  {\"locks\": [ … ]}, in order of name, each as `leasehold show --json` prints it.")]
+JSON output:
+  {\"locks\": [ … ]}, sorted by name; each entry is as in `leasehold show --json`.")]
 pub(crate) struct LsArgs {
-    /// Only those whose names start so
+    /// Lists only locks whose names start with this prefix
     #[arg(value_parser = cli::text(), default_value = "", hide_default_value = true)]
     prefix: String,
     /// Prints one JSON document
@@ -42,9 +42,9 @@ pub(crate) fn execute(args: &LsArgs, store: Option<&OsStr>) -> Result<Exit, Fail
     } else if views.is_empty() {
         // Which store that is may be the news.
         let place = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
-        print::complain(&format!("no lock is held or waited for{place}"));
+        output::complain(&format!("no locks have holders or waiters{place}"));
     } else {
-        print::out(table::locks(&views, super::show::wall_us()?).as_bytes())?;
+        output::out(table::locks(&views, super::show::wall_us()?).as_bytes())?;
     }
     Ok(Exit::Code(0))
 }

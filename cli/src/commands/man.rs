@@ -11,8 +11,8 @@ use crate::exit::{Exit, Failure, code};
 /// To read it: leasehold man run | man -l -
 #[derive(Debug, Args)]
 pub(crate) struct ManArgs {
-    /// The command; without it, the page of leasehold itself
-    #[arg(value_parser = ["run", "elect", "ls", "show", "ask-back", "evict", "completions", "man"])]
+    /// The command. Default: the main page
+    #[arg(value_parser = ["run", "elect", "ls", "show", "request-release", "force-release", "completions", "man"])]
     command: Option<String>,
 }
 
@@ -25,16 +25,16 @@ pub(crate) fn execute(args: &ManArgs) -> Result<Exit, Failure> {
         Some(name) => all
             .find_subcommand(name)
             .cloned()
-            .ok_or_else(|| Failure::new(code::USAGE, format!("there is no command {name:?}")))?,
+            .ok_or_else(|| Failure::new(code::USAGE, format!("unknown command {name:?}")))?,
     };
     let mut text = Vec::new();
     Man::new(page)
         .source(concat!("leasehold ", env!("CARGO_PKG_VERSION")))
         .manual("Leasehold Manual")
         .render(&mut text)
-        .map_err(|cause| Failure::system("the manual page could not be made", cause))?;
+        .map_err(|cause| Failure::system("failed to render the manual page", cause))?;
     // The generator's heading for what --help says at its end.
     let text = String::from_utf8_lossy(&text).replace("\n.SH EXTRA\n", "\n.SH NOTES\n");
-    crate::print::out(text.as_bytes())?;
+    crate::output::out(text.as_bytes())?;
     Ok(Exit::Code(0))
 }

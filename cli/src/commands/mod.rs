@@ -1,11 +1,11 @@
 //! One file per subcommand.
 
-pub(crate) mod ask_back;
 pub(crate) mod completions;
 pub(crate) mod elect;
-pub(crate) mod evict;
+pub(crate) mod force_release;
 pub(crate) mod ls;
 pub(crate) mod man;
+pub(crate) mod request_release;
 pub(crate) mod run;
 pub(crate) mod show;
 
@@ -21,8 +21,8 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Elect(args) => elect::execute(args, store),
         Command::Ls(args) => ls::execute(&args, store),
         Command::Show(args) => show::execute(&args, store),
-        Command::AskBack(args) => ask_back::execute(args, store),
-        Command::Evict(args) => evict::execute(args, store),
+        Command::RequestRelease(args) => request_release::execute(args, store),
+        Command::ForceRelease(args) => force_release::execute(args, store),
         Command::Completions(args) => completions::execute(&args),
         Command::Man(args) => man::execute(&args),
     }

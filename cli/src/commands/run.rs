@@ -4,53 +4,60 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::options::{DEFAULT_TTL, LockOptions, WaitTimeout};
+use leasehold::options::{DEFAULT_TTL, LockOptions, MAX_TTL, WaitTimeout};
 
 use crate::cli;
 use crate::exit::{Exit, Failure, code};
-use crate::supervise::{Plan, Right, run};
+use crate::supervise::{LockTarget, RunConfig, run};
 
-/// Takes a lock, runs a program under it, and gives the lock back when the program ends
+/// Acquires a lock, runs a program, and releases the lock when the program exits
 ///
-/// The program runs in a process group of its own, with LEASEHOLD_NAME and LEASEHOLD_FENCE in its
-/// environment. The lease is renewed as long as it runs. Should the lease be lost all the same, the
-/// program's whole group is ended before another can hold the lock, also where leasehold itself
-/// is stopped or killed with SIGKILL. What the program leaves running when it ends by itself is no
-/// longer under the lock.
+/// The program runs in its own process group, with LEASEHOLD_NAME and, if the store issues fencing
+/// tokens, LEASEHOLD_FENCING_TOKEN in its environment. The lease is renewed while it runs. If the lease
+/// cannot be renewed, the process group is terminated before another client can acquire the lock, even
+/// if leasehold itself is stopped or killed with SIGKILL. Processes that remain after the program
+/// exits normally are not protected by the lock.
 #[derive(Debug, Args)]
 #[command(after_long_help = MORE)]
 pub(crate) struct RunArgs {
-    /// The lock: 1 to 1,024 bytes of UTF-8
+    /// The lock name: 1 to 1,024 bytes of UTF-8
     #[arg(value_parser = cli::text())]
     name: String,
-    /// How long the lease lasts without a renewal: what another waits at most when this machine
-    /// dies. 10 ms to 365 days; default 30s
+    /// How long the lease lasts without a renewal, which bounds how long a crash blocks other clients.
+    /// 10ms to 365 days. Default: 30s, or --min-hold if that is longer
     #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
     ttl: Option<Duration>,
-    /// How long to wait for the lock; 0 does not wait. Default: for ever
+    /// How long to wait for the lock; 0 does not wait. Default: forever, or 0 with --min-hold
     #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
     wait: Option<Duration>,
-    /// How long before the end of a lease that can't be renewed the program gets SIGTERM; SIGKILL
-    /// follows at its end. At most half of --ttl and --max-hold; default a sixth
+    /// The delay between SIGTERM and SIGKILL if the lease cannot be renewed. SIGKILL is sent by the
+    /// lease deadline. At most half of --ttl and --max-hold. Default: a sixth
     #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
-    grace: Option<Duration>,
-    /// The longest that the program may run under the lock: it gets SIGTERM --grace before, and SIGKILL at
-    /// the end. Default: no limit
+    kill_after: Option<Duration>,
+    /// The program's maximum run time. It receives SIGTERM --kill-after before the limit, and SIGKILL
+    /// at the limit. Default: no limit
     #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
     max_hold: Option<Duration>,
-    /// Read: holds the lock together with others that read, never with one that does not
+    /// Keeps the lock for at least this long after it was acquired, even if the program exits earlier
+    ///
+    /// A short job that multiple hosts start at about the same time then runs once. leasehold still
+    /// exits with the program, and the lock expires in the store. If the program cannot be started, the
+    /// lock is released immediately. At most --ttl. Implies --wait 0 unless --wait is given.
+    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    min_hold: Option<Duration>,
+    /// Acquires a read lock, which is shared with other readers and excludes writers
     #[arg(long, conflicts_with = "permits")]
     shared: bool,
-    /// Hold COUNT of CAPACITY permits, such as 2/10: others run beside as long as permits are left.
-    /// All who use the name must name the same CAPACITY
+    /// Acquires COUNT of CAPACITY semaphore permits, such as 2/10. All users of the name must specify
+    /// the same CAPACITY
     #[arg(long, value_name = "COUNT/CAPACITY", value_parser = cli::permits(),
         allow_hyphen_values = true)]
     permits: Option<(u32, u32)>,
-    /// Free text for people who look at the lock, at most 256 bytes
+    /// Free text that is shown when the lock is inspected, at most 256 bytes
     #[arg(long, value_name = "TEXT", value_parser = cli::text(), default_value = "",
         hide_default_value = true)]
     note: String,
-    /// The program and its arguments, taken as they are
+    /// The program and its arguments, passed unchanged
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
 }
@@ -60,44 +67,55 @@ Durations:
   30s, 500ms, 1h 5m; a bare number means seconds.
 
 Exit status:
-  that of the program, or 128 + n where signal n ended it; and
-  64   wrong usage or input
-  69   the store did not answer
-  70   the lease was lost: the program was ended for it, or had ended before that was known
-  71   the operating system refused, or a bug
-  74   the store is unusable: rights, disk full, not a database
-  75   the wait ran out (or the queue is full): try again later
-  126  the program can't be executed
+  The program's exit status, or 128 + n if signal n terminated it. Otherwise:
+  64   invalid usage or input
+  69   the store is unavailable
+  70   the lease was lost: the program was terminated, or exited before the loss was detected
+  71   operating system error or internal error
+  74   the store is unusable: permission denied, disk full, not a database
+  75   the lock was not acquired in time, or the queue is full: try again later
+  126  the program cannot be executed
   127  the program was not found
-  128 + n  signal n came while the lock was waited for
+  128 + n  signal n arrived while waiting for the lock
 
 Signals:
-  SIGINT and SIGTERM are passed on to all that the program has started, SIGHUP, SIGQUIT, SIGUSR1
-  and SIGUSR2 to the program alone. The lock is given back when the program has ended, and all that
-  it has started if a signal ended it: what is left after half of --grace gets SIGTERM, and after the
-  other half SIGKILL. Those that were ignored at the start (nohup) stay so. Before the program has
-  started they end the wait, and leave nothing in the queue.
-  At a terminal the program's group is the foreground one. Ctrl-Z stops the program and leasehold;
-  a stop that lasts beyond the lease loses the lock, and the program with it. Without a terminal a
-  stopped program keeps its lock (--max-hold limits that).
-  A program that Ctrl-C ended makes leasehold end by SIGINT too, so that a script around it ends.
+  SIGINT and SIGTERM are forwarded to the program's process group; SIGHUP, SIGQUIT, SIGUSR1 and
+  SIGUSR2 to the program only. Before the program starts, these signals cancel the wait. Signals that
+  were ignored at startup (nohup) stay ignored.
+  If a signal terminates the program, the lock is held until the rest of its group has exited. The
+  group receives SIGTERM after half of --kill-after, and SIGKILL after the other half.
+  On a terminal, the program runs in the foreground. Ctrl-Z stops both the program and leasehold; if
+  the lease expires meanwhile, the program is killed. Without a terminal, a stopped program keeps the
+  lock, up to --max-hold.
+  If Ctrl-C terminates the program, leasehold also exits by SIGINT, so that a calling script stops.
 
 Examples:
   leasehold run nightly --wait 0 --ttl 1m -- ./backup.sh --all
+  leasehold run hourly-report --min-hold 5m -- ./report.sh
   leasehold run exports --permits 1/3 -- ./export.sh";
 
 pub(crate) fn execute(args: RunArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
-    let grace = grace(args.ttl, args.max_hold, args.grace)?;
+    let min_hold = args.min_hold.unwrap_or_default();
+    let ttl = args.ttl.unwrap_or(DEFAULT_TTL.max(min_hold));
+    if min_hold > MAX_TTL {
+        // Otherwise the error would name a ttl that the user did not specify.
+        let message = format!("--min-hold is {min_hold:?}, but may not exceed 365 days");
+        return Err(Failure::new(code::USAGE, message));
+    }
+    let kill_after = kill_after(ttl, args.max_hold, args.kill_after)?;
     let client = crate::store::client(store)?;
     let wait = match args.wait {
+        // A waiter would run the job a second time as soon as `min_hold` has elapsed.
+        None if args.min_hold.is_some() => WaitTimeout::NoWait,
         None => WaitTimeout::Unbounded,
         Some(Duration::ZERO) => WaitTimeout::NoWait,
         Some(limit) => WaitTimeout::After(limit),
     };
     let options = LockOptions {
-        ttl: args.ttl.unwrap_or(DEFAULT_TTL),
+        ttl,
         wait,
         max_hold: args.max_hold,
+        min_hold,
         note: args.note,
         ..LockOptions::default()
     };
@@ -106,26 +124,25 @@ pub(crate) fn execute(args: RunArgs, store: Option<&OsStr>) -> Result<Exit, Fail
         None if args.shared => client.rwlock(&args.name).read(),
         None => client.lock(&args.name),
     };
-    let right = Right::Lock(lock.options(options.clone()));
-    run(Plan { right, options, grace, command: args.command, first: None })
+    let target = LockTarget::Lock(lock.options(options.clone()));
+    run(RunConfig { target, options, kill_after, command: args.command, first: None })
 }
 
 /// How long before the end of the lease the program gets SIGTERM. A renewal is due at a third of the
 /// ttl, so with more than half of it, a sound lease would already look like a lost one.
-pub(super) fn grace(
-    ttl: Option<Duration>,
+pub(super) fn kill_after(
+    ttl: Duration,
     max_hold: Option<Duration>,
     given: Option<Duration>,
 ) -> Result<Duration, Failure> {
-    let ttl = ttl.unwrap_or(DEFAULT_TTL);
     let term = max_hold.map_or(ttl, |limit| limit.min(ttl));
     match given {
         None => Ok(term / 6),
-        Some(grace) if grace <= term / 2 => Ok(grace),
-        Some(grace) => Err(Failure::new(
+        Some(kill_after) if kill_after <= term / 2 => Ok(kill_after),
+        Some(kill_after) => Err(Failure::new(
             code::USAGE,
             format!(
-                "--grace is {grace:?}: at most half of --ttl and --max-hold is allowed, which is {:?}",
+                "--kill-after is {kill_after:?}, but may not exceed {:?} (half of --ttl and --max-hold)",
                 term / 2
             ),
         )),

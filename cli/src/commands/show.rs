@@ -5,15 +5,15 @@ use std::ffi::OsStr;
 use clap::Args;
 
 use crate::exit::{Exit, Failure};
-use crate::{cli, json, print, table};
+use crate::{cli, json, output, table};
 
-/// Shows who holds a lock and who waits for it
+/// Shows a lock's holders and waiters
 ///
-/// A lock that nobody ever took is shown as not held: any name is one.
+/// A name that has never been used is shown as not held.
 #[derive(Debug, Args)]
 #[command(after_long_help = KEYS)]
 pub(crate) struct ShowArgs {
-    /// The lock
+    /// The lock name
     #[arg(value_parser = cli::text())]
     name: String,
     /// Prints one JSON document
@@ -22,23 +22,21 @@ pub(crate) struct ShowArgs {
 }
 
 const KEYS: &str = "\
-The JSON document:
-  name       the lock's name
-  held       whether it is held
-  holder     null, or
-    fence      the tenure's fencing token
-    host, pid, language, note   who holds it
-    since      when it was asked for: RFC 3339, the holder's wall clock; null where another
-               library's lock does not say
-    confirmed  false for a hand-off that the holder has not taken up yet
-    told_ms    what is left of the lease as the holder was told, in milliseconds
-    stored_ms  what is left of it in the store
-  holding    how many hold it: readers and holders of permits may be many
-  others     99 of them at the most, besides the holder
-  waiting    how many wait
-  queue      the first 100 of them, in order:
-    host, pid, language, note, since
-    alive_ms   what is left until it counts as dead, unless it asks again";
+JSON output:
+  name          the lock name
+  held          whether the lock is held
+  holder_count  the number of holders; readers and permit holders can be many
+  holders       the first 100 holders:
+    fencing_token     the lease's fencing token
+    client            host, pid, language, note, and since: the time of the acquire request
+                      (RFC 3339, by the client's clock; null for another library's lock)
+    provisional       true for a hand-off that the holder has not confirmed yet
+    remaining_ttl_ms  the lease time left for the holder
+    store_ttl_ms      the time until the store frees the lock, including the lock-delay
+  waiter_count  the number of waiters
+  waiters       the first 100 waiters, in queue order:
+    client            as above
+    waiter_ttl_ms     the time until the waiter is dropped, unless it sends a heartbeat";
 
 pub(crate) fn execute(args: &ShowArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client(store)?;
@@ -47,7 +45,7 @@ pub(crate) fn execute(args: &ShowArgs, store: Option<&OsStr>) -> Result<Exit, Fa
         json::out(&json::Lock::of(&view))?;
     } else {
         let store = client.url().map(ToString::to_string).unwrap_or_default();
-        print::out(table::lock(&view, &print::line(&store), wall_us()?).as_bytes())?;
+        output::out(table::lock(&view, &output::line(&store), wall_us()?).as_bytes())?;
     }
     Ok(Exit::Code(0))
 }

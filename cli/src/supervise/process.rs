@@ -9,12 +9,12 @@ use leasehold::Lease;
 use leasehold::sys::{BootClock, Clock, child};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
-use super::guard::Guard;
+use super::killer::Killer;
 use super::terminal::Terminal;
 use crate::exit::{Exit, Failure, code};
 
 /// What became of the program.
-pub(super) enum Change {
+pub(super) enum ChildEvent {
     /// It ended, and is not reaped.
     Ended {
         /// By a signal.
@@ -31,37 +31,41 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Starts `words` under `lease` and the guard's watch, in the foreground of `terminal` where that is lent. To be
+    /// Starts `words` under `lease` and the killer's watch, in the foreground of `terminal` where that is lent. To be
     /// called from the main thread: the program ends with the thread that started it.
     pub(super) fn start(
         words: &[OsString],
         lease: &Lease,
-        guard: &Guard,
+        killer: &Killer,
         terminal: Option<&mut Terminal>,
     ) -> Result<Self, Failure> {
         let Some((program, arguments)) = words.split_first() else {
-            return Err(Failure::new(code::USAGE, "the program is missing"));
+            return Err(Failure::new(code::USAGE, "no program was specified"));
         };
         let mut command = Command::new(program);
         command
             .args(arguments)
             .env("LEASEHOLD_NAME", lease.name().as_str())
-            .env("LEASEHOLD_FENCE", lease.fencing_token().to_string())
             // systemd's for this process: the program would take it that nobody waits for its signs of life.
             .env_remove("WATCHDOG_PID");
+        match lease.fencing_token() {
+            // The lease has no fencing token. Do not pass on the token of an enclosing `run` either.
+            0 => command.env_remove("LEASEHOLD_FENCING_TOKEN"),
+            token => command.env("LEASEHOLD_FENCING_TOKEN", token.to_string()),
+        };
         child::bind_to_parent(&mut command);
         // The clock first: the other order would make the deadline later than it is.
         let now = BootClock.now();
-        guard
+        killer
             .await_start(&mut command, now + lease.remaining())
-            .map_err(|cause| Failure::system("the guard can't be told", cause))?;
+            .map_err(|cause| Failure::system("failed to notify the killer process", cause))?;
         if let Some(terminal) = terminal {
             terminal.lend_to(&mut command);
         }
         let failed = |cause: io::Error| refused(program, &cause);
         let child = command.spawn().map_err(failed)?;
         let group = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let group = group.ok_or_else(|| Failure::system("a process number", child.id()))?;
+        let group = group.ok_or_else(|| Failure::system("invalid process id", child.id()))?;
         Ok(Self { child, group })
     }
 
@@ -70,13 +74,13 @@ impl Process {
     }
 
     /// What happened since the last look. An end is seen again by every look.
-    pub(super) fn change(&self) -> io::Result<Option<Change>> {
+    pub(super) fn change(&self) -> io::Result<Option<ChildEvent>> {
         let id = WaitId::Pid(self.group);
         let (stopped, once) = (WaitIdOptions::STOPPED, WaitIdOptions::NOHANG);
         let look = WaitIdOptions::EXITED | stopped | once | WaitIdOptions::NOWAIT;
         let Some(seen) = waitid(id.clone(), look)? else { return Ok(None) };
         if !seen.stopped() {
-            return Ok(Some(Change::Ended { struck: !seen.exited() }));
+            return Ok(Some(ChildEvent::Ended { struck: !seen.exited() }));
         }
         // A stop must be taken, or it would be seen for ever. Where the program was killed since,
         // the kernel says that there is no such child: SIGCHLD is then on its way.
@@ -85,7 +89,7 @@ impl Process {
             Err(rustix::io::Errno::CHILD) => None,
             Err(error) => return Err(error.into()),
         };
-        Ok(signal.and_then(Signal::from_named_raw).map(Change::Stopped))
+        Ok(signal.and_then(Signal::from_named_raw).map(ChildEvent::Stopped))
     }
 
     /// Sends `signal` to the program's whole group.
@@ -114,7 +118,7 @@ fn report(sent: rustix::io::Result<()>, which: Signal) {
     match sent {
         // ESRCH: all of it has ended. macOS says EPERM for a group of zombies.
         Ok(()) | Err(rustix::io::Errno::SRCH) => {}
-        Err(error) => tracing::warn!(%error, ?which, "the program could not be signalled"),
+        Err(error) => tracing::warn!(%error, ?which, "failed to signal the program"),
     }
 }
 
@@ -134,5 +138,5 @@ fn refused(program: &OsString, cause: &io::Error) -> Failure {
         io::ErrorKind::OutOfMemory | io::ErrorKind::WouldBlock => code::SYSTEM,
         _ => code::CANNOT_EXECUTE,
     };
-    Failure::new(code, format!("{program:?} could not be run: {cause}"))
+    Failure::new(code, format!("failed to run {program:?}: {cause}"))
 }

@@ -50,7 +50,7 @@ impl Signals {
             return Ok(());
         }
         let stream = unix::signal(SignalKind::from_raw(signal.as_raw()))
-            .map_err(|cause| Failure::system("signals could not be taken", cause))?;
+            .map_err(|cause| Failure::system("failed to install signal handlers", cause))?;
         self.taken.push((signal, stream));
         Ok(())
     }

@@ -15,12 +15,12 @@ use leasehold::{
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use tokio::runtime::{Builder, Runtime};
 
-use super::guard::Guard;
-use super::process::{Change, Process, passed_on, signal};
+use super::killer::Killer;
+use super::process::{ChildEvent, Process, passed_on, signal};
 use super::signals::{ENDING, Signals};
 use super::terminal::Terminal;
 use crate::exit::{Exit, Failure, code};
-use crate::print;
+use crate::output;
 
 /// SIGKILL is sent this much before the deadline, or a twentieth of the ttl if that is less: to
 /// end a process takes time too.
@@ -31,34 +31,50 @@ const KILL_AHEAD: Duration = Duration::from_millis(50);
 const LAST_BREATH: Duration = Duration::from_millis(500);
 
 /// Between two looks, however long the lease: timers stand still while the machine is suspended.
-const NAP: Duration = Duration::from_secs(1);
+const MAX_SLEEP: Duration = Duration::from_secs(1);
 
 /// What is to be run, and how.
-pub(crate) struct Plan {
-    pub(crate) right: Right,
-    /// The options of `right`.
+pub(crate) struct RunConfig {
+    pub(crate) target: LockTarget,
+    /// The options of `target`.
     pub(crate) options: LockOptions,
     /// How long before the deadline the program gets SIGTERM.
-    pub(crate) grace: Duration,
+    pub(crate) kill_after: Duration,
     pub(crate) command: Vec<OsString>,
     /// Looked at before all else: a store that can't be used at all is told of then.
     pub(crate) first: Option<Election>,
 }
 
 /// What the program runs under.
-pub(crate) enum Right {
+pub(crate) enum LockTarget {
     Lock(Lock),
     /// The lead, for which a new campaign begins when it is lost.
-    Lead(Box<Campaign>),
+    Election(Box<Campaign>),
 }
 
-enum Taken {
+enum Acquired {
     Lock(Lease),
-    Lead(Leadership),
+    Leadership(Leadership),
+}
+
+/// Drop guard for a lease whose program has not started. Unless it is disarmed, it cancels `min_hold`,
+/// so that another host can run the job.
+struct Unstarted<'a>(&'a Lease);
+
+impl Unstarted<'_> {
+    fn disarm(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for Unstarted<'_> {
+    fn drop(&mut self) {
+        self.0.cancel_min_hold();
+    }
 }
 
 /// What became of the program.
-enum Done {
+enum RunOutcome {
     Ended(Exit),
     /// It was ended for the lease, or had no lease any more when it ended.
     Lost {
@@ -68,16 +84,16 @@ enum Done {
 }
 
 /// Between two campaigns while the store does not answer.
-pub(crate) const AGAIN: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Waits for the lock or the lead and runs the program under it.
-pub(crate) fn run(plan: Plan) -> Result<Exit, Failure> {
+pub(crate) fn run(config: RunConfig) -> Result<Exit, Failure> {
     event_loop()?.block_on(async {
         let mut signals = Signals::listen()?;
         // Who stands by for ever does so also while the store is away.
-        let stands_by = matches!(plan.right, Right::Lead(_));
-        let persists = stands_by && plan.options.wait == WaitTimeout::Unbounded;
-        if let Some(election) = &plan.first {
+        let stands_by = matches!(config.target, LockTarget::Election(_));
+        let persists = stands_by && config.options.wait == WaitTimeout::Unbounded;
+        if let Some(election) = &config.first {
             tokio::select! {
                 biased;
                 signal = signals.next_to_end() => return Ok(ended_wait(signal)),
@@ -85,21 +101,21 @@ pub(crate) fn run(plan: Plan) -> Result<Exit, Failure> {
             }
         }
         loop {
-            let (taken, taken_at) = tokio::select! {
+            let (acquired, acquired_at) = tokio::select! {
                 biased;
                 // Dropping the attempt has it taken back in the store, which `main` waits for.
                 signal = signals.next_to_end() => return Ok(ended_wait(signal)),
-                taken = acquire(&plan, persists) => taken?,
+                acquired = acquire(&config, persists) => acquired?,
             };
-            let done = under(&plan, taken.lease(), taken_at, &mut signals).await;
+            let done = under(&config, acquired.lease(), acquired_at, &mut signals).await;
             if done.is_err() {
-                taken.lease().release().await;
+                acquired.lease().release().await;
             }
-            let led = taken.end().await;
+            let led = acquired.end().await;
             match done? {
-                Done::Ended(exit) => return Ok(exit),
-                Done::Lost { for_good: false } if led => {}
-                Done::Lost { .. } => return Ok(Exit::Code(code::LOST)),
+                RunOutcome::Ended(exit) => return Ok(exit),
+                RunOutcome::Lost { for_good: false } if led => {}
+                RunOutcome::Lost { .. } => return Ok(Exit::Code(code::LOST)),
             }
         }
     })
@@ -109,14 +125,14 @@ pub(crate) fn run(plan: Plan) -> Result<Exit, Failure> {
 /// process.
 pub(crate) fn event_loop() -> Result<Runtime, Failure> {
     let made = Builder::new_current_thread().enable_all().build();
-    made.map_err(|cause| Failure::system("the event loop could not be started", cause))
+    made.map_err(|cause| Failure::system("failed to start the event loop", cause))
 }
 
-impl Taken {
+impl Acquired {
     fn lease(&self) -> &Lease {
         match self {
             Self::Lock(lease) => lease,
-            Self::Lead(leadership) => leadership.lease(),
+            Self::Leadership(leadership) => leadership.lease(),
         }
     }
 
@@ -124,7 +140,7 @@ impl Taken {
     async fn end(self) -> bool {
         match self {
             Self::Lock(_) => false,
-            Self::Lead(leadership) => {
+            Self::Leadership(leadership) => {
                 leadership.resign().await;
                 true
             }
@@ -134,35 +150,42 @@ impl Taken {
 
 /// Takes the lock, with nearly all of the lease before us: a hand-off lasts only for its claim until
 /// the holder has confirmed it, which is less than many a grace.
-async fn acquire(plan: &Plan, persists: bool) -> leasehold::Result<(Taken, BootTime)> {
-    let (ttl, limit) = (plan.options.ttl, plan.options.max_hold.unwrap_or(plan.options.ttl));
-    let until = match plan.options.wait {
+async fn acquire(config: &RunConfig, persists: bool) -> leasehold::Result<(Acquired, BootTime)> {
+    let (ttl, limit) = (config.options.ttl, config.options.max_hold.unwrap_or(config.options.ttl));
+    let until = match config.options.wait {
         WaitTimeout::Unbounded => BootTime::NEVER,
         WaitTimeout::After(limit) => BootClock.now() + limit,
         WaitTimeout::NoWait => BootTime::default(),
     };
     loop {
-        let mut options = plan.options.clone();
+        let mut options = config.options.clone();
         if let WaitTimeout::After(left) = &mut options.wait {
             *left = until.since(BootClock.now());
         }
-        let taken = match &plan.right {
-            Right::Lock(lock) => lock.clone().options(options).acquire().await.map(Taken::Lock),
-            Right::Lead(campaign) => {
-                Campaign::clone(campaign).options(options).acquire().await.map(Taken::Lead)
+        let acquired = match &config.target {
+            LockTarget::Lock(lock) => {
+                lock.clone().options(options).acquire().await.map(Acquired::Lock)
+            }
+            LockTarget::Election(campaign) => {
+                Campaign::clone(campaign).options(options).acquire().await.map(Acquired::Leadership)
             }
         };
-        let error = match taken {
-            Ok(taken) => {
-                let taken_at = BootClock.now();
-                if taken.lease().remaining() >= ttl.min(limit) / 10 * 9 {
-                    return Ok((taken, taken_at));
+        let error = match acquired {
+            Ok(acquired) => {
+                let acquired_at = BootClock.now();
+                if acquired.lease().remaining() >= ttl.min(limit) / 10 * 9 {
+                    return Ok((acquired, acquired_at));
                 }
-                match taken.lease().extend(ttl).await {
-                    Ok(_) => return Ok((taken, taken_at)),
+                // A signal may cancel this future during the renewal.
+                let unstarted = Unstarted(acquired.lease());
+                match acquired.lease().extend(ttl).await {
+                    Ok(_) => {
+                        unstarted.disarm();
+                        return Ok((acquired, acquired_at));
+                    }
                     // A hand-off that was not confirmed in time. Nothing has run: who has waited so long waits on.
                     Err(error) if BootClock.now() < until && worth_another(error.kind()) => {
-                        tracing::warn!(%error, "waiting again");
+                        tracing::warn!(%error, "failed to confirm the hand-off; waiting again");
                         continue;
                     }
                     Err(error) => error,
@@ -173,8 +196,8 @@ async fn acquire(plan: &Plan, persists: bool) -> leasehold::Result<(Taken, BootT
         if !persists || !worth_another(error.kind()) {
             return Err(error);
         }
-        tracing::warn!(%error, "campaigning again");
-        tokio::time::sleep(AGAIN).await;
+        tracing::warn!(%error, "campaign failed; campaigning again");
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
@@ -190,40 +213,45 @@ pub(crate) fn ended_wait(signal: Signal) -> Exit {
 }
 
 async fn under(
-    plan: &Plan,
+    config: &RunConfig,
     lease: &Lease,
-    taken_at: BootTime,
+    acquired_at: BootTime,
     signals: &mut Signals,
-) -> Result<Done, Failure> {
+) -> Result<RunOutcome, Failure> {
+    let unstarted = Unstarted(lease);
     signals.listen_as_parent()?;
     child::adopt_orphans();
     let mut terminal = Terminal::open();
-    let guard = Guard::start()?;
+    let killer = Killer::start()?;
     if !lease.is_held() {
         // As where the machine was suspended in between.
-        guard.dismiss();
-        print::complain(&format!("lock {}: lost before the program was started", lease.name()));
-        return Ok(Done::Lost { for_good: false });
+        killer.dismiss();
+        output::complain(&format!(
+            "lock {}: the lease was lost before the program started",
+            lease.name()
+        ));
+        return Ok(RunOutcome::Lost { for_good: false });
     }
-    let process = match Process::start(&plan.command, lease, &guard, terminal.as_mut()) {
+    let process = match Process::start(&config.command, lease, &killer, terminal.as_mut()) {
         Ok(process) => process,
         Err(failure) => {
-            guard.dismiss();
+            killer.dismiss();
             if let Some(terminal) = &mut terminal {
                 terminal.take_back(None);
             }
             return Err(failure);
         }
     };
-    tracing::info!(name = %lease.name(), fence = lease.fencing_token(), group = ?process.group(), "running");
+    unstarted.disarm();
+    tracing::info!(name = %lease.name(), fencing_token = lease.fencing_token(), group = ?process.group(), "running");
     let supervisor = Supervisor {
-        plan,
+        config,
         lease,
         process,
-        guard,
+        killer,
         terminal,
-        taken_at,
-        guarded: BootTime::default(),
+        acquired_at,
+        killer_deadline: BootTime::default(),
         due: BootTime::NEVER,
         turn: BootTime::default(),
         interrupted: false,
@@ -237,14 +265,14 @@ async fn under(
 }
 
 struct Supervisor<'a> {
-    plan: &'a Plan,
+    config: &'a RunConfig,
     lease: &'a Lease,
     process: Process,
-    guard: Guard,
+    killer: Killer,
     terminal: Option<Terminal>,
-    taken_at: BootTime,
-    /// The deadline that the guard was told last.
-    guarded: BootTime,
+    acquired_at: BootTime,
+    /// The deadline that the killer was told last.
+    killer_deadline: BootTime,
     /// When we were to look again.
     due: BootTime,
     /// Until when a renewal that we slept through may come.
@@ -263,16 +291,16 @@ struct Supervisor<'a> {
 }
 
 impl Supervisor<'_> {
-    async fn supervise(mut self, signals: &mut Signals) -> Result<Done, Failure> {
+    async fn supervise(mut self, signals: &mut Signals) -> Result<RunOutcome, Failure> {
         loop {
             match self.process.change() {
-                Ok(Some(Change::Ended { struck })) => return self.ended(struck, signals).await,
-                Ok(Some(Change::Stopped(signal))) => self.stopped(signal),
+                Ok(Some(ChildEvent::Ended { struck })) => return self.ended(struck, signals).await,
+                Ok(Some(ChildEvent::Stopped(signal))) => self.stopped(signal),
                 Ok(None) => {}
                 Err(cause) => {
                     // The lock is given back next.
                     self.process.send(Signal::KILL);
-                    return Err(Failure::system("the program was lost sight of", cause));
+                    return Err(Failure::system("failed to wait for the program", cause));
                 }
             }
             let nap = self.look();
@@ -286,7 +314,7 @@ impl Supervisor<'_> {
 
     /// Looks at the lease and does what is due; answers when to look again at the latest.
     fn look(&mut self) -> Duration {
-        let ttl = self.plan.options.ttl;
+        let ttl = self.config.options.ttl;
         let now = BootClock.now();
         let left = self.lease.remaining();
         if self.killed {
@@ -298,8 +326,8 @@ impl Supervisor<'_> {
             self.kill(reason);
             return ttl;
         }
-        self.ending &= left <= self.plan.grace;
-        if left <= self.plan.grace && !self.ending {
+        self.ending &= left <= self.config.kill_after;
+        if left <= self.config.kill_after && !self.ending {
             if now.since(std::mem::replace(&mut self.due, BootTime::NEVER)) > left / 4 {
                 // We stood still, and with us the thread that renews: it has its turn first.
                 self.turn = now + left / 4;
@@ -313,21 +341,21 @@ impl Supervisor<'_> {
             self.process.send(Signal::CONT);
         }
         let deadline = now + left;
-        if deadline > self.guarded {
-            self.guarded = deadline;
-            self.guard.watch(self.process.group(), deadline);
+        if deadline > self.killer_deadline {
+            self.killer_deadline = deadline;
+            self.killer.watch(self.process.group(), deadline);
         }
-        // Often enough for the guard not to act on an old deadline when we are held up.
-        let due = if self.ending { left - ahead } else { left - self.plan.grace };
-        let nap = due.min(ttl / 6).min(NAP).max(Duration::from_millis(1));
+        // Often enough for the killer not to act on an old deadline when we are held up.
+        let due = if self.ending { left - ahead } else { left - self.config.kill_after };
+        let nap = due.min(ttl / 6).min(MAX_SLEEP).max(Duration::from_millis(1));
         self.due = now + nap;
         nap
     }
 
     /// Why a lease ends that has `left` left. The library tells only when it is over.
     fn reason(&self, left: Duration) -> String {
-        let held_for = BootClock.now().since(self.taken_at);
-        let reason = self.lease.lost_reason().unwrap_or(match self.plan.options.max_hold {
+        let held_for = BootClock.now().since(self.acquired_at);
+        let reason = self.lease.lost_reason().unwrap_or(match self.config.options.max_hold {
             // The library's count began a little earlier.
             Some(limit) if held_for + left + limit / 10 >= limit => LostReason::MaxHold,
             _ => LostReason::StoreUnreachable,
@@ -347,7 +375,7 @@ impl Supervisor<'_> {
         match signal {
             // The loop looks at the program next.
             Signal::CHILD => {
-                let own = [self.guard.running(), Some(self.process.group())];
+                let own = [self.killer.running(), Some(self.process.group())];
                 child::reap_orphans(&own.into_iter().flatten().collect::<Vec<_>>());
             }
             Signal::CONT => self.continued(),
@@ -423,12 +451,12 @@ impl Supervisor<'_> {
     }
 
     /// The program ended, perhaps `struck` by a signal, and is not reaped: its group's number is still its own.
-    async fn ended(mut self, struck: bool, signals: &mut Signals) -> Result<Done, Failure> {
+    async fn ended(mut self, struck: bool, signals: &mut Signals) -> Result<RunOutcome, Failure> {
         // Where the lease was renewed in time, one that was told to end may have heeded it all the same: whoever stands by
         // starts it anew. One that has gone on for a while since has ended by itself.
-        self.ending &= self.lease.remaining() <= self.plan.grace;
-        let stands_by = matches!(self.plan.right, Right::Lead(_));
-        let heeds = BootClock.now().since(self.told_at) < self.plan.options.ttl
+        self.ending &= self.lease.remaining() <= self.config.kill_after;
+        let stands_by = matches!(self.config.target, LockTarget::Election(_));
+        let heeds = BootClock.now().since(self.told_at) < self.config.options.ttl
             && !self.told_to_end
             && (struck || stands_by);
         let mut lost = self.lost.take().filter(|_| self.killed || self.ending || heeds);
@@ -438,38 +466,39 @@ impl Supervisor<'_> {
             let status = self.process.reap();
             if self.ending {
                 // They were told with the program, and have what it had.
-                let ahead = KILL_AHEAD.min(self.plan.options.ttl / 20);
+                let ahead = KILL_AHEAD.min(self.config.options.ttl / 20);
                 let left = self.lease.remaining().saturating_sub(ahead);
                 if !gone(group, left, || self.lease.is_held()).await {
                     signal(group, Signal::KILL);
                 }
             } else {
-                see_off(group, self.lease, &mut self.guard, self.plan.grace, signals).await;
+                see_off(group, self.lease, &mut self.killer, self.config.kill_after, signals).await;
             }
-            self.guard.dismiss();
+            self.killer.dismiss();
             status
         } else {
             if killed {
                 // Its children too.
                 self.process.send(Signal::KILL);
             }
-            self.guard.dismiss();
+            self.killer.dismiss();
             self.process.reap()
         };
         if struck || lost.is_some() {
             gone(group, self.lease.remaining().min(LAST_BREATH), || true).await;
         }
-        let (mut known, mut for_good) = ("the program was ended", self.told_to_end);
+        let (mut known, mut for_good) = ("the program was terminated", self.told_to_end);
         if let (ReleaseStatus::Lost(reason), None) = (self.lease.release().await, &lost) {
             lost = Some(why(reason).to_owned());
-            known = "the program had ended before that was known";
+            known = "the program exited before the loss was detected";
             for_good = true;
         }
         let lent = self.terminal.as_ref().is_some_and(Terminal::lent);
         if let Some(terminal) = &mut self.terminal {
             terminal.take_back(Some(group));
         }
-        let status = status.map_err(|cause| Failure::system("the exit status is lost", cause))?;
+        let status = status
+            .map_err(|cause| Failure::system("failed to read the program's exit status", cause))?;
         let exit = passed_on(status);
         if let Some(terminal) = &self.terminal {
             if status.code().is_none() {
@@ -479,12 +508,12 @@ impl Supervisor<'_> {
             // script, too: nobody can tell.
             let by_ctrl_c = exit == Exit::signal(Signal::INT.as_raw()) && terminal.is_ours();
             if by_ctrl_c && lost.is_none() && (lent || self.interrupted) {
-                return Ok(Done::Ended(Exit::Interrupted { group: lent }));
+                return Ok(RunOutcome::Ended(Exit::Interrupted { group: lent }));
             }
         }
-        let Some(reason) = lost else { return Ok(Done::Ended(exit)) };
-        print::complain(&format!("lock {}: {reason}; {known}", self.lease.name()));
-        Ok(Done::Lost { for_good })
+        let Some(reason) = lost else { return Ok(RunOutcome::Ended(exit)) };
+        output::complain(&format!("lock {}: {reason}; {known}", self.lease.name()));
+        Ok(RunOutcome::Lost { for_good })
     }
 }
 
@@ -494,11 +523,11 @@ impl Supervisor<'_> {
 async fn see_off(
     group: Pid,
     lease: &Lease,
-    guard: &mut Guard,
-    grace: Duration,
+    killer: &mut Killer,
+    kill_after: Duration,
     signals: &mut Signals,
 ) {
-    let half = lease.remaining().min(grace) / 2;
+    let half = lease.remaining().min(kill_after) / 2;
     for last in [Signal::TERM, Signal::KILL] {
         let (until, mut pause) = (BootClock.now() + half, Duration::from_millis(1));
         while lease.is_held() && BootClock.now() < until {
@@ -522,7 +551,7 @@ async fn see_off(
     let (until, mut anothers) = (BootClock.now() + LAST_BREATH, false);
     while lease.is_held() && !is_gone(group) && (anothers || BootClock.now() < until) {
         anothers |= is_anothers(group);
-        guard.watch(group, BootClock.now() + lease.remaining());
+        killer.watch(group, BootClock.now() + lease.remaining());
         tokio::time::sleep(Duration::from_millis(if anothers { 50 } else { 1 })).await;
     }
 }
@@ -559,12 +588,12 @@ fn is_anothers(group: Pid) -> bool {
 /// One line on a lost lease.
 fn why(reason: LostReason) -> &'static str {
     match reason {
-        LostReason::MaxHold => "--max-hold is over (max_hold)",
-        LostReason::Revoked => "the lease was ended from outside (revoked)",
-        LostReason::Superseded => "another holds the lock (superseded)",
+        LostReason::MaxHold => "--max-hold was reached (max_hold)",
+        LostReason::Revoked => "the lease was force-released (revoked)",
+        LostReason::Superseded => "another client holds the lock (superseded)",
         LostReason::StoreUnreachable => "the lease could not be renewed (store_unreachable)",
-        LostReason::SessionExpired => "the store's session ended (session_expired)",
+        LostReason::SessionExpired => "the store session expired (session_expired)",
         LostReason::Expired => "the lease was not renewed in time (expired)",
-        _ => "leasehold was ended (shutdown)",
+        _ => "leasehold was shut down (shutdown)",
     }
 }

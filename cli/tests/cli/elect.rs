@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use crate::support::{Place, Running};
 
-const WAITS: &str = "echo $LEASEHOLD_FENCE; read x";
+const WAITS: &str = "echo $LEASEHOLD_FENCING_TOKEN; read x";
 /// The same, but it goes on after a signal. dash and bash both start the next `read` then.
 const SURVIVES: &str =
-    "trap 'echo heard' HUP QUIT TERM INT; echo $LEASEHOLD_FENCE; until read x; do :; done";
+    "trap 'echo heard' HUP QUIT TERM INT; echo $LEASEHOLD_FENCING_TOKEN; until read x; do :; done";
 
 fn elect(place: &Place, options: &[&str], script: &str) -> Running {
     let tail = ["--", "sh", "-c", script];
@@ -22,7 +22,7 @@ fn seen(observer: &mut Running) -> Value {
     serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line:?}: {error}"))
 }
 
-fn evict(place: &Place) {
+fn force_release(place: &Place) {
     let why = ForceReleaseOptions::because("a test");
     leasehold::block_on(place.client().force_release("x", &why)).unwrap();
 }
@@ -32,14 +32,23 @@ fn the_program_runs_while_it_leads_and_its_status_is_passed_on() {
     let place = Place::new();
     let mut observer = place.start(["elect", "x", "--observe"]);
     assert_eq!(seen(&mut observer)["leader"], Value::Null);
-    let mut first =
-        elect(&place, &["--value", "here", "--note", "n"], "echo $LEASEHOLD_FENCE; read x; exit 9");
+    let mut first = elect(
+        &place,
+        &["--value", "here", "--note", "n"],
+        "echo $LEASEHOLD_FENCING_TOKEN; read x; exit 9",
+    );
     let fence: u64 = first.line().parse().unwrap();
     let led = seen(&mut observer);
     let leader = &led["leader"];
-    assert_eq!((&led["name"], &leader["fence"]), (&Value::from("x"), &Value::from(fence)));
-    assert_eq!((&leader["value"], &leader["note"]), (&Value::from("here"), &Value::from("n")));
-    assert_eq!((&leader["value_hex"], &leader["language"]), (&Value::Null, &Value::from("cli")));
+    assert_eq!((&led["name"], &leader["fencing_token"]), (&Value::from("x"), &Value::from(fence)));
+    assert_eq!(
+        (&leader["value"], &leader["client"]["note"]),
+        (&Value::from("here"), &Value::from("n"))
+    );
+    assert_eq!(
+        (&leader["value_hex"], &leader["client"]["language"]),
+        (&Value::Null, &Value::from("cli"))
+    );
     let mut second = elect(&place, &["--ttl", "1h"], WAITS);
     place.until_waiting("x", 1);
     first.say("");
@@ -51,7 +60,7 @@ fn the_program_runs_while_it_leads_and_its_status_is_passed_on() {
     if led["leader"].is_null() {
         led = seen(&mut observer);
     }
-    assert_eq!(led["leader"]["fence"], Value::from(next));
+    assert_eq!(led["leader"]["fencing_token"], Value::from(next));
     second.say("");
     assert_eq!(second.finish().code(), Some(0));
     // Long before the lease would have ended, or the observer is killed for being late.
@@ -65,7 +74,7 @@ fn a_lost_lead_is_campaigned_for_again() {
     let place = Place::new();
     let mut running = elect(&place, &["--ttl", "3s"], WAITS);
     let first: u64 = running.line().parse().unwrap();
-    evict(&place);
+    force_release(&place);
     let second: u64 = running.line().parse().unwrap();
     assert!(second > first, "{second} after {first}");
     running.say("");
@@ -80,7 +89,7 @@ fn a_program_that_ended_by_itself_is_not_started_anew() {
     let place = Place::new();
     let mut running = elect(&place, &[], WAITS);
     assert_ne!(running.line(), "");
-    evict(&place);
+    force_release(&place);
     running.say("");
     assert_eq!(running.line(), "", "it runs again");
     assert_eq!(running.finish().code(), Some(70));
@@ -121,7 +130,7 @@ fn a_reload_does_not_end_the_campaigns() {
         running.send(signal);
         assert_eq!(running.line(), "heard");
     }
-    evict(&place);
+    force_release(&place);
     let second: u64 = running.line().parse().unwrap();
     assert!(second > first, "{second} after {first}");
     running.say("");
@@ -136,7 +145,7 @@ fn a_program_that_was_told_to_end_is_not_started_anew() {
         running.line();
         running.send(signal);
         assert_eq!(running.line(), "heard");
-        evict(&place);
+        force_release(&place);
         assert_eq!(running.line(), "");
         assert_eq!(running.finish().code(), Some(70));
         assert!(place.free("x"));
@@ -150,7 +159,7 @@ fn a_signal_ends_the_second_wait_as_it_does_the_first() {
     running.line();
     let mut other = place.under("x", &[], "echo in; read x");
     place.until_waiting("x", 1);
-    evict(&place);
+    force_release(&place);
     assert_eq!(other.line(), "in");
     place.until_waiting("x", 1);
     running.send(Signal::TERM);
@@ -199,7 +208,7 @@ fn what_does_not_fit_is_refused() {
     let ended = elect(&place, &[], "true").finish();
     assert_eq!(ended.code(), Some(64), "{ended:?}");
     assert!(ended.err.contains("latch"), "{ended:?}");
-    let late = elect(&place, &["--grace", "20s"], "true").finish();
+    let late = elect(&place, &["--kill-after", "20s"], "true").finish();
     assert_eq!(late.code(), Some(64), "{late:?}");
 }
 

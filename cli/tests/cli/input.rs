@@ -73,8 +73,10 @@ fn wrong_durations() {
         ("--wait", "NaN"),
         ("--wait", "400days"),
         ("--wait", "never"),
-        ("--grace", "16s"),
-        ("--grace", "-1"),
+        ("--kill-after", "16s"),
+        ("--kill-after", "-1"),
+        ("--min-hold", "-1"),
+        ("--min-hold", "366d"),
         ("--max-hold", "0"),
         ("--max-hold", "1ms"),
         ("--max-hold", "9223372036854775808"),
@@ -82,12 +84,15 @@ fn wrong_durations() {
         let ended = place.run(["run", "x", option, value, "--", "echo", "ran"]);
         // The library speaks of `max_hold`, the command line of `--max-hold`.
         let named = option.trim_start_matches('-').replace('-', "_");
-        let text = ended.err.replace("max-hold", "max_hold");
+        let text = ended.err.replace('-', "_");
         assert!(text.contains(&named), "{option} {value}: {ended:?}");
         refused(&ended, 64, "");
     }
-    let both = place.run(["run", "x", "--max-hold", "1s", "--grace", "600ms", "--", "echo", "ran"]);
+    let both =
+        place.run(["run", "x", "--max-hold", "1s", "--kill-after", "600ms", "--", "echo", "ran"]);
     refused(&both, 64, "600ms");
+    let both = place.run(["run", "x", "--ttl", "1s", "--min-hold", "2s", "--", "echo", "ran"]);
+    refused(&both, 64, "min_hold");
 }
 
 #[test]

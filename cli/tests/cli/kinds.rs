@@ -22,9 +22,9 @@ fn readers_run_beside_each_other_and_no_writer_beside_them() {
 #[test]
 fn a_writer_keeps_readers_waiting() {
     let place = Place::new();
-    let mut writer = place.under("x", &[], "echo $LEASEHOLD_FENCE; read x");
+    let mut writer = place.under("x", &[], "echo $LEASEHOLD_FENCING_TOKEN; read x");
     let fence = writer.line();
-    let reader = place.under("x", &["--shared"], "echo $LEASEHOLD_FENCE");
+    let reader = place.under("x", &["--shared"], "echo $LEASEHOLD_FENCING_TOKEN");
     place.until_waiting("x", 1);
     writer.say("");
     assert_eq!(writer.finish().code(), Some(0));
@@ -59,26 +59,26 @@ fn what_are_no_permits_is_named() {
 }
 
 #[test]
-fn a_tenure_is_ended_from_outside() {
+fn force_release_ends_the_lease() {
     let place = Place::new();
     let mut holder = place.under("x", &["--ttl", "3s"], WAITS);
     assert_eq!(holder.line(), "in");
-    let fence: u64 = place.show("x")["holder"]["fence"].as_u64().unwrap();
+    let fence: u64 = place.show("x")["holders"][0]["fencing_token"].as_u64().unwrap();
     let next = place.under("x", &[], "exit 7");
     place.until_waiting("x", 1);
 
     let wrong = (fence + 1).to_string();
-    let ended = place.run(["evict", "x", "--fence", &wrong, "--why", "a test"]);
+    let ended = place.run(["force-release", "x", "--fencing-token", &wrong, "--reason", "a test"]);
     assert_eq!((ended.code(), ended.text()), (Some(1), ""), "{ended:?}");
     let right = fence.to_string();
-    let ended = place.run(["evict", "x", "--fence", &right, "--why", "a test"]);
+    let ended = place.run(["force-release", "x", "--fencing-token", &right, "--reason", "a test"]);
     assert_eq!(ended.code(), Some(0), "{ended:?}");
-    assert!(ended.text().starts_with(&format!("ended fence {fence} of ")), "{ended:?}");
+    assert!(ended.text().ends_with(&format!("(fencing token {fence})")), "{ended:?}");
 
     assert_eq!(holder.line(), "", "its stdin is open: it ends by being killed");
     assert_eq!(holder.finish().code(), Some(70));
     assert_eq!(next.finish().code(), Some(7));
-    let nobody = place.run(["evict", "x", "--why", "a test"]);
+    let nobody = place.run(["force-release", "x", "--reason", "a test"]);
     assert_eq!(nobody.code(), Some(1), "{nobody:?}");
-    assert_eq!(place.run(["evict", "x"]).code(), Some(64), "a reason is needed");
+    assert_eq!(place.run(["force-release", "x"]).code(), Some(64), "a reason is needed");
 }

@@ -28,7 +28,7 @@ const STUBBORN: &str = r#"
 const NEXT: &str = r#"flock -n "$HERE/flock" true && echo alone || echo overlap"#;
 
 /// The longest tenure counts from the grant, while the program still starts.
-const LIMITED: &[&str] = &["--ttl", "1h", "--max-hold", "6s", "--grace", "3s"];
+const LIMITED: &[&str] = &["--ttl", "1h", "--max-hold", "6s", "--kill-after", "3s"];
 
 struct Stubborn {
     place: Place,
@@ -116,7 +116,7 @@ fn what_the_program_started_has_the_grace_too() {
 fn a_program_that_outlasts_the_silence_has_lost_nothing() {
     let place = Place::new();
     let script = "trap 'echo term' TERM; echo ready; read x; read x; exit 0";
-    let mut running = place.under("x", &["--ttl", "6s", "--grace", "3s"], script);
+    let mut running = place.under("x", &["--ttl", "6s", "--kill-after", "3s"], script);
     assert_eq!(running.line(), "ready");
     let side = std::fs::File::open(place.path("locks.db-flock")).unwrap();
     flock(&side, FlockOperation::LockExclusive).unwrap();
@@ -157,7 +157,7 @@ fn a_program_that_ended_without_the_lock_is_no_success() {
     running.say("");
     let ended = running.finish();
     assert_eq!(ended.code(), Some(70), "{ended:?}");
-    assert!(ended.err.contains("revoked") && ended.err.contains("had ended"), "{ended:?}");
+    assert!(ended.err.contains("revoked") && ended.err.contains("exited before"), "{ended:?}");
 }
 
 #[test]
@@ -200,24 +200,24 @@ fn the_program_ends_by_the_deadline_of_a_run_that_is_stopped() {
 
 /// As when a service manager tells all of a service to end.
 #[test]
-fn a_guard_goes_on_after_signals_that_its_run_survives() {
+fn a_killer_goes_on_after_signals_that_its_run_survives() {
     ends_while_its_run_is_stopped(&[Signal::TERM, Signal::HUP, Signal::USR1, Signal::TSTP]);
 }
 
-/// The guard of `run`: its child that is a `leasehold` too.
-fn guard_of(run: Pid) -> Pid {
+/// The killer of `run`: its child that is a `leasehold` too.
+fn killer_of(run: Pid) -> Pid {
     let parent = format!("\nPPid:\t{}\n", run.as_raw_pid());
     let has = |process: &Path, file: &str, what: &str| {
         std::fs::read_to_string(process.join(file)).is_ok_and(|text| text.contains(what))
     };
     let mut processes = std::fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().path());
-    let guard = processes
-        .find(|it| has(it, "cmdline", "\0__guard\0") && has(it, "status", &parent))
-        .expect("a run has a guard");
-    Pid::from_raw(guard.file_name().unwrap().to_str().unwrap().parse().unwrap()).unwrap()
+    let killer = processes
+        .find(|it| has(it, "cmdline", "\0__killer\0") && has(it, "status", &parent))
+        .expect("a run has a killer");
+    Pid::from_raw(killer.file_name().unwrap().to_str().unwrap().parse().unwrap()).unwrap()
 }
 
-/// The guard gets `signals` before the run is stopped.
+/// The killer gets `signals` before the run is stopped.
 fn ends_while_its_run_is_stopped(signals: &[Signal]) {
     let test = Stubborn::new();
     let running = test.place.under("x", &["--ttl", "2s"], STUBBORN);
@@ -225,9 +225,9 @@ fn ends_while_its_run_is_stopped(signals: &[Signal]) {
     let mut line = String::new();
     alive.read_line(&mut line).unwrap();
     let next = test.place.under("x", &["--wait", "1m"], NEXT);
-    let guard = guard_of(running.pid());
+    let killer = killer_of(running.pid());
     for signal in signals {
-        kill_process(guard, *signal).unwrap();
+        kill_process(killer, *signal).unwrap();
     }
     running.send(Signal::STOP);
     // Both happen while it is stopped.

@@ -1,11 +1,12 @@
 //! The command as users run it: real processes on a real database file.
 
-mod ask_back;
 mod elect;
 mod input;
 mod kinds;
 mod loss;
+mod min_hold;
 mod pages;
+mod request_release;
 mod run;
 mod signals;
 mod support;

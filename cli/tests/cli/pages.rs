@@ -11,7 +11,7 @@ fn every_shell_has_its_completions() {
         for word in ["run", "elect", "ls", "show", "completions", "max-hold", "observe", "store"] {
             assert!(ended.text().contains(word), "{shell} lacks {word}");
         }
-        assert!(!ended.text().contains("__guard"));
+        assert!(!ended.text().contains("__killer"));
     }
 }
 
@@ -20,8 +20,8 @@ fn bash_understands_its_completions() {
     let place = Place::new();
     let script = r#"
         eval "$("$LEASEHOLD" completions bash)" || exit 1
-        COMP_WORDS=(leasehold r) COMP_CWORD=1
-        _leasehold leasehold r leasehold
+        COMP_WORDS=(leasehold ru) COMP_CWORD=1
+        _leasehold leasehold ru leasehold
         echo "${COMPREPLY[*]}""#;
     let mut command = std::process::Command::new("bash");
     command.args(["-c", script]);
@@ -38,9 +38,9 @@ fn every_command_has_its_page() {
         ("run", ".TH leasehold-run 1", "Exit status"),
         ("elect", ".TH leasehold-elect 1", "value_hex"),
         ("ls", ".TH leasehold-ls 1", "prefix"),
-        ("show", ".TH leasehold-show 1", "told_ms"),
-        ("ask-back", ".TH leasehold-ask-back 1", "grace"),
-        ("evict", ".TH leasehold-evict 1", "fence"),
+        ("show", ".TH leasehold-show 1", "remaining_ttl_ms"),
+        ("request-release", ".TH leasehold-request-release 1", "grace"),
+        ("force-release", ".TH leasehold-force-release 1", "fencing"),
         ("completions", ".TH leasehold-completions 1", "shell"),
         ("man", ".TH leasehold-man 1", "page"),
     ] {

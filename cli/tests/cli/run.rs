@@ -29,17 +29,17 @@ fn a_program_that_a_signal_ended_is_told_as_128_and_the_signal() {
 fn the_program_learns_the_lock_and_its_fence() {
     let place = Place::new();
     let name = "a\nb \u{1b}[2J \u{202e}ü";
-    let script = r#"printf '%s\n%s\n' "$LEASEHOLD_FENCE" "$LEASEHOLD_NAME"; read x"#;
+    let script = r#"printf '%s\n%s\n' "$LEASEHOLD_FENCING_TOKEN" "$LEASEHOLD_NAME"; read x"#;
     let mut holder = place.under(name, &["--note", "n"], script);
     let fence: u64 = holder.line().parse().unwrap();
     let view = place.show(name);
-    assert_eq!(view["holder"]["fence"], fence);
+    assert_eq!(view["holders"][0]["fencing_token"], fence);
     assert_eq!(view["name"], name);
     holder.say("");
     let ended = holder.finish();
     assert_eq!((ended.code(), ended.text()), (Some(0), name));
 
-    let again = place.under(name, &[], "echo $LEASEHOLD_FENCE").finish();
+    let again = place.under(name, &[], "echo $LEASEHOLD_FENCING_TOKEN").finish();
     assert!(again.text().parse::<u64>().unwrap() > fence);
 }
 
@@ -107,7 +107,7 @@ fn many_runs_have_one_holder_at_a_time() {
         for i in 1 2 3 4; do
             "$LEASEHOLD" run x --ttl 30s -- sh -c '
                 n=$(cat "$HERE/count")
-                echo "$LEASEHOLD_FENCE" >>"$HERE/fences"
+                echo "$LEASEHOLD_FENCING_TOKEN" >>"$HERE/fences"
                 echo $((n + 1)) >"$HERE/count"' || exit 1
         done"#;
     let racers: Vec<_> =
@@ -158,6 +158,6 @@ fn it_tells_what_happens_when_asked_to() {
     let place = Place::new();
     let ended = place.run(["run", "-v", "a\u{1b}b", "--", "echo", "ran"]);
     assert_eq!((ended.code(), ended.text()), (Some(0), "ran"));
-    assert!(ended.err.contains("running") && ended.err.contains("fence="), "{ended:?}");
+    assert!(ended.err.contains("running") && ended.err.contains("fencing_token="), "{ended:?}");
     assert!(!ended.err.contains('\u{1b}'), "{ended:?}");
 }

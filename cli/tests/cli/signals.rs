@@ -92,7 +92,7 @@ fn the_lock_is_left_to_what_runs_as_another_user() {
         "$HERE/sudo" --reuid 0 --clear-groups sh -c 'echo ready; read x <&3; echo done' &
         wait"#;
     let mut command = Command::new("setpriv");
-    command.args(nobody).arg(run).args(["run", "x", "--ttl", "3s", "--grace", "100ms"]);
+    command.args(nobody).arg(run).args(["run", "x", "--ttl", "3s", "--kill-after", "100ms"]);
     command.args(["--", "sh", "-c", script]);
     place.settle(&mut command);
     let mut running = Running::start(command);
@@ -156,7 +156,7 @@ fn one_that_ends_the_program_leaves_the_lock_to_its_children() {
         sh -c 'trap "echo ending; read x <&3; exit 0" TERM; echo ready; read x <&3; read x <&3' &
         echo $$
         wait"#;
-    let mut running = place.under("x", &["--ttl", "1h", "--grace", "10m"], script);
+    let mut running = place.under("x", &["--ttl", "1h", "--kill-after", "10m"], script);
     let mut said = [running.line(), running.line()];
     said.sort();
     let [shell, ready] = said;
@@ -186,7 +186,7 @@ fn one_that_comes_during_the_wait_leaves_nothing_in_the_queue() {
         let ended = waiter.finish();
         assert_eq!((ended.code(), ended.text()), (Some(128 + signal.as_raw()), ""), "{name}");
         let view = place.show("x");
-        assert_eq!((&view["waiting"], &view["held"]), (&0.into(), &true.into()), "{name}");
+        assert_eq!((&view["waiter_count"], &view["held"]), (&0.into(), &true.into()), "{name}");
     }
     holder.say("");
     assert_eq!(holder.finish().code(), Some(0));

@@ -145,7 +145,7 @@ impl Running {
         let mut child = command.spawn().unwrap();
         let (stdin, out, err) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let pid = pid_of(&child);
-        // Its guard ends what runs under it.
+        // Its killer ends what runs under it.
         let limit = limit(move || kill_process(pid, Signal::KILL).unwrap_or_default());
         Self { child, stdin, out: BufReader::new(out.unwrap()), err: err.unwrap(), _limit: limit }
     }

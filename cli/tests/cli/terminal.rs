@@ -146,7 +146,7 @@ fn ctrl_c_during_the_wait_ends_the_script_around_it() {
     tty.type_in(b"\x03");
     let (rest, status) = tty.rest();
     assert!(!rest.contains("went on") && !status.success(), "{rest:?}");
-    assert_eq!(place.show("x")["waiting"], 0);
+    assert_eq!(place.show("x")["waiter_count"], 0);
     holder.say("");
     holder.finish();
 }
@@ -178,7 +178,7 @@ fn ctrl_z_stops_both_and_fg_goes_on_under_the_same_lease() {
     let place = Place::new();
     let script = r#"
         set -m
-        "$LEASEHOLD" run x --ttl 1h -- sh -c 'echo "fence:$LEASEHOLD_FENCE:"; read line; echo "got:$line"'
+        "$LEASEHOLD" run x --ttl 1h -- sh -c 'echo "fence:$LEASEHOLD_FENCING_TOKEN:"; read line; echo "got:$line"'
         echo "stopped:$?"
         read line
         fg >/dev/null
@@ -203,7 +203,7 @@ fn ctrl_z_stops_a_run_within_a_run_too() {
     let script = r#"
         set -m
         "$LEASEHOLD" run x --ttl 1h -- "$LEASEHOLD" run y --ttl 1h -- \
-            sh -c 'echo "fence:$LEASEHOLD_FENCE:"; read line; echo "got:$line"'
+            sh -c 'echo "fence:$LEASEHOLD_FENCING_TOKEN:"; read line; echo "got:$line"'
         echo "stopped:$?"
         read line
         fg >/dev/null

@@ -17,12 +17,12 @@ fn a_lock_that_nobody_has_is_shown_as_free() {
     let view = place.show("x");
     assert_eq!(
         keys(&view),
-        ["name", "held", "holder", "holding", "others", "waiting", "queue"].into()
+        ["name", "held", "holder_count", "holders", "waiter_count", "waiters"].into()
     );
-    assert_eq!((&view["held"], &view["holder"]), (&false.into(), &Value::Null));
+    assert_eq!((&view["held"], &view["holders"]), (&false.into(), &Value::Array(Vec::new())));
     let text = place.run(["show", "x"]);
     let store = place.url();
-    assert_eq!(text.text(), format!("lock     x\nstore    {store}\nheld     no\nwaiting  0"));
+    assert_eq!(text.text(), format!("lock     x\nstore    {store}\nheld     no\nwaiters  0"));
     let none = place.run(["ls"]);
     assert_eq!((none.code(), none.text()), (Some(0), ""));
     assert!(none.err.contains("no lock"));
@@ -41,29 +41,32 @@ fn the_holder_and_the_queue_are_shown() {
     place.until_waiting("job 1", 2);
 
     let view = place.show("job 1");
-    let tenure = &view["holder"];
-    let who = ["host", "pid", "language", "since", "note"];
-    let more = ["fence", "confirmed", "told_ms", "stored_ms"];
-    assert_eq!(keys(tenure), who.into_iter().chain(more).collect());
-    assert_eq!(tenure["pid"], holder.pid().as_raw_pid());
-    assert_eq!((&tenure["language"], &tenure["note"]), (&"cli".into(), &"by hand".into()));
-    assert_eq!(tenure["confirmed"], true);
-    let (told, stored) = (&tenure["told_ms"], &tenure["stored_ms"]);
+    let lease = &view["holders"][0];
+    let client = &lease["client"];
+    assert_eq!(keys(client), ["host", "pid", "language", "since", "note"].into());
+    assert_eq!(
+        keys(lease),
+        ["fencing_token", "client", "provisional", "remaining_ttl_ms", "store_ttl_ms"].into()
+    );
+    assert_eq!(client["pid"], holder.pid().as_raw_pid());
+    assert_eq!((&client["language"], &client["note"]), (&"cli".into(), &"by hand".into()));
+    assert_eq!(lease["provisional"], false);
+    let (told, stored) = (&lease["remaining_ttl_ms"], &lease["store_ttl_ms"]);
     assert!(told.as_u64().unwrap() <= 60_000 && stored.as_u64() > told.as_u64(), "{view}");
-    assert!(tenure["since"].as_str().unwrap().ends_with('Z'));
-    assert_eq!(view["waiting"], 2);
-    let queue = view["queue"].as_array().unwrap();
-    assert_eq!(keys(&queue[0]), who.into_iter().chain(["alive_ms"]).collect());
-    let pids: Vec<&Value> = queue.iter().map(|waiter| &waiter["pid"]).collect();
+    assert!(client["since"].as_str().unwrap().ends_with('Z'));
+    assert_eq!(view["waiter_count"], 2);
+    let queue = view["waiters"].as_array().unwrap();
+    assert_eq!(keys(&queue[0]), ["client", "waiter_ttl_ms"].into());
+    let pids: Vec<&Value> = queue.iter().map(|waiter| &waiter["client"]["pid"]).collect();
     assert_eq!(pids, [first.pid().as_raw_pid(), second.pid().as_raw_pid()]);
 
     let text = place.run(["show", "job 1"]);
-    let host = tenure["host"].as_str().unwrap();
+    let host = client["host"].as_str().unwrap();
     let lines: Vec<&str> = text.text().lines().collect();
     assert_eq!(lines[0], "lock     \"job 1\"");
     assert_eq!(lines[2], format!("held by  cli@{host}:{}", holder.pid().as_raw_pid()));
-    assert_eq!(lines[4], format!("fence    {}", tenure["fence"]));
-    assert_eq!(lines[6..8], ["note     \"by hand\"", "waiting  2"]);
+    assert_eq!(lines[4], format!("token    {}", lease["fencing_token"]));
+    assert_eq!(lines[6..8], ["note     \"by hand\"", "waiters  2"]);
     assert!(lines[8].contains(&format!("1. cli@{host}:{}", first.pid().as_raw_pid())), "{lines:?}");
     assert!(lines[8].ends_with(", next"), "{lines:?}");
 
@@ -72,7 +75,7 @@ fn the_holder_and_the_queue_are_shown() {
     assert_eq!(rows.len(), 2, "{rows:?}");
     assert!(rows[0].starts_with("NAME") && rows[1].starts_with("\"job 1\""), "{rows:?}");
     let row: Vec<&str> = rows[1].split_whitespace().collect();
-    assert_eq!(row[3], tenure["fence"].to_string());
+    assert_eq!(row[3], lease["fencing_token"].to_string());
     assert!(rows[1].ends_with("2        \"by hand\""), "{rows:?}");
 
     holder.say("");
@@ -88,9 +91,9 @@ fn all_who_hold_it_are_shown() {
     let mut runs: Vec<_> = (0..3).map(|_| place.under("x", &slots, "echo held; read x")).collect();
     runs.iter_mut().for_each(|run| assert_eq!(run.line(), "held"));
     let view = place.show("x");
-    let others = view["others"].as_array().unwrap();
-    assert_eq!((&view["holding"], others.len()), (&3.into(), 2), "{view}");
-    let mut pids: Vec<_> = others.iter().chain([&view["holder"]]).map(|it| &it["pid"]).collect();
+    let holders = view["holders"].as_array().unwrap();
+    assert_eq!((&view["holder_count"], holders.len()), (&3.into(), 3), "{view}");
+    let mut pids: Vec<_> = holders.iter().map(|it| &it["client"]["pid"]).collect();
     pids.sort_by_key(|pid| pid.as_i64());
     let mut own: Vec<_> = runs.iter().map(|run| run.pid().as_raw_pid()).collect();
     own.sort_unstable();

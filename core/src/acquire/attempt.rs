@@ -4,15 +4,16 @@
 use std::ops::Deref;
 use std::slice::from_ref;
 use std::sync::Arc;
-use std::time::Duration;
 
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
+use super::timeout::MAX_CONCURRENT_LOOKUPS;
 use crate::lease::{ClientContext, EnterResult};
 use crate::options::{
-    HANDOFF_TTL, HEARTBEAT_INTERVAL, LockOptions, Order, WAITER_TTL, WaitTimeout, lock_delay,
+    HANDOFF_TTL, HEARTBEAT_INTERVAL, LockOptions, WAITER_TTL, WaitTimeout, lock_delay,
 };
 use crate::runtime::{run_unless, timeout_at};
 use crate::store::{
@@ -21,9 +22,6 @@ use crate::store::{
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::{AttemptGuard, LeaseState};
 use crate::{DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, Result};
-
-/// How long a timed-out call waits for its queue entry to be removed before it reports the timeout.
-const DEQUEUE_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A validated description of the lock to acquire.
 #[derive(Clone)]
@@ -38,12 +36,19 @@ pub(crate) struct Acquirer {
     pub(crate) context: Arc<ClientContext>,
     pub(super) cohorts: Arc<Cohorts>,
     pub(super) deadlocks: DeadlockCounters,
+    /// Permits to look up the holder for a timeout error.
+    pub(super) lookups: Semaphore,
 }
 
 impl Acquirer {
     pub(crate) fn new(context: Arc<ClientContext>, deadlock_search_depth: u32) -> Self {
         let deadlocks = DeadlockCounters::new(deadlock_search_depth);
-        Self { context, cohorts: Arc::default(), deadlocks }
+        Self {
+            context,
+            cohorts: Arc::default(),
+            deadlocks,
+            lookups: Semaphore::new(MAX_CONCURRENT_LOOKUPS),
+        }
     }
 
     pub(crate) fn deadlock_stats(&self) -> DeadlockStats {
@@ -55,7 +60,7 @@ impl Acquirer {
 #[derive(Clone)]
 pub(crate) struct Attempt {
     pub(super) acquirer: Arc<Acquirer>,
-    shutdown: CancellationToken,
+    pub(super) shutdown: CancellationToken,
 }
 
 impl Deref for Attempt {
@@ -79,8 +84,7 @@ impl Attempt {
         self.await_cleanup(&spec.name, deadline).await;
         let result = self.until_shutdown(Box::pin(self.acquire_until(spec, deadline))).await;
         if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Timeout) {
-            // Other clients should not see the waiter either, once its caller has seen the timeout.
-            self.await_cleanup(&spec.name, env.now() + DEQUEUE_TIMEOUT).await;
+            return Err(self.timeout_error(&spec.name, spec.options.wait).await);
         }
         result
     }
@@ -93,7 +97,7 @@ impl Attempt {
 
     async fn acquire_until(&self, spec: &LockSpec, deadline: BootTime) -> Result<Option<Lease>> {
         let LockSpec { name, mode, options } = spec;
-        if options.order == Order::Throughput {
+        if !options.fair {
             return cohort::acquire(self, spec, deadline).await;
         }
         let mut first_acquire = None;

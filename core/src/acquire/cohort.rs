@@ -1,4 +1,4 @@
-//! Lock cohorting for `order = throughput` (Dice, Marathe and Shavit, PPoPP 2012).
+//! Lock cohorting for `fair = false` (Dice, Marathe and Shavit, PPoPP 2012).
 //!
 //! The waiters of one client queue locally. One of them, the leader, acquires the lock from the
 //! store, and the lease is then handed from waiter to waiter without further requests.
@@ -181,7 +181,7 @@ fn ensure_supported(attempt: &Attempt, spec: &LockSpec) -> Result<()> {
 }
 
 pub(crate) fn unsupported(name: &Name, reason: &str) -> Error {
-    Error::new(ErrorKind::Unsupported, format!("order=throughput on lock {name} {reason}"))
+    Error::new(ErrorKind::Unsupported, format!("fair=false on lock {name} {reason}"))
 }
 
 impl Cohorts {
@@ -477,7 +477,7 @@ impl Drop for LocalWaiter<'_> {
 #[cfg(all(test, feature = "native"))]
 mod tests {
     use super::*;
-    use crate::{Client, Order, block_on};
+    use crate::{Client, block_on};
 
     #[test]
     fn unused_name_leaves_no_cohort() {
@@ -487,7 +487,7 @@ mod tests {
         let names = || cohorts.state().cohorts.len();
         block_on(async {
             for index in 0..1000_u32 {
-                let lock = client.lock(index.to_string()).order(Order::Throughput);
+                let lock = client.lock(index.to_string()).fair(false);
                 let lease = lock.clone().acquire().await.unwrap();
                 assert_eq!(names(), 1);
                 assert!(lock.clone().try_acquire().await.unwrap().is_none());

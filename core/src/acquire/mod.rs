@@ -5,6 +5,8 @@ mod attempt;
 mod cohort;
 mod deadlock;
 mod multi;
+mod resume;
+mod timeout;
 
 pub(crate) use attempt::{Acquirer, Attempt, LockSpec};
 pub(crate) use cohort::unsupported;

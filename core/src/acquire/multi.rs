@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use super::attempt::{Attempt, LockSpec, expired_grant_error};
 use super::cohort::unsupported;
 use crate::lease::release_together;
-use crate::options::{Order, REQUEST_TIMEOUT, WaitTimeout};
+use crate::options::{REQUEST_TIMEOUT, WaitTimeout};
 use crate::runtime::timeout_at;
 use crate::store::{AcquireRequest, BatchMode, Grant, Retry, TryAcquire};
 use crate::sys::BootTime;
@@ -71,7 +71,7 @@ impl Attempt {
             if let (Ok(true), None) = (&complete, &lost) {
                 let mut indexed: Vec<_> = order.iter().zip(held).collect();
                 indexed.sort_unstable_by_key(|(index, _)| **index);
-                return Ok(Some(indexed.into_iter().map(|(_, lease)| lease).collect()));
+                return Ok(Some(indexed.into_iter().map(|(_, lease)| lease.delivered()).collect()));
             }
             // Waiting for a lost lock while holding later ones could deadlock, so start over.
             release_together(&held).await;
@@ -111,7 +111,7 @@ impl Attempt {
             }
             results.push(result.unwrap_or_else(|| Err(Error::no_response())));
         }
-        Ok(results)
+        Ok(results.into_iter().map(|result| Ok(result?.map(Lease::delivered))).collect())
     }
 
     async fn try_unowned(
@@ -405,7 +405,7 @@ fn with_wait(spec: &LockSpec, wait: WaitTimeout) -> LockSpec {
 
 /// A cohort's lease could not be handed on while the other locks are being waited for.
 fn reject_cohorts(specs: &[LockSpec]) -> Result<()> {
-    match specs.iter().find(|spec| spec.options.order == Order::Throughput) {
+    match specs.iter().find(|spec| !spec.options.fair) {
         Some(spec) => Err(unsupported(&spec.name, "is not supported in a multi-lock")),
         None => Ok(()),
     }

@@ -20,7 +20,7 @@ use crate::store::{
 use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};
 use crate::watchdog::Runtime;
-use crate::{ClientInfo, DeadlockStats, Error, ErrorKind, LockOptions, Name, Owner, Result};
+use crate::{ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, Name, Owner, Result};
 
 pub(crate) use kv::{KvClient, UpdateAction};
 
@@ -37,7 +37,7 @@ pub struct Client {
 struct Shared {
     source: Source,
     defaults: Arc<LockOptions>,
-    language: &'static str,
+    language: String,
     audit: Option<Arc<dyn AuditSink>>,
     runtime: Option<Arc<Runtime>>,
     deadlock_search_depth: u32,
@@ -59,7 +59,7 @@ pub struct ClientOptions {
     /// The default options of this client's locks.
     pub defaults: LockOptions,
     /// The caller's language, shown when a lock is inspected. Default `rust`.
-    pub language: Option<&'static str>,
+    pub language: Option<String>,
     /// Receives an event for each force release and release request. Default: none.
     pub audit: Option<Arc<dyn AuditSink>>,
     /// The runtime that renews this client's leases. Default: the process-wide runtime.
@@ -137,7 +137,7 @@ impl Client {
             shared: Arc::new(Shared {
                 source,
                 defaults: Arc::new(options.defaults),
-                language: options.language.unwrap_or("rust"),
+                language: options.language.unwrap_or_else(|| "rust".to_owned()),
                 audit: options.audit,
                 runtime: options.runtime,
                 deadlock_search_depth,
@@ -178,7 +178,21 @@ impl Client {
     pub fn new_owner(&self) -> Result<Owner> {
         let context = self.context()?;
         let attempt_id = context.runtime.env.attempt_id();
-        Ok(Owner::from_number(u128::from_be_bytes(*attempt_id.as_bytes())))
+        Ok(Owner::from_id(u128::from_be_bytes(*attempt_id.as_bytes())))
+    }
+
+    /// Takes over a lease that was [detached](Lease::detach), by a client of the same store in any
+    /// process or language.
+    ///
+    /// The new lease has the same fencing token, mode and ttl, and is renewed automatically. It has no
+    /// owner and no `max_hold`. Of several calls with one ticket, at most one succeeds. An outage is
+    /// retried for 15 s.
+    ///
+    /// # Errors
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the ticket was altered, [`Lost`](ErrorKind::Lost)
+    /// if it was used or its lease has ended, or any store error.
+    pub async fn resume(&self, ticket: &str) -> Result<Lease> {
+        self.attempt()?.resume(ticket, self.defaults()).await
     }
 
     /// Checks that the store responds.
@@ -390,7 +404,7 @@ impl Client {
             }
             Source::Custom(store) => Arc::clone(store),
         };
-        let context = Arc::new(ClientContext::new(runtime, store, self.shared.language));
+        let context = Arc::new(ClientContext::new(runtime, store, self.shared.language.clone()));
         Ok(Arc::new(Acquirer::new(context, self.shared.deadlock_search_depth)))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::reentrancy::ReentrancyTable;
 use crate::options::REQUEST_TIMEOUT;
 use crate::owner::ProcessInfo;
-use crate::store::{KvWatchers, Store, StoreListener};
+use crate::store::{Grant, KvWatchers, Retry, Store, StoreListener, TransferRequest};
 use crate::sys::{AttemptId, BootTime};
 use crate::watchdog::{AttemptTracker, Runtime};
 use crate::{Error, LostReason, Name, Result};
@@ -22,11 +22,7 @@ pub(crate) struct ClientContext {
 }
 
 impl ClientContext {
-    pub(crate) fn new(
-        runtime: Arc<Runtime>,
-        store: Arc<dyn Store>,
-        language: &'static str,
-    ) -> Self {
+    pub(crate) fn new(runtime: Arc<Runtime>, store: Arc<dyn Store>, language: String) -> Self {
         let (host, pid) = runtime.env.process();
         Self {
             process: ProcessInfo { host, pid, language },
@@ -47,6 +43,23 @@ impl ClientContext {
     ) -> Result<T> {
         let progress = || self.store.last_response_at();
         self.store.availability().request(deadline, REQUEST_TIMEOUT, progress, request).await
+    }
+
+    /// Moves a lease to another attempt, and retries outages until `deadline`.
+    pub(crate) async fn transfer(
+        &self,
+        request: &TransferRequest,
+        deadline: BootTime,
+    ) -> Result<Option<Grant>> {
+        let mut retry = Retry::new(&self.runtime.env, Some(deadline));
+        loop {
+            match self.request(deadline, self.store.transfer(request)).await {
+                Err(error) => {
+                    retry.backoff(self.store.availability(), &request.to.name, error).await?
+                }
+                response => return response,
+            }
+        }
     }
 
     /// Returns the error for an expired wait for lock `name`.

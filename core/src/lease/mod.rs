@@ -6,6 +6,7 @@
 mod context;
 mod reentrancy;
 mod release;
+mod ticket;
 #[cfg_attr(
     not(feature = "manager"),
     allow(dead_code, unreachable_pub, reason = "used by the manager")
@@ -29,6 +30,7 @@ pub(crate) use context::ClientContext;
 pub(crate) use reentrancy::EnterResult;
 pub use release::ReleaseStatus;
 pub(crate) use release::release_together;
+pub(crate) use ticket::decode_ticket;
 #[cfg(feature = "manager")]
 pub use usage::LockUsage;
 pub(crate) use usage::UsageGuard;
@@ -117,6 +119,12 @@ impl Lease {
             self.inner.state.on_lost(Some(released), move |_| lost.set_state(UsageState::Idle));
             let _ = self.inner.usage.set(usage);
         }
+        self
+    }
+
+    /// Starts `min_hold`. A lease that is rolled back before the caller gets it has none.
+    pub(crate) fn delivered(self) -> Self {
+        self.inner.state.start_min_hold();
         self
     }
 
@@ -277,6 +285,12 @@ impl Lease {
             self.inner.state.touch();
             self.runtime().watchdog.reschedule(&self.inner.state);
         }
+    }
+
+    /// Cancels [`min_hold`](crate::LockOptions::min_hold), so that a release frees the lock
+    /// immediately. Use it if the work was not done, and another process should try.
+    pub fn cancel_min_hold(&self) {
+        self.inner.state.cancel_min_hold();
     }
 
     /// Makes [`release_all`](crate::release_all) skip this lease, so that it expires

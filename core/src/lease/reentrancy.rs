@@ -179,7 +179,7 @@ mod tests {
         let (env, reentrancy) = (native_env().unwrap(), ReentrancyTable::default());
         for index in 0..1000_u32 {
             let name = Name::new(index.to_string()).unwrap();
-            let owner = Owner::from_number(u128::from(index));
+            let owner = Owner::from_id(u128::from(index));
             let first = block_on(reentrancy.enter(&env, &name, owner, env.now()));
             assert!(matches!(first, EnterResult::First(_)));
             let second = block_on(reentrancy.enter(&env, &name, owner, env.now()));

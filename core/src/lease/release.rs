@@ -15,7 +15,7 @@ use super::{Inner, Lease, Successors};
 use crate::LostReason;
 use crate::runtime::timeout_at;
 use crate::store::{LeaseRef, ReleaseResponse, RenewResponse};
-use crate::watchdog::{InFlightGuard, LeaseState, Runtime};
+use crate::watchdog::{InFlightGuard, LeaseState, Runtime, release_or_keep};
 
 /// How long a caller waits for a release before it continues in the background.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -64,7 +64,7 @@ impl Lease {
 
     /// Ends the lease locally. Returns the final status as `Err` if no request to the store is
     /// needed.
-    fn begin_release(&self) -> std::result::Result<ReleaseGuard<'_>, ReleaseStatus> {
+    pub(super) fn begin_release(&self) -> std::result::Result<ReleaseGuard<'_>, ReleaseStatus> {
         if self.inner.forked() {
             return Err(ReleaseStatus::Lost(LostReason::Forked));
         }
@@ -108,7 +108,7 @@ impl Lease {
     }
 
     /// Records a loss that only the release discovered.
-    fn record_loss(&self, status: ReleaseStatus) {
+    pub(super) fn record_loss(&self, status: ReleaseStatus) {
         if let ReleaseStatus::Lost(reason) = status {
             let _ = self.inner.lost_at_release.set(reason);
         }
@@ -116,7 +116,7 @@ impl Lease {
 }
 
 /// Drop guard for a release in flight. Unless it is disarmed, the reaper continues the release.
-struct ReleaseGuard<'a> {
+pub(super) struct ReleaseGuard<'a> {
     state: &'a Arc<LeaseState>,
     runtime: &'a Runtime,
     successors: Option<&'a dyn Successors>,
@@ -126,6 +126,10 @@ struct ReleaseGuard<'a> {
 }
 
 impl ReleaseGuard<'_> {
+    pub(super) fn disarm(&mut self) {
+        self.armed = false;
+    }
+
     fn notify_successors(&mut self) {
         self.successors.take().into_iter().for_each(Successors::on_release);
     }
@@ -173,7 +177,9 @@ async fn release_batch(mut guards: Vec<ReleaseGuard<'_>>, in_doubt: bool) -> Vec
         guards.iter().map(|guard| guard.state.lease_ref().clone()).collect();
     let last = guards.iter().map(|guard| guard.state.deadline()).max().unwrap_or_default();
     let deadline = last.min(env.now() + RELEASE_TIMEOUT);
-    let mut release = pin!(timeout_at(env, deadline, store.release(&leases, in_doubt)));
+    let keep_until: Vec<_> = guards.iter().map(|guard| guard.state.keep_until()).collect();
+    let release = release_or_keep(&**store, env, &leases, &keep_until, in_doubt);
+    let mut release = pin!(timeout_at(env, deadline, release));
     let response = poll_fn(|context| {
         let response = release.as_mut().poll(context);
         // After the first poll, so that a successor's request follows the release.
@@ -190,7 +196,7 @@ async fn release_batch(mut guards: Vec<ReleaseGuard<'_>>, in_doubt: bool) -> Vec
             return vec![ReleaseStatus::Pending; leases.len()];
         }
     };
-    guards.iter_mut().for_each(|guard| guard.armed = false);
+    guards.iter_mut().for_each(ReleaseGuard::disarm);
 
     // A lease past its deadline may have expired while the release was in flight.
     let now = env.now();

@@ -8,9 +8,7 @@ use crate::lease::UsageGuard;
 use crate::options::WaitTimeout;
 use crate::store::LockMode;
 use crate::sys::{BootTime, BoxFuture, Env};
-use crate::{
-    Client, Error, ErrorKind, Lease, LockOptions, Name, Order, Owner, ReleaseStatus, Result,
-};
+use crate::{Client, Error, ErrorKind, Lease, LockOptions, Name, Owner, ReleaseStatus, Result};
 
 /// A handle on a lock, on one side of a read-write lock, or on permits of a semaphore.
 ///
@@ -70,10 +68,10 @@ impl Lock {
         self
     }
 
-    /// Disables automatic renewal, so that the lease expires after its ttl unless it is
-    /// [extended](Lease::extend).
-    pub fn non_renewing(mut self) -> Self {
-        self.options_mut().renew = false;
+    /// Sets whether the watchdog renews the lease. Default true. Otherwise the lease expires after
+    /// its ttl unless it is [extended](Lease::extend).
+    pub fn auto_renew(mut self, renew: bool) -> Self {
+        self.options_mut().renew = renew;
         self
     }
 
@@ -81,6 +79,12 @@ impl Lock {
     /// it. Default: no limit.
     pub fn max_hold(mut self, limit: Duration) -> Self {
         self.options_mut().max_hold = Some(limit);
+        self
+    }
+
+    /// Sets the minimum time for which the lock stays held. See [`LockOptions::min_hold`].
+    pub fn min_hold(mut self, duration: Duration) -> Self {
+        self.options_mut().min_hold = duration;
         self
     }
 
@@ -117,9 +121,10 @@ impl Lock {
         self
     }
 
-    /// Sets the order in which waiters are granted the lock. Default [`Order::Fifo`].
-    pub fn order(mut self, order: Order) -> Self {
-        self.options_mut().order = order;
+    /// Sets whether waiters are served in arrival order across processes. Default true. See
+    /// [`LockOptions::fair`].
+    pub fn fair(mut self, fair: bool) -> Self {
+        self.options_mut().fair = fair;
         self
     }
 
@@ -156,11 +161,8 @@ impl Lock {
     pub async fn acquire(self) -> Result<Lease> {
         let (attempt, spec, usage) = self.begin()?;
         match attempt.acquire(&spec).await? {
-            Some(lease) => Ok(lease.counted(usage)),
-            None => Err(Error::new(
-                ErrorKind::Timeout,
-                format!("lock {} is held by another holder", spec.name),
-            )),
+            Some(lease) => Ok(lease.counted(usage).delivered()),
+            None => Err(attempt.timeout_error(&spec.name, spec.options.wait).await),
         }
     }
 
@@ -171,7 +173,7 @@ impl Lock {
     pub async fn try_acquire(mut self) -> Result<Option<Lease>> {
         self.options_mut().wait = WaitTimeout::NoWait;
         let (attempt, spec, usage) = self.begin()?;
-        Ok(attempt.acquire(&spec).await?.map(|lease| lease.counted(usage)))
+        Ok(attempt.acquire(&spec).await?.map(|lease| lease.counted(usage).delivered()))
     }
 
     /// Acquires the lock, runs `body`, and releases the lock.
@@ -215,11 +217,9 @@ impl Lock {
             let message = format!("election {name} does not support the owner option");
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
-        match self.options.order {
-            Order::Fifo => Ok(()),
-            Order::Throughput => {
-                Err(crate::acquire::unsupported(name, "is not supported for elections"))
-            }
+        match self.options.fair {
+            true => Ok(()),
+            false => Err(crate::acquire::unsupported(name, "is not supported for elections")),
         }
     }
 
@@ -268,6 +268,15 @@ impl Lock {
     fn into_spec(self) -> Result<LockSpec> {
         self.options.validate()?;
         let name = self.name.map_err(Error::invalid_input)?;
+        if !self.options.min_hold.is_zero() {
+            let capabilities = self.client.capabilities()?;
+            if !capabilities.transfer {
+                return Err(capabilities.unsupported("min_hold", &name));
+            }
+            if !self.options.fair {
+                return Err(crate::acquire::unsupported(&name, "cannot be combined with min_hold"));
+            }
+        }
         Ok(LockSpec { name, mode: self.mode, options: self.options })
     }
 }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::{LockConfig, LockType};
 use crate::name::quote_truncated;
-use crate::options::{LockOptions, Order};
+use crate::options::LockOptions;
 use crate::store::redacted;
 use crate::{Error, Name, Result, StoreUrl};
 
@@ -225,10 +225,10 @@ impl Config {
             }
             _ => {}
         }
-        // An order in the defaults applies only to exclusive locks. See `route`.
-        if rule.order == Some(Order::Throughput) && kind != LockType::Exclusive {
+        // `fair = false` in the defaults applies only to exclusive locks. See `route`.
+        if rule.fair == Some(false) && kind != LockType::Exclusive {
             return invalid(format!(
-                "throughput order applies only to exclusive locks, but the kind is {}",
+                "fair = false applies only to exclusive locks, but the kind is {}",
                 kind.as_str()
             ));
         }
@@ -251,8 +251,8 @@ impl Config {
         let merged = rule.unwrap_or(&empty).or(&self.defaults);
         let (kind, mut options) = (merged.kind.unwrap_or_default(), merged.options(base));
         if kind != LockType::Exclusive {
-            // An order in the defaults applies only to exclusive locks.
-            options.order = Order::Fifo;
+            // `fair = false` in the defaults applies only to exclusive locks.
+            options.fair = true;
         }
         Ok(Route { store, kind, capacity: merged.capacity.unwrap_or_default(), options })
     }

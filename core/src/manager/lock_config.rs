@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::options::{LockOptions, Order, WaitTimeout, duration_from_secs, parse_duration};
+use crate::options::{LockOptions, WaitTimeout, duration_from_secs, parse_duration};
 
 /// The type of lock that a name refers to.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Deserialize)]
@@ -47,15 +47,17 @@ pub struct LockConfig {
     /// [`LockOptions::max_hold`].
     #[serde(deserialize_with = "duration")]
     pub max_hold: Option<Duration>,
+    /// [`LockOptions::min_hold`].
+    #[serde(deserialize_with = "duration")]
+    pub min_hold: Option<Duration>,
     /// [`LockOptions::priority`].
     pub priority: Option<i32>,
     /// [`LockOptions::deadlock_priority`].
     pub deadlock_priority: Option<i32>,
     /// [`LockOptions::max_queue`].
     pub max_queue: Option<u32>,
-    /// [`LockOptions::order`]. In TOML `fifo` or `throughput`.
-    #[serde(deserialize_with = "order")]
-    pub order: Option<Order>,
+    /// [`LockOptions::fair`].
+    pub fair: Option<bool>,
     /// [`LockOptions::note`].
     pub note: Option<String>,
 }
@@ -74,10 +76,11 @@ impl LockConfig {
             wait: self.wait.or(defaults.wait),
             renew: self.renew.or(defaults.renew),
             max_hold: self.max_hold.or(defaults.max_hold),
+            min_hold: self.min_hold.or(defaults.min_hold),
             priority: self.priority.or(defaults.priority),
             deadlock_priority: self.deadlock_priority.or(defaults.deadlock_priority),
             max_queue: self.max_queue.or(defaults.max_queue),
-            order: self.order.or(defaults.order),
+            fair: self.fair.or(defaults.fair),
             note: text(&self.note, &defaults.note),
         }
     }
@@ -89,12 +92,13 @@ impl LockConfig {
             wait: self.wait.unwrap_or(base.wait),
             renew: self.renew.unwrap_or(base.renew),
             max_hold: self.max_hold.or(base.max_hold),
+            min_hold: self.min_hold.unwrap_or(base.min_hold),
             owner: base.owner,
             note: self.note.clone().unwrap_or_else(|| base.note.clone()),
             priority: self.priority.unwrap_or(base.priority),
             deadlock_priority: self.deadlock_priority.or(base.deadlock_priority),
             max_queue: self.max_queue.unwrap_or(base.max_queue),
-            order: self.order.unwrap_or(base.order),
+            fair: self.fair.unwrap_or(base.fair),
         }
     }
 }
@@ -132,11 +136,6 @@ fn wait_timeout<'de, D: Deserializer<'de>>(
         DurationValue::Seconds(duration) => duration,
     };
     Ok(Some(if duration.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(duration) }))
-}
-
-fn order<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Order>, D::Error> {
-    let text = String::deserialize(deserializer)?;
-    Order::named(&text).map(Some).map_err(D::Error::custom)
 }
 
 /// Accepts a number of seconds or a string.

@@ -86,7 +86,7 @@ pub struct StoreLockInfo {
     /// The store's name in the configuration.
     pub store: String,
     /// The lock's state.
-    pub view: LockInfo,
+    pub lock: LockInfo,
 }
 
 impl Manager {
@@ -206,7 +206,7 @@ impl Manager {
         let stores = self.shared.config.stores_of(prefix);
         let lists = stores.iter().map(|store| self.list_in(store, prefix, after, limit));
         let mut found: Vec<_> = try_join_all(lists).await?.into_iter().flatten().collect();
-        found.sort_by(|one, other| one.view.name.cmp(&other.view.name));
+        found.sort_by(|one, other| one.lock.name.cmp(&other.lock.name));
         found.truncate(limit as usize);
         Ok(found)
     }
@@ -226,10 +226,10 @@ impl Manager {
             let Some(end) = page.last() else { break };
             last = Some(end.name.clone());
             let is_last_page = page.len() < limit as usize;
-            found.extend(page.into_iter().filter_map(|view| {
+            found.extend(page.into_iter().filter_map(|lock| {
                 let routed_here =
-                    config.route(&view.name, base).is_ok_and(|route| route.store == store);
-                routed_here.then(|| StoreLockInfo { store: store.to_owned(), view })
+                    config.route(&lock.name, base).is_ok_and(|route| route.store == store);
+                routed_here.then(|| StoreLockInfo { store: store.to_owned(), lock })
             }));
             if is_last_page {
                 break;

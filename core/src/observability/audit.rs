@@ -15,7 +15,6 @@ use crate::{ClientInfo, ErrorKind, Name, Result};
 /// An administrative action on another client's lease.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum AuditAction {
     /// The lease is force-released.
     ForceRelease,
@@ -26,7 +25,6 @@ pub enum AuditAction {
 /// The outcome of an audited action.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum AuditOutcome {
     /// The action is about to start. A second event follows with the outcome. If that event is
     /// missing, the outcome is unknown.

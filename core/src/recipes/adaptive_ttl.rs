@@ -61,7 +61,7 @@ pub struct TtlEstimate {
     /// The 95th percentile of the recent hold times.
     pub hold_p95: Duration,
     /// The 95th percentile of the recent wait times.
-    pub waited: Duration,
+    pub wait_p95: Duration,
     /// The fraction of recent acquires that had to wait, from 0 to 1.
     pub contention: f64,
 }
@@ -81,12 +81,12 @@ impl AdaptiveTtl {
     }
 
     /// Records how long the lock was held.
-    pub fn held(&self, duration: Duration) {
+    pub fn record_hold(&self, duration: Duration) {
         push_sample(&mut self.history().holds, duration);
     }
 
     /// Records how long an acquire waited.
-    pub fn waited(&self, duration: Duration) {
+    pub fn record_wait(&self, duration: Duration) {
         push_sample(&mut self.history().waits, duration);
     }
 
@@ -95,7 +95,7 @@ impl AdaptiveTtl {
     pub fn estimate(&self) -> TtlEstimate {
         let history = self.history();
         let (samples, hold_p95) = (history.holds.len(), quantile(&history.holds));
-        let waited = quantile(&history.waits);
+        let wait_p95 = quantile(&history.waits);
         let contended =
             history.waits.iter().filter(|wait| **wait >= Self::CONTENTION_THRESHOLD).count();
         let contention = contended as f64 / history.waits.len().max(1) as f64;
@@ -110,8 +110,8 @@ impl AdaptiveTtl {
         };
         let ttl = with_margin(hold_p95, samples);
         // A waiter may have to outlast a whole hold, even if no acquire has waited so far.
-        let wait = with_margin(waited, history.waits.len()).max(ttl);
-        TtlEstimate { ttl, wait, samples, hold_p95, waited, contention }
+        let wait = with_margin(wait_p95, history.waits.len()).max(ttl);
+        TtlEstimate { ttl, wait, samples, hold_p95, wait_p95, contention }
     }
 
     /// Runs `body` under `lock` with the estimated ttl and wait timeout, and records the wait and
@@ -130,15 +130,15 @@ impl AdaptiveTtl {
             .with_lock(async |lease| {
                 let at = env.now();
                 granted = Some(at);
-                self.waited(at.since(started));
+                self.record_wait(at.since(started));
                 body(lease).await
             })
             .await;
         match (granted, &result) {
             // If the lease was lost, the elapsed time is still a lower bound on the hold time.
-            (Some(at), _) => self.held(env.now().since(at)),
+            (Some(at), _) => self.record_hold(env.now().since(at)),
             (None, Err(error)) if error.kind() == ErrorKind::Timeout => {
-                self.waited(env.now().since(started));
+                self.record_wait(env.now().since(started));
             }
             _ => {}
         }
@@ -152,7 +152,7 @@ impl AdaptiveTtl {
 
 impl fmt::Display for TtlEstimate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { ttl, wait, samples, hold_p95, waited, contention } = self;
+        let Self { ttl, wait, samples, hold_p95, wait_p95, contention } = self;
         if *samples < MIN_SAMPLES {
             return write!(
                 f,
@@ -163,7 +163,7 @@ impl fmt::Display for TtlEstimate {
         write!(
             f,
             "ttl {ttl:.1?}, wait {wait:.1?}: hold p95 {hold_p95:.1?} over {samples} samples, \
-             wait p95 {waited:.1?}, contention {percent:.0} %"
+             wait p95 {wait_p95:.1?}, contention {percent:.0} %"
         )
     }
 }
@@ -192,7 +192,7 @@ mod tests {
 
     fn with_holds(samples: impl IntoIterator<Item = Duration>) -> AdaptiveTtl {
         let adaptive = AdaptiveTtl::new();
-        samples.into_iter().for_each(|hold| adaptive.held(hold));
+        samples.into_iter().for_each(|hold| adaptive.record_hold(hold));
         adaptive
     }
 
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn a_wait_is_no_shorter_than_a_hold() {
         let adaptive = with_holds([millis(10_000); 10]);
-        (0..10).for_each(|_| adaptive.waited(Duration::ZERO));
+        (0..10).for_each(|_| adaptive.record_wait(Duration::ZERO));
         let estimate = adaptive.estimate();
         assert_eq!((estimate.ttl, estimate.wait), (millis(15_000), millis(15_000)));
     }
@@ -226,17 +226,17 @@ mod tests {
     fn the_estimate_adapts_in_both_directions_within_fifty_holds() {
         let adaptive = with_holds([millis(4000); 500]);
         assert_eq!(adaptive.estimate().ttl, millis(6000));
-        (0..50).for_each(|_| adaptive.held(millis(1000)));
+        (0..50).for_each(|_| adaptive.record_hold(millis(1000)));
         assert_eq!(adaptive.estimate().ttl, millis(1500));
         // Longer holds take effect quickly, because three of fifty exceed 5 %.
-        (0..3).for_each(|_| adaptive.held(millis(10_000)));
+        (0..3).for_each(|_| adaptive.record_hold(millis(10_000)));
         assert_eq!(adaptive.estimate().ttl, millis(15_000));
     }
 
     #[test]
     fn contention_increases_the_margin() {
         let adaptive = with_holds([millis(4000); 50]);
-        (0..10).for_each(|it| adaptive.waited(millis(if it < 5 { 0 } else { 6000 })));
+        (0..10).for_each(|it| adaptive.record_wait(millis(if it < 5 { 0 } else { 6000 })));
         let estimate = adaptive.estimate();
         assert!((estimate.contention - 0.5).abs() < 1e-9, "{estimate:?}");
         assert_eq!((estimate.ttl, estimate.wait), (millis(7000), millis(10_500)));
@@ -250,7 +250,7 @@ mod tests {
     fn the_estimate_is_always_within_bounds() {
         for sample in [Duration::ZERO, millis(1), millis(29_999), Duration::MAX] {
             let adaptive = with_holds([sample; 50]);
-            (0..50).for_each(|_| adaptive.waited(sample));
+            (0..50).for_each(|_| adaptive.record_wait(sample));
             let estimate = adaptive.estimate();
             for duration in [estimate.ttl, estimate.wait] {
                 assert!(

@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 
 use crate::acquire::Attempt;
 use crate::acquire::LockSpec;
-use crate::options::{Order, WaitTimeout};
+use crate::options::WaitTimeout;
 use crate::runtime::timeout_at;
 use crate::sys::BootTime;
 use crate::sys::ForkSafeOnce;
@@ -91,7 +91,7 @@ impl Batcher {
     pub async fn try_acquire(&self, lock: Lock) -> Result<Option<Lease>> {
         let spec = lock.clone().into_spec_for(&self.inner.client)?;
         // Only the single-lock path implements reentrancy and local hand-off.
-        if spec.options.owner.is_some() || spec.options.order == Order::Throughput {
+        if spec.options.owner.is_some() || !spec.options.fair {
             return lock.try_acquire().await;
         }
         self.inner.collect(spec).await

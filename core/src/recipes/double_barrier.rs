@@ -97,7 +97,7 @@ impl DoubleBarrier {
     pub(crate) fn new(client: Client, name: Result<Name>, parties: u32) -> Self {
         let name = name.map_err(|error| error.message().to_owned());
         // The client's other defaults do not suit a barrier: `max_hold` would cut a wait short, and
-        // permits do not support throughput order.
+        // permits do not support `fair = false`.
         let LockOptions { ttl, note, .. } = client.defaults().clone();
         Self { client, name, parties, options: LockOptions { ttl, note, ..LockOptions::default() } }
     }

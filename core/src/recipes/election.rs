@@ -182,7 +182,7 @@ impl Campaign {
     /// * [`InvalidInput`](ErrorKind::InvalidInput) if the value is too long or another recipe uses
     ///   the name.
     /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or the options
-    ///   specify an owner or throughput order.
+    ///   specify an owner or `fair = false`.
     /// * [`Lost`](ErrorKind::Lost) if the lease was lost before the value was proclaimed.
     pub async fn acquire(self) -> Result<Leadership> {
         let name = self.election.name.clone();

@@ -3,7 +3,7 @@
 //!
 //! A request is a KV entry whose key contains the holder's fencing token, so a delayed request
 //! never reaches a later holder. Readers of one epoch share a key, as do the local holders of one
-//! store lease in throughput order. A reader's epoch is the previous writer's token, so readers
+//! store lease with `fair = false`. A reader's epoch is the previous writer's token, so readers
 //! ignore the requests that were addressed to that writer.
 //!
 //! The entry expires after the grace period, and the requester removes it earlier if it is no
@@ -53,7 +53,7 @@ pub struct RequestReleaseOptions {
     /// How long the holder has to release the lock, from 10 ms to 365 days.
     pub grace_period: Duration,
     /// If set, only the holder with this fencing token is asked; otherwise all holders are. Use the
-    /// token that [`inspect`](Client::inspect) reports. In throughput order, consecutive holders
+    /// token that [`inspect`](Client::inspect) reports. With `fair = false`, consecutive holders
     /// within one client share that token.
     pub fencing_token: Option<u64>,
 }

@@ -20,6 +20,8 @@ pub struct Capabilities {
     pub priorities: bool,
     /// Whether a shared lease can be upgraded to an exclusive one.
     pub upgrade: bool,
+    /// Whether a lease can move to another attempt, which `detach` and `min_hold` need.
+    pub transfer: bool,
     /// Whether a delayed request of a cancelled attempt is rejected. Otherwise it can keep the lock
     /// busy for one ttl.
     pub tombstones: bool,
@@ -83,6 +85,7 @@ impl Capabilities {
             queue: true,
             priorities: true,
             upgrade: true,
+            transfer: true,
             tombstones: true,
             max_atomic_batch: usize::MAX,
             unrenewed_leases_expire: true,

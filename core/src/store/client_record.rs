@@ -11,19 +11,24 @@ use crate::{ClientInfo, Owner};
 pub(super) struct ClientRecord {
     #[serde(flatten)]
     info: ClientInfo,
-    /// Hexadecimal, because many JSON parsers cannot read a 128-bit number.
+    /// Hexadecimal, because many JSON parsers cannot read a 128-bit number. It must be the last
+    /// field, where `transfer.lua` looks for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     owner: Option<String>,
 }
 
 impl ClientRecord {
     pub(super) fn of(request: &AcquireRequest) -> Self {
-        let owner = request.owner.map(|owner| format!("{:032x}", owner.number()));
+        let owner = request.owner.map(|owner| format!("{:032x}", owner.id()));
         Self { info: ClientInfo::clone(&request.client_info), owner }
+    }
+
+    pub(super) fn without_owner(info: &ClientInfo) -> Self {
+        Self { info: info.clone(), owner: None }
     }
 
     pub(super) fn into_parts(self) -> (Arc<ClientInfo>, Option<Owner>) {
         let owner = self.owner.and_then(|owner| u128::from_str_radix(&owner, 16).ok());
-        (Arc::new(self.info), owner.map(Owner::from_number))
+        (Arc::new(self.info), owner.map(Owner::from_id))
     }
 }

@@ -127,6 +127,11 @@ impl LockInfo {
         Self { name: name.clone(), holder, others, holder_count, waiters, waiter_count }
     }
 
+    /// Returns the listed holders.
+    pub fn holders(&self) -> impl Iterator<Item = &HolderInfo> {
+        self.holder.iter().chain(&self.others)
+    }
+
     pub(super) fn is_in_use(&self) -> bool {
         self.holder.is_some() || self.waiter_count > 0
     }

@@ -38,7 +38,8 @@ pub use kv::{KvEntry, KvStore, WatchResponse};
 pub use open::open;
 pub use types::{
     AcquireRequest, BatchMode, CurrentHolder, Grant, LeaseRef, LockMode, QueueOptions,
-    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TryAcquire, Wait,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, TryAcquire,
+    Wait,
 };
 pub use url::StoreUrl;
 #[cfg(feature = "manager")]
@@ -92,6 +93,11 @@ pub trait Store: MaybeSend + MaybeSync {
         leases: &'a [LeaseRef],
         in_doubt: bool,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>>;
+
+    /// Atomically moves a lease to another attempt, with the same fencing token and without an owner.
+    /// Returns `None` if neither attempt holds the lock. Repeating the request is safe.
+    fn transfer<'a>(&'a self, request: &'a TransferRequest)
+    -> BoxFuture<'a, Result<Option<Grant>>>;
 
     /// Returns snapshots of locks.
     fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>>;

@@ -44,7 +44,7 @@ impl LockMode {
     }
 
     /// Returns the stored form: `exclusive`, `shared`, or `2/10` for 2 of 10 permits.
-    pub(super) fn encode(self) -> String {
+    pub(crate) fn encode(self) -> String {
         match self {
             Self::Exclusive => "exclusive".to_owned(),
             Self::Shared => "shared".to_owned(),
@@ -52,7 +52,7 @@ impl LockMode {
         }
     }
 
-    pub(super) fn decode(text: &str) -> Option<Self> {
+    pub(crate) fn decode(text: &str) -> Option<Self> {
         match (text, text.split_once('/')) {
             ("exclusive", _) => Some(Self::Exclusive),
             ("shared", _) => Some(Self::Shared),
@@ -237,6 +237,17 @@ impl LeaseRef {
         let &AcquireRequest { mode, attempt_id, ttl, lock_delay, .. } = request;
         Self { name: request.name.clone(), mode, attempt_id, ttl, lock_delay }
     }
+}
+
+/// A request to move a lease to another attempt.
+#[derive(Clone, Debug)]
+pub struct TransferRequest {
+    /// The attempt that holds the lease, and no longer uses it.
+    pub from: AttemptId,
+    /// The new attempt. The lease expires after its ttl and lock-delay, even if that is earlier.
+    pub to: LeaseRef,
+    /// This client, if it will renew and release the lease. Otherwise the lease is left to expire.
+    pub resumer: Option<Arc<ClientInfo>>,
 }
 
 /// The result of renewing one lease.

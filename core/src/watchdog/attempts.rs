@@ -13,7 +13,7 @@ use super::reaper::{Reaper, ReleaseJob};
 use crate::runtime::ShutdownSignal;
 use crate::store::{LeaseRef, Store};
 use crate::sys::fork::ForkLocal;
-use crate::sys::{AttemptId, lock};
+use crate::sys::{AttemptId, BootTime, lock};
 use crate::{Error, Result};
 
 /// A paused server may execute a request when it resumes, so a cancelled attempt is released for at
@@ -62,8 +62,15 @@ impl AttemptTracker {
 
     fn release(&self, lease: LeaseRef) {
         let retry_for = (lease.ttl + lease.lock_delay).max(MAX_SERVER_PAUSE);
-        let store = Arc::clone(&self.store);
-        self.reaper.enqueue(ReleaseJob { store, lease, in_doubt: true, granted: false, retry_for });
+        let (store, keep_until) = (Arc::clone(&self.store), BootTime::default());
+        self.reaper.enqueue(ReleaseJob {
+            store,
+            lease,
+            keep_until,
+            in_doubt: true,
+            granted: false,
+            retry_for,
+        });
     }
 }
 

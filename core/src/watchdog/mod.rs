@@ -4,6 +4,7 @@
 mod attempts;
 #[cfg(feature = "native")]
 mod global;
+mod min_hold;
 mod reaper;
 mod renew;
 mod runtime;
@@ -14,6 +15,7 @@ pub(crate) use attempts::{AttemptGuard, AttemptTracker};
 pub(crate) use global::shared_runtime;
 #[cfg(feature = "native")]
 pub use global::{release_all, shutdown, stop_renewing};
+pub(crate) use min_hold::release_or_keep;
 pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT};
 pub use runtime::Runtime;
 pub(crate) use state::LeaseState;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc};
 
-use super::LeaseState;
+use super::{LeaseState, release_or_keep};
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Backoff, timeout_at};
 use crate::store::{LeaseRef, Store};
@@ -32,6 +32,7 @@ type Job = (JobKey, ReleaseJob);
 pub(super) struct ReleaseJob {
     pub(super) store: Arc<dyn Store>,
     pub(super) lease: LeaseRef,
+    pub(super) keep_until: BootTime,
     pub(super) in_doubt: bool,
     /// False for an attempt that is not known to have been granted.
     pub(super) granted: bool,
@@ -40,10 +41,11 @@ pub(super) struct ReleaseJob {
 }
 
 impl ReleaseJob {
-    pub(super) fn other(lease: &LeaseState) -> Self {
+    pub(super) fn of(lease: &LeaseState) -> Self {
         Self {
             store: Arc::clone(lease.store()),
             lease: lease.lease_ref().clone(),
+            keep_until: lease.keep_until(),
             in_doubt: lease.is_in_doubt(),
             granted: true,
             retry_for: lease.max_store_ttl(),
@@ -110,7 +112,7 @@ impl Reaper {
 
     /// Releases a lease in the background.
     pub(crate) fn release(&self, lease: &LeaseState) {
-        self.enqueue(ReleaseJob::other(lease));
+        self.enqueue(ReleaseJob::of(lease));
     }
 
     /// Waits until each release of lock `name` that is queued now has been tried once. Gives up at
@@ -243,9 +245,10 @@ async fn release_batch(shared: &Shared, jobs: Vec<Job>) {
         false => BootTime::NEVER,
     };
     let leases: Vec<LeaseRef> = jobs.iter().map(|job| job.lease.clone()).collect();
+    let keep_until: Vec<_> = jobs.iter().map(|job| job.keep_until).collect();
     let mut backoff = Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY);
     let error = loop {
-        let release = store.release(&leases, *in_doubt);
+        let release = release_or_keep(&**store, env, &leases, &keep_until, *in_doubt);
         let response = timeout_at(env, env.now() + REQUEST_TIMEOUT, release).await;
         let response = response.unwrap_or_else(|| Err(crate::Error::no_response()));
         if response.is_ok() && !granted {

@@ -69,6 +69,9 @@ pub(crate) struct LeaseState {
     fencing_token: AtomicU64,
     /// 0 means no limit.
     max_hold: AtomicU64,
+    min_hold: Duration,
+    /// Until when a release must leave the lock held. 0 if it need not.
+    keep_until: AtomicU64,
     /// The longest ttl ever requested. A store never shortens a lease.
     longest_ttl: AtomicU64,
     /// The longest ttl that the store has confirmed.
@@ -111,6 +114,8 @@ impl LeaseState {
             renew: AtomicBool::new(options.renew),
             expires_at_exit: AtomicBool::new(false),
             max_hold,
+            min_hold: options.min_hold,
+            keep_until: AtomicU64::new(0),
             in_doubt: AtomicBool::new(grant.in_doubt),
             may_be_upgraded: AtomicBool::new(false),
             converting: AtomicBool::new(false),
@@ -305,6 +310,22 @@ impl LeaseState {
 
     fn hold_deadline(&self) -> BootTime {
         BootTime::from_nanos(self.hold_deadline.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn keep_until(&self) -> BootTime {
+        BootTime::from_nanos(self.keep_until.load(Ordering::Acquire))
+    }
+
+    /// Starts the `min_hold` timer, unless an outer reentrant lease has.
+    pub(crate) fn start_min_hold(&self) {
+        if !self.min_hold.is_zero() {
+            let until = (self.env.now() + self.min_hold).as_nanos();
+            let _ = self.keep_until.compare_exchange(0, until, Ordering::AcqRel, Ordering::Acquire);
+        }
+    }
+
+    pub(crate) fn cancel_min_hold(&self) {
+        self.keep_until.store(0, Ordering::Release);
     }
 
     /// Restarts the `max_hold` timer.

@@ -74,7 +74,7 @@ fn acquire(client: &Client) -> impl Future<Output = Result<Lease>> + use<> {
 fn explore(what: What, history: &[Event], contended: bool, polls: usize, late: bool) -> bool {
     let stage = Stage::new();
     let mut holder = contended.then(|| {
-        let lock = what.other(&stage.other).ttl(seconds(60)).non_renewing();
+        let lock = what.other(&stage.other).ttl(seconds(60)).auto_renew(false);
         stage.world.run(lock.acquire()).expect("free")
     });
     let mut future = Box::pin(what.of(&stage.client).ttl(seconds(30)).acquire());

@@ -1,4 +1,4 @@
-//! Locks in the order `throughput`, in virtual time: what goes from hand to hand within a client, how long,
+//! Locks with `fair = false`, in virtual time: what goes from hand to hand within a client, how long,
 //! and that it is one tenure for all who have it.
 
 use std::sync::Arc;
@@ -9,8 +9,7 @@ use crate::common::{Acquire, Stage, granted, is_waiting, millis, seconds, waitin
 use leasehold::Runtime;
 use leasehold::store::ForceReleaseOptions;
 use leasehold::{
-    Client, ClientOptions, ErrorKind, Lease, Lock, LockOptions, LostReason, Order, Owner,
-    ReleaseStatus,
+    Client, ClientOptions, ErrorKind, Lease, Lock, LockOptions, LostReason, Owner, ReleaseStatus,
 };
 
 const TTL: Duration = seconds(30);
@@ -19,7 +18,7 @@ const FIRST: u64 = 4;
 const MOST: u64 = 1024;
 
 fn hot(client: &Client) -> Lock {
-    client.lock("hot").ttl(TTL).order(Order::Throughput)
+    client.lock("hot").ttl(TTL).fair(false)
 }
 
 fn why() -> ForceReleaseOptions {
@@ -215,7 +214,7 @@ fn waiters_go_by_priority_and_give_up_in_time() {
 fn a_fixed_term_is_not_handed_on() {
     let stage = Stage::new();
     let first = stage.world.run(hot(&stage.client).acquire()).expect("free");
-    let mut term = waiting(&stage, hot(&stage.client).non_renewing());
+    let mut term = waiting(&stage, hot(&stage.client).auto_renew(false));
     let mut next = waiting(&stage, hot(&stage.client));
     drop(first);
     drop(granted(&stage, &mut term));
@@ -260,7 +259,7 @@ fn a_larger_priority_goes_first_in_the_store_too() {
 #[test]
 fn who_wants_another_lease_asks_the_store_for_it() {
     let stage = Stage::new();
-    for other in [hot(&stage.client).ttl(2 * TTL), hot(&stage.client).non_renewing()] {
+    for other in [hot(&stage.client).ttl(2 * TTL), hot(&stage.client).auto_renew(false)] {
         let (first, _) = tenure(&stage, 0);
         let stored = stage.holder("hot").expect("held").fencing_token;
         let mut next = waiting(&stage, other);
@@ -276,15 +275,15 @@ fn who_wants_another_lease_asks_the_store_for_it() {
 fn what_has_no_cohort_is_refused() {
     let stage = Stage::new();
     let client = &stage.client;
-    let order = LockOptions { order: Order::Throughput, ..LockOptions::default() };
+    let order = LockOptions { fair: false, ..LockOptions::default() };
     let refused = |lock: Lock| {
-        let error = stage.world.run(lock.order(Order::Throughput).acquire()).unwrap_err();
+        let error = stage.world.run(lock.fair(false).acquire()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
-        assert!(error.message().contains("order=throughput on lock \"hot\""), "{error}");
+        assert!(error.message().contains("fair=false on lock \"hot\""), "{error}");
     };
     refused(client.rwlock("hot").read());
     refused(client.semaphore("hot", 2).permits(1));
-    refused(client.lock("hot").owner(Owner::from_number(1)));
+    refused(client.lock("hot").owner(Owner::from_id(1)));
     let all = client.multi_lock([hot(client), client.lock("cold")]);
     assert_eq!(stage.world.run(all.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
     let campaign = client.election("hot").campaign().options(order);

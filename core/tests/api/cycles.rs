@@ -12,7 +12,7 @@ use leasehold_testkit::{SeededRandom, folder};
 type Taking = Pin<Box<dyn Future<Output = Result<Lease>>>>;
 
 fn owner(number: u128) -> Owner {
-    Owner::from_number(number)
+    Owner::from_id(number)
 }
 
 fn lock(client: &Client, name: &str, by: u128) -> Lock {
@@ -191,7 +191,7 @@ fn a_chain_that_is_too_long_is_cut_and_counted() {
         let options =
             ClientOptions { deadlock_search_depth: Some(depth), ..ClientOptions::default() };
         let error = Client::with_options("memory://", options).expect_err("out of bounds");
-        assert!(error.message().contains(&format!("deadlock_depth is {depth}")), "{error}");
+        assert!(error.message().contains(&format!("deadlock_search_depth is {depth}")), "{error}");
     }
 }
 
@@ -225,7 +225,7 @@ fn an_owner_that_waits_for_itself_is_told_at_once() {
 #[test]
 fn what_another_has_lost_closes_no_cycle() {
     let stage = Stage::new();
-    let lost = lock(&stage.client, "a", 2).ttl(seconds(1)).non_renewing();
+    let lost = lock(&stage.client, "a", 2).ttl(seconds(1)).auto_renew(false);
     let lost = stage.world.run(lost.acquire()).expect("free");
     let _b = take(&stage, &stage.other, "b", 3);
     stage.world.advance(seconds(1));
@@ -241,7 +241,7 @@ fn a_reader_that_was_lost_may_ask_to_write() {
     // What is believed ends the sooner before the store's word the longer the lease.
     for ttl in [seconds(1), seconds(60), seconds(3600)] {
         let stage = Stage::new();
-        let read = stage.client.rwlock("book").read().owner(owner(1)).ttl(ttl).non_renewing();
+        let read = stage.client.rwlock("book").read().owner(owner(1)).ttl(ttl).auto_renew(false);
         let lost = stage.world.run(read.acquire()).expect("free");
         stage.world.run(lost.lost());
         let mut waits = [wait(&stage, stage.client.rwlock("book").write().owner(owner(1)))];
@@ -269,7 +269,7 @@ fn a_reader_that_wrote_before_waits_for_itself() {
 #[test]
 fn what_an_owner_has_lost_is_waited_for() {
     let stage = Stage::new();
-    let short = lock(&stage.client, "own", 1).ttl(seconds(1)).non_renewing();
+    let short = lock(&stage.client, "own", 1).ttl(seconds(1)).auto_renew(false);
     let lost = stage.world.run(short.acquire()).expect("free");
     stage.world.advance(seconds(1));
     assert!(!lost.is_held() && stage.holder("own").is_some());
@@ -277,7 +277,7 @@ fn what_an_owner_has_lost_is_waited_for() {
     assert!(matches!(&ended[..], [(0, Ok(_))]), "{ended:?}");
 
     // Also where it is the end of a longer chain.
-    let short = lock(&stage.client, "a", 2).ttl(seconds(1)).non_renewing();
+    let short = lock(&stage.client, "a", 2).ttl(seconds(1)).auto_renew(false);
     let lost = stage.world.run(short.acquire()).expect("free");
     let b = take(&stage, &stage.other, "b", 3);
     let waits = wait(&stage, lock(&stage.other, "a", 3));

@@ -129,7 +129,7 @@ fn with_its_client() {
 #[test]
 fn in_a_listener_of_its_own_loss() {
     each_store(|client| {
-        let lock = client.lock("dropped").ttl(Duration::from_millis(100)).non_renewing();
+        let lock = client.lock("dropped").ttl(Duration::from_millis(100)).auto_renew(false);
         let lease = lock.acquire_blocking().expect("free");
         let (tell, told) = std::sync::mpsc::channel();
         let slot = std::sync::Arc::new(std::sync::Mutex::new(None::<Lease>));

@@ -192,7 +192,7 @@ fn a_lease_is_given_back_for_as_long_as_the_store_may_keep_it() {
 fn a_lease_is_given_back_for_as_long_as_it_was_ever_to_be_kept() {
     let (world, store, client, _) = stage();
     let lease =
-        world.run(client.lock("a").ttl(seconds(10)).non_renewing().acquire()).expect("free");
+        world.run(client.lock("a").ttl(seconds(10)).auto_renew(false).acquire()).expect("free");
     for ttl in [120, 10] {
         world.run(lease.extend(seconds(ttl))).expect("it is held");
     }
@@ -241,7 +241,7 @@ fn a_lost_lease_is_given_back_that_a_renewal_may_have_made_longer() {
 fn a_term_that_is_over_is_given_back_where_it_may_have_been_extended() {
     let (world, store, client, _) = stage();
     let lease =
-        world.run(client.lock("a").ttl(seconds(10)).non_renewing().acquire()).expect("free");
+        world.run(client.lock("a").ttl(seconds(10)).auto_renew(false).acquire()).expect("free");
     world.advance(seconds(8));
     store.silent.store(true, Ordering::Relaxed);
     let error = world.run(lease.extend(seconds(10))).expect_err("not answered");
@@ -255,7 +255,7 @@ fn a_term_that_is_over_is_given_back_where_it_may_have_been_extended() {
 #[test]
 fn a_term_that_is_over_is_given_back_where_it_may_have_been_downgraded() {
     let (world, store, client, _) = stage();
-    let writer = client.rwlock("a").write().ttl(seconds(10)).non_renewing();
+    let writer = client.rwlock("a").write().ttl(seconds(10)).auto_renew(false);
     let lease = world.run(writer.acquire()).expect("free");
     world.advance(seconds(4));
     store.silent.store(true, Ordering::Relaxed);

@@ -87,7 +87,8 @@ fn a_holder_that_slept_too_long_is_refused() {
     let gate = FencingValidator::new();
     let account = Fenced::new("account", 100);
 
-    let late = first.lock("log").ttl(millis(50)).non_renewing().acquire_blocking().expect("free");
+    let late =
+        first.lock("log").ttl(millis(50)).auto_renew(false).acquire_blocking().expect("free");
     assert!(append(&mut data, &fences, late.fencing_token()));
     gate.validate("log", late.fencing_token()).expect("the first");
     account.write(late.fencing_token(), |balance| *balance -= 1).expect("the first");

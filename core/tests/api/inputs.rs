@@ -193,7 +193,7 @@ fn the_bounds_themselves_are_allowed() {
     };
     let lease = client.lock("bounds").options(options).acquire_blocking().expect("allowed");
     assert!(lease.is_held());
-    let short = client.lock("short").ttl(Duration::from_millis(10)).non_renewing();
+    let short = client.lock("short").ttl(Duration::from_millis(10)).auto_renew(false);
     drop(short.acquire_blocking().expect("allowed"));
 }
 

@@ -168,7 +168,7 @@ fn holders_of_all_kinds_are_told_of_their_loss() {
 fn one_of_several_readers_is_lost_alone() {
     let stage = Stage::new();
     let kept = take(&stage, stage.client.rwlock("alone").read());
-    let term = stage.other.rwlock("alone").read().ttl(seconds(10)).non_renewing();
+    let term = stage.other.rwlock("alone").read().ttl(seconds(10)).auto_renew(false);
     let gone = stage.world.run(term.acquire()).expect("shared");
     assert_eq!(stage.view("alone").holder_count, 2);
     stage.world.advance(seconds(12));
@@ -613,7 +613,7 @@ fn expired_permits_reach_every_waiter_promptly() {
         let mut holders = Vec::new();
         for _ in 0..3 {
             let expiry = world.now() + ttl + leasehold::options::lock_delay(ttl);
-            let lease = world.run(permit(&stage.client).ttl(ttl).non_renewing().acquire());
+            let lease = world.run(permit(&stage.client).ttl(ttl).auto_renew(false).acquire());
             holders.push((lease.expect("free"), expiry));
             world.advance(millis(50));
         }

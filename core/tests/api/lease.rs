@@ -89,7 +89,7 @@ fn the_belief_ends_before_the_stores_tenure() {
 fn a_fixed_term_ends_and_is_told_in_time() {
     let stage = Stage::new();
     let start = stage.world.now();
-    let lock = stage.client.lock("term").ttl(TTL).non_renewing();
+    let lock = stage.client.lock("term").ttl(TTL).auto_renew(false);
     let lease = stage.world.run(lock.acquire()).expect("free");
     let told = heard(&lease);
     stage.world.advance(TTL - millis(100));
@@ -132,7 +132,7 @@ fn a_touch_starts_the_longest_tenure_anew() {
 #[test]
 fn a_lease_can_be_extended() {
     let stage = Stage::new();
-    let lock = stage.client.lock("longer").ttl(TTL).non_renewing();
+    let lock = stage.client.lock("longer").ttl(TTL).auto_renew(false);
     let lease = stage.world.run(lock.acquire()).expect("free");
     stage.world.advance(seconds(20));
     stage.world.run(lease.extend(seconds(300))).expect("extended");
@@ -253,7 +253,7 @@ fn listeners_hear_once_and_late_ones_at_once() {
 fn a_listener_that_panics_ends_nothing_else() {
     let stage = Stage::new();
     let kept = take(&stage, "kept");
-    let lock = stage.client.lock("term").ttl(TTL).non_renewing();
+    let lock = stage.client.lock("term").ttl(TTL).auto_renew(false);
     let term = stage.world.run(lock.acquire()).expect("free");
     term.on_lost(|_| panic!("a test: this is no failure"));
     let heard = heard(&term);
@@ -303,7 +303,7 @@ fn a_dropped_lease_is_given_back() {
 #[test]
 fn a_check_demands_what_is_left() {
     let stage = Stage::new();
-    let lock = stage.client.lock("check").ttl(TTL).non_renewing();
+    let lock = stage.client.lock("check").ttl(TTL).auto_renew(false);
     let lease = stage.world.run(lock.acquire()).expect("free");
     lease.check(TTL / 2).expect("enough");
     stage.world.advance(TTL / 2);
@@ -397,7 +397,7 @@ fn a_shutdown_tells_holders_refuses_waiters_and_frees_locks() {
 #[test]
 fn extend_never_shortens_the_deadline() {
     let stage = Stage::new();
-    let lock = stage.client.lock("a").ttl(seconds(60)).non_renewing();
+    let lock = stage.client.lock("a").ttl(seconds(60)).auto_renew(false);
     let lease = stage.world.run(lock.acquire()).expect("free");
     stage.world.run(lease.extend(seconds(1))).expect("renewed");
     stage.world.advance(seconds(59));

@@ -91,7 +91,7 @@ fn one_that_is_lost_during_the_wait_is_no_part_of_all() {
     let stage = Stage::new();
     let b = take(&stage, &stage.other, "b");
     let short = || {
-        let a = stage.client.lock("a").ttl(seconds(1)).non_renewing();
+        let a = stage.client.lock("a").ttl(seconds(1)).auto_renew(false);
         stage.client.multi_lock([a, stage.client.lock("b")])
     };
     let mut taking = Box::pin(short().acquire());
@@ -125,7 +125,7 @@ fn a_term_that_is_shorter_than_anothers_queue_starves_nobody() {
         }));
     }
     stage.world.settle();
-    let a = stage.client.lock("a").ttl(seconds(1)).non_renewing();
+    let a = stage.client.lock("a").ttl(seconds(1)).auto_renew(false);
     let all = stage.client.multi_lock([a, stage.client.lock("b")]).wait(seconds(20));
     let leases = stage.world.run(all.acquire()).expect("in its turn");
     assert!(leases.is_held());
@@ -137,7 +137,7 @@ fn many_terms_that_are_short_cost_no_request_each() {
     const MANY: usize = 200;
     let (world, store, client) = counted();
     let last = world.run(client.lock("last").acquire()).expect("free");
-    let short = (0..MANY).map(|it| client.lock(format!("a{it}")).ttl(seconds(1)).non_renewing());
+    let short = (0..MANY).map(|it| client.lock(format!("a{it}")).ttl(seconds(1)).auto_renew(false));
     let all = client.multi_lock(short.chain([client.lock("last")]).collect::<Vec<_>>());
     let mut taking = Box::pin(all.acquire());
     assert!(world.poll_once(taking.as_mut()).is_pending());
@@ -156,7 +156,7 @@ fn the_terms_of_all_begin_when_all_are_had() {
     let stage = Stage::new();
     let b = take(&stage, &stage.other, "b");
     let limited = stage.client.lock("a").max_hold(seconds(10));
-    let fixed = stage.client.lock("aa").ttl(seconds(12)).non_renewing();
+    let fixed = stage.client.lock("aa").ttl(seconds(12)).auto_renew(false);
     let all = stage.client.multi_lock([limited, fixed, stage.client.lock("b")]);
     let mut taking = Box::pin(all.acquire());
     assert!(stage.world.poll_once(taking.as_mut()).is_pending());
@@ -379,7 +379,7 @@ fn a_shutdown_ends_those_that_wait() {
 #[test]
 fn the_loss_of_one_is_told_once_and_ends_what_needs_them_all() {
     let stage = Stage::new();
-    let short = stage.client.lock("b").ttl(seconds(1)).non_renewing();
+    let short = stage.client.lock("b").ttl(seconds(1)).auto_renew(false);
     let locks = || stage.client.multi_lock([stage.client.lock("a"), short.clone()]);
     let leases = stage.world.run(locks().acquire()).expect("free");
     let told = Arc::new(AtomicU32::new(0));

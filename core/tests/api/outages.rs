@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use leasehold::{Batcher, Client, ErrorKind, Order, Result};
+use leasehold::{Batcher, Client, ErrorKind, Result};
 use leasehold_testkit::World;
 
 use crate::common::counting::{Counting, counted};
@@ -28,7 +28,7 @@ fn calls(client: &Client, wait: Duration) -> Vec<(&'static str, Call)> {
     let batched = client.lock("batched").wait(wait);
     vec![
         ("lock", call(client.lock("lock").wait(wait).acquire())),
-        ("cohort", call(client.lock("cohort").order(Order::Throughput).wait(wait).acquire())),
+        ("cohort", call(client.lock("cohort").fair(false).wait(wait).acquire())),
         (
             "multi",
             call(client.multi_lock(["a", "b"].map(|it| client.lock(it))).wait(wait).acquire()),

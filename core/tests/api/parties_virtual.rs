@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::common::counting::counted;
 use crate::common::{Stage, millis, seconds};
-use leasehold::{ClientOptions, ErrorKind, LockOptions, LostReason, Order, ReleaseStatus};
+use leasehold::{ClientOptions, ErrorKind, LockOptions, LostReason, ReleaseStatus};
 
 const TTL: Duration = seconds(30);
 
@@ -197,7 +197,7 @@ fn each_member_writes_once_when_it_comes() {
 fn a_barrier_heeds_no_default_that_is_for_locks() {
     let stage = Stage::new();
     let defaults = LockOptions {
-        order: Order::Throughput,
+        fair: false,
         max_hold: Some(seconds(1)),
         renew: false,
         ..LockOptions::default()

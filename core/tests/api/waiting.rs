@@ -141,7 +141,7 @@ fn waiters_of_two_clients_are_served_in_order() {
 fn a_wait_outlives_the_holders_crash() {
     let stage = Stage::new();
     let ttl = seconds(10);
-    let held = stage.world.run(stage.other.lock("crash").ttl(ttl).non_renewing().acquire());
+    let held = stage.world.run(stage.other.lock("crash").ttl(ttl).auto_renew(false).acquire());
     std::mem::forget(held.expect("free"));
     let stored = stage.holder("crash").expect("held").store_ttl;
     let start = stage.world.now();
@@ -154,7 +154,7 @@ fn a_wait_outlives_the_holders_crash() {
 fn a_fixed_term_that_was_waited_for_has_its_whole_length() {
     let stage = Stage::new();
     let held = stage.world.run(stage.other.lock("term").acquire()).expect("free");
-    let lock = stage.client.lock("term").ttl(seconds(30)).non_renewing();
+    let lock = stage.client.lock("term").ttl(seconds(30)).auto_renew(false);
     let mut waiting = Box::pin(lock.acquire());
     assert!(stage.world.poll_once(waiting.as_mut()).is_pending());
     drop(held);
@@ -179,7 +179,7 @@ fn a_grant_that_comes_late_is_renewed_in_time() {
 #[test]
 fn a_lease_that_was_extended_too_late_is_given_back() {
     let (world, store, client) = counted();
-    let lock = || client.lock("long").ttl(seconds(10)).non_renewing();
+    let lock = || client.lock("long").ttl(seconds(10)).auto_renew(false);
     let lease = world.run(lock().acquire()).expect("free");
     world.advance(seconds(9));
     *store.late.lock().expect("never poisoned") = seconds(2);
@@ -194,7 +194,7 @@ fn a_lease_that_was_extended_too_late_is_given_back() {
 #[test]
 fn a_lease_that_was_extended_in_time_ends_as_any_other() {
     let (world, _store, client) = counted();
-    let lock = || client.lock("long").ttl(seconds(10)).non_renewing();
+    let lock = || client.lock("long").ttl(seconds(10)).auto_renew(false);
     let lease = world.run(lock().acquire()).expect("free");
     world.run(lease.extend(seconds(60))).expect("an answer");
     world.advance(seconds(60));
@@ -352,7 +352,7 @@ fn names_that_ran_out_are_forgotten() {
     let options = ClientOptions { runtime, ..ClientOptions::default() };
     let client = Client::from_queue_backend(Arc::clone(&store) as _, options).expect("a client");
     for job in 0..1000 {
-        let lock = client.lock(format!("job-{job}")).ttl(seconds(1)).non_renewing();
+        let lock = client.lock(format!("job-{job}")).ttl(seconds(1)).auto_renew(false);
         let lease = world.run(lock.acquire()).expect("free");
         world.advance(seconds(2));
         assert!(!lease.is_held());

@@ -22,7 +22,7 @@ pub fn no_phantoms(url: &str, seed: u64) {
             scope.spawn(move || {
                 let random = SeededRandom::new(seed ^ owner);
                 while !enough() {
-                    climb(client, Owner::from_number(u128::from(owner)), &random);
+                    climb(client, Owner::from_id(u128::from(owner)), &random);
                 }
             });
         }

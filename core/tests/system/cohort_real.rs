@@ -1,4 +1,4 @@
-//! Locks in the order `throughput` on real stores: threads of two clients, and processes, judged from
+//! Locks with `fair = false` on real stores: threads of two clients, and processes, judged from
 //! outside the library.
 
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::common::{await_view, is_free, millis};
-use leasehold::{Client, Lock, Order, block_on};
+use leasehold::{Client, Lock, block_on};
 use leasehold_testkit::oracle::judge;
 use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
 use leasehold_testkit::{Process, folder, program};
@@ -59,7 +59,7 @@ fn two(url: &str) -> [Client; 2] {
 }
 
 fn hot(client: &Client) -> Lock {
-    client.lock("hot").order(Order::Throughput)
+    client.lock("hot").fair(false)
 }
 
 /// Oracles O1 and O2, and that most tenures went on without the store: else this would test nothing.
@@ -164,7 +164,7 @@ fn ten_thousand_names_are_as_many_locks(url: &str, _: &Path) {
     const NAMES: usize = 10_000;
     let [client, other] = two(url);
     let lock = |client: &Client, name: usize| {
-        client.lock(format!("name {name}")).order(Order::Throughput).wait(Duration::from_secs(60))
+        client.lock(format!("name {name}")).fair(false).wait(Duration::from_secs(60))
     };
     let mut held = Vec::with_capacity(NAMES);
     block_on(async {
@@ -240,7 +240,7 @@ fn a_killed_cohort_costs_one_lease(url: &str, folder: &Path) {
     let client = Client::connect(url).expect("a client");
     dead.kill();
     let begin = Instant::now();
-    let lock = client.lock("hot").order(Order::Throughput).wait(Duration::from_secs(60));
+    let lock = client.lock("hot").fair(false).wait(Duration::from_secs(60));
     let lease = lock.acquire_blocking().expect("the dead hold nothing for ever");
     let took = begin.elapsed();
     println!("granted after {took:.2?}");

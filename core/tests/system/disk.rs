@@ -189,7 +189,7 @@ fn a_full_quota_ends_no_lease() {
         block_on(client.lock("y").acquire_blocking().expect("free").release());
     }
     // Two ttls of the holder's.
-    let term = client.lock("z").ttl(std::time::Duration::from_secs(6)).non_renewing();
+    let term = client.lock("z").ttl(std::time::Duration::from_secs(6)).auto_renew(false);
     block_on(term.acquire_blocking().expect("free").lost());
     holder.say("held");
     assert_eq!(holder.wait_for("held"), "true");

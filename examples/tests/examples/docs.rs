@@ -17,13 +17,13 @@ const PAGES: [&str; 18] = [
     "docs/cli.md",
     "docs/redis.md",
     "docs/etcd.md",
-    "docs/guards.md",
+    "docs/fencing.md",
     "docs/manager.md",
     "docs/hazards.md",
     "bench/README.md",
     "cli/README.md",
     "node/README.md",
-    "kotlin/README.md",
+    "bindings/kotlin/README.md",
     "python/README.md",
 ];
 
@@ -59,7 +59,6 @@ fn paths_that_are_named_exist() {
         "bindings/",
         "python/",
         "node/",
-        "kotlin/",
         "cli/",
         "testkit/",
         "bench/",
@@ -86,9 +85,9 @@ fn paths_that_are_named_exist() {
 #[test]
 fn the_programs_of_kotlin_and_java_are_compiled() {
     let files = [
-        ("README.md", "kotlin", "kotlin/src/test/kotlin/First.kt"),
-        ("kotlin/README.md", "kotlin", "kotlin/src/test/kotlin/First.kt"),
-        ("kotlin/README.md", "java", "kotlin/src/test/java/First.java"),
+        ("README.md", "kotlin", "bindings/kotlin/src/test/kotlin/First.kt"),
+        ("bindings/kotlin/README.md", "kotlin", "bindings/kotlin/src/test/kotlin/First.kt"),
+        ("bindings/kotlin/README.md", "java", "bindings/kotlin/src/test/java/First.java"),
     ];
     for (name, language, path) in files {
         let shown = format!("```{language}\n{}```", page(path));

@@ -71,7 +71,7 @@ fn a_run_that_was_overtaken_replaces_nothing_newer() {
             .arg(here().join("tests"))
             .arg(folder.path())
             .env("PATH", search())
-            .env("LEASEHOLD_FENCE", fence)
+            .env("LEASEHOLD_FENCING_TOKEN", fence)
             .output()
             .expect("a shell");
         assert!(output.status.success(), "fence {fence}: {output:?}");

@@ -1,22 +1,22 @@
-"""A distributed lock: at most one holder at a time, and a fence that says which.
+"""Distributed locks with leases and fencing tokens.
 
     import leasehold
 
-    client = leasehold.connect()                     # the embedded store of this user on this host
+    client = leasehold.connect("redis://localhost")
     with client.lock("invoice:42", ttl=30, wait=5) as lease:
-        write(row, fence=lease.fence)
+        save(row, token=lease.fencing_token)
 
 The same lock object works with ``async with``, ``acquire()`` and ``await acquire_async()``.
-Durations are seconds (int or float) or a ``datetime.timedelta``.
+A duration is a number of seconds, a ``datetime.timedelta``, or text such as ``"30s"``.
 """
 
-from leasehold import guard
-from leasehold.adaptive import AdaptedLock, AdaptiveTtl, Choice
-from leasehold.asked import Requests
-from leasehold.audit import AuditSink
-from leasehold.barrier import Barrier, Inside
+from leasehold import _native, fencing
+from leasehold._client_base import AuditSink
+from leasehold.adaptive_ttl import AdaptiveLock, AdaptiveTtl
 from leasehold.client import Client, connect
-from leasehold.election import Campaign, Election, Leadership, Observer
+from leasehold.count_down_latch import CountDownLatch
+from leasehold.double_barrier import BarrierGuard, DoubleBarrier
+from leasehold.election import Campaign, Election, LeaderObserver, Leadership
 from leasehold.errors import (
     Cancelled,
     Deadlock,
@@ -33,83 +33,99 @@ from leasehold.errors import (
     StoreUnavailable,
     Unsupported,
 )
-from leasehold.kinds import RwLock, Semaphore
-from leasehold.latch import Latch
-from leasehold.lease import Lease, Loss
-from leasehold.lock import Lock
+from leasehold.lease import Lease
+from leasehold.lock import DetachedLease, Lock
+from leasehold.lost_event import LostEvent
 from leasehold.manager import Manager
-from leasehold.multi import Each, Leases, LockAll, TryEach
-from leasehold.plain import (
-    AskedBack,
+from leasehold.multi_lock import AcquireResults, MultiLease, MultiLock, TryAcquireEach
+from leasehold.records import (
+    AuditAction,
     AuditEvent,
-    Deadlocks,
+    AuditOutcome,
+    ClientInfo,
+    DeadlockStats,
     HolderInfo,
-    Kind,
     Leader,
     LockInfo,
+    LockMode,
+    LockUsage,
     LostReason,
-    Owner,
-    Release,
-    Returned,
-    ReturnState,
+    ReleaseRequest,
+    ReleaseStatus,
+    RequestReleaseResult,
+    RequestReleaseStatus,
+    StoreHealth,
+    StoreLockInfo,
+    TtlEstimate,
     WaiterInfo,
 )
-from leasehold.state import Health, Placed, Usage
+from leasehold.release_request import ReleaseRequestStream
+from leasehold.rwlock import RwLock
+from leasehold.semaphore import Semaphore
+from leasehold.types import Duration, LockOptions, Owner
+
+__version__: str = _native.VERSION
 
 __all__ = [
-    "AdaptedLock",
+    "AcquireResults",
+    "AdaptiveLock",
     "AdaptiveTtl",
-    "AskedBack",
+    "AuditAction",
     "AuditEvent",
+    "AuditOutcome",
     "AuditSink",
-    "Barrier",
+    "BarrierGuard",
     "Campaign",
     "Cancelled",
-    "Choice",
     "Client",
+    "ClientInfo",
+    "CountDownLatch",
     "Deadlock",
-    "Deadlocks",
-    "Each",
+    "DeadlockStats",
+    "DetachedLease",
+    "DoubleBarrier",
+    "Duration",
     "Election",
     "Forked",
-    "Health",
     "HolderInfo",
-    "Inside",
     "InternalError",
     "InvalidInput",
-    "Kind",
-    "Latch",
     "Leader",
+    "LeaderObserver",
     "Leadership",
     "Lease",
-    "Leases",
     "Lock",
-    "LockAll",
     "LockError",
     "LockInfo",
     "LockLost",
+    "LockMode",
+    "LockOptions",
     "LockTimeout",
-    "Loss",
+    "LockUsage",
+    "LostEvent",
     "LostReason",
     "Manager",
-    "Observer",
+    "MultiLease",
+    "MultiLock",
     "Owner",
-    "Placed",
     "QueueFull",
-    "Release",
-    "Requests",
-    "ReturnState",
-    "Returned",
+    "ReleaseRequest",
+    "ReleaseRequestStream",
+    "ReleaseStatus",
+    "RequestReleaseResult",
+    "RequestReleaseStatus",
     "RwLock",
     "Semaphore",
     "ShutDown",
     "StateLost",
     "StoreFailed",
+    "StoreHealth",
+    "StoreLockInfo",
     "StoreUnavailable",
-    "TryEach",
+    "TryAcquireEach",
+    "TtlEstimate",
     "Unsupported",
-    "Usage",
     "WaiterInfo",
     "connect",
-    "guard",
+    "fencing",
 ]

@@ -1,75 +1,126 @@
-"""``@client.locked(…)``: a function whose every call runs under a lock.
+"""The decorator ``@client.locked``.
 
-What returns before its body has run (a generator, also as a context manager, or an awaitable from a
-plain function) would run it without the lock, silently. Such a function is refused.
+It rejects a function that returns before its body has run, such as a generator, because that body
+would run without the lock.
 """
 
 from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Awaitable, Callable
+import re
+import string
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager
-from typing import Any, ParamSpec, TypeVar, cast
+from typing import Any, ParamSpec, Protocol, TypeVar, overload
 
+from leasehold._options import require_name
+from leasehold.errors import InvalidInput, LockTimeout
 from leasehold.lock import Lock
+from leasehold.types import Name
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
-def under(
-    function: Callable[_P, _T], lock_for: Callable[[tuple[Any, ...], dict[str, Any]], Lock]
-) -> Callable[_P, _T]:
-    """``function``, each call of which runs under the lock that ``lock_for`` gives for its
-    arguments."""
+class SkippingDecorator(Protocol):
+    """The type of ``locked(if_busy="skip")``, which adds ``None`` to the function's result."""
+
+    @overload
+    def __call__(
+        self, function: Callable[_P, Coroutine[Any, Any, _T]], /
+    ) -> Callable[_P, Coroutine[Any, Any, _T | None]]: ...
+    @overload
+    def __call__(self, function: Callable[_P, _T], /) -> Callable[_P, _T | None]: ...
+
+
+def decorate(
+    name: Name | Callable[..., Name],
+    create_lock: Callable[[Name], Lock],
+    skip: bool,
+    function: Callable[..., Any],
+) -> Callable[..., Any]:
     if isinstance(function, type) or not callable(function):
-        raise TypeError(f"{function!r} is no function: its calls can't be locked")
+        raise TypeError(f"cannot lock {function!r}: expected a function")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise TypeError(
-            f"{function!r} is a generator: its body would run after the lock was given back; "
-            "take the lock inside"
-        )
-    if _is_async(function):
-        awaiting = cast("Callable[_P, Awaitable[Any]]", function)
-
-        @functools.wraps(function)
-        async def run_async(*args: _P.args, **kwargs: _P.kwargs) -> Any:
-            async with lock_for(args, kwargs):
-                return _finished(function, await awaiting(*args, **kwargs))
-
-        return cast("Callable[_P, _T]", run_async)
+        raise _deferred_body(function, "is a generator", "acquire the lock inside it")
+    name_for = name if callable(name) else _compile_template(name, function)
 
     @functools.wraps(function)
-    def run(*args: _P.args, **kwargs: _P.kwargs) -> _T:
-        with lock_for(args, kwargs):
-            result = function(*args, **kwargs)
-            if inspect.isawaitable(result):
-                if inspect.iscoroutine(result):
-                    result.close()
-                raise TypeError(
-                    f"{function!r} returned an awaitable: its body would run after the lock was "
-                    "given back; make it an `async def`"
-                )
-            return _finished(function, result)
+    async def run_async(*args: Any, **kwargs: Any) -> Any:
+        lock, entered = create_lock(name_for(*args, **kwargs)), False
+        try:
+            async with lock:
+                entered = True
+                return _require_finished(function, await function(*args, **kwargs))
+        except LockTimeout:
+            if entered or not skip:
+                raise
+            return None
 
-    return run
+    @functools.wraps(function)
+    def run(*args: Any, **kwargs: Any) -> Any:
+        lock, entered = create_lock(name_for(*args, **kwargs)), False
+        try:
+            with lock:
+                entered = True
+                result = function(*args, **kwargs)
+                if inspect.isawaitable(result):
+                    if inspect.iscoroutine(result):
+                        result.close()
+                    raise _deferred_body(function, "returned an awaitable", "use `async def`")
+                return _require_finished(function, result)
+        except LockTimeout:
+            if entered or not skip:
+                raise
+            return None
+
+    is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
+    return run_async if is_async else run
 
 
-def _finished(function: Callable[..., object], result: _T) -> _T:
-    """``result`` of ``function``, unless it has a body that is still to run."""
-    # The latter are of `contextlib.contextmanager`, which hides the generator.
+def _compile_template(template: Name, function: Callable[..., Any]) -> Callable[..., str]:
+    """Returns a function that formats the lock's name from the arguments of a call."""
+    text = require_name(template)
+    try:
+        fields = set(_fields(text))
+    except ValueError as error:
+        raise InvalidInput(f"the lock name {text!r} is not a valid template: {error}") from None
+    if not fields:
+        constant = text.format()
+        return lambda *_, **__: constant
+    signature = inspect.signature(function)
+    if unknown := fields - signature.parameters.keys():
+        raise InvalidInput(
+            f"the lock name {text!r} refers to {{{min(unknown)}}}, which is not a parameter of "
+            f"{function!r}: write a literal brace as {{{{ or }}}}"
+        )
+
+    def format_name(*args: Any, **kwargs: Any) -> str:
+        bound = signature.bind(*args, **kwargs)
+        bound.apply_defaults()
+        return text.format_map(bound.arguments)
+
+    return format_name
+
+
+def _fields(template: str) -> Iterator[str]:
+    """Yields the variable of each replacement field, such as ``order`` for ``{order.id}``."""
+    for _, field, format_spec, conversion in string.Formatter().parse(template):
+        if conversion not in (None, "r", "s", "a"):
+            raise ValueError(f"unknown conversion !{conversion}")
+        if field is not None:
+            yield re.split(r"[.\[]", field)[0]
+            yield from _fields(format_spec or "")
+
+
+def _require_finished(function: Callable[..., object], result: _T) -> _T:
+    # `contextlib.contextmanager` hides its generator in one of these.
     managers = (_GeneratorContextManager, _AsyncGeneratorContextManager)
     if inspect.isgenerator(result) or inspect.isasyncgen(result) or isinstance(result, managers):
-        raise TypeError(
-            f"{function!r} returned a generator: its body would run after the lock was given "
-            "back; take the lock inside"
-        )
+        raise _deferred_body(function, "returned a generator", "acquire the lock inside it")
     return result
 
 
-def _is_async(function: Callable[..., Any]) -> bool:
-    if inspect.iscoroutinefunction(function):
-        return True
-    # An object with an async __call__.
-    return inspect.iscoroutinefunction(type(function).__call__)
+def _deferred_body(function: object, problem: str, fix: str) -> TypeError:
+    return TypeError(f"{function!r} {problem}, whose body would run after the release: {fix}")

@@ -1,50 +1,79 @@
-"""gevent and eventlet, which put greenlets in the place of threads.
+"""Support for gevent and eventlet, which replace threads with greenlets.
 
-A wait in native code stops all greenlets of its thread, also the one that would release the lock.
-And a thread of ours that they made a greenlet would stand still with the thread that began it.
+A wait in native code would block every greenlet of its thread, including the lock's holder. If
+``select`` is patched, a caller therefore waits for the descriptor of a completion queue instead.
 """
 
 from __future__ import annotations
 
 import _thread
+import itertools
+import os
+import select
 import sys
 import threading
+import time
 from collections.abc import Callable
-from types import ModuleType
+from types import BuiltinFunctionType, ModuleType
 from typing import Any
+
+from leasehold._native import CompletionQueue, Operation
+
+#: One in this many operations that finish immediately yields to other greenlets or tasks.
+YIELD_INTERVAL = 16
+
+_immediate_results = itertools.count(1)
+
+
+def is_patched() -> bool:
+    """Returns whether ``select`` yields to other greenlets."""
+    return not isinstance(select.select, BuiltinFunctionType)
+
+
+def is_eventlet() -> bool:
+    patcher = sys.modules.get("eventlet.patcher")
+    return patcher is not None and bool(patcher.is_monkey_patched("select"))
+
+
+def wait(operation: Operation) -> None:
+    """Lets other greenlets run until ``operation`` has finished."""
+    if operation.is_done():
+        if next(_immediate_results) % YIELD_INTERVAL == 0:
+            time.sleep(0)
+        return
+    queue = CompletionQueue()
+    operation.notify(queue, 0)
+    while not operation.is_done():
+        wait_readable(queue, None)
+
+
+def wait_readable(queue: CompletionQueue, timeout: float | None) -> bool:
+    """Blocks this greenlet or thread until ``queue`` has an id, and returns whether it has."""
+    if not is_eventlet():
+        poller = select.poll()
+        poller.register(queue.fileno(), select.POLLIN)
+        return bool(poller.poll(None if timeout is None else timeout * 1000))
+    # eventlet has no poll, and allows only one reader per descriptor.
+    descriptor = os.dup(queue.fileno())
+    try:
+        return bool(select.select([descriptor], [], [], timeout)[0])
+    finally:
+        os.close(descriptor)
 
 
 def original(module: ModuleType, name: str) -> Any:
-    """``name`` of ``module`` as Python has it."""
-    if (gevent := sys.modules.get("gevent.monkey")) is not None:
-        return gevent.get_original(module.__name__, name)
-    if (eventlet := sys.modules.get("eventlet.patcher")) is not None:
-        return getattr(eventlet.original(module.__name__), name)
+    """Returns an attribute of ``module`` as it was before monkey patching."""
+    if is_eventlet():
+        return getattr(sys.modules["eventlet.patcher"].original(module.__name__), name)
+    if (monkey := sys.modules.get("gevent.monkey")) is not None:
+        return monkey.get_original(module.__name__, name)
     return getattr(module, name)
 
 
-def start(run: Callable[[], None], name: str) -> None:
-    """Starts a daemon thread."""
-    begin = original(_thread, "start_new_thread")
-    if begin is _thread.start_new_thread:
+def start_native_thread(run: Callable[[], None], name: str) -> None:
+    """Starts a daemon thread. A greenlet would stall whenever the thread that started it blocks."""
+    start = original(_thread, "start_new_thread")
+    if start is _thread.start_new_thread:
         threading.Thread(target=run, name=name, daemon=True).start()
     else:
-        begin(run, ())
-
-
-def way_out() -> str | None:
-    """What calls a function in a native thread, where greenlets take turns in this one."""
-    gevent = sys.modules.get("gevent.monkey")
-    if gevent is not None and gevent.is_module_patched("threading"):
-        # A thread of its pool may have a hub too, if its work has slept; it is there to be blocked.
-        local = sys.modules.get("gevent._hub_local")
-        if local is not None and local.get_hub_if_exists() is not None:
-            current = sys.modules["gevent"].getcurrent()
-            if not getattr(current, "greenlet_tree_is_root", False):
-                return "gevent.get_hub().threadpool.apply"
-    eventlet = sys.modules.get("eventlet.patcher")
-    if eventlet is not None and eventlet.is_monkey_patched("thread"):
-        hubs = sys.modules.get("eventlet.hubs")
-        if hasattr(getattr(hubs, "_threadlocal", None), "hub"):
-            return "eventlet.tpool.execute"
-    return None
+        start(run, ())

@@ -1,153 +1,133 @@
-"""What can go wrong: one class per code of the library's one list of codes.
+"""One exception class per error code.
 
-Each is a ``LockError``, and the built-in exception that a Python programmer would expect, so that
-``except TimeoutError`` and ``except ConnectionError`` work. Told apart by what the caller does
-next, as the docstrings say.
+Each is a ``LockError``. Most also derive from the matching built-in exception, so that
+``except TimeoutError`` and ``except ConnectionError`` work.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar
+from collections.abc import Mapping
+from typing import Any, ClassVar
 
-from leasehold.plain import LostReason
-
-if TYPE_CHECKING:
-    from leasehold._native import Failure
+from leasehold.records import LostReason
 
 
 class LockError(Exception):
-    """Any error of leasehold. The message names the input or the place that was wrong."""
+    """The base class of leasehold's errors."""
 
-    #: The stable code, the same in every language.
+    #: The stable code, which is the same in every language.
     code: ClassVar[str] = "LOCK_ERROR"
-    #: Whether the same call may succeed later with nothing changed.
+    #: Whether the same call may succeed later.
     retryable: bool = False
-    #: Why the lease was lost, if that is what the error says.
+    #: Why the lease was lost, if the error reports a loss.
     reason: LostReason | None = None
-    #: The lock's name, where the error is about one lock.
+    #: The lock's name, if the error is about a lock.
     name: str | None = None
 
 
 class InvalidInput(LockError, ValueError):
-    """The call's own input is wrong: change it."""
+    """A name, option, URL or ticket is invalid."""
 
     code = "INVALID_INPUT"
 
 
 class Unsupported(LockError, NotImplementedError):
-    """This store, platform or build can't do it: ask for something else."""
+    """The store, platform or build does not support the operation."""
 
     code = "UNSUPPORTED"
 
 
 class LockTimeout(LockError, TimeoutError):
-    """The wait ran out: another held the lock, or the store was silent. Try again, or don't."""
+    """The wait expired while the lock was busy."""
 
     code = "LOCK_TIMEOUT"
     retryable = True
 
 
 class QueueFull(LockError):
-    """The lock's queue is at its limit: shed load, or try again later."""
+    """The lock already has ``max_queue`` waiters."""
 
     code = "QUEUE_FULL"
     retryable = True
 
 
 class Cancelled(LockError):
-    """The attempt was cancelled and yields no lease. Not asyncio's ``CancelledError``."""
+    """The attempt was cancelled. This is not asyncio's ``CancelledError``."""
 
     code = "CANCELLED"
     retryable = True
 
 
 class Deadlock(LockError):
-    """Waiting would never end: release what you hold before you try again."""
+    """The wait would never end. Release the locks that you hold before you retry."""
 
     code = "DEADLOCK"
-    #: Each wait in the cycle, one line each: who waits for what, held by whom. Your own first.
+    #: One line for each wait in the cycle, starting with the caller's.
     cycle: tuple[str, ...] = ()
 
 
 class LockLost(LockError):
-    """The lease ended before its release, for ``reason``: stop acting under it."""
+    """The lease ended before its release. Stop the work that it protects."""
 
     code = "LOCK_LOST"
 
 
 class Forked(LockLost):
-    """The lease, or the call, is the parent's, inherited through ``fork``: take your own."""
+    """The lease or the call was inherited through ``fork``, and belongs to the parent."""
 
     code = "FORKED"
 
 
 class StoreUnavailable(LockError, ConnectionError):
-    """The store did not answer, or not in time: try again."""
+    """The store did not respond in time."""
 
     code = "STORE_UNAVAILABLE"
     retryable = True
 
 
 class StoreFailed(LockError, OSError):
-    """The store refused, or is unusable or broken: have it mended."""
+    """The store rejected the request, or is misconfigured or corrupt."""
 
     code = "STORE_FAILED"
 
 
 class StateLost(LockError):
-    """The store no longer has the state of a latch, barrier or election, so its outcome is
-    unknown."""
+    """The store lost the state of a latch, barrier or election, so its outcome is unknown."""
 
     code = "STATE_LOST"
 
 
 class ShutDown(LockError, RuntimeError):
-    """The client was shut down: make a new one."""
+    """The client was closed."""
 
     code = "SHUT_DOWN"
 
 
 class InternalError(LockError, RuntimeError):
-    """A bug in leasehold: please report it with the message."""
+    """A bug in leasehold. Please report it with the message."""
 
     code = "INTERNAL"
 
 
-class Cause(Exception):
-    """One line of what caused an error, below the library's own message."""
+class NativeCause(Exception):
+    """One error in the chain of causes that the Rust core reported."""
 
 
-BY_CODE: dict[str, type[LockError]] = {
-    kind.code: kind
-    for kind in (
-        InvalidInput,
-        Unsupported,
-        LockTimeout,
-        QueueFull,
-        Cancelled,
-        Deadlock,
-        LockLost,
-        StoreUnavailable,
-        StoreFailed,
-        StateLost,
-        Forked,
-        ShutDown,
-        InternalError,
-    )
-}
+_ERROR_TYPES: list[type[LockError]] = [*LockError.__subclasses__(), Forked]
+BY_CODE = {error_type.code: error_type for error_type in _ERROR_TYPES}
 
 
-def from_failure(failure: Failure, name: str | None = None) -> LockError:
-    """The exception for ``failure``, with its causes chained, nearest first."""
-    error = BY_CODE.get(failure.code, InternalError)(failure.message)
-    error.retryable = failure.retryable
+def from_failure(failure: Mapping[str, Any], name: str | None = None) -> LockError:
+    """Returns the exception for a native error, with its causes chained."""
+    error = BY_CODE.get(failure["code"], InternalError)(failure["message"])
+    error.retryable = failure["retryable"]
     error.name = name
     if isinstance(error, Deadlock):
-        error.cycle = tuple(failure.cycle)
-    if failure.reason is not None:
-        error.reason = LostReason(failure.reason)
-    above: BaseException = error
-    for line in failure.causes:
-        above.__cause__ = Cause(line)
-        above = above.__cause__
+        error.cycle = tuple(failure["cycle"])
+    if failure["reason"] is not None:
+        error.reason = LostReason(failure["reason"])
+    effect: BaseException = error
+    for message in failure["causes"]:
+        effect.__cause__ = NativeCause(message)
+        effect = effect.__cause__
     return error

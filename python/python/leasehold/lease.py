@@ -1,329 +1,296 @@
-"""One tenure of one lock, and the truth about it."""
+"""A lease: one grant of a lock, from acquisition until release or loss."""
 
 from __future__ import annotations
 
-import math
 import sys
-import threading
 import warnings
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import NoReturn, TypeVar
 
-from leasehold import _calls, _notice, _process
-from leasehold._convert import maybe_seconds, refuse_in_task, seconds
-from leasehold._native import Held
-from leasehold.asked import Listener, Requests
-from leasehold.errors import LockError, LockLost, from_failure
-from leasehold.plain import AskedBack, Duration, Kind, LostReason, Owner, Release
+from leasehold import _lifecycle, _protocol
+from leasehold._callbacks import Listener, LostCallback, current_dispatcher
+from leasehold._native import LeaseHandle, Operation, Subscription
+from leasehold._operation import call, call_async, call_local, result, result_async, subscribe, take
+from leasehold._options import duration
+from leasehold.errors import LockError, LockLost, Unsupported
+from leasehold.lost_event import LostEvent
+from leasehold.records import LockMode, LostReason, ReleaseRequest, ReleaseStatus
+from leasehold.release_request import ReleaseRequestListener, ReleaseRequestStream
+from leasehold.types import Duration, Owner
 
-if TYPE_CHECKING:
-    from leasehold._native import Call
+_T = TypeVar("_T")
 
-_RELEASES = {str(found): found for found in Release}
-
-#: How long a wait for a loss sleeps before it looks for itself, in seconds.
-_LOOK = 1.0
+_STATUS_BY_JSON = {f'"{status}"': status for status in ReleaseStatus}
+_EXPIRE_AT_EXIT = _protocol.expire_at_exit()
 
 
-class Tenure:
-    """What one lease and several that were taken together have in common: a belief with a deadline,
-    compared with the clock on each call, and the ways to end it."""
+class _LeaseBase:
+    """The methods that a single lease and the leases of a multi-lock have in common."""
 
-    __slots__ = ("__weakref__", "_given_back", "_held", "_losses", "_notices", "_together")
+    __slots__ = ("__weakref__", "_listeners", "_lost", "_native", "_operation", "_released")
 
-    def __init__(self, held: Held, together: Tenure | None = None) -> None:
-        self._held = held
-        # One of several: those keep it until the last of them is gone.
-        self._together = together
-        self._given_back = together is not None
-        # One of several is made anew whenever it is looked at: those keep what it is to tell.
-        self._notices: list[_notice.Ringing] = [] if together is None else together._notices
-        self._losses: dict[str, Loss] = {}
-        if together is None and _process.in_daemon_thread():
+    def __init__(self, native: LeaseHandle, operation: Operation | None) -> None:
+        self._native = native
+        # The acquisition, which `_blocked_loop` refers to weakly. A part of a multi-lock has none.
+        self._operation = operation
+        self._listeners: list[Listener] = []
+        self._lost: LostEvent | None = None
+        self._released = False
+        if operation is not None and _lifecycle.in_daemon_thread():
             # The thread may be in the middle of a blocking call when the process exits.
-            held.expire_at_exit()
+            native.handle().start(_EXPIRE_AT_EXIT.name, _EXPIRE_AT_EXIT.json)
 
     @property
     def remaining(self) -> float:
-        """Seconds for which ``is_held()`` stays true without a renewal; 0.0 when it is over."""
-        return self._held.remaining()
+        """The seconds for which the lease stays valid without a renewal; 0.0 once it has ended."""
+        return self._native.remaining_seconds()
 
     @property
     def lost_reason(self) -> LostReason | None:
-        """Why it ended, if it ended before its release."""
-        reason = self._held.lost_reason()
+        """Why the lease ended before its release, if it did."""
+        reason = self._native.lost_reason()
         return None if reason is None else LostReason(reason)
 
     @property
-    def lost(self) -> Loss:
-        """The loss as something to look at or to wait for, like a ``threading.Event``."""
-        # Not an attribute that two threads may set: the release ends the waits of one only.
-        return self._losses.get("lost") or self._losses.setdefault("lost", Loss(self._held))
+    def lost(self) -> LostEvent:
+        """An event that is set when the lease is lost."""
+        if self._lost is None:
+            self._lost = LostEvent(self._native)
+        return self._lost
 
     def is_held(self) -> bool:
-        """Whether the lock is this tenure's, as far as can be known here and now. Once false, false
-        for ever."""
-        return self._held.is_held()
+        """Returns whether the lease is valid, judging by the clock. Once false, it stays false."""
+        return self._native.is_held()
 
     def check(self, min_remaining: Duration = 0) -> None:
-        """Returns while at least ``min_remaining`` is left: what takes a second should not start
-        with half of one. Raises ``LockLost`` otherwise, and ``Forked`` in a forked child."""
-        failure = self._held.check(seconds("min_remaining", min_remaining))
-        if failure is not None:
-            raise from_failure(failure, self._held.name)
+        """Raises ``LockLost`` unless the lease is held and has at least ``min_remaining`` left."""
+        self._call_local(_protocol.check(min_remaining=duration("min_remaining", min_remaining)))
 
     def extend(self, ttl: Duration) -> None:
         """Renews the lease now for ``ttl``, and uses that ttl for later renewals. This also works
         for a non-renewing lease. It never shortens the current deadline.
 
         Raises ``LockLost`` if the lease has ended, ``InvalidInput`` for a ttl out of bounds, or a
-        store error, in which case the lease keeps its deadline."""
-        _calls.finish(self._held.extend(seconds("ttl", ttl)), self._held.name)
+        store error, in which case the lease keeps its deadline.
+        """
+        self._call(_protocol.extend(ttl=duration("ttl", ttl)))
 
     async def extend_async(self, ttl: Duration) -> None:
-        """``extend`` without blocking the event loop."""
-        await _calls.finish_async(self._held.extend(seconds("ttl", ttl)), self._held.name)
+        """Like ``extend``, for asyncio."""
+        await self._call_async(_protocol.extend(ttl=duration("ttl", ttl)))
 
     def touch(self) -> None:
-        """A sign of life: ``max_hold`` counts anew from now."""
-        self._held.touch()
+        """Restarts the ``max_hold`` timer."""
+        self._call_local(_protocol.touch())
 
-    def release(self) -> Release:
-        """Gives the lock back and says what became of it. May be called again, and never touches
-        another's tenure. Waits for the store at most one second and not beyond the lease's end,
-        then goes on in the background."""
-        call = self._start_release()
-        try:
-            return _RELEASES[_calls.finish(call, self._held.name)]
-        except BaseException:
-            # Also where `finish` was interrupted before its first line: see `_start_release`.
-            call.cancel()
-            raise
+    def cancel_min_hold(self) -> None:
+        """Makes the release free the lock immediately despite ``min_hold``, for example so that
+        another host can retry a job that failed."""
+        self._call_local(_protocol.cancel_min_hold())
 
-    async def release_async(self) -> Release:
-        """``release`` without blocking the event loop. Goes on in the background if cancelled."""
-        call = self._start_release()
-        try:
-            return _RELEASES[await _calls.finish_async(call, self._held.name)]
-        except BaseException:
-            call.cancel()
-            raise
+    def release(self) -> ReleaseStatus:
+        """Releases the lease and returns the outcome. It is idempotent, and never affects another
+        holder. It waits for the store at most one second, and then continues in the background."""
+        return _STATUS_BY_JSON[result(self._start_release(), self._native.name())]
+
+    async def release_async(self) -> ReleaseStatus:
+        """Like ``release``, for asyncio. If it is cancelled, the release continues."""
+        return _STATUS_BY_JSON[await result_async(self._start_release(), self._native.name())]
 
     def on_lost(self, callback: Callable[[LostReason], object]) -> None:
-        """Calls ``callback(reason)`` once if the lease is lost: in the running event loop, if this
-        thread has one, else in a thread of ours. Soon, but never before this returns, if it is
-        lost already; never, if it is released. The lease keeps the callback alive. An ``async def``
-        needs an event loop: it becomes a task there."""
+        """Calls ``callback(reason)`` once if the lease is lost, or soon if it already was.
 
-        def tell(reason: str) -> None:
-            _notice.tell(callback, LostReason(reason))
+        The callback runs in the running event loop if there is one, and otherwise in a daemon
+        thread. An ``async def`` requires a loop, and becomes a task.
+        """
+        listener = LostCallback(self._native, callback)
+        listener.register(current_dispatcher())
+        self._listeners.append(listener)
 
-        loops = sys.modules.get("asyncio.events")
-        if loops is not None and loops._get_running_loop() is not None:
-            from leasehold import _loop
+    def _call_local(self, request: _protocol.Request[_T]) -> _T:
+        return call_local(self._native.handle(), request, self._native.name())
 
-            self._notices.append(_loop.notify(self._held, tell))
-        else:
-            notice = _notice.Notice(self._held, tell)
-            notice.listen_at(_notice.bellringer())
-            self._notices.append(notice)
+    def _call(self, request: _protocol.Request[_T]) -> _T:
+        return call(self._native.handle(), request, self._native.name())
 
-    def _start_release(self) -> Call[str]:
-        call = self._held.release()
-        try:
-            self._over()
-            return call
-        except BaseException:
-            # The traceback keeps the call, which would stand still: it is to go on by itself.
-            call.cancel()
-            raise
+    async def _call_async(self, request: _protocol.Request[_T]) -> _T:
+        return await call_async(self._native.handle(), request, self._native.name())
 
-    def _over(self) -> None:
-        """It is given back: nobody is to be told of a loss any more."""
-        self._given_back = True
-        # Where one of several is given back, the others may still be lost.
-        if self._notices and self._together is None:
-            if self._held.lost_reason() is not None:
-                for notice in self._notices:
-                    if isinstance(notice, _notice.Notice):
-                        notice.outlast()
-            self._notices.clear()
-        if self._losses:
-            for loss in tuple(self._losses.values()):
-                loss._over()
+    def _start_release(self) -> Operation:
+        operation = self._native.release()
+        self._released = True
+        self._drop_listeners()
+        return operation
 
-    def _start_end(self, succeeded: bool) -> Call[Any]:
-        """What the end of a scope does, whose body ``succeeded`` or raised."""
+    def _start_exit(self, succeeded: bool) -> Operation:
+        """Starts what the end of a ``with`` block does."""
         return self._start_release()
 
-    def _loss(self) -> LockError:
-        failure = self._held.loss()
-        if failure is None:
-            return LockLost(f"the lease of lock {self._held.name!r} was lost")
-        return from_failure(failure, self._held.name)
+    def _drop_listeners(self) -> None:
+        for listener in self._listeners:
+            if isinstance(listener, LostCallback):
+                listener.keep_alive()
+        self._listeners.clear()
+        if self._lost is not None:
+            self._lost._wake()
 
-    def _abandon(self) -> None:
-        """Gives the lock back with nobody waiting for it."""
-        self._start_release()
+    def _ended_normally(self) -> bool:
+        """Returns whether the lease was released or detached, rather than held or lost."""
+        return not self._native.any_held() and self._native.lost_reason() is None
+
+    def _lost_error(self) -> LockError:
+        name = self._native.name()
+        error = self._call_local(_protocol.lost_error())
+        if error is None:
+            error = LockLost(f"the lease of lock {name!r} was lost")
+        error.name = name
+        return error
+
+    def _describe(self) -> str:
+        return repr(self._native.name())
+
+    def __repr__(self) -> str:
+        state = "held" if self.is_held() else self.lost_reason or "released"
+        return f"<{type(self).__name__} of {self._describe()}, {state}>"
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(
-            f"{self!r} can't be copied or pickled: pass on the object itself, or, to another "
-            "process, the fence"
+            f"cannot copy or pickle {self!r}: to pass it to another process, use lease.detach()"
         )
 
     def __del__(self) -> None:
-        if getattr(self, "_given_back", True):
+        if getattr(self, "_released", True) or self._operation is None:
             return
-        held = self._held
-        if not sys.is_finalizing() and held.any_held():
+        if not sys.is_finalizing() and self._native.any_held():
             # Not a ResourceWarning, which Python hides by default.
             warnings.warn(
-                f"the lease of lock {held.name!r} is unreachable but was never released; the lock "
-                "stays held until max_hold or the end of the process",
+                f"the lease of lock {self._native.name()!r} is unreachable but was never released; "
+                "the lock stays held until max_hold or the end of the process",
                 RuntimeWarning,
                 stacklevel=1,
             )
 
 
-class Single(Tenure):
-    """What the tenures of one name have in common."""
+class _NamedLease(_LeaseBase):
+    """A lease of one name."""
 
-    __slots__ = ()
+    __slots__ = ("_release_requests",)
 
     @property
     def name(self) -> str:
-        """The name that it was taken by."""
-        return self._held.name
+        """The lock's name."""
+        return self._native.name()
 
     @property
-    def fence(self) -> int:
-        """The fencing token: larger than that of every tenure of this name before, and at most
-        2**53 - 1. Only an upgrade changes it: read it again then. Of a reader it is the
-        ``epoch``, of permits and of a place inside a barrier a number of their own: none of those
-        is to be written with.
-        0 where the store has no fences (Redis with ``lua=no``): then it guards nothing.
+    def fencing_token(self) -> int:
+        """A number below 2**53 that is greater than that of every earlier grant of this lock.
+
+        Only ``upgrade`` changes it. The token of a reader, of permits or of a barrier's member
+        must not be used for writes. Raises ``Unsupported`` if the store has no fencing tokens.
         """
-        return self._held.fence
+        return take(self._native.fencing_token, self._native.name())
 
-    def asked_back(self) -> Requests:
-        """The requests to give it back (``client.ask_back``), to be iterated over with ``for`` or
-        ``async for``. To follow one is the holder's choice."""
-        return Requests(self._held)
+    def release_requests(self) -> ReleaseRequestStream:
+        """Returns the requests from ``client.request_release``, for ``for`` or ``async for``."""
+        return ReleaseRequestStream(self._subscription(), self.name)
 
-    def on_asked_back(self, callback: Callable[[AskedBack], object]) -> None:
-        """Calls ``callback(request)`` with each request to give it back, until it is over: in the
-        running event loop, if this thread has one, else in a thread of ours; an ``async def`` needs
-        the loop. Of several who listen for one lease, each request goes to one. It costs a look at
-        the store with each renewal. The lease keeps the callback alive."""
-        loops = sys.modules.get("asyncio.events")
-        if loops is not None and (loop := loops._get_running_loop()) is not None:
-            from leasehold import _loop
+    def on_release_requested(self, callback: Callable[[ReleaseRequest], object]) -> None:
+        """Calls ``callback(request)`` for each release request until the lease ends.
 
-            postbox: _notice.Postbox = _loop.courier(loop)
-        else:
-            postbox = _notice.bellringer()
-        self._notices.append(Listener(self._held, callback, postbox))
+        The callback runs where that of ``on_lost`` would. If a lease has multiple listeners, each
+        request goes to one of them. Listening adds one read of the store per renewal.
+        """
+        listener = ReleaseRequestListener(self._subscription(), self.name, callback)
+        listener.register(current_dispatcher())
+        self._listeners.append(listener)
+
+    def _subscription(self) -> Subscription:
+        if not hasattr(self, "_release_requests"):
+            created = subscribe(self._native.handle(), _protocol.release_requests(), self.name)
+            # Another thread may have subscribed in the meantime.
+            self._release_requests: Subscription = getattr(self, "_release_requests", created)
+        return self._release_requests
+
+    def _describe(self) -> str:
+        try:
+            return f"{self.name!r}, fencing token {self.fencing_token}"
+        except Unsupported:
+            return repr(self.name)
 
 
-class Lease(Single):
-    """One tenure of one lock, from ``lock.acquire()`` or ``with lock as lease``.
+class Lease(_NamedLease):
+    """One grant of a lock, from ``with lock as lease`` or ``lock.acquire()``.
 
-    It is a belief with a deadline: ``is_held()`` compares it with the clock on each call, so it is
-    right at once even after the whole process was paused. What is done under the lock should carry
-    the ``fence`` to where it takes effect.
+    A lease has a local deadline, which renewals advance. ``is_held()`` compares that with the
+    clock, so it is correct even right after the process was paused. Pass the ``fencing_token`` with
+    each write, so that the resource can reject a holder that was paused for too long.
 
     Garbage collection never releases a lease. If one becomes unreachable, it stays held and
     renewed, and a ``RuntimeWarning`` is issued.
     """
 
-    __slots__ = ()
+    __slots__ = ("_group",)
+
+    #: Set if the lease is part of a multi-lock, to keep that reachable.
+    _group: _LeaseBase
 
     @property
-    def kind(self) -> Kind:
+    def mode(self) -> LockMode:
         """How the lock is held."""
-        return Kind(self._held.kind)
+        return self._call_local(_protocol.describe_lease()).mode
 
     @property
     def epoch(self) -> int | None:
-        """What a reader knows of the writers: it came after each whose fence is not larger than
-        this, and before all others. ``None`` for who does not just read."""
-        return self._held.epoch
+        """For a read lease, the fencing token of the last writer before it. Otherwise ``None``."""
+        return self._call_local(_protocol.describe_lease()).epoch
 
     @property
     def owner(self) -> Owner | None:
-        """The identity it was taken with."""
-        number = self._held.owner
-        return None if number is None else Owner(number)
+        """The owner that the lock was acquired with."""
+        owner = self._call_local(_protocol.describe_lease()).owner
+        return None if owner is None else Owner(int(owner, 16))
 
     def downgrade(self) -> None:
-        """Has a writer read on, with no other writer in between: it keeps its fence, which is the
-        epoch of those who now read with it. Raises ``InvalidInput`` for permits, and ``LockLost``
-        where the lease is over; where the store fails it is a reader's lease that may keep other
-        readers out until it is released or this is called again."""
-        _calls.finish(self._held.downgrade(), self.name)
+        """Turns a write lease into a read lease, with no other writer in between.
+
+        Raises ``InvalidInput`` for permits, and ``LockLost`` if the lease has ended. After a store
+        error it is a read lease that may exclude other readers until this is called again.
+        """
+        self._call(_protocol.downgrade())
 
     async def downgrade_async(self) -> None:
-        """``downgrade`` without blocking the event loop."""
-        await _calls.finish_async(self._held.downgrade(), self.name)
+        """Like ``downgrade``, for asyncio."""
+        await self._call_async(_protocol.downgrade())
 
     def upgrade(self) -> None:
-        """Has the only reader write, with a fence of its own. Raises ``Deadlock`` where others read
-        too: two that waited for each other to leave would wait for ever, so none may. It reads on
-        then, as it does when the store fails."""
-        _calls.finish(self._held.upgrade(), self.name)
+        """Turns the only read lease into a write lease, with a new fencing token.
+
+        Raises ``Deadlock`` if there are other readers. After any error it is still a read lease.
+        """
+        self._call(_protocol.upgrade())
 
     async def upgrade_async(self) -> None:
-        """``upgrade`` without blocking the event loop."""
-        await _calls.finish_async(self._held.upgrade(), self.name)
+        """Like ``upgrade``, for asyncio."""
+        await self._call_async(_protocol.upgrade())
 
-    def __repr__(self) -> str:
-        state = "held" if self.is_held() else self.lost_reason or "released"
-        return f"<Lease of {self.name!r}, fence {self.fence}, {state}>"
+    def detach(self) -> str:
+        """Ends this lease without releasing the lock, and returns a ticket for ``client.resume``.
 
+            with client.lock("export:7", ttl="5m") as lease:
+                jobs.put(lease.detach())
 
-class Loss:
-    """Whether a lease was lost. Like a ``threading.Event`` that others set."""
+        The lock is no longer renewed, so the ticket must be resumed within the ttl. Leaving the
+        ``with`` block afterwards does nothing. If the call is interrupted, the lock is released.
 
-    __slots__ = ("_ended", "_held", "_notice")
+        Raises ``LockLost`` if the lease has ended, and ``Unsupported`` for a lease that was
+        re-entered or acquired with ``fair=False``.
+        """
+        ticket = self._call(_protocol.detach())
+        self._drop_listeners()
+        return ticket
 
-    def __init__(self, held: Held) -> None:
-        self._held = held
-        self._ended = threading.Event()
-        self._notice: _notice.Notice | None = None
-
-    def is_set(self) -> bool:
-        """Whether the lease was lost, computed here and now."""
-        return self._held.lost_reason() is not None
-
-    def wait(self, timeout: Duration | None = None) -> bool:
-        """Blocks until the lease is lost, at most ``timeout``, and says whether it was. Returns
-        false also when the lease is released: it can't be lost any more. Raises ``RuntimeError``
-        in a thread that runs an event loop: use ``on_lost`` there."""
-        refuse_in_task("lost.wait()", "on_lost()")
-        limit = maybe_seconds("timeout", timeout)
-        if self._notice is None:
-            ended = self._ended
-            notice = _notice.Notice(self._held, lambda _: ended.set())
-            notice.listen_at(_notice.bellringer())
-            # Not before: where that failed, the next wait has to try it again.
-            self._notice = notice
-        left = math.inf if limit is None else limit
-        # Nobody tells of a release by another object of the same lease, or by the native half.
-        while left > 0 and not self.is_set() and self._is_possible():
-            # Counted, for a test may have stopped Python's clock.
-            look = min(left, _LOOK)
-            left -= look
-            if self._ended.wait(look):
-                break
-        return self.is_set()
-
-    def _is_possible(self) -> bool:
-        """Whether there is something to lose: of several, some may have been given back."""
-        return any(one.is_held() for one in self._held.each())
-
-    def _over(self) -> None:
-        self._ended.set()
-
-    def __repr__(self) -> str:
-        return f"<Loss: {self._held.lost_reason() or 'not lost'}>"
+    async def detach_async(self) -> str:
+        """Like ``detach``, for asyncio."""
+        ticket = await self._call_async(_protocol.detach())
+        self._drop_listeners()
+        return ticket

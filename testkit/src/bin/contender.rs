@@ -1,6 +1,6 @@
 //! `contender URL NAME COUNT DIR [--hold-us N] [--ttl-ms N] [--who WHO] [--tasks N]`: takes the lock COUNT
-//! times and does a section for the oracle under each lease. With `--tasks` so many threads do that, in
-//! the order `throughput`.
+//! times and does a section for the oracle under each lease. With `--tasks` so many threads do that, with
+//! `fair(false)`.
 //!
 //! Prints `ready`, waits for a line on its input, then prints `granted FENCE` for each grant and
 //! `done` at the end. Any error ends it with `error CODE MESSAGE`.
@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use leasehold::{Client, ErrorKind, Order};
+use leasehold::{Client, ErrorKind};
 use leasehold_testkit::oracle::Log;
 
 struct Arguments {
@@ -76,8 +76,7 @@ fn contend(arguments: &Arguments, client: &Client, task: u64) -> leasehold::Resu
     let broken = |cause: std::io::Error| {
         leasehold::Error::new(ErrorKind::Internal, "the oracle's files").with_source(cause)
     };
-    let order = if arguments.tasks.is_some() { Order::Throughput } else { Order::Fifo };
-    let lock = client.lock(&arguments.name).ttl(arguments.ttl).order(order);
+    let lock = client.lock(&arguments.name).ttl(arguments.ttl).fair(arguments.tasks.is_none());
     let who = match arguments.tasks {
         Some(_) => format!("{}-{task}", arguments.who),
         None => arguments.who.clone(),

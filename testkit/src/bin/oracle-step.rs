@@ -1,5 +1,5 @@
 //! `oracle-step DIR WHO [--hold-ms N]`: one section for the oracle, for a shell script that
-//! `leasehold run` started: the fence is that of LEASEHOLD_FENCE.
+//! `leasehold run` started: the fencing token comes from LEASEHOLD_FENCING_TOKEN.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -25,7 +25,8 @@ fn step() -> Result<(), Box<dyn std::error::Error>> {
         [folder, who, "--hold-ms", hold] => (folder, who, hold.parse()?),
         _ => return Err("usage: oracle-step DIR WHO [--hold-ms N]".into()),
     };
-    let fence = std::env::var("LEASEHOLD_FENCE").map_err(|_| "LEASEHOLD_FENCE is not set")?;
+    let fence = std::env::var("LEASEHOLD_FENCING_TOKEN")
+        .map_err(|_| "LEASEHOLD_FENCING_TOKEN is not set")?;
     let mut log = Log::open(Path::new(folder), who)?;
     let section = log.enter(fence.parse()?)?;
     std::thread::sleep(Duration::from_millis(hold));

@@ -30,7 +30,7 @@ fn main() -> ExitCode {
 fn obey() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [url, number] = &arguments[..] else { return Err("usage: owner URL NUMBER".into()) };
-    let (client, owner) = (Client::connect(url)?, Owner::from_number(number.parse()?));
+    let (client, owner) = (Client::connect(url)?, Owner::from_id(number.parse()?));
     block_on(client.ping())?;
     let leases = Leases::default();
     println!("ready");

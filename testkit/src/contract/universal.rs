@@ -11,7 +11,7 @@ use leasehold::store::LockMode::{Exclusive, Shared};
 use leasehold::store::{
     self, AcquireRequest, BatchMode, ForceReleaseOptions, ForceReleaseResult, Grant, InspectQuery,
     LeaseRef, LockInfo, LockMode, QueueOptions, ReleaseResponse, RenewResponse, Store,
-    StoreListener, TryAcquire, Wait, WatchResponse,
+    StoreListener, TransferRequest, TryAcquire, Wait, WatchResponse,
 };
 use leasehold::sys::{AttemptId, BootTime, Env};
 use leasehold::{ClientInfo, ErrorKind, LostReason, Name, Owner, Result, StoreUrl, block_on};
@@ -49,6 +49,8 @@ pub const UNIVERSAL_CASES: &[UniversalCase] = cases![
     an_unrenewed_lease_expires_after_its_deadline,
     a_renewal_can_extend_the_ttl,
     a_force_release_ends_only_the_named_lease,
+    a_transfer_keeps_the_token_and_succeeds_once,
+    a_transfer_can_shorten_a_lease,
     inspection_shows_holders_and_waiters,
     the_wait_graph_shows_an_owners_waits,
     kv_writes_are_conditional,
@@ -471,6 +473,56 @@ async fn a_force_release_ends_only_the_named_lease(it: &Fixture) {
     assert_eq!(rejected(try_one(&*it.a, &victim).await), ErrorKind::Cancelled);
 }
 
+async fn a_transfer_keeps_the_token_and_succeeds_once(it: &Fixture) {
+    for (lock, mode) in [("exclusive", Exclusive), ("shared", Shared), ("permits", permits(3))] {
+        let first = AcquireRequest { owner: Some(Owner::from_id(7)), ..it.request(lock, mode) };
+        let token = granted(try_one(&*it.a, &first).await).fencing_token;
+        let [detached, one, other] = [(); 3].map(|()| it.request(lock, mode));
+        let detach =
+            TransferRequest { from: first.attempt_id, to: LeaseRef::of(&detached), resumer: None };
+        for _ in 0..2 {
+            let grant = it.a.transfer(&detach).await.expect("a response");
+            assert_eq!(grant.expect("held").fencing_token, token);
+        }
+        let holder = it.inspect(lock).await.holder.expect("held");
+        assert_eq!((holder.owner, holder.client_info), (None, first.client_info.clone()));
+        assert!(matches!(renew(&*it.a, &first).await, RenewResponse::Lost(_)));
+        assert_eq!(release(&*it.a, &first, false).await, ReleaseResponse::NotHeld);
+
+        let resumers = [(&it.a, &one), (&it.b, &other)];
+        let resume = async |(store, request): (&Arc<dyn Store>, &AcquireRequest)| {
+            let (to, resumer) = (LeaseRef::of(request), Some(Arc::clone(&request.client_info)));
+            let request = TransferRequest { from: detached.attempt_id, to, resumer };
+            store.transfer(&request).await.expect("a response").map(|grant| grant.fencing_token)
+        };
+        let tokens = join_all(resumers.map(resume)).await;
+        assert_eq!(tokens.iter().flatten().collect::<Vec<_>>(), [&token]);
+        let winner = usize::from(tokens[0].is_none());
+        let ((store, request), (loser_store, loser)) = (resumers[winner], resumers[1 - winner]);
+        assert_eq!(release(&**loser_store, loser, true).await, ReleaseResponse::NotHeld);
+        let conflicting = if mode == Shared { Exclusive } else { mode };
+        assert!(it.is_busy(lock, conflicting).await);
+        assert!(matches!(renew(&**store, request).await, RenewResponse::Renewed { .. }));
+        assert_eq!(release(&**store, request, false).await, ReleaseResponse::Released);
+        assert!(!it.is_busy(lock, conflicting).await);
+    }
+}
+
+async fn a_transfer_can_shorten_a_lease(it: &Fixture) {
+    let shorten = async |(lock, mode): (&str, LockMode)| {
+        let (first, _) = it.hold(lock, mode).await;
+        let to = LeaseRef { ttl: SHORT_TTL, ..LeaseRef::of(&it.request(lock, mode)) };
+        let sent = it.env.now();
+        let request = TransferRequest { from: first.attempt_id, to, resumer: None };
+        it.a.transfer(&request).await.expect("a response").expect("held");
+        let waiter = it.waiting(lock, Exclusive);
+        it.b.acquire(&waiter, &Wait::until(BootTime::NEVER)).await.expect("granted");
+        let waited = it.env.now().since(sent);
+        assert!(SHORT_TTL < waited && waited < TTL / 2, "{waited:?}");
+    };
+    join_all([("exclusive", Exclusive), ("shared", Shared)].map(shorten)).await;
+}
+
 async fn inspection_shows_holders_and_waiters(it: &Fixture) {
     assert_eq!(it.inspect("x").await.holder, None);
     let (_, grant) = it.hold("x", Exclusive).await;
@@ -493,7 +545,7 @@ async fn inspection_shows_holders_and_waiters(it: &Fixture) {
 }
 
 async fn the_wait_graph_shows_an_owners_waits(it: &Fixture) {
-    let [holding, waiting] = [1, u128::MAX].map(Owner::from_number);
+    let [holding, waiting] = [1, u128::MAX].map(Owner::from_id);
     let holder = AcquireRequest { owner: Some(holding), ..it.request("x", Exclusive) };
     granted(try_one(&*it.a, &holder).await);
     let request = AcquireRequest { owner: Some(waiting), ..it.waiting("x", Exclusive) };

@@ -109,7 +109,7 @@ impl Pool {
                     }
                 }
             };
-            self.fail_over(generation);
+            self.fail_over(generation, &error);
             (tries_left, timeout) = (tries_left - 1, 2 * silence);
             if tries_left == 0 || (sent && !resend) || error.kind() != ErrorKind::StoreUnavailable {
                 return Err(error);
@@ -182,10 +182,12 @@ impl Pool {
     }
 
     /// Moves to the next member, unless another request has done so already.
-    fn fail_over(&self, generation: usize) {
+    fn fail_over(&self, generation: usize, error: &Error) {
         let mut state = lock(&self.state);
         if state.generation == generation {
             state.generation += 1;
+            let (error, next) = (error.clone(), self.endpoint(state.generation).to_owned());
+            self.env.log(move || tracing::warn!(%error, next, "request failed; reconnecting"));
             abandon(state.connection.take());
         }
     }

@@ -155,8 +155,7 @@ impl EtcdStore {
     async fn edge(&self, name: Name, attempt: AttemptId) -> Result<Option<WaitEdge>> {
         let contenders = self.read_lock(&name, None).await?.0;
         let (holders, waiters) = contenders.split();
-        let suffix = attempt.to_hex();
-        let Some(waiter) = waiters.iter().find(|it| it.key.ends_with(suffix.as_bytes())) else {
+        let Some(waiter) = waiters.iter().find(|it| it.belongs_to(attempt)) else {
             return Ok(None);
         };
         let holders = self.describe(&holders.iter().take(MAX_LISTED).collect::<Vec<_>>()).await?;

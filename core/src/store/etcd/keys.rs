@@ -44,7 +44,7 @@ impl KeyLayout {
 
     /// Returns the prefix of an owner's waits.
     pub(super) fn waits(&self, owner: Owner) -> String {
-        self.internal("waits", &format!("{:032x}/", owner.number()))
+        self.internal("waits", &format!("{:032x}/", owner.id()))
     }
 
     pub(super) fn kv(&self, name: &Name) -> String {
@@ -78,12 +78,20 @@ pub(super) struct Record {
     pub(super) mode: String,
     pub(super) lock_delay_ms: u64,
     pub(super) client: ClientRecord,
+    /// The holder's attempt id, if the lease was transferred from the one in the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) attempt: Option<String>,
 }
 
 impl Record {
     pub(super) fn of(request: &AcquireRequest) -> Self {
         let lock_delay_ms = u64::try_from(request.lock_delay.as_millis()).unwrap_or(u64::MAX);
-        Self { mode: request.mode.encode(), lock_delay_ms, client: ClientRecord::of(request) }
+        Self {
+            mode: request.mode.encode(),
+            lock_delay_ms,
+            client: ClientRecord::of(request),
+            attempt: None,
+        }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -96,6 +104,7 @@ impl Record {
 pub(super) struct Contender {
     pub(super) key: Vec<u8>,
     pub(super) create_revision: i64,
+    pub(super) mod_revision: i64,
     pub(super) lease_id: i64,
     pub(super) mode: LockMode,
     /// `None` for a key that leasehold did not write. Such a contender is exclusive.
@@ -108,9 +117,17 @@ impl Contender {
         Self {
             key: key.key().to_vec(),
             create_revision: key.create_revision(),
+            mod_revision: key.mod_revision(),
             lease_id: key.lease(),
             mode: record.as_ref().and_then(|it| LockMode::decode(&it.mode)).unwrap_or_default(),
             record,
+        }
+    }
+
+    pub(super) fn belongs_to(&self, attempt: AttemptId) -> bool {
+        match self.record.as_ref().and_then(|record| record.attempt.as_ref()) {
+            Some(current) => *current == attempt.to_hex(),
+            None => self.key.ends_with(attempt.to_hex().as_bytes()),
         }
     }
 

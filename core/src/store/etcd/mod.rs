@@ -30,6 +30,8 @@ mod session;
 #[cfg(feature = "etcd")]
 mod store;
 #[cfg(feature = "etcd")]
+mod transfer;
+#[cfg(feature = "etcd")]
 mod wait;
 
 #[cfg(feature = "etcd")]

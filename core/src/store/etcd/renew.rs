@@ -173,7 +173,7 @@ impl EtcdStore {
     ///
     /// Such a request needs the attempt's session, so a tombstone on that session lasts exactly long
     /// enough. The session is retired, so that tombstones cannot accumulate on it.
-    async fn put_tombstone(&self, id: AttemptId, attempt: &Attempt) -> Result<()> {
+    pub(super) async fn put_tombstone(&self, id: AttemptId, attempt: &Attempt) -> Result<()> {
         attempt.origin.retire();
         let put = TxnOp::put(
             self.keys.tombstone(id),

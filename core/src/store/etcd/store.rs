@@ -14,8 +14,8 @@ use super::session::{SharedSessions, revoke};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
     ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
-    RenewResponse, Store, StoreListener, SupportedModes, TokenSource, TryAcquire, Wait,
-    WaitForGraph,
+    RenewResponse, Store, StoreListener, SupportedModes, TokenSource, TransferRequest, TryAcquire,
+    Wait, WaitForGraph,
 };
 use crate::sys::{BoxFuture, Env, lock};
 use crate::{Error, Name, Result};
@@ -48,6 +48,7 @@ impl EtcdStore {
             queue: true,
             priorities: false,
             upgrade: false,
+            transfer: true,
             tombstones: true,
             max_atomic_batch: MAX_LOCKS_PER_TXN,
             unrenewed_leases_expire: false,
@@ -129,6 +130,13 @@ impl Store for EtcdStore {
             leases.iter().for_each(|lease| self.attempts.end(lease.attempt_id, self.env.now()));
         }
         Box::pin(self.delete_keys(leases))
+    }
+
+    fn transfer<'a>(
+        &'a self,
+        request: &'a TransferRequest,
+    ) -> BoxFuture<'a, Result<Option<Grant>>> {
+        Box::pin(self.transfer_key(request))
     }
 
     fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {

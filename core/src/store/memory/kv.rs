@@ -133,6 +133,7 @@ impl MemoryStore {
         ttl: Option<Duration>,
     ) -> Result<(bool, Option<KvEntry>)> {
         KvEntry::validate(name, value)?;
+        self.shared.ensure_available()?;
         let at = self.clock.timestamp();
         let mut kv = self.shared.kv(at.now);
         if kv.version(name) != version {
@@ -151,7 +152,7 @@ impl MemoryStore {
 impl KvStore for MemoryStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         let at = self.clock.now();
-        resolved(Ok(self.shared.kv(at).get(name, at)))
+        resolved(self.shared.ensure_available().map(|()| self.shared.kv(at).get(name, at)))
     }
 
     fn compare_and_set<'a>(
@@ -170,6 +171,9 @@ impl KvStore for MemoryStore {
         version: u64,
         duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
+        if let Err(error) = self.shared.ensure_available() {
+            return resolved(Err(error));
+        }
         let at = self.clock.now();
         let mut kv = self.shared.kv(at);
         let found = kv.get(name, at);

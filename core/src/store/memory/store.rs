@@ -2,8 +2,11 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::future::ready;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
+
+use tokio_util::sync::DropGuard;
 
 use super::kv::MemoryKv;
 use super::table::Locks;
@@ -12,11 +15,11 @@ use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, Queue
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
-    ResizeRequest, ResizeResponse, WaitEdge, WaitForGraph,
+    ResizeRequest, ResizeResponse, TransferRequest, WaitEdge, WaitForGraph,
 };
 use crate::sys::Timestamp;
 use crate::sys::{BoxFuture, Clock};
-use crate::{Name, Owner, Result};
+use crate::{Error, ErrorKind, Name, Owner, Result};
 
 /// The state that all clients of one memory store share.
 #[derive(Default)]
@@ -24,6 +27,9 @@ pub struct Shared {
     state: Mutex<State>,
     /// Has its own mutex, because key-value entries are independent of locks.
     pub(super) kv: Mutex<MemoryKv>,
+    /// Whether a test is simulating an outage.
+    unavailable: AtomicBool,
+    _drop_guard: Option<DropGuard>,
 }
 
 #[derive(Default)]
@@ -68,6 +74,7 @@ impl MemoryStore {
         &self,
         operation: impl FnOnce(&mut Locks, Timestamp, &mut Vec<HandOff>) -> Result<T>,
     ) -> Result<T> {
+        self.shared.ensure_available()?;
         let at = self.clock.timestamp();
         let mut hand_offs = Vec::new();
         let mut state = self.shared.state();
@@ -108,6 +115,24 @@ impl State {
 }
 
 impl Shared {
+    /// Creates an empty store that owns `guard`.
+    #[cfg(feature = "native")]
+    pub(crate) fn with_drop_guard(guard: DropGuard) -> Self {
+        Self { _drop_guard: Some(guard), ..Self::default() }
+    }
+
+    #[cfg(feature = "native")]
+    pub(crate) fn set_unavailable(&self, unavailable: bool) {
+        self.unavailable.store(unavailable, Ordering::Release);
+    }
+
+    pub(super) fn ensure_available(&self) -> Result<()> {
+        match self.unavailable.load(Ordering::Acquire) {
+            true => Err(Error::new(ErrorKind::StoreUnavailable, "simulated outage of the store")),
+            false => Ok(()),
+        }
+    }
+
     /// Returns the listeners of those `channels` whose clients still exist.
     pub(super) fn listeners(&self, channels: &[u64]) -> Vec<Arc<dyn BackendListener>> {
         let state = self.state();
@@ -154,6 +179,12 @@ impl QueueBackend for MemoryStore {
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         resolved(self.transact(|locks, at, hand_offs| {
             rules::release_many(locks, leases, tombstone_ttl, at, hand_offs)
+        }))
+    }
+
+    fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {
+        resolved(self.transact(|locks, at, hand_offs| {
+            rules::transfer(&mut locks.rows(&request.to.name), request, at, hand_offs)
         }))
     }
 
@@ -205,7 +236,7 @@ impl QueueBackend for MemoryStore {
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        resolved(Ok(()))
+        resolved(self.shared.ensure_available())
     }
 }
 

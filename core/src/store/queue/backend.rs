@@ -7,7 +7,7 @@ use super::rules::HandOff;
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, CurrentHolder, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
-    RenewResponse, ResizeRequest, ResizeResponse, WaitForGraph,
+    RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
 use crate::sys::{AttemptId, BootTime, BoxFuture, MaybeSend, MaybeSync};
 use crate::{Name, Result};
@@ -39,6 +39,12 @@ pub trait QueueBackend: MaybeSend + MaybeSync {
         leases: &'a [LeaseRef],
         tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>>;
+
+    /// Moves a lease to another attempt, and returns its fencing token.
+    fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {
+        let error = self.capabilities().unsupported("transferring leases", &request.to.name);
+        Box::pin(std::future::ready(Err(error)))
+    }
 
     /// Returns snapshots of locks.
     fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>>;

@@ -12,7 +12,8 @@ use crate::options::{REQUEST_TIMEOUT, TOMBSTONE_TTL};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult,
     Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
-    ResizeRequest, ResizeResponse, Store, StoreListener, TryAcquire, Wait, WaitForGraph,
+    ResizeRequest, ResizeResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
+    WaitForGraph, lease_deadline,
 };
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, Name, Result};
@@ -123,6 +124,17 @@ impl Store for QueueStore {
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
         leases.iter().for_each(|lease| self.waiters.remove(lease.attempt_id));
         self.backend.release(leases, in_doubt.then_some(TOMBSTONE_TTL))
+    }
+
+    fn transfer<'a>(
+        &'a self,
+        request: &'a TransferRequest,
+    ) -> BoxFuture<'a, Result<Option<Grant>>> {
+        Box::pin(async move {
+            let valid_until = lease_deadline(self.env.now(), request.to.ttl);
+            let token = self.backend.transfer(request).await?;
+            Ok(token.map(|token| Grant::new(Some(token), self.env.now(), valid_until)))
+        })
     }
 
     fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {

@@ -94,7 +94,7 @@ impl KeyLayout {
 
     /// Returns the key of an owner's waits, which refer to locks in any slot.
     pub(super) fn waits_key(&self, owner: Owner) -> String {
-        self.internal(&format!("{:032x}", owner.number()), "waits", "")
+        self.internal(&format!("{:032x}", owner.id()), "waits", "")
     }
 
     pub(super) fn channel(&self, client_id: AttemptId) -> String {

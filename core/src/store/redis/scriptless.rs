@@ -108,6 +108,7 @@ impl ScriptlessStore {
             queue: false,
             priorities: false,
             upgrade: false,
+            transfer: false,
             tombstones: false,
             max_atomic_batch: 1,
             ..Capabilities::of_queue_store("redis-without-lua", false, FAULT_TOLERANCE)

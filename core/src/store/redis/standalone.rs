@@ -223,6 +223,10 @@ impl Slot {
         self.finish_connecting(result, env.now().since(started));
         if let (Some(closed), Some((_, subscriber))) = (closed, self.subscription.get()) {
             closed.cancelled().await;
+            if !matches!(lock(&self.state).status, Status::Closed) {
+                let url = config.redacted_url.clone();
+                env.log(move || tracing::warn!(%url, "connection lost; reconnecting on next use"));
+            }
             // Waiters would otherwise retry at once, in a loop, against a server that rejects them.
             if !self.demoted.swap(false, Ordering::AcqRel) {
                 subscriber.on_disconnect();

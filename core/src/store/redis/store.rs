@@ -13,11 +13,12 @@ use super::notify::Notifications;
 use super::scripts::{Invocation, Scripts};
 use super::transport::query;
 use super::{ConnectionRole, Dialect, PubSub, RedisConfig, Transport};
+use crate::store::client_record::ClientRecord;
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, MAX_LISTED, ReleaseResponse,
-    RenewResponse, ResizeRequest, ResizeResponse, WaitForGraph,
+    RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{LostReason, Name, Result};
@@ -266,6 +267,23 @@ impl QueueBackend for RedisStore {
                 _ => None,
             };
             replies.values.into_iter().map(|reply| decode("release", reply, parse)).collect()
+        })
+    }
+
+    fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {
+        Box::pin(async move {
+            let TransferRequest { from, to, resumer } = request;
+            self.keys.validate(&to.name)?;
+            let client = resumer.as_deref().map(ClientRecord::without_owner);
+            let call = self
+                .invocation(&to.name)
+                .arg((from.to_hex(), to.attempt_id.to_hex()))
+                .arg((millis(to.ttl + to.lock_delay), millis(to.lock_delay)))
+                .arg(client.and_then(|it| serde_json::to_string(&it).ok()).unwrap_or_default());
+            let reply = self.scripts.transfer.call(&*self.transport, call).await?;
+            decode("transfer", reply, |reply| {
+                int(reply).map(|token| Some(token).filter(|it| *it != 0))
+            })
         })
     }
 

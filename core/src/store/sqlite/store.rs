@@ -18,7 +18,8 @@ use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, Queue
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, MAX_LISTED,
-    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, WaitEdge, WaitForGraph,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitEdge,
+    WaitForGraph,
 };
 use crate::sys::Timestamp;
 use crate::sys::{BootTime, BoxFuture, Env};
@@ -254,6 +255,13 @@ impl QueueBackend for SqliteStore {
         let leases = leases.to_vec();
         Box::pin(self.transact(move |txn, at, hand_offs| {
             rules::release_many(txn, &leases, tombstone_ttl, at, hand_offs)
+        }))
+    }
+
+    fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {
+        let request = request.clone();
+        Box::pin(self.transact(move |txn, at, hand_offs| {
+            rules::transfer(&mut txn.rows(&request.to.name), &request, at, hand_offs)
         }))
     }
 

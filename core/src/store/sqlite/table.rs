@@ -561,11 +561,11 @@ fn nanos(span: Duration) -> i64 {
 }
 
 fn owner_bytes(owner: Option<Owner>) -> Option<[u8; 16]> {
-    owner.map(|owner| owner.number().to_be_bytes())
+    owner.map(|owner| owner.id().to_be_bytes())
 }
 
 fn owner_from_bytes(bytes: Option<[u8; 16]>) -> Option<Owner> {
-    bytes.map(|bytes| Owner::from_number(u128::from_be_bytes(bytes)))
+    bytes.map(|bytes| Owner::from_id(u128::from_be_bytes(bytes)))
 }
 
 fn client_info_to_json(client_info: &ClientInfo) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold::store::ForceReleaseOptions;
-use leasehold::{ErrorKind, LostReason, Order, Owner, ReleaseStatus, block_on};
+use leasehold::{ErrorKind, LostReason, Owner, ReleaseStatus, block_on};
 use leasehold_testkit::server::EtcdCluster;
 
 use super::{
@@ -81,7 +81,7 @@ fn a_force_release_is_noticed_while_the_session_lives(cluster: &EtcdCluster) {
 fn a_ttl_below_the_minimum_ends_at_its_deadline(cluster: &EtcdCluster) {
     let (client, ttl) = (connect(&cluster.url()), Duration::from_millis(400));
     block_on(client.ping()).expect("connected");
-    let lease = client.lock("x").ttl(ttl).non_renewing().acquire_blocking().expect("free");
+    let lease = client.lock("x").ttl(ttl).auto_renew(false).acquire_blocking().expect("free");
     assert!(lease.remaining() < ttl);
     let _successor = acquire(&connect(&cluster.url()), "x", LONG);
     assert_eq!(lease.lost_reason(), Some(LostReason::Expired));
@@ -94,7 +94,7 @@ fn an_abandoned_lock_does_not_live_as_long_as_its_session(cluster: &EtcdCluster)
     let (client, other) = (connect(&cluster.url()), connect(&cluster.url()));
     let keeps_the_session = acquire(&client, "kept", LONG);
     let busy = acquire(&other, "busy", LONG);
-    let lock = |name| client.lock(name).ttl(LONG).owner(Owner::from_number(1));
+    let lock = |name| client.lock(name).ttl(LONG).owner(Owner::from_id(1));
     drop(lock("dropped").acquire_blocking().expect("free"));
     let _overdue =
         lock("overdue").max_hold(Duration::from_millis(200)).acquire_blocking().expect("free");
@@ -124,7 +124,7 @@ fn a_deadlock_has_one_victim(cluster: &EtcdCluster) {
     let both_hold = std::sync::Barrier::new(2);
     let cross = |owner, first, second| {
         let client = connect(&cluster.url());
-        let lock = |name| client.lock(name).owner(Owner::from_number(owner)).wait(TIMEOUT);
+        let lock = |name| client.lock(name).owner(Owner::from_id(owner)).wait(TIMEOUT);
         let _held = lock(first).acquire_blocking().expect("free");
         both_hold.wait();
         lock(second).acquire_blocking().err().map(|error| error.kind())
@@ -141,7 +141,7 @@ fn unsupported_options_are_rejected(cluster: &EtcdCluster) {
     let reader = client.rwlock("r").read().acquire_blocking().expect("free");
     for error in [
         client.lock("x").priority(1).acquire_blocking().err(),
-        client.lock("x").order(Order::Throughput).acquire_blocking().err(),
+        client.lock("x").fair(false).acquire_blocking().err(),
         block_on(client.semaphore("s", 2).resize(3)).err(),
         block_on(reader.upgrade()).err(),
     ] {

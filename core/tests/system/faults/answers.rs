@@ -115,7 +115,7 @@ fn confirmation(scene: &Scene<'_>) {
         let name = format!("confirmed-{round}");
         let old = scene.other.lock(&name).ttl(LONG).acquire_blocking().expect("free");
         std::thread::scope(|scope| {
-            let lock = scene.client.lock(&name).ttl(LONG).non_renewing();
+            let lock = scene.client.lock(&name).ttl(LONG).auto_renew(false);
             let waiter = scope.spawn(|| lock.acquire_blocking());
             scene.await_waiting(&name, 1);
             let trap = scene.proxy.trap(Direction::ToServer, &name, Action::DropReply, 2);

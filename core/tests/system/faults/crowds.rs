@@ -52,7 +52,8 @@ fn cost(scene: &Scene<'_>, began: BootTime) {
         usec as f64 / scripts as f64,
         each(all - scripts)
     ));
-    assert!(each(scripts) <= 3.0, "{stats:?}");
+    // Each waiter also sends one heartbeat per second, which is a script call of its own.
+    assert!(each(scripts) <= 3.0 + took.as_secs_f64(), "{stats:?}");
 }
 
 fn one_process(scene: &Scene<'_>) {

@@ -20,7 +20,7 @@ pub(super) const TESTS: &[Test] = &[
 fn over(scene: &Scene<'_>) {
     let notes = || scene.server.admin(&["KEYS", "leasehold:{*}:waits:*"]).list().len();
     let lock = |client: &Client| client.lock("often").ttl(LONG);
-    let wanted = || lock(&scene.client).owner(Owner::from_number(7));
+    let wanted = || lock(&scene.client).owner(Owner::from_id(7));
     for _ in 0..10 {
         let held = lock(&scene.other).acquire_blocking().expect("free");
         let late = wanted().wait(Duration::from_millis(20)).acquire_blocking();

@@ -45,10 +45,10 @@ fn asked_back(scene: &Scene<'_>) {
 fn deadlock(scene: &Scene<'_>) {
     const READERS: u128 = 100;
     scene.warm();
-    let (writer, first) = (Owner::from_number(1_000), Owner::from_number(0));
+    let (writer, first) = (Owner::from_id(1_000), Owner::from_id(0));
     let _readers: Vec<Lease> = (0..READERS)
         .map(|number| {
-            let read = scene.other.rwlock("read").read().owner(Owner::from_number(number));
+            let read = scene.other.rwlock("read").read().owner(Owner::from_id(number));
             read.ttl(LONG).acquire_blocking().expect("they share it")
         })
         .collect();
@@ -76,7 +76,7 @@ fn of_one_owner(scene: &Scene<'_>) {
     const LOCKS: usize = 70;
     scene.warm();
     scene.proxy.set_all(Fault::Delay(FAR));
-    let owner = Owner::from_number(7);
+    let owner = Owner::from_id(7);
     let all = (0..LOCKS).map(|at| scene.client.lock(format!("owned-{at}")).ttl(LONG).owner(owner));
     let began = now();
     let each = block_on(scene.client.multi_lock(all).try_acquire_each()).expect("asked for each");

@@ -21,7 +21,7 @@ fn late(scene: &Scene<'_>) {
     };
     let sell = |fence: u64| guarded(fence, &["DECRBY", "{stock}:left", "3"]);
     let lock = || scene.client.lock("stock");
-    let first = lock().ttl(Duration::from_millis(100)).non_renewing().acquire_blocking();
+    let first = lock().ttl(Duration::from_millis(100)).auto_renew(false).acquire_blocking();
     let first = first.expect("free");
     assert_eq!(
         guarded(first.fencing_token(), &["SET", "{stock}:left", "10"]),

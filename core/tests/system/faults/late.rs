@@ -93,7 +93,8 @@ fn heartbeat(scene: &Scene<'_>) {
 /// A fixed term: nothing but its release is on its way.
 fn held_release(scene: &Scene<'_>, name: &str) {
     scene.warm();
-    let lease = scene.client.lock(name).ttl(SHORT).non_renewing().acquire_blocking().expect("free");
+    let lease =
+        scene.client.lock(name).ttl(SHORT).auto_renew(false).acquire_blocking().expect("free");
     let trap = scene.proxy.trap(Direction::ToServer, name, Action::Hold, 1);
     assert_eq!(block_on(lease.release()), ReleaseStatus::Pending);
     assert_eq!(scene.proxy.stats().sprung(trap), 1);
@@ -107,7 +108,7 @@ fn release_of_several(scene: &Scene<'_>) {
     scene.warm();
     let round = |number: u32| {
         let lock = |what: &str| scene.client.lock(format!("{what} {number}"));
-        let all = [lock("short").ttl(SHORT).non_renewing(), lock("long").ttl(LONG)];
+        let all = [lock("short").ttl(SHORT).auto_renew(false), lock("long").ttl(LONG)];
         let all = block_on(scene.client.multi_lock(all).acquire()).expect("free");
         eventually("it is about to end", || all[0].remaining() < SHORT / 8);
         scene.server.pause();

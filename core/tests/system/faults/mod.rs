@@ -25,6 +25,7 @@ mod rights;
 mod scene;
 mod secrets;
 mod starved;
+mod tickets;
 mod transport;
 
 use leasehold_testkit::proxy::Proxy;
@@ -47,6 +48,7 @@ const PARTS: &[(&str, &[Test], &[Flavour])] = &[
     ("answers", answers::REFUSED, BOTH),
     ("late", late::TESTS, BOTH),
     ("pushes", pushes::TESTS, REDIS),
+    ("tickets", tickets::TESTS, REDIS),
     ("transport", transport::TESTS, REDIS),
     ("parties", parties::TESTS, BOTH),
     ("flushed", flushed::TESTS, REDIS),
@@ -73,6 +75,7 @@ const DUAL: &[(&str, Layout)] = &[
 const DUAL_PARTS: &[(&str, &[Test])] = &[
     ("answers", answers::TESTS),
     ("late", late::TESTS),
+    ("tickets", tickets::TESTS),
     ("pushes", pushes::TESTS),
     ("flushed", flushed::TESTS),
 ];

@@ -158,7 +158,7 @@ fn used_up(scene: &Scene<'_>) {
 /// Two readers, and the server forgets who they are: the lock is not free before the last of them has ended.
 fn forgotten(scene: &Scene<'_>) {
     let read =
-        |ttl| scene.client.rwlock("forgot").read().ttl(ttl).non_renewing().acquire_blocking();
+        |ttl| scene.client.rwlock("forgot").read().ttl(ttl).auto_renew(false).acquire_blocking();
     let (short, long) = (read(SHORT).expect("free"), read(LONG).expect("they share it"));
     let holders = scene.keys("forgot").state;
     assert_eq!(scene.server.admin(&["DEL", &holders]), Reply::Integer(1));

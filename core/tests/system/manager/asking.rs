@@ -367,7 +367,7 @@ async fn listening_ends_with_the_lease(scene: &Scene) {
     assert_eq!(listening.await.expect("no panic").expect("no error"), None);
     assert_eq!(lease.release_requests().await.expect("no error"), None);
 
-    let lost = scene.clients[0].lock("lost").ttl(SHORT).non_renewing().await.expect("granted");
+    let lost = scene.clients[0].lock("lost").ttl(SHORT).auto_renew(false).await.expect("granted");
     assert_eq!(lost.release_requests().await.expect("no error"), None);
     assert_eq!(lost.lost_reason(), Some(LostReason::Expired));
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use leasehold::manager::{Config, LockConfig, LockType, Manager, Permissions};
-use leasehold::{ErrorKind, Order, WaitTimeout};
+use leasehold::{ErrorKind, WaitTimeout};
 use leasehold_testkit::{folder, property};
 
 pub(super) const PLAIN: &[super::Plain] = super::plain![
@@ -37,7 +37,7 @@ fn everything_can_be_said_in_toml() {
         max_hold = "2h"
         priority = -3
         max_queue = 7
-        order = "throughput"
+        fair = false
         deadlock_priority = 2
         note = "the report"
 
@@ -78,7 +78,7 @@ fn everything_can_be_said_in_toml() {
                     max_hold: Some(Duration::from_secs(7200)),
                     priority: Some(-3),
                     max_queue: Some(7),
-                    order: Some(Order::Throughput),
+                    fair: Some(false),
                     deadlock_priority: Some(2),
                     note: Some("the report".to_owned()),
                     ..LockConfig::default()
@@ -159,12 +159,12 @@ fn what_is_wrong_is_named_with_its_place() {
             InvalidInput,
             &["line 3", "expected a boolean"],
         ),
-        (STORE, "[name.x]\norder = \"random\"", InvalidInput, &["line 3", "throughput"]),
+        (STORE, "[name.x]\nfair = \"random\"", InvalidInput, &["line 3", "boolean"]),
         (
             STORE,
-            "[name.x]\nkind = \"rwlock\"\norder = \"throughput\"",
+            "[name.x]\nkind = \"rwlock\"\nfair = false",
             InvalidInput,
-            &["name \"x\"", "throughput", "rwlock"],
+            &["name \"x\"", "fair", "rwlock"],
         ),
         (
             STORE,
@@ -188,7 +188,7 @@ fn locks_of_other_kinds_have_no_order() {
     let manager = Manager::from_toml(
         r#"
         stores.main.url = "memory://"
-        defaults.order = "throughput"
+        defaults.fair = false
         name.prices.kind = "rwlock"
         "#,
     );
@@ -205,14 +205,14 @@ fn locks_of_other_kinds_have_no_order() {
 fn the_same_can_be_said_in_json() {
     let toml = r#"
         stores.main.url = "redis://localhost"
-        defaults = { ttl = 2.5, wait = "forever", order = "throughput" }
+        defaults = { ttl = 2.5, wait = "forever", fair = false }
         prefix."slots:" = { kind = "semaphore", capacity = 10, wait = 0, renew = false }
         name."a\"b" = { ttl = "1h 5m" }
         permissions.force_release = true
     "#;
     let json = r#"{
         "stores": {"main": {"url": "redis://localhost"}},
-        "defaults": {"ttl": 2.5, "wait": "forever", "order": "throughput"},
+        "defaults": {"ttl": 2.5, "wait": "forever", "fair": false},
         "prefix": {"slots:": {"kind": "semaphore", "capacity": 10, "wait": 0, "renew": false}},
         "name": {"a\"b": {"ttl": "1h 5m"}},
         "permissions": {"force_release": true}

@@ -146,7 +146,7 @@ fn one_that_is_lost_is_not_held() {
     let manager = manager();
     block_on(async {
         let lock = manager.lock("lost").expect("a name").ttl(Duration::from_millis(50));
-        let lease = lock.non_renewing().acquire().await.expect("granted");
+        let lease = lock.auto_renew(false).acquire().await.expect("granted");
         lease.lost().await;
         // The listener of the count was called before or is called now, by the same thread.
         let patience = std::time::Instant::now() + Duration::from_secs(30);

@@ -75,7 +75,7 @@ async fn a_manager_and_a_client_exclude_each_other(scene: &Scene) {
     assert!(refused.expect("an answer").is_none());
     let listed = manager.list("bo", None, 10).await.expect("an answer");
     assert_eq!(listed.len(), 1);
-    assert_eq!((listed[0].store.as_str(), listed[0].view.name.as_str()), ("main", "both"));
+    assert_eq!((listed[0].store.as_str(), listed[0].lock.name.as_str()), ("main", "both"));
 
     let why = ForceReleaseOptions {
         fencing_token: Some(lease.fencing_token()),
@@ -193,7 +193,7 @@ fn a_list_has_each_lock_where_it_belongs() {
         }
         let placed = async |prefix: &str| -> Vec<String> {
             let found = manager.list(prefix, None, 100).await.expect("an answer");
-            found.iter().map(|it| format!("{}/{}", it.store, it.view.name.as_str())).collect()
+            found.iter().map(|it| format!("{}/{}", it.store, it.lock.name.as_str())).collect()
         };
         let all = ["a/b", "b/b:1", "b/b:2", "a/b:a:1", "b/b:a:b", "a/c", "a/x"];
         assert_eq!(placed("").await, all);
@@ -227,8 +227,8 @@ fn a_long_list_comes_in_pages() {
             let page = manager.list("", after.as_ref(), 7).await.expect("an answer");
             let Some(last) = page.last() else { break };
             assert!(page.len() <= 7);
-            after = Some(last.view.name.clone());
-            found.extend(page.into_iter().map(|it| (it.view.name.as_str().to_owned(), it.store)));
+            after = Some(last.lock.name.clone());
+            found.extend(page.into_iter().map(|it| (it.lock.name.as_str().to_owned(), it.store)));
         }
         let b = (0..30).map(|index| (format!("b:n{index:02}"), "b".to_owned()));
         let a = (0..30).map(|index| (format!("n{index:02}"), "a".to_owned()));

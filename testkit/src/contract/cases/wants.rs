@@ -19,7 +19,7 @@ pub(super) const CASES: &[Case] = cases![
 ];
 
 fn owner(number: u128) -> Option<Owner> {
-    Some(Owner::from_number(number << 64 | 7))
+    Some(Owner::from_id(number << 64 | 7))
 }
 
 fn hold(scene: &mut Scene<'_>, name: &str, by: Option<Owner>) -> (AcquireRequest, u64) {
@@ -108,7 +108,7 @@ fn readers_and_permits_are_wanted_and_shown(scene: &mut Scene<'_>) {
 fn a_wait_without_an_owner_is_nobodys(scene: &mut Scene<'_>) {
     hold(scene, "plain", owner(1));
     wait(scene, "plain", None);
-    assert!(scene.wants(Some(Owner::from_number(0))).is_empty());
+    assert!(scene.wants(Some(Owner::from_id(0))).is_empty());
 }
 
 fn the_dead_want_nothing(scene: &mut Scene<'_>) {

@@ -50,7 +50,7 @@ fn a_loss_that_nobody_is_told_of_is_noticed() {
     let had = Arc::<OnceLock<Arc<MultiLease>>>::default();
     let slot = Arc::clone(&had);
     let take = async move {
-        let lock = client.lock("lock").ttl(Duration::from_millis(200)).non_renewing();
+        let lock = client.lock("lock").ttl(Duration::from_millis(200)).auto_renew(false);
         let lease = lock.acquire().await.expect("it is free");
         // Nobody listens: as if the watchdog said nothing.
         let _ = slot.set(Arc::new(MultiLease::from(lease)));

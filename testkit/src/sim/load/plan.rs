@@ -52,7 +52,7 @@ impl Session {
         let mut plan = self.describe(self.lock(), limit);
         plan.leak = leak;
         if fixed {
-            plan.lock = plan.lock.non_renewing();
+            plan.lock = plan.lock.auto_renew(false);
         }
         if let Some(limit) = max_hold {
             plan.lock = plan.lock.max_hold(limit);

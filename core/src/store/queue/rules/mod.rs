@@ -10,6 +10,7 @@ mod resize;
 mod table;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod transitions;
 
 pub(crate) use batch::atomic_batch_wait_error;
@@ -19,5 +20,6 @@ pub use resize::{CapacityRecord, RESIZE_RETENTION, resize};
 pub use table::{
     HandOff, HolderTotals, LeaseRecord, LockTable, QueueHead, TombstoneReason, WaiterRecord,
 };
+pub use transfer::transfer;
 pub(crate) use transitions::{EXPIRED_TOMBSTONE_TTL, retry_delay, upgrade_cycle};
 pub use transitions::{acquire, check_grantable, convert, force_release, release, renew};

@@ -423,7 +423,7 @@ fn tombstone_expired<T: LockTable>(
 }
 
 /// Returns the lease of `attempt_id`, given the result of [`live_holder`].
-fn find_lease<T: LockTable>(
+pub(super) fn find_lease<T: LockTable>(
     table: &mut T,
     holder: Option<&LeaseRecord>,
     attempt_id: &AttemptId,

@@ -1,0 +1,191 @@
+//! Connecting and closing.
+
+use std::sync::Arc;
+
+use leasehold::manager::Manager;
+use leasehold::{Client, ErrorKind, Result};
+use macro_rules_attribute::apply;
+
+use super::audit::AuditBuffer;
+use crate::Handle;
+use crate::message::{Request, Spec, Visitor, input, record};
+use crate::subscription::EventBuffer;
+use crate::values::DurationText;
+
+pub(super) fn visit(visitor: &mut impl Visitor) {
+    visitor.spec::<Connect>();
+    visitor.request::<DefaultUrl>();
+    visitor.request::<ClientUrl>();
+    visitor.request::<NewOwner>();
+    visitor.request::<Ping>();
+    visitor.request::<Close>();
+    visitor.request::<GetDeadlockStats>();
+    visitor.request::<ErrorCodes>();
+}
+
+/// The options of a client or a manager.
+#[apply(input)]
+pub(super) struct ClientSpec {
+    /// The name of the caller's language, which is shown when a lock is inspected.
+    language: String,
+    deadlock_search_depth: Option<u32>,
+    /// Appends audit events to this file.
+    audit_file: Option<String>,
+    /// Buffers audit events for the topic `AuditEvents`.
+    audit_events: Option<bool>,
+}
+
+impl ClientSpec {
+    /// Returns the options, and `parent` with the objects that they refer to.
+    pub(super) fn resolve(self, parent: &Handle) -> Result<(leasehold::ClientOptions, Handle)> {
+        let (mut options, mut handle) = (leasehold::ClientOptions::default(), parent.clone());
+        options.language = Some(self.language);
+        options.deadlock_search_depth = self.deadlock_search_depth;
+        if let Some(path) = self.audit_file {
+            options.audit = Some(Arc::new(leasehold::AuditFile::open(path)?));
+        } else if self.audit_events == Some(true) {
+            let buffer = AuditBuffer(Arc::new(EventBuffer::new()));
+            options.audit = Some(Arc::new(buffer.clone()));
+            handle = handle.with(buffer);
+        }
+        Ok((options, handle))
+    }
+}
+
+/// Creates a client.
+#[apply(input)]
+struct Connect {
+    url: String,
+    client: ClientSpec,
+}
+
+impl Spec for Connect {
+    fn open(self, parent: &Handle) -> Result<Handle> {
+        let (options, handle) = self.client.resolve(parent)?;
+        Ok(handle.with(Client::with_options(&self.url, options)?))
+    }
+}
+
+/// Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file.
+#[apply(input)]
+struct DefaultUrl {
+    /// Skips the variable, for a runtime whose threads have their own environment.
+    ignore_environment: bool,
+}
+
+impl Request for DefaultUrl {
+    type Response = String;
+
+    async fn run(self, _: Handle) -> Result<String> {
+        match self.ignore_environment {
+            true => leasehold::default_sqlite_url(),
+            false => leasehold::default_url(),
+        }
+    }
+}
+
+/// Returns a client's URL without credentials. A client of a test store has none.
+#[apply(input)]
+struct ClientUrl {}
+
+impl Request for ClientUrl {
+    type Response = Option<String>;
+
+    async fn run(self, handle: Handle) -> Result<Option<String>> {
+        Ok(handle.get::<Client>()?.url().map(ToString::to_string))
+    }
+}
+
+/// Returns the id of a new owner, as 32 hexadecimal digits.
+#[apply(input)]
+struct NewOwner {}
+
+impl Request for NewOwner {
+    type Response = String;
+
+    async fn run(self, handle: Handle) -> Result<String> {
+        Ok(format!("{:032x}", handle.get::<Client>()?.new_owner()?.id()))
+    }
+}
+
+/// Checks that a client's store responds.
+#[apply(input)]
+struct Ping {}
+
+impl Request for Ping {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        handle.get::<Client>()?.ping().await
+    }
+}
+
+/// Closes a client or a manager, and returns whether its leases were released in time.
+#[apply(input)]
+struct Close {
+    timeout: DurationText,
+}
+
+impl Request for Close {
+    type Response = bool;
+
+    async fn run(self, handle: Handle) -> Result<bool> {
+        let timeout = self.timeout.parse("timeout")?;
+        Ok(match handle.find::<Manager>() {
+            Some(manager) => manager.close(timeout).await,
+            None => handle.get::<Client>()?.close(timeout).await,
+        })
+    }
+}
+
+/// The counters of one client's deadlock detection in this process.
+#[apply(record)]
+struct DeadlockStats {
+    /// The number of checks that were started.
+    checks: u64,
+    /// The number of times a check found a cycle, whichever wait was its victim.
+    cycles_found: u64,
+    /// The number of this client's waits that failed as deadlock victims.
+    victims: u64,
+    /// The number of owners in the longest cycle found.
+    max_cycle_len: u64,
+    /// The number of owners in the longest chain of waits, whether or not it was a cycle.
+    max_chain_len: u64,
+    /// The most waiters that were blocked by a deadlock whose victim belonged to this client.
+    max_blocked_waiters: u64,
+    /// The number of checks that were abandoned after 5 s or at the search depth.
+    truncated_checks: u64,
+}
+
+/// Returns a client's deadlock counters.
+#[apply(input)]
+struct GetDeadlockStats {}
+
+impl Request for GetDeadlockStats {
+    type Response = DeadlockStats;
+
+    async fn run(self, handle: Handle) -> Result<DeadlockStats> {
+        let stats = handle.get::<Client>()?.deadlock_stats()?;
+        Ok(DeadlockStats {
+            checks: stats.checks,
+            cycles_found: stats.cycles_found,
+            victims: stats.victims,
+            max_cycle_len: stats.max_cycle_len,
+            max_chain_len: stats.max_chain_len,
+            max_blocked_waiters: stats.max_blocked_waiters,
+            truncated_checks: stats.truncated_checks,
+        })
+    }
+}
+
+/// Returns every error code, for the test that each has an exception.
+#[apply(input)]
+struct ErrorCodes {}
+
+impl Request for ErrorCodes {
+    type Response = Vec<&'static str>;
+
+    async fn run(self, _: Handle) -> Result<Vec<&'static str>> {
+        Ok(ErrorKind::ALL.map(ErrorKind::code).into())
+    }
+}

@@ -1,0 +1,228 @@
+//! Messages to a lease's handle.
+
+use std::time::Duration;
+
+use leasehold::{Lease, Result};
+use macro_rules_attribute::apply;
+
+use super::inspect::LockMode;
+use crate::error::Failure;
+use crate::lease::select;
+use crate::message::{Request, Visitor, input, record};
+use crate::values::DurationText;
+use crate::{Handle, LeaseHandle};
+
+pub(super) fn visit(visitor: &mut impl Visitor) {
+    visitor.record::<LostReason>();
+    visitor.record::<ReleaseStatus>();
+    visitor.request::<DescribeLease>();
+    visitor.request::<Check>();
+    visitor.request::<LostError>();
+    visitor.request::<Extend>();
+    visitor.request::<Touch>();
+    visitor.request::<CancelMinHold>();
+    visitor.request::<ExpireAtExit>();
+    visitor.request::<Downgrade>();
+    visitor.request::<Upgrade>();
+    visitor.request::<Detach>();
+}
+
+/// The outcome of releasing a lease.
+#[apply(record)]
+pub(crate) enum ReleaseStatus {
+    /// The lease was released. A reentrant lock stays held until its owner's last lease is released.
+    Released,
+    /// The store has not confirmed the release. It is retried in the background.
+    Pending,
+    /// The lease was lost before the release, so another holder may have had the lock since.
+    Lost,
+    /// The lease had already been released or detached.
+    AlreadyReleased,
+}
+
+impl From<leasehold::ReleaseStatus> for ReleaseStatus {
+    fn from(status: leasehold::ReleaseStatus) -> Self {
+        match status {
+            leasehold::ReleaseStatus::Released => Self::Released,
+            leasehold::ReleaseStatus::Pending => Self::Pending,
+            leasehold::ReleaseStatus::Lost(_) => Self::Lost,
+            leasehold::ReleaseStatus::AlreadyReleased => Self::AlreadyReleased,
+        }
+    }
+}
+
+/// Why a lease ended before its release.
+#[allow(dead_code, reason = "the type of `LeaseHandle::lost_reason` in the stubs")]
+#[apply(record)]
+enum LostReason {
+    /// It was not renewed in time, because the process was paused or the lease is non-renewing.
+    Expired,
+    /// It was force-released.
+    Revoked,
+    /// Another holder has the lock, with a newer fencing token.
+    Superseded,
+    /// The store did not respond to renewals before the lease's deadline.
+    StoreUnreachable,
+    /// The store session that the lease belonged to has ended.
+    SessionExpired,
+    /// It reached its maximum hold time.
+    MaxHold,
+    /// It belongs to the parent of this forked process.
+    Forked,
+    /// The client was closed, or the process is exiting.
+    Shutdown,
+}
+
+/// The properties of a single lease that have no getter.
+#[apply(record)]
+#[schemars(extend("internal" = true))]
+struct LeaseDetails {
+    mode: LockMode,
+    /// For a read lease, the fencing token of the last writer before it.
+    epoch: Option<u64>,
+    /// The owner's id, in hexadecimal.
+    owner: Option<String>,
+}
+
+/// Describes a single lease.
+#[apply(input)]
+struct DescribeLease {}
+
+impl Request for DescribeLease {
+    type Response = LeaseDetails;
+
+    async fn run(self, handle: Handle) -> Result<LeaseDetails> {
+        let lease = handle.get::<LeaseHandle>()?.single()?;
+        let owner = lease.owner().map(|owner| format!("{:032x}", owner.id()));
+        Ok(LeaseDetails { mode: lease.mode().into(), epoch: lease.epoch(), owner })
+    }
+}
+
+/// Fails unless the leases are held and have at least `min_remaining` left.
+#[apply(input)]
+struct Check {
+    min_remaining: DurationText,
+}
+
+impl Request for Check {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        let min_remaining = self.min_remaining.parse("min_remaining")?;
+        select!(handle.get::<LeaseHandle>()?, it => it.check(min_remaining))
+    }
+}
+
+/// Returns the error that reports the loss of a lease, if one was lost.
+#[apply(input)]
+struct LostError {}
+
+impl Request for LostError {
+    type Response = Option<Failure>;
+
+    async fn run(self, handle: Handle) -> Result<Option<Failure>> {
+        let mut leases = handle.get::<LeaseHandle>()?.leases().iter();
+        let lost = leases.find(|lease| lease.lost_reason().is_some());
+        Ok(lost.and_then(|lease| lease.check(Duration::ZERO).err()).as_ref().map(Failure::from))
+    }
+}
+
+/// Renews the leases now for `ttl`, which later renewals also use.
+#[apply(input)]
+struct Extend {
+    ttl: DurationText,
+}
+
+impl Request for Extend {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        let ttl = self.ttl.parse("ttl")?;
+        select!(handle.get::<LeaseHandle>()?, it => it.extend(ttl).await)
+    }
+}
+
+/// Restarts the `max_hold` timer.
+#[apply(input)]
+struct Touch {}
+
+impl Request for Touch {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        select!(handle.get::<LeaseHandle>()?, it => it.touch());
+        Ok(())
+    }
+}
+
+/// Makes a release free the locks immediately, despite `min_hold`.
+#[apply(input)]
+struct CancelMinHold {}
+
+impl Request for CancelMinHold {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        handle.get::<LeaseHandle>()?.leases().iter().for_each(Lease::cancel_min_hold);
+        Ok(())
+    }
+}
+
+/// Makes the exit hook leave the leases to expire, because their thread may still be working.
+#[apply(input)]
+struct ExpireAtExit {}
+
+impl Request for ExpireAtExit {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        handle.get::<LeaseHandle>()?.leases().iter().for_each(Lease::expire_at_exit);
+        Ok(())
+    }
+}
+
+/// Turns a write lease into a read lease.
+#[apply(input)]
+struct Downgrade {}
+
+impl Request for Downgrade {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        handle.get::<LeaseHandle>()?.single()?.downgrade().await
+    }
+}
+
+/// Turns the only read lease into a write lease, with a new fencing token.
+#[apply(input)]
+struct Upgrade {}
+
+impl Request for Upgrade {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        handle.get::<LeaseHandle>()?.single()?.upgrade().await
+    }
+}
+
+/// Ends a lease without releasing its lock, and returns a ticket for `Resume`. Cancelling it before
+/// it has finished releases the lock.
+#[apply(input)]
+struct Detach {}
+
+impl Request for Detach {
+    type Response = String;
+    const CANCELLABLE: bool = true;
+
+    async fn run(self, handle: Handle) -> Result<String> {
+        handle.get::<LeaseHandle>()?.single()?.detach().await
+    }
+}
+
+#[cfg(test)]
+#[test]
+fn the_stubs_have_every_lost_reason() {
+    let schema = schemars::schema_for!(LostReason).to_value();
+    let codes: Vec<_> = schema["oneOf"].as_array().unwrap().iter().map(|it| &it["const"]).collect();
+    assert_eq!(codes, leasehold::LostReason::ALL.map(|it| serde_json::json!(it.code())).each_ref());
+}

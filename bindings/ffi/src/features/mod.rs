@@ -1,0 +1,50 @@
+//! The messages, with one file per feature.
+//!
+//! Doc comments of records are copied into every language, so they must not use Rust's syntax.
+
+use crate::message::Visitor;
+
+pub(crate) use lease::ReleaseStatus;
+
+macro_rules! features {
+    ($($feature:ident),*) => {
+        /// Calls `visitor` with every message type.
+        pub fn visit_messages(visitor: &mut impl Visitor) {
+            $($feature::visit(visitor);)*
+        }
+    };
+}
+
+mod adaptive_ttl;
+mod audit;
+mod client;
+mod count_down_latch;
+mod double_barrier;
+mod election;
+mod fencing;
+mod inspect;
+mod lease;
+mod lock;
+mod logs;
+mod manager;
+mod multi_lock;
+mod release_request;
+mod testing;
+
+features!(
+    adaptive_ttl,
+    audit,
+    client,
+    count_down_latch,
+    double_barrier,
+    election,
+    fencing,
+    inspect,
+    lease,
+    lock,
+    logs,
+    manager,
+    multi_lock,
+    release_request,
+    testing
+);

@@ -1,0 +1,145 @@
+//! The receiver of messages.
+
+use std::any::{Any, type_name};
+use std::sync::Arc;
+
+use leasehold::{Error, ErrorKind, Result};
+
+use crate::message::{Acquisition, Input, Request, Spec, Topic, Visitor};
+use crate::operation::Output;
+use crate::values::to_json;
+use crate::{Operation, Subscription, visit_messages};
+
+/// A client, manager, latch or other object, together with the objects that it was opened from.
+///
+/// A message finds the object that it needs by its type. The default handle is empty, and accepts
+/// the messages that need none.
+#[derive(Clone, Default)]
+pub struct Handle(Vec<Arc<dyn Any + Send + Sync>>);
+
+impl Handle {
+    /// Sends a [`Spec`].
+    ///
+    /// # Errors
+    /// `INVALID_INPUT` for a malformed message, or the errors of the spec.
+    pub fn open(&self, name: &str, json: &str) -> Result<Self> {
+        self.dispatch(name, json)
+    }
+
+    /// Sends a [`Request`].
+    #[must_use]
+    pub fn start(&self, name: &str, json: &str) -> Operation {
+        self.dispatch(name, json).map_or_else(Operation::failed, |Started(operation)| operation)
+    }
+
+    /// Sends an [`Acquisition`].
+    #[must_use]
+    pub fn acquire(&self, name: &str, json: &str) -> Operation {
+        self.dispatch(name, json).unwrap_or_else(Operation::failed)
+    }
+
+    /// Sends a [`Topic`].
+    ///
+    /// # Errors
+    /// `INVALID_INPUT` for a malformed message, or the errors of the topic.
+    pub fn subscribe(&self, name: &str, json: &str) -> Result<Subscription> {
+        self.dispatch(name, json)
+    }
+
+    /// Returns a handle with the objects of both, for a message that needs two.
+    #[must_use]
+    pub fn join(&self, other: &Self) -> Self {
+        Self([&self.0[..], &other.0[..]].concat())
+    }
+
+    /// Returns this handle with one more object.
+    pub(crate) fn with(&self, object: impl Any + Send + Sync) -> Self {
+        self.join(&Self(vec![Arc::new(object)]))
+    }
+
+    pub(crate) fn find<T: Any>(&self) -> Option<&T> {
+        self.0.iter().rev().find_map(|object| object.downcast_ref())
+    }
+
+    pub(crate) fn get<T: Any>(&self) -> Result<&T> {
+        self.find().ok_or_else(|| internal(format!("the handle has no {}", type_name::<T>())))
+    }
+
+    fn dispatch<'a, R>(&'a self, name: &'a str, json: &'a str) -> Result<R>
+    where
+        Dispatch<'a, R>: Visitor,
+    {
+        let mut dispatch = Dispatch { handle: self, name, json, result: None };
+        visit_messages(&mut dispatch);
+        dispatch.result.unwrap_or_else(|| Err(internal(format!("unknown message {name}"))))
+    }
+}
+
+fn internal(problem: String) -> Error {
+    Error::new(ErrorKind::Internal, format!("internal error: {problem}"))
+}
+
+/// Finds the message with a name. `R` selects the kind of message.
+struct Dispatch<'a, R> {
+    handle: &'a Handle,
+    name: &'a str,
+    json: &'a str,
+    result: Option<Result<R>>,
+}
+
+/// Distinguishes a request's operation from an acquisition's.
+struct Started(Operation);
+
+impl<R> Dispatch<'_, R> {
+    fn try_message<T: Input>(&mut self, send: impl FnOnce(T, &Handle) -> Result<R>) {
+        if T::schema_name() == self.name {
+            self.result = Some(parse(self.json).and_then(|message| send(message, self.handle)));
+        }
+    }
+}
+
+fn parse<T: Input>(json: &str) -> Result<T> {
+    let mut deserializer = serde_json::Deserializer::from_str(json);
+    serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
+        let (path, problem) = (error.path().to_string(), error.inner().to_string());
+        let field = path.rsplit('.').next().unwrap_or_default();
+        // The position refers to JSON that the user has never seen.
+        let problem = problem.rsplit_once(" at line ").map_or(&*problem, |(start, _)| start);
+        Error::invalid_input(format!("{field}: {problem}"))
+    })
+}
+
+impl Visitor for Dispatch<'_, Handle> {
+    fn spec<T: Spec>(&mut self) {
+        self.try_message(T::open);
+    }
+}
+
+impl Visitor for Dispatch<'_, Started> {
+    fn request<T: Request>(&mut self) {
+        self.try_message(|request: T, handle| {
+            let response = request.run(handle.clone());
+            let work = async { to_json(&response.await?).map(Output::Json) };
+            Ok(Started(Operation::spawn(T::CANCELLABLE, work)))
+        });
+    }
+}
+
+impl Visitor for Dispatch<'_, Operation> {
+    fn acquisition<T: Acquisition>(&mut self) {
+        self.try_message(|acquisition: T, handle| {
+            let lease = acquisition.acquire(handle.clone());
+            let busy = || Output::Json("null".to_owned());
+            Ok(Operation::spawn(
+                true,
+                async move { Ok(lease.await?.map_or_else(busy, Output::Lease)) },
+            ))
+        });
+    }
+}
+
+impl Visitor for Dispatch<'_, Subscription> {
+    fn topic<T: Topic>(&mut self) {
+        self.try_message(|topic: T, handle| topic.subscribe(handle).map(Subscription::new));
+    }
+}

@@ -1,0 +1,198 @@
+//! A lease that any thread of any language may use.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use leasehold::{Error, ErrorKind, Lease, LostReason, MultiLease, ReleaseStatus, Result};
+
+use crate::values::to_json;
+use crate::{CompletionQueue, Handle, Operation, Output};
+
+/// The result of an acquisition: a lease, multiple leases, or a recipe's guard.
+pub(crate) trait Grant: Any + Send + Sync {
+    fn selection(&self) -> Selection<'_>;
+
+    fn release(&self) -> BoxFuture<'_, ReleaseStatus> {
+        Box::pin(async {
+            match self.selection() {
+                Selection::One(lease) => lease.release().await,
+                Selection::All(leases) => ReleaseStatus::combine(&leases.release().await),
+            }
+        })
+    }
+
+    /// Called when the user releases it, but not when its acquisition is cancelled.
+    fn on_release(&self) {}
+}
+
+/// The leases of a grant.
+pub(crate) enum Selection<'a> {
+    One(&'a Lease),
+    All(&'a MultiLease),
+}
+
+/// Evaluates the same expression for a `Lease` or a `MultiLease`.
+macro_rules! select {
+    ($handle:expr, $it:ident => $body:expr) => {
+        match $handle.selection() {
+            $crate::lease::Selection::One($it) => $body,
+            $crate::lease::Selection::All($it) => $body,
+        }
+    };
+}
+pub(crate) use select;
+
+impl Grant for Lease {
+    fn selection(&self) -> Selection<'_> {
+        Selection::One(self)
+    }
+}
+
+impl Grant for MultiLease {
+    fn selection(&self) -> Selection<'_> {
+        Selection::All(self)
+    }
+}
+
+/// One lease of a multi-lock.
+struct Part(LeaseHandle, usize);
+
+impl Grant for Part {
+    fn selection(&self) -> Selection<'_> {
+        Selection::One(&self.0.leases()[self.1])
+    }
+}
+
+/// One lease, or the leases of a multi-lock. Dropping it never releases a lock, because a garbage
+/// collector may drop it while the caller is still in its critical section.
+#[derive(Clone)]
+pub struct LeaseHandle(Arc<dyn Grant>);
+
+impl LeaseHandle {
+    pub(crate) fn new(grant: impl Grant) -> Self {
+        Self(Arc::new(grant))
+    }
+
+    /// Returns the handle that accepts messages about this lease.
+    #[must_use]
+    pub fn handle(&self) -> Handle {
+        Handle::default().with(self.clone())
+    }
+
+    /// Returns a handle for each lease, in the order in which the locks were requested.
+    #[must_use]
+    pub fn parts(&self) -> Vec<Self> {
+        (0..self.leases().len()).map(|index| Self::new(Part(self.clone(), index))).collect()
+    }
+
+    /// Returns the lock's name, or the names separated by commas.
+    #[must_use]
+    pub fn name(&self) -> String {
+        self.leases().iter().map(|lease| lease.name().as_str()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the fencing token.
+    ///
+    /// # Errors
+    /// `UNSUPPORTED` if the store has no fencing tokens; `INVALID_INPUT` for multiple leases.
+    pub fn fencing_token(&self) -> Result<u64> {
+        let lease = self.single()?;
+        // A reader's token is its epoch, which is 0 before the first writer.
+        lease.epoch().or(Some(lease.fencing_token()).filter(|token| *token != 0)).ok_or_else(|| {
+            let name = lease.name();
+            let message =
+                format!("lock {name} has no fencing token, because its store uses lua=no");
+            Error::new(ErrorKind::Unsupported, message)
+        })
+    }
+
+    /// Returns whether all leases are held, judging by their local deadlines.
+    #[must_use]
+    pub fn is_held(&self) -> bool {
+        select!(self, it => it.is_held())
+    }
+
+    /// Returns whether at least one lease is held.
+    #[must_use]
+    pub fn any_held(&self) -> bool {
+        self.leases().iter().any(Lease::is_held)
+    }
+
+    /// Returns how long all leases stay valid without a renewal.
+    #[must_use]
+    pub fn remaining(&self) -> Duration {
+        select!(self, it => it.remaining())
+    }
+
+    /// Returns the code of the reason for which a lease was lost, if one was.
+    #[must_use]
+    pub fn lost_reason(&self) -> Option<&'static str> {
+        select!(self, it => it.lost_reason()).map(LostReason::code)
+    }
+
+    /// Pushes `id` to `queue` when a lease is lost, or now if one is. Nothing is pushed after a
+    /// release.
+    pub fn notify_lost(&self, queue: &CompletionQueue, id: u64) {
+        let queue = queue.clone();
+        select!(self, it => it.on_lost(move |_| queue.push(id)));
+    }
+
+    /// Releases the locks, resigns the leadership, or leaves the barrier without waiting for the other
+    /// members. The operation returns a `ReleaseStatus`.
+    #[must_use]
+    pub fn release(&self) -> Operation {
+        self.0.on_release();
+        self.start_release()
+    }
+
+    /// Releases the result of a cancelled acquisition. If the language never `received` it, no work
+    /// was done, so `min_hold` does not apply.
+    pub(crate) fn abandon(&self, received: bool) {
+        self.leases().iter().filter(|_| !received).for_each(Lease::cancel_min_hold);
+        drop(self.start_release());
+    }
+
+    fn start_release(&self) -> Operation {
+        let grant = Arc::clone(&self.0);
+        Operation::spawn(false, async move {
+            to_json(&crate::features::ReleaseStatus::from(grant.release().await)).map(Output::Json)
+        })
+    }
+
+    /// Keeps the leases alive without any handle, until each is released or lost.
+    pub(crate) fn keep_alive(&self) {
+        for lease in self.leases() {
+            // The core drops a loss listener when its lease ends, which breaks this cycle.
+            let grant = Arc::clone(&self.0);
+            lease.on_lost(move |_| drop(grant));
+        }
+    }
+
+    pub(crate) fn selection(&self) -> Selection<'_> {
+        self.0.selection()
+    }
+
+    pub(crate) fn leases(&self) -> &[Lease] {
+        match self.selection() {
+            Selection::One(lease) => std::slice::from_ref(lease),
+            Selection::All(leases) => leases,
+        }
+    }
+
+    pub(crate) fn single(&self) -> Result<&Lease> {
+        match self.selection() {
+            Selection::One(lease) => Ok(lease),
+            Selection::All(_) => {
+                Err(Error::invalid_input("this is a multi-lock: use one of its leases"))
+            }
+        }
+    }
+
+    /// Returns the grant if it is a `T`. `expected` describes that type in the error.
+    pub(crate) fn downcast<T: Grant>(&self, expected: &str) -> Result<&T> {
+        let grant: &dyn Any = &*self.0;
+        grant.downcast_ref().ok_or_else(|| Error::invalid_input(format!("this is not {expected}")))
+    }
+}

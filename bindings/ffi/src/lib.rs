@@ -1,0 +1,44 @@
+//! The language-neutral API that every binding wraps.
+//!
+//! A native module wraps five types: [`Handle`], [`Operation`], [`LeaseHandle`], [`Subscription`]
+//! and [`CompletionQueue`]. Everything else is a named JSON message that is sent to a handle. The
+//! messages are defined in `features/`, and `make stubs` generates their encoders and record types
+//! for each language. A new feature therefore needs no native code.
+//!
+//! ```
+//! use leasehold_ffi::{Handle, Output};
+//!
+//! let connect = r#"{"url": "memory://", "client": {"language": "c"}}"#;
+//! let client = Handle::default().open("Connect", connect)?;
+//! let operation = client.acquire("AcquireLock", r#"{"lock": {"name": "x", "ttl": "30s"}}"#);
+//! assert!(operation.wait_timeout(std::time::Duration::from_secs(10)));
+//! let Output::Lease(lease) = operation.take()? else { panic!("the lock is busy") };
+//! assert!(lease.is_held());
+//! # Ok::<(), leasehold::Error>(())
+//! ```
+
+mod completion_queue;
+mod error;
+mod features;
+mod handle;
+mod lease;
+pub mod message;
+mod operation;
+mod subscription;
+mod values;
+mod wake_fd;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use completion_queue::CompletionQueue;
+pub use error::error_json;
+pub use features::visit_messages;
+pub use handle::Handle;
+pub use lease::LeaseHandle;
+pub use leasehold::{Error, release_all, shutdown, stop_renewing};
+pub use operation::{Operation, Output};
+pub use subscription::Subscription;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

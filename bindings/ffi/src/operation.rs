@@ -1,0 +1,201 @@
+//! One asynchronous call.
+//!
+//! A future that returns a lease loses it if a language is cancelled between completion and
+//! delivery. An [`Operation`] instead owns its result until the language takes it.
+
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use leasehold::sys::fork::ForkLocal;
+use leasehold::{Error, ErrorKind, Result};
+
+use crate::error::inherited;
+use crate::{CompletionQueue, LeaseHandle, lock};
+
+/// The result of a successful call.
+#[derive(Clone)]
+pub enum Output {
+    /// The response to a request, or `null` for a busy lock.
+    Json(String),
+    /// The result of an acquisition.
+    Lease(LeaseHandle),
+}
+
+impl Output {
+    /// Returns the response to a request.
+    #[must_use]
+    pub fn into_json(self) -> String {
+        match self {
+            Self::Json(json) => json,
+            Self::Lease(_) => "null".to_owned(),
+        }
+    }
+
+    /// Returns the lease of an acquisition, or `None` if the lock is busy.
+    #[must_use]
+    pub fn into_lease(self) -> Option<LeaseHandle> {
+        match self {
+            Self::Json(_) => None,
+            Self::Lease(lease) => Some(lease),
+        }
+    }
+}
+
+/// A call in progress. Dropping it stops a cancellable call, and releases a lease that was never taken.
+pub struct Operation {
+    shared: ForkLocal<Arc<Shared>>,
+    cancellable: bool,
+}
+
+#[derive(Default)]
+struct Shared {
+    /// The future and the waker of its task. It is here instead of in the task, so that a
+    /// cancellation can drop it before it returns. Locked before `state`.
+    work: Mutex<Option<(BoxFuture<'static, Result<Output>>, Waker)>>,
+    state: Mutex<State>,
+    done: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    result: Option<Result<Output>>,
+    taken: bool,
+    listeners: Vec<(CompletionQueue, u64)>,
+}
+
+impl Operation {
+    /// Polls `work` once on the calling thread, so that calls reach the store in order and a local
+    /// lock needs no thread switch. It then continues on the shared runtime.
+    pub(crate) fn spawn(
+        cancellable: bool,
+        work: impl Future<Output = Result<Output>> + Send + 'static,
+    ) -> Self {
+        let panicked =
+            |_| Err(Error::new(ErrorKind::Internal, "internal error: the call panicked"));
+        let work = AssertUnwindSafe(work).catch_unwind().map(move |it| it.unwrap_or_else(panicked));
+        let shared = Arc::<Shared>::default();
+        *lock(&shared.work) = Some((work.boxed(), Waker::noop().clone()));
+        if shared.poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+            let task = Arc::clone(&shared);
+            if let Err(error) =
+                leasehold::runtime::spawn(poll_fn(move |context| task.poll(context)))
+            {
+                shared.abort(error);
+            }
+        }
+        Self { shared: ForkLocal::new(shared), cancellable }
+    }
+
+    pub(crate) fn failed(error: Error) -> Self {
+        Self::spawn(false, std::future::ready(Err(error)))
+    }
+
+    /// Returns whether the call has finished.
+    #[must_use]
+    pub fn is_done(&self) -> bool {
+        self.shared.forked() || lock(&self.shared.state).result.is_some()
+    }
+
+    /// Blocks until the call has finished, at most for `timeout`, and returns whether it has.
+    #[must_use]
+    pub fn wait_timeout(&self, timeout: Duration) -> bool {
+        self.shared.forked() || {
+            let (state, done) = (lock(&self.shared.state), &self.shared.done);
+            let waited = done.wait_timeout_while(state, timeout, |state| state.result.is_none());
+            waited.unwrap_or_else(PoisonError::into_inner).0.result.is_some()
+        }
+    }
+
+    /// Pushes `id` to `queue` when the call finishes. Returns false, and pushes nothing, if it has.
+    #[must_use]
+    pub fn notify(&self, queue: &CompletionQueue, id: u64) -> bool {
+        !self.shared.forked() && {
+            let mut state = lock(&self.shared.state);
+            let pending = state.result.is_none();
+            state.listeners.extend(pending.then(|| (queue.clone(), id)));
+            pending
+        }
+    }
+
+    /// Returns the result of a finished call, as often as it is called. From the first time on, a
+    /// lease stays held until it is released or lost, even if every handle is dropped.
+    ///
+    /// # Errors
+    /// The call's error, or `INTERNAL` if it has not finished.
+    pub fn take(&self) -> Result<Output> {
+        if self.shared.forked() {
+            return Err(inherited("the call"));
+        }
+        let mut state = lock(&self.shared.state);
+        let unfinished =
+            || Error::new(ErrorKind::Internal, "internal error: the call is unfinished");
+        let result = state.result.clone().ok_or_else(unfinished)?;
+        if let (Ok(Output::Lease(lease)), false) = (&result, state.taken) {
+            lease.keep_alive();
+        }
+        state.taken = true;
+        result
+    }
+
+    /// Stops a cancellable call, or releases its lease even if that was taken. The call then fails
+    /// with `CANCELLED`. Other calls continue.
+    pub fn cancel(&self) {
+        if !self.cancellable || self.shared.forked() {
+            return;
+        }
+        let cancelled = || Error::new(ErrorKind::Cancelled, "the attempt was cancelled");
+        self.shared.abort(cancelled());
+        let mut state = lock(&self.shared.state);
+        if let Some(Ok(Output::Lease(lease))) = &state.result {
+            // Released explicitly, because a traceback or a finalizer queue may keep a handle alive.
+            let (lease, taken) = (lease.clone(), state.taken);
+            state.result = Some(Err(cancelled()));
+            drop(state);
+            lease.abandon(taken);
+        }
+    }
+}
+
+impl Drop for Operation {
+    fn drop(&mut self) {
+        if !self.shared.forked() && !lock(&self.shared.state).taken {
+            self.cancel();
+        }
+    }
+}
+
+impl Shared {
+    fn poll(&self, context: &mut Context<'_>) -> Poll<()> {
+        let mut work = lock(&self.work);
+        let Some((future, waker)) = &mut *work else { return Poll::Ready(()) };
+        waker.clone_from(context.waker());
+        let result = std::task::ready!(future.as_mut().poll(context));
+        *work = None;
+        self.complete(result);
+        Poll::Ready(())
+    }
+
+    /// Drops an unfinished future, which enqueues the release of whatever it has acquired.
+    fn abort(&self, error: Error) {
+        let mut work = lock(&self.work);
+        if let Some((future, task)) = work.take() {
+            drop(future);
+            task.wake();
+            self.complete(Err(error));
+        }
+    }
+
+    fn complete(&self, result: Result<Output>) {
+        let mut state = lock(&self.state);
+        state.result = Some(result);
+        let listeners = std::mem::take(&mut state.listeners);
+        drop(state);
+        self.done.notify_all();
+        listeners.into_iter().for_each(|(queue, id)| queue.push(id));
+    }
+}

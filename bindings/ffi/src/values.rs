@@ -1,0 +1,57 @@
+//! Values that each language represents with a type of its own. The stubs know them by name.
+
+use std::time::Duration;
+
+use leasehold::options::parse_duration;
+use leasehold::{Error, ErrorKind, Result};
+use macro_rules_attribute::apply;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::message::{input, record};
+
+/// A number of seconds, or a duration such as `30s`. It is text, because JSON has no NaN.
+#[apply(input)]
+pub(crate) struct DurationText(String);
+
+impl DurationText {
+    /// Parses the duration. `what` names the option in errors.
+    pub(crate) fn parse(&self, what: &str) -> Result<Duration> {
+        parse_duration(what, &self.0)
+    }
+}
+
+pub(crate) fn optional(what: &str, text: Option<&DurationText>) -> Result<Option<Duration>> {
+    text.map(|text| text.parse(what)).transpose()
+}
+
+/// A duration in seconds.
+#[apply(record)]
+pub(crate) struct Seconds(f64);
+
+impl From<Duration> for Seconds {
+    fn from(duration: Duration) -> Self {
+        Self(duration.as_secs_f64())
+    }
+}
+
+/// A time in seconds since the Unix epoch.
+#[apply(record)]
+pub(crate) struct Timestamp(f64);
+
+impl Timestamp {
+    pub(crate) fn from_micros(micros: u64) -> Self {
+        Self(micros as f64 / 1e6)
+    }
+}
+
+/// A byte string.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Bytes(pub(crate) Vec<u8>);
+
+pub(crate) fn to_json(value: &impl Serialize) -> Result<String> {
+    serde_json::to_string(value).map_err(|cause| {
+        Error::new(ErrorKind::Internal, "internal error: cannot encode a response")
+            .with_source(cause)
+    })
+}

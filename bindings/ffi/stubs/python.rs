@@ -1,0 +1,178 @@
+//! Python: frozen dataclasses and string enums. Durations and timestamps are seconds.
+
+use heck::{ToShoutySnakeCase, ToSnakeCase};
+
+use crate::model::{Definition, Field, Message, Model, Type};
+use crate::{NOTICE, join};
+
+const RECORDS_HEADER: &str = r#""""The values that calls return. Durations are in seconds, and times in seconds since 1970."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from leasehold.errors import LockError
+"#;
+
+const PROTOCOL_HEADER: &str = r#""""Encodes the messages to the native module, and decodes their results."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, Literal, NotRequired, TypeAlias, TypedDict, TypeVar
+
+from leasehold import records
+from leasehold.errors import LockError, from_failure
+
+_T = TypeVar("_T")
+_encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+
+
+class _Message:
+    __slots__ = ("json", "name")
+
+    def __init__(self, name: str, fields: dict[str, object]) -> None:
+        self.name = name
+        self.json = _encode(fields)
+
+
+class _MessageWithResult(_Message, Generic[_T]):
+    __slots__ = ("_convert",)
+
+    def __init__(self, name: str, fields: dict[str, object], convert: Callable[[Any], _T]) -> None:
+        super().__init__(name, fields)
+        self._convert = convert
+
+    def decode(self, text: str) -> _T:
+        return self._convert(json.loads(text))
+
+
+class Spec(_Message):
+    __slots__ = ()
+
+
+class Acquisition(_Message):
+    __slots__ = ()
+
+
+class Request(_MessageWithResult[_T]):
+    __slots__ = ()
+
+
+class Topic(_MessageWithResult[_T]):
+    __slots__ = ()
+"#;
+
+pub(crate) fn records(model: &Model) -> String {
+    let record = |record: &Definition| {
+        let Definition { name, doc, .. } = record;
+        let fields = join(&record.fields, "", |Field { name, doc, of }| {
+            let comment = join(doc.lines(), "", |line| format!("    #: {line}\n"));
+            match record.is_enum {
+                true => format!("{comment}    {} = \"{name}\"\n", name.to_shouty_snake_case()),
+                false => format!("{comment}    {name}: {}\n", output_type(of, "")),
+            }
+        });
+        let head = match record.is_enum {
+            true => format!("class {name}(StrEnum)"),
+            false => format!("@dataclass(frozen=True, slots=True)\nclass {name}"),
+        };
+        format!("\n\n{head}:\n{}\n{fields}", docstring(doc))
+    };
+    format!("# {NOTICE}\n{RECORDS_HEADER}{}", join(&model.records, "", record))
+}
+
+pub(crate) fn protocol(model: &Model) -> String {
+    let inputs = join(&model.inputs, "", input);
+    let decoders = join(&model.records, "", decoder);
+    let messages = join(&model.messages, "", message);
+    format!("# {NOTICE}\n{PROTOCOL_HEADER}{inputs}{messages}{decoders}")
+}
+
+fn input(input: &Definition) -> String {
+    let Definition { name, doc, fields, .. } = input;
+    if input.is_enum {
+        // stubtest rejects an alias of one `Literal` with multiple values.
+        let values = join(fields, " | ", |variant| format!("Literal[\"{}\"]", variant.name));
+        return format!("\n\n{name}: TypeAlias = {values}\n");
+    }
+    let fields = join(fields, "", |Field { name, of, .. }| match of.is_optional() {
+        true => format!("    {name}: NotRequired[{}]\n", input_type(of)),
+        false => format!("    {name}: {}\n", input_type(of)),
+    });
+    format!("\n\nclass {name}(TypedDict):\n{}\n{fields}", docstring(doc))
+}
+
+fn message(Message { kind, input, output }: &Message) -> String {
+    let Definition { name, doc, fields, .. } = input;
+    let parameters = join(fields, "", |Field { name, of, .. }| {
+        format!(", {name}: {}{}", input_type(of), if of.is_optional() { " = None" } else { "" })
+    });
+    let parameters = if fields.is_empty() { parameters } else { format!("*{parameters}") };
+    let values = join(fields, ", ", |Field { name, of, .. }| match of {
+        Type::Bytes => format!("\"{name}\": list({name})"),
+        _ => format!("\"{name}\": {name}"),
+    });
+    let (result, convert) = output.as_ref().map_or_else(Default::default, |of| {
+        (format!("[{}]", output_type(of, "records.")), format!(", lambda v: {}", decode(of, "v")))
+    });
+    let (function, doc) = (name.to_snake_case(), docstring(doc));
+    format!(
+        "\n\ndef {function}({parameters}) -> {kind}{result}:\n\
+         {doc}    return {kind}(\"{name}\", {{{values}}}{convert})\n"
+    )
+}
+
+fn decoder(record: &Definition) -> String {
+    let (name, function) = (&record.name, record.name.to_snake_case());
+    let arguments = match record.is_enum {
+        true => "v".to_owned(),
+        false => join(&record.fields, ", ", |it| decode(&it.of, &format!("v[\"{}\"]", it.name))),
+    };
+    format!(
+        "\n\ndef _{function}(v: Any) -> records.{name}:\n    return records.{name}({arguments})\n"
+    )
+}
+
+fn decode(of: &Type, value: &str) -> String {
+    match of {
+        Type::Bytes => format!("bytes({value})"),
+        Type::Failure => format!("from_failure({value})"),
+        Type::Named(name) => format!("_{}({value})", name.to_snake_case()),
+        Type::List(item) => format!("tuple({} for x in {value})", decode(item, "x")),
+        Type::Optional(of) if decode(of, value) != value => {
+            format!("None if {value} is None else {}", decode(of, value))
+        }
+        _ => value.to_owned(),
+    }
+}
+
+fn input_type(of: &Type) -> String {
+    match of {
+        Type::List(item) => format!("Sequence[{}]", input_type(item)),
+        of => output_type(of, ""),
+    }
+}
+
+fn output_type(of: &Type, module: &str) -> String {
+    match of {
+        Type::Unit => "None".into(),
+        Type::Bool => "bool".into(),
+        Type::Int32 | Type::Int64 => "int".into(),
+        Type::Float | Type::Seconds | Type::Timestamp => "float".into(),
+        Type::String => "str".into(),
+        Type::Bytes => "bytes".into(),
+        Type::Failure => "LockError".into(),
+        Type::Named(name) => format!("{module}{name}"),
+        Type::Optional(of) => format!("{} | None", output_type(of, module)),
+        Type::List(item) => format!("tuple[{}, ...]", output_type(item, module)),
+    }
+}
+
+fn docstring(doc: &str) -> String {
+    format!("    \"\"\"{}\"\"\"\n", doc.replace('\n', "\n    "))
+}

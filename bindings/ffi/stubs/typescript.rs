@@ -1,0 +1,124 @@
+//! TypeScript: read-only interfaces and unions of strings. Durations are milliseconds.
+
+use heck::ToLowerCamelCase;
+
+use crate::model::{Definition, Field, Message, Model, Type};
+use crate::{NOTICE, block_comment, join};
+
+const RECORDS_HEADER: &str = r#"/** The values that calls return. Durations are in milliseconds. */
+
+import type { LockError } from "./errors.js";
+"#;
+
+const PROTOCOL_HEADER: &str = r#"/** Encodes the messages to the native module, and decodes their results. */
+
+import { type LockError, fromFailure } from "./errors.js";
+import type * as records from "./records.js";
+
+interface Message<Kind> {
+  readonly kind: Kind;
+  readonly name: string;
+  readonly json: string;
+}
+export type Spec = Message<"Spec">;
+export type Acquisition = Message<"Acquisition">;
+export type Request<T> = Message<"Request"> & { convert(value: any): T };
+export type Topic<T> = Message<"Topic"> & { convert(value: any): T };
+"#;
+
+pub(crate) fn records(model: &Model) -> String {
+    let record = |record: &Definition| {
+        definition(record, |Field { name, of, .. }| {
+            format!("{}: {}", name.to_lower_camel_case(), type_name(of, ""))
+        })
+    };
+    format!("// {NOTICE}\n{RECORDS_HEADER}{}", join(&model.records, "", record))
+}
+
+pub(crate) fn protocol(model: &Model) -> String {
+    let inputs = join(&model.inputs, "", |input| definition(input, input_field));
+    let decoders = join(&model.records, "", decoder);
+    let messages = join(&model.messages, "", message);
+    format!("// {NOTICE}\n{PROTOCOL_HEADER}{inputs}{messages}{decoders}")
+}
+
+fn definition(definition: &Definition, declare: impl Fn(&Field) -> String) -> String {
+    let (name, comment) = (&definition.name, block_comment("", &definition.doc));
+    let fields = join(&definition.fields, "\n", |field| {
+        let comment = block_comment("  ", &field.doc);
+        match definition.is_enum {
+            true => format!("{comment}  | \"{}\"", field.name),
+            false => format!("{comment}  readonly {};", declare(field)),
+        }
+    });
+    match definition.is_enum {
+        true => format!("\n{comment}export type {name} =\n{fields};\n"),
+        false => format!("\n{comment}export interface {name} {{\n{fields}\n}}\n"),
+    }
+}
+
+/// Inputs keep the names of the JSON, so that they need no conversion.
+fn input_field(Field { name, of, .. }: &Field) -> String {
+    match of {
+        Type::Optional(of) => format!("{name}?: {} | undefined", type_name(of, "")),
+        Type::Bytes => format!("{name}: readonly number[]"),
+        of => format!("{name}: {}", type_name(of, "")),
+    }
+}
+
+fn message(Message { kind, input, output }: &Message) -> String {
+    let Definition { name, doc, fields, .. } = input;
+    let (parameter, json) = match join(fields, "; ", input_field) {
+        fields if fields.is_empty() => (fields, "\"{}\""),
+        fields => (format!("fields: {{ {fields} }}"), "JSON.stringify(fields)"),
+    };
+    let (result, convert) = output.as_ref().map_or_else(Default::default, |of| {
+        let convert = format!(", convert: (v) => {}", decode(of, "v"));
+        (format!("<{}>", type_name(of, "records.")), convert)
+    });
+    let (function, comment) = (name.to_lower_camel_case(), block_comment("", doc));
+    format!(
+        "\n{comment}export function {function}({parameter}): {kind}{result} {{\n  \
+         return {{ kind: \"{kind}\", name: \"{name}\", json: {json}{convert} }};\n}}\n"
+    )
+}
+
+fn decoder(record: &Definition) -> String {
+    let name = &record.name;
+    let fields = join(&record.fields, "", |Field { name, of, .. }| {
+        format!("    {}: {},\n", name.to_lower_camel_case(), decode(of, &format!("v.{name}")))
+    });
+    let value = if record.is_enum { "v".to_owned() } else { format!("{{\n{fields}  }}") };
+    format!("\nexport function to{name}(v: any): records.{name} {{\n  return {value};\n}}\n")
+}
+
+fn decode(of: &Type, value: &str) -> String {
+    match of {
+        Type::Unit => format!("void {value}"),
+        Type::Bytes => format!("Uint8Array.from({value})"),
+        Type::Seconds => format!("{value} * 1000"),
+        Type::Timestamp => format!("new Date({value} * 1000)"),
+        Type::Failure => format!("fromFailure({value})"),
+        Type::Named(name) => format!("to{name}({value})"),
+        Type::List(item) => format!("{value}.map((x: any) => {})", decode(item, "x")),
+        Type::Optional(of) if decode(of, value) != value => {
+            format!("({value} === null ? null : {})", decode(of, value))
+        }
+        _ => value.to_owned(),
+    }
+}
+
+fn type_name(of: &Type, module: &str) -> String {
+    match of {
+        Type::Unit => "void".into(),
+        Type::Bool => "boolean".into(),
+        Type::Int32 | Type::Int64 | Type::Float | Type::Seconds => "number".into(),
+        Type::String => "string".into(),
+        Type::Bytes => "Uint8Array".into(),
+        Type::Timestamp => "Date".into(),
+        Type::Failure => "LockError".into(),
+        Type::Named(name) => format!("{module}{name}"),
+        Type::Optional(of) => format!("{} | null", type_name(of, module)),
+        Type::List(item) => format!("readonly {}[]", type_name(item, module)),
+    }
+}

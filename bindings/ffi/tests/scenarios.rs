@@ -1,0 +1,403 @@
+//! Runs `scenarios/*.json` on every store, through the messages that every binding sends. An unknown
+//! key fails, which also checks the files' format.
+
+mod common;
+
+use std::collections::HashMap;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::sync::Arc;
+
+use common::*;
+use leasehold::Result;
+use leasehold_ffi::{CompletionQueue, Handle, LeaseHandle, Operation, Subscription};
+use leasehold_testkit::proxy::{Fault, Proxy};
+use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
+use leasehold_testkit::{Process, program};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    #[serde(rename = "$schema")]
+    _schema: String,
+    scenarios: Vec<Scenario>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Scenario {
+    name: String,
+    #[serde(default = "all_stores")]
+    stores: Vec<String>,
+    steps: Vec<Step>,
+}
+
+#[derive(Clone, Default, Deserialize, Debug)]
+#[serde(deny_unknown_fields, default)]
+struct Step {
+    r#do: String,
+    who: String,
+    client: Option<usize>,
+    lock: String,
+    locks: Vec<String>,
+    value: Option<String>,
+    latch: Option<u64>,
+    parties: Option<u32>,
+    ttl: Option<f64>,
+    wait: Option<f64>,
+    renew: Option<bool>,
+    max_hold: Option<f64>,
+    min_hold: Option<f64>,
+    max_queue: Option<u32>,
+    priority: i32,
+    deadlock_priority: Option<i32>,
+    note: Option<String>,
+    read: bool,
+    permits: Option<u32>,
+    capacity: u32,
+    owner: Option<u128>,
+    min: f64,
+    count: u64,
+    holder: Option<String>,
+    waiting: u64,
+    order: Vec<String>,
+    url: String,
+    expect: Value,
+}
+
+/// The state of one scenario. All maps are by `who`.
+#[derive(Default)]
+struct Runner {
+    urls: [String; 2],
+    /// The network between the first client and the store.
+    network: Option<Proxy>,
+    clients: [Handle; 2],
+    processes: HashMap<String, Process>,
+    /// Each call, and whether it is an acquisition.
+    calls: HashMap<String, (Operation, bool)>,
+    leases: HashMap<String, LeaseHandle>,
+    tickets: HashMap<String, String>,
+    observers: HashMap<String, Subscription>,
+}
+
+fn main() -> ExitCode {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
+    let mut trials = Vec::new();
+    let played = played();
+    for path in fs::read_dir(folder).expect("the scenarios").map(|entry| entry.expect("one").path())
+    {
+        let stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        if stem == "schema" || stem == "README" {
+            continue;
+        }
+        let text = fs::read_to_string(&path).expect("a scenario file");
+        let file: File =
+            serde_json::from_str(&text).unwrap_or_else(|error| panic!("{stem}: {error}"));
+        for scenario in file.scenarios.into_iter().map(Arc::new) {
+            for store in scenario.stores.clone() {
+                let name = format!("{store}: {stem}: {}", scenario.name);
+                let (scenario, played) = (Arc::clone(&scenario), played.clone());
+                let line = format!("{stem}\t{}\t{store}\n", scenario.name);
+                trials.push(Trial::ignorable_test(name, move || {
+                    let done = on(&store, &scenario)?;
+                    if matches!(done, Completion::Completed) {
+                        let mut file = fs::File::options().append(true).open(&played)?;
+                        file.write_all(line.as_bytes())?;
+                    }
+                    Ok(done)
+                }));
+            }
+        }
+    }
+    assert!(trials.len() >= 3 * 40, "only {} scenarios", trials.len());
+    let mut arguments = Arguments::from_args();
+    // Scenarios mostly wait.
+    arguments.test_threads.get_or_insert(6);
+    libtest_mimic::run(&arguments, trials).exit_code()
+}
+
+/// The file for what this run plays, from which the table in FEATURES.md is made (scripts/scenarios).
+fn played() -> PathBuf {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../scenarios");
+    fs::create_dir_all(&folder).expect("a folder");
+    fs::write(folder.join("rust.tsv"), "").expect("a file");
+    folder.join("rust.tsv")
+}
+
+fn all_stores() -> Vec<String> {
+    ["memory", "sqlite", "redis"].map(str::to_owned).into()
+}
+
+fn on(store: &str, scenario: &Scenario) -> Result<Completion, Failed> {
+    if store == "redis" {
+        return on_redis(&RedisSetup::new(Flavour::Redis), |server| {
+            let network = Proxy::start(server.address());
+            let urls = [network.url(&server.url()), server.url()];
+            play(urls, Some(network), scenario);
+        });
+    }
+    let folder = tempfile::tempdir()?;
+    let path = folder.path().join("locks.db");
+    // The folder's name is of this run only, and so is the memory store's.
+    let name = folder.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let url = match store {
+        "memory" => format!("memory://{name}"),
+        _ => format!("sqlite://{}", path.display()),
+    };
+    play([url.clone(), url], None, scenario);
+    Ok(Completion::Completed)
+}
+
+fn play(urls: [String; 2], network: Option<Proxy>, scenario: &Scenario) {
+    let clients = urls.each_ref().map(|url| connect(url).expect("a client"));
+    let mut runner = Runner { urls, network, clients, ..Runner::default() };
+    for (number, step) in (1..).zip(&scenario.steps) {
+        let result = runner.run(step).unwrap_or_else(|error| match error.kind().code() {
+            "CANCELLED" => "cancelled".into(),
+            code => code.into(),
+        });
+        assert_eq!(result, step.expect, "step {number}: {step:?}");
+    }
+    for client in &runner.clients {
+        call(client, "Close", json!({ "timeout": "5" })).expect("a response");
+    }
+}
+
+fn ok<T>(_: T) -> Value {
+    "ok".into()
+}
+
+fn duration(millis: Option<f64>) -> Option<String> {
+    millis.map(|millis| (millis / 1000.0).to_string())
+}
+
+fn lock_spec(step: &Step, name: &str) -> Value {
+    json!({
+        "name": name, "shared": step.read, "permits": step.permits, "capacity": step.capacity,
+        "ttl": duration(step.ttl), "wait": duration(step.wait), "renew": step.renew,
+        "max_hold": duration(step.max_hold), "min_hold": duration(step.min_hold),
+        "owner": step.owner.map(|id| format!("{id:x}")), "priority": step.priority,
+        "deadlock_priority": step.deadlock_priority, "max_queue": step.max_queue, "note": step.note,
+    })
+}
+
+fn lock_specs(step: &Step) -> Vec<Value> {
+    step.locks.iter().map(|name| lock_spec(step, name)).collect()
+}
+
+impl Runner {
+    /// Runs a step that has a result.
+    fn run(&mut self, step: &Step) -> Result<Value> {
+        let (client, name) = (self.client(step), &step.lock);
+        let to_lease = |message, fields| call(&self.leases[&step.who].handle(), message, fields);
+        match step.r#do.as_str() {
+            "acquire" | "try" => self.start(step).and_then(|()| self.outcome(&step.who)),
+            "outcome" => self.outcome(&step.who),
+            "each" => self.each(step),
+            "release" => response(&self.leases[&step.who].release()),
+            "extend" => {
+                to_lease("Extend", json!({ "ttl": duration(step.ttl.or(Some(0.0))) })).map(ok)
+            }
+            "check" => {
+                to_lease("Check", json!({ "min_remaining": duration(Some(step.min)) })).map(ok)
+            }
+            "downgrade" => to_lease("Downgrade", json!({})).map(ok),
+            "upgrade" => to_lease("Upgrade", json!({})).map(ok),
+            "proclaim" => {
+                to_lease("Proclaim", json!({ "value": bytes(step).unwrap_or_default() })).map(ok)
+            }
+            "leave" => to_lease("LeaveBarrier", json!({ "wait": duration(step.wait) })).map(ok),
+            "mode" => Ok(to_lease("DescribeLease", json!({}))?["mode"].take()),
+            "held" => Ok(self.leases[&step.who].is_held().into()),
+            "lost" => Ok(await_loss(&self.leases[&step.who]).into()),
+            "detach" => {
+                let ticket = to_lease("Detach", json!({}))?.as_str().expect("a ticket").to_owned();
+                Ok(ok(self.tickets.insert(step.who.clone(), ticket)))
+            }
+            "resume" => self.resume(step),
+            "force_release" => {
+                let token = (!step.who.is_empty()).then(|| self.token(&step.who));
+                let request = json!({ "name": name, "reason": "a test", "fencing_token": token, "foreign": false });
+                Ok(call(&self.clients[1], "ForceRelease", request)?.is_u64().into())
+            }
+            "request_result" => Ok(response(&self.calls[&step.who].0)?["status"].take()),
+            "resize" => {
+                let request = json!({ "name": name, "capacity": step.capacity, "new_capacity": step.permits });
+                call(&client, "Resize", request).map(ok)
+            }
+            "count_down" => call(&self.latch(step)?, "CountDown", json!({ "count": step.count })),
+            "count" => call(&self.latch(step)?, "LatchCount", json!({})),
+            "connect" => connect(&step.url).map(ok),
+            _ => self.act(step).map(|()| step.expect.clone()),
+        }
+    }
+
+    /// Runs a step that has no result.
+    fn act(&mut self, step: &Step) -> Result<()> {
+        let (client, who, name) = (self.client(step), step.who.clone(), &step.lock);
+        let holder = step.holder.as_ref().map(|who| self.token(who));
+        let is_expected = |leader: &Value| {
+            leader["fencing_token"] == json!(holder) && leader["value"] == json!(bytes(step))
+        };
+        match step.r#do.as_str() {
+            "start" => self.start(step)?,
+            "cancel" => self.calls[&who].0.cancel(),
+            "epoch" => {
+                let details = call(&self.leases[&who].handle(), "DescribeLease", json!({}))?;
+                assert_eq!(details["epoch"], json!(holder));
+            }
+            "request_release" => {
+                let reason = step.note.clone().unwrap_or_default();
+                let request =
+                    json!({ "name": name, "reason": reason, "grace_period": duration(step.wait) });
+                let operation = start(&client, "RequestRelease", json!({ "request": request }));
+                self.calls.insert(who, (operation, false));
+            }
+            "release_requested" => {
+                let requests = subscribe(&self.leases[&who].handle(), "ReleaseRequests", json!({}));
+                assert_eq!(next_event(&requests)["reason"], json!(step.note));
+            }
+            "observe" => {
+                let changes = subscribe(&client, "LeaderChanges", json!({ "name": name }));
+                self.observers.insert(who, changes);
+            }
+            // An observer may also report changes that the scenario does not name.
+            "change" => while !is_expected(&next_event(&self.observers[&who])) {},
+            "leader" => assert!(is_expected(&call(&client, "GetLeader", json!({ "name": name }))?)),
+            "queued" => await_counts(&self.clients[1], name, |_, waiters| waiters == step.count),
+            "free" => {
+                await_counts(&self.clients[1], name, |holders, waiters| holders + waiters == 0)
+            }
+            "inspect" | "holders" => self.check_snapshot(step, holder),
+            "fencing_tokens" => assert!(self.tokens(step).is_sorted_by(|a, b| a < b)),
+            "partition" => self.network.as_ref().expect("a network").set_all(Fault::BlackHole),
+            "heal" => self.network.as_ref().expect("a network").heal(),
+            "process" => self.start_process(step),
+            "kill" => self.processes.get_mut(&who).expect("a process").kill(),
+            "shutdown" => drop(call(&client, "Close", json!({ "timeout": "5" }))?),
+            other => panic!("unknown step {other}"),
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, step: &Step) -> Result<()> {
+        let (lock, try_only, wait) =
+            (lock_spec(step, &step.lock), step.r#do == "try", duration(step.wait));
+        let acquire = |name, fields: Value| self.client(step).acquire(name, &fields.to_string());
+        let operation = if step.latch.is_some() {
+            start(&self.latch(step)?, "AwaitLatch", json!({ "wait": wait }))
+        } else if let Some(value) = bytes(step) {
+            acquire("Campaign", json!({ "lock": lock, "value": value, "try_only": try_only }))
+        } else if let Some(parties) = step.parties {
+            acquire("EnterBarrier", json!({ "lock": lock, "parties": parties }))
+        } else if !step.locks.is_empty() {
+            acquire(
+                "AcquireAll",
+                json!({ "locks": lock_specs(step), "wait": wait, "try_only": try_only }),
+            )
+        } else {
+            acquire("AcquireLock", json!({ "lock": lock, "try_only": try_only }))
+        };
+        self.calls.insert(step.who.clone(), (operation, step.latch.is_none()));
+        Ok(())
+    }
+
+    fn outcome(&mut self, who: &str) -> Result<Value> {
+        let (operation, true) = &self.calls[who] else {
+            return response(&self.calls[who].0).map(ok);
+        };
+        let Some(lease) = lease(operation)? else { return Ok("busy".into()) };
+        self.leases.insert(who.to_owned(), lease);
+        Ok("held".into())
+    }
+
+    fn resume(&mut self, step: &Step) -> Result<Value> {
+        let holder = step.holder.as_ref().expect("a holder");
+        let ticket = self.tickets[holder].clone() + step.value.as_deref().unwrap_or_default();
+        let operation =
+            self.client(step).acquire("Resume", &json!({ "ticket": ticket }).to_string());
+        self.leases.insert(step.who.clone(), lease(&operation)?.expect("a lease"));
+        assert_eq!(self.token(&step.who), self.token(holder));
+        Ok("held".into())
+    }
+
+    fn each(&mut self, step: &Step) -> Result<Value> {
+        let message = json!({ "locks": lock_specs(step) }).to_string();
+        let all = lease(&self.client(step).acquire("TryAcquireEach", &message))?.expect("results");
+        let results = call(&all.handle(), "EachResults", json!({}))?;
+        let results = results.as_array().expect("a list").iter().zip(&step.locks);
+        let outcome = |(result, name): (&Value, &String)| match result["part"].as_u64() {
+            Some(part) => {
+                self.leases
+                    .insert(format!("{}.{name}", step.who), all.parts()[part as usize].clone());
+                "held".to_owned()
+            }
+            None => result["error"]["code"].as_str().unwrap_or("busy").to_owned(),
+        };
+        Ok(results.map(outcome).collect())
+    }
+
+    fn check_snapshot(&self, step: &Step, holder: Option<u64>) {
+        let lock = inspect(&self.clients[1], &step.lock);
+        let holders = lock["holders"].as_array().expect("a list");
+        let mut tokens: Vec<_> =
+            holders.iter().filter_map(|it| it["fencing_token"].as_u64()).collect();
+        if step.r#do == "holders" {
+            tokens.sort_unstable();
+            assert_eq!(
+                (tokens, &lock["holder_count"]),
+                (self.tokens(step), &json!(step.order.len()))
+            );
+            return;
+        }
+        assert_eq!(
+            (tokens.first().copied(), &lock["waiter_count"]),
+            (holder, &json!(step.waiting))
+        );
+        if let Some(note) = &step.note {
+            assert_eq!(holders[0]["client"]["note"], **note);
+        }
+    }
+
+    fn start_process(&mut self, step: &Step) {
+        let mut command = Command::new(program("leasehold-testkit", "holder"));
+        let ttl = step.ttl.unwrap_or(30_000.0).to_string();
+        let process = Process::start(command.args([&self.urls[1], &step.lock, &ttl]));
+        if step.expect == "held" {
+            process.wait_for("granted");
+        }
+        self.processes.insert(step.who.clone(), process);
+    }
+
+    fn latch(&self, step: &Step) -> Result<Handle> {
+        open(&self.client(step), "OpenLatch", json!({ "name": step.lock, "count": step.latch }))
+    }
+
+    fn client(&self, step: &Step) -> Handle {
+        self.clients[step.client.unwrap_or(1) - 1].clone()
+    }
+
+    fn token(&self, who: &str) -> u64 {
+        self.leases[who].fencing_token().expect("a token")
+    }
+
+    fn tokens(&self, step: &Step) -> Vec<u64> {
+        step.order.iter().map(|who| self.token(who)).collect()
+    }
+}
+
+fn bytes(step: &Step) -> Option<&[u8]> {
+    step.value.as_ref().map(String::as_bytes)
+}
+
+fn await_loss(lease: &LeaseHandle) -> Option<&'static str> {
+    let (sender, lost) = std::sync::mpsc::channel();
+    lease.notify_lost(&CompletionQueue::with_callback(move || _ = sender.send(())), 0);
+    lost.recv_timeout(TIMEOUT).expect("a loss");
+    lease.lost_reason()
+}

@@ -1,0 +1,83 @@
+/** Cancellation-safe acquisition, and scopes that release a lease without masking the body's exception. */
+package leasehold
+
+import kotlinx.coroutines.CancellationException
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.cancel
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.isActive
+import kotlinx.coroutines.withContext
+import leasehold.internal.Handle
+import leasehold.internal.LeaseHandle
+import leasehold.internal.Operation
+
+/** An acquisition that has not started. [wrap] creates the result from the native lease. */
+internal class Attempt<L : Any>(
+    private val handle: Handle,
+    private val message: Acquisition,
+    private val lock: String?,
+    private val wrap: (LeaseHandle) -> L,
+) {
+    /** Returns null if the message does not wait and the lock is busy. */
+    suspend fun awaitOrNull(): L? {
+        currentCoroutineContext().ensureActive()
+        return execute { Dispatcher.awaitDone(it) }
+    }
+
+    fun blockOrNull(interruptible: Boolean = true): L? {
+        if (interruptible) checkInterrupt()
+        return execute { it.blockUntilDone(interruptible) }
+    }
+
+    suspend fun await(): L = checkNotNull(awaitOrNull())
+
+    fun block(): L = checkNotNull(blockOrNull())
+
+    private inline fun execute(waitFor: (Operation) -> Unit): L? {
+        val operation = handle.acquire(message.name, requireUnicode(message.json))
+        try {
+            waitFor(operation)
+            return mapFailure(lock) { operation.takeLease() }?.let(wrap)
+        } catch (error: Throwable) {
+            // Releases a lease that was granted but will never reach the caller.
+            operation.cancel()
+            throw error
+        } finally {
+            operation.close()
+        }
+    }
+}
+
+/** Runs [block] in a scope that is cancelled if [lease] is lost, and then releases the lease. */
+internal suspend fun <T> runWithLease(lease: Lease, block: suspend CoroutineScope.() -> T): T {
+    val result = try {
+        coroutineScope {
+            // The callback also keeps this coroutine reachable while it is suspended.
+            lease.onLost {
+                cancel(CancellationException("the lease of lock ${quote(lease.name)} was lost", lease.lostError()))
+            }
+            block()
+        }
+    } catch (error: Throwable) {
+        withContext(NonCancellable) {
+            try {
+                lease.release()
+            } catch (releaseError: Exception) {
+                error.addSuppressed(releaseError)
+            }
+        }
+        val onlyScopeCancelled = error is CancellationException && currentCoroutineContext().isActive
+        throw (if (onlyScopeCancelled) findLoss(error, lease.name) else null) ?: error
+    }
+    if (withContext(NonCancellable) { lease.release() } == ReleaseStatus.LOST) {
+        throw lease.lostError()
+    }
+    return result
+}
+
+/** Searches the causes, because the coroutine library may wrap an exception in copies of itself. */
+private fun findLoss(error: Throwable, lock: String): Throwable? =
+    error.causes().firstOrNull { it is LockLostException && it.lock == lock }

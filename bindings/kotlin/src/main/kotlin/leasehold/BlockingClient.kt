@@ -1,0 +1,209 @@
+package leasehold
+
+import java.time.Duration
+import java.util.Optional
+import java.util.concurrent.CompletableFuture
+import kotlin.time.toKotlinDuration
+import kotlinx.coroutines.launch
+
+/** Code that runs while a lease of type [L] is held. */
+public fun interface LockCallback<L, T> {
+    @Throws(Exception::class)
+    public fun run(held: L): T
+}
+
+/**
+ * The blocking API of a [Client], for Java and for Kotlin without coroutines. An interrupt cancels a wait.
+ *
+ *     BlockingClient client = Leasehold.connect("redis://localhost").blocking();
+ *     try (BlockingLease lease = client.acquire("invoice:42")) {
+ *         save(row, lease.getFencingToken());
+ *     }
+ */
+public class BlockingClient internal constructor(
+    /** The coroutine API of this client. */
+    public val client: Client,
+) : AutoCloseable {
+    private val handle = client.handle
+
+    /** The store's URL without credentials. */
+    public val url: String get() = client.url
+
+    /** Creates a lock for [acquireAll], [AdaptiveTtl.wrap] or [Lock.asJavaLock], without contacting the store. */
+    @JvmOverloads
+    public fun lock(name: String, options: LockOptions = LockOptions()): Lock = Lock(handle, options.toSpec(name))
+
+    /**
+     * Acquires a lock. Use the lease in try-with-resources.
+     *
+     * @throws LockTimeoutException if the wait expires.
+     */
+    @JvmOverloads
+    @Throws(InterruptedException::class)
+    public fun acquire(name: String, options: LockOptions = LockOptions()): BlockingLease =
+        BlockingLease(lock(name, options).attempt().block())
+
+    /**
+     * Acquires a lock if it is free, and returns an empty result if it is busy.
+     *
+     * The result is never null, because try-with-resources accepts null and would run its body without the lock.
+     */
+    @JvmOverloads
+    @Throws(InterruptedException::class)
+    public fun tryAcquire(name: String, options: LockOptions = LockOptions()): Optional<BlockingLease> =
+        Optional.ofNullable(lock(name, options).attempt(tryOnly = true).blockOrNull()?.let(::BlockingLease))
+
+    /** Acquires a lock without blocking. Cancelling the future, or its `orTimeout`, cancels the attempt. */
+    @JvmOverloads
+    public fun acquireAsync(name: String, options: LockOptions = LockOptions()): CompletableFuture<BlockingLease> =
+        future({ BlockingLease(lock(name, options).acquire()) }) { it.lease }
+
+    /**
+     * Acquires a lock, runs [body], and releases the lock. An exception from the body is never masked.
+     *
+     * @throws LockLostException if the body succeeded but the lease was lost.
+     */
+    @Throws(Exception::class)
+    public fun <T> withLock(name: String, options: LockOptions, body: LockCallback<BlockingLease, T>): T =
+        acquire(name, options).use(body::run)
+
+    /** Runs [body] while holding a lock with the default options. */
+    @Throws(Exception::class)
+    public fun <T> withLock(name: String, body: LockCallback<BlockingLease, T>): T = acquire(name).use(body::run)
+
+    /** Takes over a detached lease. See [Client.resume]. */
+    @Throws(InterruptedException::class)
+    public fun resume(ticket: String): BlockingLease = BlockingLease(client.resumeAttempt(ticket).block())
+
+    /** Takes over a detached lease without blocking. See [acquireAsync]. */
+    public fun resumeAsync(ticket: String): CompletableFuture<BlockingLease> =
+        future({ BlockingLease(client.resume(ticket)) }) { it.lease }
+
+    /** Calls [resume], runs [body], and releases the lease, like [withLock]. */
+    @Throws(Exception::class)
+    public fun <T> withResumed(ticket: String, body: LockCallback<BlockingLease, T>): T = resume(ticket).use(body::run)
+
+    /** Acquires all locks or none. See [Client.acquireAll]. Use the result in try-with-resources. */
+    @JvmOverloads
+    @Throws(InterruptedException::class)
+    public fun acquireAll(locks: Iterable<Lock>, wait: Duration? = null): BlockingMultiLease =
+        BlockingMultiLease(MultiLockSpec(handle, locks).all(wait?.toWaitText()).block())
+
+    /** Acquires all locks if they are free, and returns an empty result otherwise. */
+    @Throws(InterruptedException::class)
+    public fun tryAcquireAll(locks: Iterable<Lock>): Optional<BlockingMultiLease> =
+        Optional.ofNullable(MultiLockSpec(handle, locks).all(tryOnly = true).blockOrNull()?.let(::BlockingMultiLease))
+
+    /** Tries each lock independently, in one request. See [Client.tryAcquireEach]. */
+    @Throws(InterruptedException::class)
+    public fun tryAcquireEach(locks: Iterable<Lock>): List<TryAcquireResult> =
+        MultiLockSpec(handle, locks).each().block().map {
+            TryAcquireResult(it.getOrNull()?.let(::BlockingLease), it.exceptionOrNull() as LockException?)
+        }
+
+    /** Acquires all locks or none, without blocking. See [acquireAsync]. */
+    @JvmOverloads
+    public fun acquireAllAsync(locks: Iterable<Lock>, wait: Duration? = null): CompletableFuture<BlockingMultiLease> {
+        val snapshot = locks.toList()
+        return future({ BlockingMultiLease(client.acquireAll(snapshot, wait?.toKotlinDuration())) }) { it.combined.lease }
+    }
+
+    /** Calls [acquireAll], runs [body], and releases the locks, like [withLock]. */
+    @Throws(Exception::class)
+    public fun <T> withLocks(locks: Iterable<Lock>, wait: Duration, body: LockCallback<BlockingMultiLease, T>): T =
+        acquireAll(locks, wait).use(body::run)
+
+    /** Runs [body] while holding all locks, with an unlimited wait. */
+    @Throws(Exception::class)
+    public fun <T> withLocks(locks: Iterable<Lock>, body: LockCallback<BlockingMultiLease, T>): T =
+        acquireAll(locks).use(body::run)
+
+    /** Creates a leader election. See [Client.election]. */
+    @JvmOverloads
+    public fun election(name: String, options: LockOptions = LockOptions()): BlockingElection =
+        BlockingElection(Election(handle, options.toSpec(name)))
+
+    /** Creates a latch. See [Client.countDownLatch]. */
+    @JvmOverloads
+    public fun countDownLatch(name: String, count: Long, retention: Duration? = null): BlockingCountDownLatch =
+        BlockingCountDownLatch(client.countDownLatch(name, count, retention?.toKotlinDuration()))
+
+    /** Creates a double barrier, using only the ttl and the note of [options]. See [Client.doubleBarrier]. */
+    @JvmOverloads
+    public fun doubleBarrier(name: String, parties: Int, options: LockOptions = LockOptions()): BlockingDoubleBarrier =
+        BlockingDoubleBarrier(DoubleBarrier(handle, options.toSpec(name), parties))
+
+    /** Creates a new owner, without contacting the store. */
+    public fun newOwner(): Owner = client.newOwner()
+
+    /** Returns the counters of this client's deadlock detection. */
+    public fun deadlockStats(): DeadlockStats = client.deadlockStats()
+
+    /** Checks that the store responds. */
+    @Throws(InterruptedException::class)
+    public fun ping(): Unit = handle.callBlocking(Protocol.ping())
+
+    /** Returns a snapshot of a lock's holders and waiters. */
+    @Throws(InterruptedException::class)
+    public fun inspect(name: String): LockInfo = handle.callBlocking(Protocol.inspect(name), name)
+
+    /** Returns whether a lock is held. Use the result only for diagnostics. */
+    @Throws(InterruptedException::class)
+    public fun isLocked(name: String): Boolean = inspect(name).holderCount > 0
+
+    /** Ends a lock's leases without their holders' cooperation. See [Client.forceRelease]. */
+    @JvmOverloads
+    @Throws(InterruptedException::class)
+    public fun forceRelease(name: String, reason: String, fencingToken: Long? = null, foreign: Boolean = false): Long? =
+        handle.callBlocking(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
+
+    /** Asks a lock's holders to release it. See [Client.requestRelease]. */
+    @JvmOverloads
+    @Throws(InterruptedException::class)
+    public fun requestRelease(
+        name: String,
+        reason: String,
+        gracePeriod: Duration,
+        fencingToken: Long? = null,
+    ): RequestReleaseResult {
+        val request = ReleaseRequestSpec(name, reason, gracePeriod.toText(), fencingToken)
+        return handle.callBlocking(Protocol.requestRelease(request), name)
+    }
+
+    /** Changes a semaphore's capacity from [capacity] to [newCapacity]. See [Semaphore.resize]. */
+    @Throws(InterruptedException::class)
+    public fun resize(name: String, capacity: Int, newCapacity: Int): Long =
+        client.semaphore(name, capacity).resizeBlocking(newCapacity)
+
+    /** Lists the locks that are held or waited for. See [Client.list]. */
+    @JvmOverloads
+    @Throws(InterruptedException::class)
+    public fun list(prefix: String = "", after: String? = null, limit: Int = 100): List<LockInfo> =
+        handle.callBlocking(Protocol.listLocks(prefix, limit, after))
+
+    /** Closes the client, and returns whether its leases were released within [timeout]. See [Client.close]. */
+    @Throws(InterruptedException::class)
+    public fun close(timeout: Duration): Boolean = handle.callBlocking(Protocol.close(timeout.toText()))
+
+    /** Closes the client, and waits up to one second for its leases to be released. */
+    override fun close(): Unit = keepingInterrupt { handle.callBlocking(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText())) }
+
+    override fun toString(): String = client.toString()
+
+    private fun <L> future(acquire: suspend () -> L, leaseOf: (L) -> Lease): CompletableFuture<L> {
+        val future = CompletableFuture<L>()
+        val job = Dispatcher.scope.launch {
+            try {
+                val result = acquire()
+                if (!future.complete(result)) {
+                    // The future was cancelled or timed out, so no work was done under the lease.
+                    leaseOf(result).apply { cancelMinHold() }.releaseInBackground()
+                }
+            } catch (error: Throwable) {
+                future.completeExceptionally(error)
+            }
+        }
+        future.whenComplete { _, _ -> job.cancel() }
+        return future
+    }
+}

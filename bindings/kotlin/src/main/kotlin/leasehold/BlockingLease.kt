@@ -1,0 +1,84 @@
+package leasehold
+
+import java.time.Duration
+import java.util.function.Consumer
+import kotlin.time.toJavaDuration
+import kotlin.time.toKotlinDuration
+
+/** The blocking API of a [Lease], which documents each member in full. */
+public open class BlockingLease internal constructor(internal val lease: Lease) : AutoCloseable {
+    /** The lock's name. */
+    public val name: String get() = lease.name
+
+    /** A number that increases with every grant. Reading it throws [UnsupportedException] if the store has none. */
+    public val fencingToken: Long get() = lease.fencingToken
+
+    /** The mode in which the lock is held. */
+    public val mode: LockMode get() = lease.mode
+
+    /** For a read lease, the fencing token of the last writer before it. Otherwise null. */
+    public val epoch: Long? get() = lease.epoch
+
+    /** The owner with which the lock was acquired. */
+    public val owner: Owner? get() = lease.owner
+
+    /** Whether the lease is valid. Every read checks the clock. */
+    public val isHeld: Boolean get() = lease.isHeld
+
+    /** How long the lease stays valid without a renewal. */
+    public val remaining: Duration get() = lease.remaining.toJavaDuration()
+
+    /** Why the lease was lost, or null if it was not. */
+    public val lostReason: LostReason? get() = lease.lostReason
+
+    /** Calls [callback] once if the lease is lost. */
+    public fun onLost(callback: Consumer<LostReason>): Unit = lease.onLost(callback::accept)
+
+    /** Waits for the next release request. Returns null once the lease has ended. An interrupt loses no request. */
+    @Throws(InterruptedException::class)
+    public fun awaitReleaseRequest(): ReleaseRequest? = lease.requestStream.nextBlocking()
+
+    /** Calls [callback] on a background thread with each release request. */
+    public fun onReleaseRequested(callback: Consumer<ReleaseRequest>): Unit = lease.onReleaseRequested(callback::accept)
+
+    /** Throws [LockLostException] unless the lease is valid for at least [minRemaining]. */
+    @JvmOverloads
+    public fun check(minRemaining: Duration = Duration.ZERO): Unit = lease.check(minRemaining.toKotlinDuration())
+
+    /** Renews the lease now for [ttl], and uses that ttl for later renewals. */
+    @Throws(InterruptedException::class)
+    public fun extend(ttl: Duration): Unit = send(Protocol.extend(ttl.toText()))
+
+    /** Turns a write lease into a read lease. */
+    @Throws(InterruptedException::class)
+    public fun downgrade(): Unit = send(Protocol.downgrade())
+
+    /** Turns the only read lease into a write lease. */
+    @Throws(InterruptedException::class)
+    public fun upgrade(): Unit = send(Protocol.upgrade())
+
+    /** Restarts the `maxHold` timer. */
+    public fun touch(): Unit = lease.touch()
+
+    /** Makes the release free the lock immediately despite `minHold`. */
+    public fun cancelMinHold(): Unit = lease.cancelMinHold()
+
+    /** Ends this lease without releasing the lock, and returns a single-use ticket for [BlockingClient.resume]. */
+    @Throws(InterruptedException::class)
+    public fun detach(): String = lease.detachBlocking()
+
+    /** Releases the lock. It is safe to call repeatedly. After an interrupt, the release continues in the background. */
+    @Throws(InterruptedException::class)
+    public fun release(): ReleaseStatus = lease.releaseBlocking()
+
+    /**
+     * Releases the lock. An interrupt only ends the wait for the store, and remains set.
+     *
+     * @throws LockLostException if the lease was lost.
+     */
+    override fun close(): Unit = lease.closeBlocking()
+
+    override fun toString(): String = lease.toString()
+
+    internal fun send(request: Request<Unit>) = lease.handle.callBlocking(request, name)
+}

@@ -1,0 +1,262 @@
+package leasehold
+
+import kotlin.time.Duration
+import kotlin.time.Duration.Companion.seconds
+import kotlinx.coroutines.CoroutineScope
+import leasehold.internal.Handle
+
+/** A connection to one store, from [Leasehold.connect]. It is safe to share between threads. */
+public class Client internal constructor(internal val handle: Handle) {
+    /** The store's URL without credentials, or `test://` for a test store. */
+    public val url: String get() = handle.callLocal(Protocol.clientUrl()) ?: "test://"
+
+    /**
+     * Creates an exclusive lock. The store is not contacted, and the options are not validated, until it is acquired.
+     *
+     * @param name 1 to 1,024 bytes of UTF-8.
+     * @param ttl how long the lease lasts without a renewal, from 10 ms to 365 days. The default is 30 s.
+     * @param wait how long an acquire waits, from zero to 365 days, which `Duration.INFINITE` also means. The default is
+     *   unlimited.
+     * @param renew whether the lease is renewed in the background. The default is true.
+     * @param maxHold the longest time for which the lease is renewed. [Lease.touch] restarts it. The default is unlimited.
+     * @param owner an identity for reentrancy and deadlock detection, from [newOwner].
+     * @param priority waiters with a higher priority are served first. The default is 0.
+     * @param note free text that [inspect] shows, at most 256 bytes.
+     * @param fair whether waiters are served in arrival order across processes. The default is true. If false, the lock
+     *   is handed between up to 1,024 waiters of this process for up to 50 ms, without contacting the store. That
+     *   requires a lock without an owner.
+     * @param deadlockPriority in a deadlock, the wait with the lowest value fails. The default is [priority].
+     * @param minHold the shortest time for which the lock stays held, at most the ttl. An earlier release returns
+     *   immediately, and the store frees the lock when this time has passed. The default is zero.
+     * @param maxQueue an acquire throws [QueueFullException] if the lock already has this many waiters.
+     */
+    public fun lock(
+        name: String,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        renew: Boolean? = null,
+        maxHold: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        fair: Boolean? = null,
+        deadlockPriority: Int? = null,
+        minHold: Duration? = null,
+        maxQueue: Int? = null,
+    ): Lock = Lock(
+        handle,
+        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue, fair),
+    )
+
+    /** Creates a read-write lock. See [lock] for the options. */
+    public fun rwlock(
+        name: String,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        renew: Boolean? = null,
+        maxHold: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        deadlockPriority: Int? = null,
+        minHold: Duration? = null,
+        maxQueue: Int? = null,
+    ): RwLock = RwLock(
+        handle,
+        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue),
+    )
+
+    /** Creates a semaphore with [capacity] permits. See [lock] for the options. */
+    public fun semaphore(
+        name: String,
+        capacity: Int,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        renew: Boolean? = null,
+        maxHold: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        deadlockPriority: Int? = null,
+        minHold: Duration? = null,
+        maxQueue: Int? = null,
+    ): Semaphore = Semaphore(
+        handle,
+        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue),
+        capacity,
+    )
+
+    /** Creates a leader election. See [lock] for the options. A campaign with an [owner] is rejected. */
+    public fun election(
+        name: String,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        renew: Boolean? = null,
+        maxHold: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        maxQueue: Int? = null,
+    ): Election = Election(handle, lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, maxQueue = maxQueue))
+
+    /**
+     * Creates a latch that opens when it has been counted down by [count], through at most about 2,000 latch objects.
+     *
+     * @param retention how long the store keeps the latch after it has opened: at least a minute, by default an hour.
+     */
+    public fun countDownLatch(name: String, count: Long, retention: Duration? = null): CountDownLatch =
+        CountDownLatch(handle.open(Protocol.openLatch(name, count, retention?.toText()), name), name)
+
+    /**
+     * Creates a double barrier for up to 100 [parties].
+     *
+     * @param ttl how long a member that has crashed still counts as present. The default is 30 s.
+     * @param note free text that [inspect] shows, at most 256 bytes.
+     */
+    public fun doubleBarrier(name: String, parties: Int, ttl: Duration? = null, note: String? = null): DoubleBarrier =
+        DoubleBarrier(handle, lockSpec(name, ttl, note = note), parties)
+
+    /**
+     * Runs [block] while holding a lock. See [lock] for the options, and [Lock.withLock] for the behavior.
+     *
+     *     client.withLock("invoice:42", wait = 5.seconds) { lease -> save(row, lease.fencingToken) }
+     */
+    public suspend fun <T> withLock(
+        name: String,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        renew: Boolean? = null,
+        maxHold: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        fair: Boolean? = null,
+        deadlockPriority: Int? = null,
+        minHold: Duration? = null,
+        maxQueue: Int? = null,
+        block: suspend CoroutineScope.(Lease) -> T,
+    ): T = lock(name, ttl, wait, renew, maxHold, owner, priority, note, fair, deadlockPriority, minHold, maxQueue)
+        .withLock(block)
+
+    /**
+     * Takes over the lease that [Lease.detach] turned into [ticket], and keeps its fencing token. A ticket works once.
+     *
+     * @throws LockLostException if the ticket was used or has expired.
+     * @throws InvalidInputException if the ticket is malformed or was altered.
+     */
+    public suspend fun resume(ticket: String): Lease = resumeAttempt(ticket).await()
+
+    /** Calls [resume], runs [block], and releases the lease, like [Lock.withLock]. */
+    public suspend fun <T> withResumed(ticket: String, block: suspend CoroutineScope.(Lease) -> T): T {
+        val lease = resume(ticket)
+        return runWithLease(lease) { block(lease) }
+    }
+
+    /**
+     * Acquires up to 1,000 locks of this client, all or none. Release the result in `finally`, or use [withLocks].
+     *
+     * Busy locks are awaited in name order, so overlapping calls cannot deadlock. After a failure or a cancellation, none
+     * of the locks is held.
+     *
+     * @param wait the total wait, by default unlimited. The locks' own waits are ignored.
+     * @throws LockTimeoutException if the wait expires.
+     * @throws InvalidInputException if a name is repeated, a lock is invalid, or it belongs to another client.
+     */
+    public suspend fun acquireAll(locks: Iterable<Lock>, wait: Duration? = null): MultiLease =
+        MultiLockSpec(handle, locks).all(wait?.toWaitText()).await()
+
+    /** Acquires all [locks] without waiting. Returns null if one is busy. */
+    public suspend fun tryAcquireAll(locks: Iterable<Lock>): MultiLease? =
+        MultiLockSpec(handle, locks).all(tryOnly = true).awaitOrNull()
+
+    /**
+     * Tries each lock independently, in one request. Returns one result per lock: its lease, null if it is busy, or a
+     * [LockException].
+     *
+     * @throws InvalidInputException if a name is repeated, or a lock belongs to another client.
+     */
+    public suspend fun tryAcquireEach(locks: Iterable<Lock>): List<Result<Lease?>> =
+        MultiLockSpec(handle, locks).each().await()
+
+    /** Calls [acquireAll], runs [block], and releases the locks, like [Lock.withLock]. Losing any lease cancels it. */
+    public suspend fun <T> withLocks(
+        locks: Iterable<Lock>,
+        wait: Duration? = null,
+        block: suspend CoroutineScope.(MultiLease) -> T,
+    ): T {
+        val leases = acquireAll(locks, wait)
+        return runWithLease(leases.combined) { block(leases) }
+    }
+
+    /** Returns the blocking API of this client, for Java and for Kotlin without coroutines. */
+    public fun blocking(): BlockingClient = BlockingClient(this)
+
+    /** Creates a new owner, without contacting the store. */
+    public fun newOwner(): Owner = ownerOf(handle.callLocal(Protocol.newOwner()))
+
+    /** Returns the counters of this client's deadlock detection. */
+    public fun deadlockStats(): DeadlockStats = handle.callLocal(Protocol.getDeadlockStats())
+
+    /** Checks that the store responds. */
+    public suspend fun ping(): Unit = handle.call(Protocol.ping())
+
+    /** Returns a snapshot of a lock's holders and waiters. */
+    public suspend fun inspect(name: String): LockInfo = handle.call(Protocol.inspect(name), name)
+
+    /** Returns whether a lock is held. The result may be out of date immediately, so use it only for diagnostics. */
+    public suspend fun isLocked(name: String): Boolean = inspect(name).holderCount > 0
+
+    /**
+     * Ends a lock's leases without their holders' cooperation. A holder learns of it at its next renewal, and until then
+     * only fencing stops its writes. Consider [requestRelease] first.
+     *
+     * @param reason is written to the audit log.
+     * @param fencingToken ends only the lease with this token.
+     * @param foreign on Redis, allows deleting another library's lock. Otherwise a key that leasehold did not write
+     *   throws [InvalidInputException], because it may hold application data.
+     * @return the fencing token of the first lease that was ended, or null if there was none.
+     */
+    public suspend fun forceRelease(
+        name: String,
+        reason: String,
+        fencingToken: Long? = null,
+        foreign: Boolean = false,
+    ): Long? = handle.call(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
+
+    /**
+     * Asks a lock's first 100 holders to release it, and waits up to [gracePeriod] for that. A holder receives the request
+     * through [Lease.releaseRequests] or [Lease.onReleaseRequested], and may ignore it. If the caller is cancelled, the
+     * request stays in effect until the grace period ends.
+     *
+     * @param fencingToken asks only the holder with this token.
+     */
+    public suspend fun requestRelease(
+        name: String,
+        reason: String,
+        gracePeriod: Duration,
+        fencingToken: Long? = null,
+    ): RequestReleaseResult =
+        handle.call(Protocol.requestRelease(ReleaseRequestSpec(name, reason, gracePeriod.toText(), fencingToken)), name)
+
+    /**
+     * Returns up to [limit] locks that are held or waited for and whose names start with [prefix], in name order.
+     *
+     * @param after the last name of the previous page.
+     */
+    public suspend fun list(prefix: String = "", after: String? = null, limit: Int = 100): List<LockInfo> =
+        handle.call(Protocol.listLocks(prefix, limit, after))
+
+    /**
+     * Closes the client. Its waiters fail, its holders are notified of the loss, and its leases are released. Returns
+     * whether the releases finished within [timeout].
+     */
+    public suspend fun close(timeout: Duration = DEFAULT_CLOSE_TIMEOUT): Boolean =
+        handle.call(Protocol.close(timeout.toText()))
+
+    override fun toString(): String = "<Client of $url>"
+
+    internal fun resumeAttempt(ticket: String): Attempt<Lease> =
+        Attempt(handle, Protocol.resume(ticket), null) { Lease(it.name(), it) }
+}
+
+internal val DEFAULT_CLOSE_TIMEOUT: Duration = 1.seconds

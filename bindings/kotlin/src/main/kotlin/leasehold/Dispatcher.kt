@@ -1,0 +1,126 @@
+package leasehold
+
+import java.util.concurrent.ConcurrentHashMap
+import java.util.concurrent.atomic.AtomicInteger
+import java.util.concurrent.atomic.AtomicLong
+import kotlin.coroutines.EmptyCoroutineContext
+import kotlin.coroutines.intrinsics.COROUTINE_SUSPENDED
+import kotlin.coroutines.intrinsics.intercepted
+import kotlin.coroutines.intrinsics.suspendCoroutineUninterceptedOrReturn
+import kotlin.coroutines.resume
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.SupervisorJob
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.suspendCancellableCoroutine
+import kotlinx.coroutines.yield
+import leasehold.internal.CompletionQueue
+import leasehold.internal.LeaseHandle
+import leasehold.internal.Operation
+
+/**
+ * Drains the native completion queue on one daemon thread, and resumes the callers.
+ *
+ * Native threads never enter the JVM, because a garbage collection would pause them and delay renewals. User code never
+ * runs on the dispatcher's thread, because it would deadlock if it waited for leasehold.
+ */
+internal object Dispatcher {
+    /** One in this many operations that finish immediately yields to other coroutines. */
+    private const val YIELD_INTERVAL = 64
+
+    /** Runs user callbacks. Its pool is unbounded, so that callbacks that block cannot delay the report of a loss. */
+    val scope = CoroutineScope(SupervisorJob() + Dispatchers.IO.limitedParallelism(Int.MAX_VALUE))
+
+    /** Lazy, so that a failure to get a file descriptor is retried on the next use. */
+    private val queue: CompletionQueue by lazy { mapFailure { CompletionQueue() }.also { thread.start() } }
+    private val ids = AtomicLong()
+    private val immediateCompletions = AtomicInteger()
+    private val waiters = ConcurrentHashMap<Long, () -> Unit>()
+    private val lossListeners = ConcurrentHashMap<Long, () -> Unit>()
+
+    val lossListenerCount: Int get() = lossListeners.size
+
+    /** Inherits no thread locals and no class loader, which would leak an application in an application server. */
+    private val thread: Thread = Thread(null, ::drain, "leasehold-dispatcher", 0, false).apply {
+        contextClassLoader = null
+        isDaemon = true
+    }
+
+    /** Suspends until [operation] has finished. */
+    suspend fun awaitDone(operation: Operation) {
+        val queue = queue
+        var pending = true
+        try {
+            suspendCancellableCoroutine<Unit> { continuation ->
+                val id = ids.incrementAndGet()
+                waiters[id] = { continuation.resume(Unit) }
+                pending = operation.notifyDone(queue, id)
+                if (pending) {
+                    continuation.invokeOnCancellation { waiters.remove(id) }
+                } else {
+                    waiters.remove(id)
+                    continuation.resume(Unit)
+                }
+            }
+        } finally {
+            // An unconfined coroutine resumes on the dispatcher's thread.
+            if (Thread.currentThread() === thread) {
+                switchThread()
+            }
+        }
+        if (!pending && immediateCompletions.incrementAndGet() % YIELD_INTERVAL == 0) {
+            yield()
+        }
+    }
+
+    /** Parks the calling thread until [operation] has finished. */
+    fun parkUntilDone(operation: Operation, interruptible: Boolean) {
+        val done = java.util.concurrent.Semaphore(0)
+        val id = ids.incrementAndGet()
+        waiters[id] = { done.release() }
+        try {
+            if (operation.notifyDone(queue, id)) {
+                if (interruptible) done.acquire() else done.acquireUninterruptibly()
+            }
+        } finally {
+            waiters.remove(id)
+        }
+    }
+
+    /** Calls [listener] in [scope] when [lease] is lost. Returns an id for [removeLossListener]. */
+    fun addLossListener(lease: LeaseHandle, listener: () -> Unit): Long {
+        val queue = queue
+        val id = ids.incrementAndGet()
+        lossListeners[id] = { scope.launch { listener() } }
+        lease.notifyLost(queue, id)
+        return id
+    }
+
+    fun removeLossListener(id: Long) {
+        lossListeners.remove(id)
+    }
+
+    /** Survives every error, even an `OutOfMemoryError`, because all waiting callers would hang without it. */
+    private fun drain() {
+        while (true) {
+            runCatching { queue.waitForIds().forEach(::complete) }
+        }
+    }
+
+    private fun complete(id: Long) {
+        try {
+            (waiters.remove(id) ?: lossListeners.remove(id))?.invoke()
+        } catch (error: Throwable) {
+            // For example, the coroutine's dispatcher was closed.
+            runCatching { Log.warn("cannot deliver the result of an operation", error) }
+        }
+    }
+
+    /** Always continues on another thread. `withContext` does not if the caller is cancelled or its block is quick. */
+    private suspend fun switchThread() {
+        suspendCoroutineUninterceptedOrReturn<Unit> { continuation ->
+            Dispatchers.Default.dispatch(EmptyCoroutineContext, Runnable { continuation.intercepted().resume(Unit) })
+            COROUTINE_SUSPENDED
+        }
+    }
+}

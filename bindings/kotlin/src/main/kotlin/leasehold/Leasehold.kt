@@ -1,0 +1,42 @@
+package leasehold
+
+import java.nio.file.Path
+
+/**
+ * The entry point of leasehold, a distributed lock with fencing tokens.
+ *
+ *     val client = Leasehold.connect("redis://localhost")
+ *     client.withLock("invoice:42", ttl = 30.seconds, wait = 5.seconds) { lease ->
+ *         save(row, lease.fencingToken)
+ *     }
+ *
+ * From Java, or from Kotlin without coroutines, use [Client.blocking].
+ */
+public object Leasehold {
+    /**
+     * Creates a client. It connects on the first request; use [Client.ping] to check the store earlier.
+     *
+     * @param url `redis://[user:password@]host[:port][/database]`, `rediss://…`, `etcd://host:port`, `sqlite:///path`,
+     *   `memory://` (private to the client) or `memory://name` (shared within the process). The default is
+     *   `LEASEHOLD_URL`, or else the user's SQLite file `~/.local/state/leasehold/locks.db`.
+     * @param deadlockSearchDepth the longest chain of waits that deadlock detection follows, from 1 to 10,000. The default
+     *   is 64. Clients that wait for each other should use the same value.
+     * @param audit a file to which each force release and release request is appended as JSON, before and after it runs.
+     *   If the entry cannot be written, the action fails.
+     * @throws InvalidInputException if the URL is invalid.
+     * @throws UnsupportedException if this build does not include the store.
+     */
+    @JvmStatic
+    @JvmOverloads
+    public fun connect(url: String? = null, deadlockSearchDepth: Int? = null, audit: Path? = null): Client {
+        val spec = clientSpec(deadlockSearchDepth, audit)
+        val storeUrl = url ?: rootHandle.callLocal(Protocol.defaultUrl(ignoreEnvironment = false))
+        return Client(rootHandle.open(Protocol.connect(storeUrl, spec)))
+    }
+}
+
+/** Returns the options for a new client or manager, and makes sure that its log events are forwarded. */
+internal fun clientSpec(deadlockSearchDepth: Int? = null, audit: Path? = null): ClientSpec {
+    Log.forwardCoreEvents()
+    return ClientSpec("kotlin", auditFile = audit?.toString(), deadlockSearchDepth = deadlockSearchDepth)
+}

@@ -1,0 +1,82 @@
+package leasehold
+
+import kotlin.time.Duration
+import kotlinx.coroutines.CoroutineScope
+import leasehold.internal.Handle
+
+/** A named lock and its options, from [Client.lock]. It can be acquired repeatedly, and by concurrent callers. */
+public class Lock internal constructor(internal val handle: Handle, internal val spec: LockSpec) {
+    /** The lock's name. */
+    public val name: String get() = spec.name
+
+    private val javaLock by lazy { JavaLock(this) }
+
+    /**
+     * Acquires the lock. Release the lease in `finally`, or use [withLock].
+     *
+     * If the caller is cancelled, it leaves the queue, and a lease that was granted in the meantime is released. Limit the
+     * wait with the `wait` option. `withTimeout { acquire() }` can discard a returned lease, which then stays held.
+     *
+     * @throws LockTimeoutException if the wait expires.
+     * @throws InvalidInputException if the name or an option is invalid.
+     */
+    public suspend fun acquire(): Lease = attempt().await()
+
+    /** Acquires the lock without waiting. Returns null if it is busy. */
+    public suspend fun tryAcquire(): Lease? = attempt(tryOnly = true).awaitOrNull()
+
+    /**
+     * Acquires the lock, runs [block], and releases the lock.
+     *
+     * If the lease is lost, the block is cancelled and this function throws [LockLostException]. An exception from the
+     * block is never masked by a loss or by the release.
+     */
+    public suspend fun <T> withLock(block: suspend CoroutineScope.(Lease) -> T): T {
+        val lease = acquire()
+        return runWithLease(lease) { block(lease) }
+    }
+
+    /**
+     * Returns this lock as a `java.util.concurrent.locks.Lock`. Every call returns the same view.
+     *
+     * @throws InvalidInputException if the lock has an owner, because all threads would share that identity.
+     */
+    public fun asJavaLock(): JavaLock = javaLock
+
+    override fun toString(): String = "<Lock ${quote(name)}>"
+
+    internal fun attempt(tryOnly: Boolean? = null, spec: LockSpec = this.spec): Attempt<Lease> =
+        Attempt(handle, Protocol.acquireLock(spec, tryOnly), name) { Lease(name, it) }
+}
+
+internal fun lockSpec(
+    name: String,
+    ttl: Duration? = null,
+    wait: Duration? = null,
+    renew: Boolean? = null,
+    maxHold: Duration? = null,
+    owner: Owner? = null,
+    priority: Int? = null,
+    note: String? = null,
+    deadlockPriority: Int? = null,
+    minHold: Duration? = null,
+    maxQueue: Int? = null,
+    fair: Boolean? = null,
+) = LockSpec(
+    name = name,
+    ttl = ttl?.toText(),
+    wait = wait?.toWaitText(),
+    renew = renew,
+    maxHold = maxHold?.toText(),
+    owner = owner?.toHex(),
+    priority = priority,
+    note = note,
+    deadlockPriority = deadlockPriority,
+    minHold = minHold?.toText(),
+    maxQueue = maxQueue,
+    fair = fair,
+)
+
+/** Replaces the lock mode. The default is exclusive. */
+internal fun LockSpec.withMode(shared: Boolean? = null, permits: Int? = null, capacity: Int? = null) =
+    copy(shared = shared, permits = permits, capacity = capacity)

@@ -1,0 +1,152 @@
+package leasehold
+
+import java.nio.file.Path
+import kotlin.time.Duration
+import leasehold.internal.Handle
+
+/**
+ * Creates locks by name. One configuration sets each name's store, type and options; `docs/manager.md` lists its keys.
+ * A manager is safe to share between threads, and connects to a store when it is first used.
+ *
+ *     val manager = Manager.fromFile(Path.of("locks.toml"))
+ *     manager.lock("report:2031").withLock { lease -> build(lease.fencingToken) }
+ */
+public class Manager private constructor(internal val handle: Handle) {
+    /**
+     * Creates an exclusive lock. The options are those of [Client.lock], and override the configuration.
+     *
+     * @throws InvalidInputException if the configuration has no store for the name, or gives it another type.
+     */
+    public fun lock(
+        name: String,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        minHold: Duration? = null,
+        maxQueue: Int? = null,
+    ): Lock = lock(lockSpec(name, ttl, wait, null, null, owner, priority, note, null, minHold, maxQueue))
+
+    /** Creates a read-write lock. See [lock]. */
+    public fun rwlock(
+        name: String,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        minHold: Duration? = null,
+        maxQueue: Int? = null,
+    ): RwLock = rwlock(lockSpec(name, ttl, wait, null, null, owner, priority, note, null, minHold, maxQueue))
+
+    /** Creates a semaphore with the configured capacity. See [lock]. */
+    public fun semaphore(
+        name: String,
+        ttl: Duration? = null,
+        wait: Duration? = null,
+        owner: Owner? = null,
+        priority: Int? = null,
+        note: String? = null,
+        minHold: Duration? = null,
+        maxQueue: Int? = null,
+    ): Semaphore = semaphore(lockSpec(name, ttl, wait, null, null, owner, priority, note, null, minHold, maxQueue))
+
+    /** Returns whether a lock is held in any mode. Use the result only for diagnostics. */
+    public suspend fun isLocked(name: String): Boolean = holder(name) != null
+
+    /** Returns one holder of a lock, or null if it is free. */
+    public suspend fun holder(name: String): HolderInfo? = handle.call(Protocol.getHolder(name), name)
+
+    /** Returns a snapshot of a lock's holders and waiters. */
+    public suspend fun inspect(name: String): LockInfo = handle.call(Protocol.inspect(name), name)
+
+    /** Lists the locks of all stores, like [Client.list]. It omits names that the configuration routes elsewhere. */
+    public suspend fun list(prefix: String = "", after: String? = null, limit: Int = 100): List<StoreLockInfo> =
+        handle.call(Protocol.listManagedLocks(prefix, limit, after))
+
+    /** Asks a lock's holders to release it. See [Client.requestRelease]. */
+    public suspend fun requestRelease(
+        name: String,
+        reason: String,
+        gracePeriod: Duration,
+        fencingToken: Long? = null,
+    ): RequestReleaseResult =
+        handle.call(Protocol.requestRelease(ReleaseRequestSpec(name, reason, gracePeriod.toText(), fencingToken)), name)
+
+    /**
+     * Ends a lock's leases without their holders' cooperation. See [Client.forceRelease].
+     *
+     * @throws UnsupportedException if the configuration does not permit it.
+     */
+    public suspend fun forceRelease(
+        name: String,
+        reason: String,
+        fencingToken: Long? = null,
+        foreign: Boolean = false,
+    ): Long? = handle.call(Protocol.forceRelease(name, reason, foreign, fencingToken), name)
+
+    /**
+     * Requests a release, and force-releases the leases that remain after [gracePeriod]. Cancelling the caller stops it.
+     *
+     * @throws UnsupportedException before the request is sent, if the configuration does not permit a force release.
+     */
+    public suspend fun revoke(
+        name: String,
+        reason: String,
+        gracePeriod: Duration,
+        fencingToken: Long? = null,
+    ): RequestReleaseResult =
+        handle.call(Protocol.revoke(ReleaseRequestSpec(name, reason, gracePeriod.toText(), fencingToken)), name)
+
+    /** Checks all stores concurrently, for at most 5 s. Returns the results, including failures, in name order. */
+    public suspend fun health(): List<StoreHealth> = handle.call(Protocol.checkHealth())
+
+    /** Returns this process's use of a lock through this manager, or null if it is not in use. */
+    public fun usage(name: String): LockUsage? = handle.callLocal(Protocol.getUsage(name), name)
+
+    /** Returns the use of every lock that is in use, in name order. */
+    public fun listUsage(): List<LockUsage> = handle.callLocal(Protocol.listUsage())
+
+    /** Closes the clients of all stores. See [Client.close]. */
+    public suspend fun close(timeout: Duration = DEFAULT_CLOSE_TIMEOUT): Boolean =
+        handle.call(Protocol.close(timeout.toText()))
+
+    /** Returns the blocking API of this manager, for Java and for Kotlin without coroutines. */
+    public fun blocking(): BlockingManager = BlockingManager(this)
+
+    override fun toString(): String = "<Manager of ${listUsage().size} names in use>"
+
+    internal fun lock(spec: LockSpec) = Lock(resolve(spec, LockType.EXCLUSIVE), spec)
+
+    internal fun rwlock(spec: LockSpec) = RwLock(resolve(spec, LockType.RWLOCK), spec)
+
+    internal fun semaphore(spec: LockSpec): Semaphore {
+        val semaphore = resolve(spec, LockType.SEMAPHORE)
+        return Semaphore(semaphore, spec, semaphore.callLocal(Protocol.managedCapacity()))
+    }
+
+    private fun resolve(spec: LockSpec, type: LockType) = handle.open(Protocol.openManagedLock(spec.name, type), spec.name)
+
+    public companion object {
+        /**
+         * Creates a manager from TOML text. See [Leasehold.connect] for the other parameters.
+         *
+         * @throws InvalidInputException if the configuration is invalid.
+         */
+        @JvmStatic
+        @JvmOverloads
+        public fun fromToml(config: String, deadlockSearchDepth: Int? = null, audit: Path? = null): Manager =
+            Manager(rootHandle.open(Protocol.openManager(ConfigFormat.TOML, config, clientSpec(deadlockSearchDepth, audit))))
+
+        /**
+         * Creates a manager from a TOML file. See [fromToml].
+         *
+         * @throws StoreFailedException if the file cannot be read.
+         */
+        @JvmStatic
+        @JvmOverloads
+        public fun fromFile(path: Path, deadlockSearchDepth: Int? = null, audit: Path? = null): Manager =
+            Manager(rootHandle.open(Protocol.openManager(ConfigFormat.FILE, "$path", clientSpec(deadlockSearchDepth, audit))))
+    }
+}

@@ -1,0 +1,76 @@
+/**
+ * Sends messages to native handles.
+ *
+ * Closing an operation whose result was not taken cancels it, unless it is one that always runs to completion, such as a
+ * release. In all functions, `lock` is the name that an exception reports.
+ */
+package leasehold
+
+import leasehold.internal.Failure
+import leasehold.internal.Handle
+import leasehold.internal.Operation
+
+/** The longest time for which a blocked platform thread does not notice an interrupt. */
+private const val INTERRUPT_CHECK_MILLIS: UInt = 50u
+
+/** Runs a native call, and converts its failure to a [LockException]. */
+internal inline fun <T> mapFailure(lock: String? = null, call: () -> T): T = try {
+    call()
+} catch (failure: Failure.Json) {
+    throw parseFailure(failure.json, lock)
+}
+
+internal fun Handle.open(spec: Spec, lock: String? = null): Handle =
+    mapFailure(lock) { open(spec.name, requireUnicode(spec.json)) }
+
+/** Sends a request, and suspends until its response arrives. */
+internal suspend fun <T> Handle.call(request: Request<T>, lock: String? = null): T =
+    request.decode(start(request).awaitJson(lock))
+
+/** Sends a request, and blocks until its response arrives or the thread is interrupted. */
+internal fun <T> Handle.callBlocking(request: Request<T>, lock: String? = null): T =
+    request.decode(start(request).awaitJsonBlocking(lock))
+
+/** Sends a request that needs no store, and therefore finishes immediately. */
+internal fun <T> Handle.callLocal(request: Request<T>, lock: String? = null): T =
+    request.decode(start(request).use { mapFailure(lock) { it.takeJson() } })
+
+private fun Handle.start(request: Request<*>): Operation = start(request.name, requireUnicode(request.json))
+
+/** Suspends until this operation has finished, closes it, and returns its result. */
+internal suspend fun Operation.awaitJson(lock: String?): String = use {
+    Dispatcher.awaitDone(this)
+    mapFailure(lock) { takeJson() }
+}
+
+/** Blocks until this operation has finished, closes it, and returns its result. */
+internal fun Operation.awaitJsonBlocking(lock: String?): String = use {
+    blockUntilDone(interruptible = true)
+    mapFailure(lock) { takeJson() }
+}
+
+internal fun Operation.blockUntilDone(interruptible: Boolean) {
+    // In a native call, a virtual thread would pin its carrier. Java 17 has no `Thread.isVirtual`.
+    if (Thread.currentThread().javaClass.name == "java.lang.VirtualThread") {
+        if (interruptible) checkInterrupt()
+        return Dispatcher.parkUntilDone(this, interruptible)
+    }
+    do {
+        if (interruptible) checkInterrupt()
+    } while (!waitTimeout(INTERRUPT_CHECK_MILLIS))
+}
+
+internal fun checkInterrupt() {
+    if (Thread.interrupted()) {
+        throw InterruptedException()
+    }
+}
+
+/** Runs [action] for an `AutoCloseable`, which must keep an interrupt as the thread's status instead of throwing it. */
+internal inline fun keepingInterrupt(action: () -> Unit) {
+    try {
+        action()
+    } catch (_: InterruptedException) {
+        Thread.currentThread().interrupt()
+    }
+}

@@ -1,0 +1,533 @@
+// Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
+package leasehold
+
+import java.time.Duration
+import java.time.Instant
+import kotlinx.serialization.json.*
+
+internal class Spec(val name: String, val json: String)
+
+internal class Acquisition(val name: String, val json: String)
+
+internal class Request<T>(val name: String, val json: String, private val convert: (JsonElement) -> T) {
+    fun decode(text: String): T = convert(Json.parseToJsonElement(text))
+}
+
+internal class Topic<T>(val name: String, val json: String, private val convert: (JsonElement) -> T) {
+    fun decode(text: String): T = convert(Json.parseToJsonElement(text))
+}
+
+private fun fields(vararg fields: Pair<String, JsonElement?>): JsonElement = buildJsonObject {
+    for ((name, value) in fields) if (value != null) put(name, value)
+}
+
+private operator fun JsonElement.get(name: String): JsonElement = jsonObject.getValue(name)
+
+private fun toDuration(seconds: Double): Duration =
+    Duration.ofSeconds(seconds.toLong(), Math.round(seconds % 1 * 1e9))
+
+/** The options of a client or a manager. */
+internal data class ClientSpec(
+    /** The name of the caller's language, which is shown when a lock is inspected. */
+    val language: String,
+    /** Buffers audit events for the topic `AuditEvents`. */
+    val auditEvents: Boolean? = null,
+    /** Appends audit events to this file. */
+    val auditFile: String? = null,
+    val deadlockSearchDepth: Int? = null,
+) {
+    fun toJson(): JsonElement = fields("language" to JsonPrimitive(language), "audit_events" to auditEvents?.let { JsonPrimitive(it) }, "audit_file" to auditFile?.let { JsonPrimitive(it) }, "deadlock_search_depth" to deadlockSearchDepth?.let { JsonPrimitive(it) })
+}
+
+/** The form of a configuration. */
+internal enum class ConfigFormat {
+    TOML, FILE, JSON;
+
+    fun toJson(): JsonElement = JsonPrimitive(name.lowercase())
+}
+
+/** A lock and its options. An option that is absent comes from the client or the manager. */
+internal data class LockSpec(
+    val name: String,
+    val capacity: Int? = null,
+    val deadlockPriority: Int? = null,
+    val fair: Boolean? = null,
+    val maxHold: String? = null,
+    val maxQueue: Int? = null,
+    val minHold: String? = null,
+    val note: String? = null,
+    /** The owner's id, in hexadecimal. */
+    val owner: String? = null,
+    /** Requests this many permits of a semaphore with `capacity` permits. */
+    val permits: Int? = null,
+    val priority: Int? = null,
+    val renew: Boolean? = null,
+    /** Requests a read lock. */
+    val shared: Boolean? = null,
+    val ttl: String? = null,
+    val wait: String? = null,
+) {
+    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "capacity" to capacity?.let { JsonPrimitive(it) }, "deadlock_priority" to deadlockPriority?.let { JsonPrimitive(it) }, "fair" to fair?.let { JsonPrimitive(it) }, "max_hold" to maxHold?.let { JsonPrimitive(it) }, "max_queue" to maxQueue?.let { JsonPrimitive(it) }, "min_hold" to minHold?.let { JsonPrimitive(it) }, "note" to note?.let { JsonPrimitive(it) }, "owner" to owner?.let { JsonPrimitive(it) }, "permits" to permits?.let { JsonPrimitive(it) }, "priority" to priority?.let { JsonPrimitive(it) }, "renew" to renew?.let { JsonPrimitive(it) }, "shared" to shared?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) })
+}
+
+/** The type of a managed lock. */
+internal enum class LockType {
+    EXCLUSIVE, RWLOCK, SEMAPHORE;
+
+    fun toJson(): JsonElement = JsonPrimitive(name.lowercase())
+}
+
+/** The lock and the options of a release request. */
+internal data class ReleaseRequestSpec(
+    val name: String,
+    val reason: String,
+    val gracePeriod: String,
+    val fencingToken: Long? = null,
+) {
+    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "reason" to JsonPrimitive(reason), "grace_period" to JsonPrimitive(gracePeriod), "fencing_token" to fencingToken?.let { JsonPrimitive(it) })
+}
+
+/** Encodes the messages to the native library. */
+internal object Protocol {
+    /** Creates an empty history. */
+    fun openAdaptiveTtl(): Spec =
+        Spec("OpenAdaptiveTtl", fields().toString())
+
+    /** Returns a history's estimate. */
+    fun estimate(): Request<TtlEstimate> =
+        Request("Estimate", fields().toString()) { v -> toTtlEstimate(v) }
+
+    /** Adds a hold time, a wait time, or both, to a history. */
+    fun recordSample(hold: String? = null, wait: String? = null): Request<Unit> =
+        Request("RecordSample", fields("hold" to hold?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString()) {}
+
+    /**
+     * Acquires a lock with the estimated ttl and wait, and records the times. The handle joins a history
+     * with a client or a managed lock.
+     */
+    fun acquireAdaptive(lock: LockSpec): Acquisition =
+        Acquisition("AcquireAdaptive", fields("lock" to lock.toJson()).toString())
+
+    /**
+     * The audit events of a client or manager that was opened with `audit_events`. It never ends. While
+     * events are buffered, `ready` finishes immediately.
+     */
+    fun auditEvents(): Topic<AuditEvent> =
+        Topic("AuditEvents", fields().toString()) { v -> toAuditEvent(v) }
+
+    /** Creates a client. */
+    fun connect(url: String, client: ClientSpec): Spec =
+        Spec("Connect", fields("url" to JsonPrimitive(url), "client" to client.toJson()).toString())
+
+    /** Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file. */
+    fun defaultUrl(ignoreEnvironment: Boolean): Request<String> =
+        Request("DefaultUrl", fields("ignore_environment" to JsonPrimitive(ignoreEnvironment)).toString()) { v -> v.jsonPrimitive.content }
+
+    /** Returns a client's URL without credentials. A client of a test store has none. */
+    fun clientUrl(): Request<String?> =
+        Request("ClientUrl", fields().toString()) { v -> if (v is JsonNull) null else v.jsonPrimitive.content }
+
+    /** Returns the id of a new owner, as 32 hexadecimal digits. */
+    fun newOwner(): Request<String> =
+        Request("NewOwner", fields().toString()) { v -> v.jsonPrimitive.content }
+
+    /** Checks that a client's store responds. */
+    fun ping(): Request<Unit> =
+        Request("Ping", fields().toString()) {}
+
+    /** Closes a client or a manager, and returns whether its leases were released in time. */
+    fun close(timeout: String): Request<Boolean> =
+        Request("Close", fields("timeout" to JsonPrimitive(timeout)).toString()) { v -> v.jsonPrimitive.boolean }
+
+    /** Returns a client's deadlock counters. */
+    fun getDeadlockStats(): Request<DeadlockStats> =
+        Request("GetDeadlockStats", fields().toString()) { v -> toDeadlockStats(v) }
+
+    /** Returns every error code, for the test that each has an exception. */
+    fun errorCodes(): Request<List<String>> =
+        Request("ErrorCodes", fields().toString()) { v -> v.jsonArray.map { it.jsonPrimitive.content } }
+
+    /** Opens a latch on a client. Keep the handle to count down more than once. */
+    fun openLatch(name: String, count: Long, retention: String? = null): Spec =
+        Spec("OpenLatch", fields("name" to JsonPrimitive(name), "count" to JsonPrimitive(count), "retention" to retention?.let { JsonPrimitive(it) }).toString())
+
+    /** Counts a latch down, and returns the remaining count. */
+    fun countDown(count: Long): Request<Long> =
+        Request("CountDown", fields("count" to JsonPrimitive(count)).toString()) { v -> v.jsonPrimitive.long }
+
+    /** Returns a latch's remaining count. */
+    fun latchCount(): Request<Long> =
+        Request("LatchCount", fields().toString()) { v -> v.jsonPrimitive.long }
+
+    /** Waits until a latch is open. */
+    fun awaitLatch(wait: String? = null): Request<Unit> =
+        Request("AwaitLatch", fields("wait" to wait?.let { JsonPrimitive(it) }).toString()) {}
+
+    /** Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note. */
+    fun enterBarrier(lock: LockSpec, parties: Int): Acquisition =
+        Acquisition("EnterBarrier", fields("lock" to lock.toJson(), "parties" to JsonPrimitive(parties)).toString())
+
+    /** Leaves a barrier, and waits until all members have. If it is cancelled, release the lease. */
+    fun leaveBarrier(wait: String? = null): Request<Unit> =
+        Request("LeaveBarrier", fields("wait" to wait?.let { JsonPrimitive(it) }).toString()) {}
+
+    /** Becomes the leader of the election with the lock's name. */
+    fun campaign(lock: LockSpec, value: ByteArray, tryOnly: Boolean? = null): Acquisition =
+        Acquisition("Campaign", fields("lock" to lock.toJson(), "value" to JsonArray(value.map { JsonPrimitive(it.toInt() and 0xFF) }), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString())
+
+    /** Publishes a new value under a leadership lease. */
+    fun proclaim(value: ByteArray): Request<Unit> =
+        Request("Proclaim", fields("value" to JsonArray(value.map { JsonPrimitive(it.toInt() and 0xFF) })).toString()) {}
+
+    /** Returns an election's leader, if it has one. */
+    fun getLeader(name: String): Request<Leader?> =
+        Request("GetLeader", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toLeader(v) }
+
+    /** An election's current leader, and then each change. It never ends. */
+    fun leaderChanges(name: String): Topic<Leader?> =
+        Topic("LeaderChanges", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toLeader(v) }
+
+    /** Returns the statements for a table. */
+    fun fencingTableSql(dialect: String, name: String, paramStyle: String): Request<TableSql> =
+        Request("FencingTableSql", fields("dialect" to JsonPrimitive(dialect), "name" to JsonPrimitive(name), "param_style" to JsonPrimitive(paramStyle)).toString()) { v -> toTableSql(v) }
+
+    /** Returns the fragments for a column. `placeholder` stands for the token. */
+    fun fencingColumnSql(dialect: String, name: String, placeholder: String): Request<ColumnSql> =
+        Request("FencingColumnSql", fields("dialect" to JsonPrimitive(dialect), "name" to JsonPrimitive(name), "placeholder" to JsonPrimitive(placeholder)).toString()) { v -> toColumnSql(v) }
+
+    /** Returns the value of the HTTP header. */
+    fun formatHeader(lock: String, fencingToken: Long): Request<String> =
+        Request("FormatHeader", fields("lock" to JsonPrimitive(lock), "fencing_token" to JsonPrimitive(fencingToken)).toString()) { v -> v.jsonPrimitive.content }
+
+    /** Parses the value of the HTTP header. */
+    fun parseHeader(value: String): Request<FencingHeader> =
+        Request("ParseHeader", fields("value" to JsonPrimitive(value)).toString()) { v -> toFencingHeader(v) }
+
+    /** Returns the constants. */
+    fun getFencingConstants(): Request<FencingConstants> =
+        Request("GetFencingConstants", fields().toString()) { v -> toFencingConstants(v) }
+
+    /** Creates an in-process record of the highest token of each resource. */
+    fun openValidator(): Spec =
+        Spec("OpenValidator", fields().toString())
+
+    /** Fails if a validator has seen a higher token for the resource. */
+    fun validateToken(resource: String, fencingToken: Long): Request<Unit> =
+        Request("ValidateToken", fields("resource" to JsonPrimitive(resource), "fencing_token" to JsonPrimitive(fencingToken)).toString()) {}
+
+    /** Removes a resource from a validator. */
+    fun removeResource(resource: String): Request<Unit> =
+        Request("RemoveResource", fields("resource" to JsonPrimitive(resource)).toString()) {}
+
+    /** Returns a snapshot of a lock, through a client or a manager. */
+    fun inspect(name: String): Request<LockInfo> =
+        Request("Inspect", fields("name" to JsonPrimitive(name)).toString()) { v -> toLockInfo(v) }
+
+    /** Returns a page of a client's locks that are held or waited for. */
+    fun listLocks(prefix: String, limit: Int, after: String? = null): Request<List<LockInfo>> =
+        Request("ListLocks", fields("prefix" to JsonPrimitive(prefix), "limit" to JsonPrimitive(limit), "after" to after?.let { JsonPrimitive(it) }).toString()) { v -> v.jsonArray.map { toLockInfo(it) } }
+
+    /**
+     * Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
+     * token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
+     */
+    fun forceRelease(name: String, reason: String, foreign: Boolean, fencingToken: Long? = null): Request<Long?> =
+        Request("ForceRelease", fields("name" to JsonPrimitive(name), "reason" to JsonPrimitive(reason), "foreign" to JsonPrimitive(foreign), "fencing_token" to fencingToken?.let { JsonPrimitive(it) }).toString()) { v -> if (v is JsonNull) null else v.jsonPrimitive.long }
+
+    /** Describes a single lease. */
+    fun describeLease(): Request<LeaseDetails> =
+        Request("DescribeLease", fields().toString()) { v -> toLeaseDetails(v) }
+
+    /** Fails unless the leases are held and have at least `min_remaining` left. */
+    fun check(minRemaining: String): Request<Unit> =
+        Request("Check", fields("min_remaining" to JsonPrimitive(minRemaining)).toString()) {}
+
+    /** Returns the error that reports the loss of a lease, if one was lost. */
+    fun lostError(): Request<LockException?> =
+        Request("LostError", fields().toString()) { v -> if (v is JsonNull) null else fromFailure(v) }
+
+    /** Renews the leases now for `ttl`, which later renewals also use. */
+    fun extend(ttl: String): Request<Unit> =
+        Request("Extend", fields("ttl" to JsonPrimitive(ttl)).toString()) {}
+
+    /** Restarts the `max_hold` timer. */
+    fun touch(): Request<Unit> =
+        Request("Touch", fields().toString()) {}
+
+    /** Makes a release free the locks immediately, despite `min_hold`. */
+    fun cancelMinHold(): Request<Unit> =
+        Request("CancelMinHold", fields().toString()) {}
+
+    /** Makes the exit hook leave the leases to expire, because their thread may still be working. */
+    fun expireAtExit(): Request<Unit> =
+        Request("ExpireAtExit", fields().toString()) {}
+
+    /** Turns a write lease into a read lease. */
+    fun downgrade(): Request<Unit> =
+        Request("Downgrade", fields().toString()) {}
+
+    /** Turns the only read lease into a write lease, with a new fencing token. */
+    fun upgrade(): Request<Unit> =
+        Request("Upgrade", fields().toString()) {}
+
+    /**
+     * Ends a lease without releasing its lock, and returns a ticket for `Resume`. Cancelling it before
+     * it has finished releases the lock.
+     */
+    fun detach(): Request<String> =
+        Request("Detach", fields().toString()) { v -> v.jsonPrimitive.content }
+
+    /** Acquires a lock, through a client or a managed lock. */
+    fun acquireLock(lock: LockSpec, tryOnly: Boolean? = null): Acquisition =
+        Acquisition("AcquireLock", fields("lock" to lock.toJson(), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString())
+
+    /** Takes over a detached lease, through a client. */
+    fun resume(ticket: String): Acquisition =
+        Acquisition("Resume", fields("ticket" to JsonPrimitive(ticket)).toString())
+
+    /** Changes a semaphore's capacity, through a client or a managed lock. Returns the change's version. */
+    fun resize(name: String, newCapacity: Int, capacity: Int? = null): Request<Long> =
+        Request("Resize", fields("name" to JsonPrimitive(name), "new_capacity" to JsonPrimitive(newCapacity), "capacity" to capacity?.let { JsonPrimitive(it) }).toString()) { v -> v.jsonPrimitive.long }
+
+    /** The log events of this process from now on. It never ends. A forked child must subscribe again. */
+    fun logs(): Topic<LogEvent> =
+        Topic("Logs", fields().toString()) { v -> toLogEvent(v) }
+
+    /** Creates a manager. */
+    fun openManager(format: ConfigFormat, config: String, client: ClientSpec): Spec =
+        Spec("OpenManager", fields("format" to format.toJson(), "config" to JsonPrimitive(config), "client" to client.toJson()).toString())
+
+    /** Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`. */
+    fun openManagedLock(name: String, lockType: LockType): Spec =
+        Spec("OpenManagedLock", fields("name" to JsonPrimitive(name), "lock_type" to lockType.toJson()).toString())
+
+    /** Returns the configured capacity of a managed semaphore. */
+    fun managedCapacity(): Request<Int> =
+        Request("ManagedCapacity", fields().toString()) { v -> v.jsonPrimitive.long.toInt() }
+
+    /** Returns one holder of a manager's lock, if it is held. */
+    fun getHolder(name: String): Request<HolderInfo?> =
+        Request("GetHolder", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toHolderInfo(v) }
+
+    /** Returns a page of the locks in all of a manager's stores. */
+    fun listManagedLocks(prefix: String, limit: Int, after: String? = null): Request<List<StoreLockInfo>> =
+        Request("ListManagedLocks", fields("prefix" to JsonPrimitive(prefix), "limit" to JsonPrimitive(limit), "after" to after?.let { JsonPrimitive(it) }).toString()) { v -> v.jsonArray.map { toStoreLockInfo(it) } }
+
+    /** Checks all of a manager's stores concurrently. */
+    fun checkHealth(): Request<List<StoreHealth>> =
+        Request("CheckHealth", fields().toString()) { v -> v.jsonArray.map { toStoreHealth(it) } }
+
+    /** Returns the use of one lock, if this process uses it. */
+    fun getUsage(name: String): Request<LockUsage?> =
+        Request("GetUsage", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toLockUsage(v) }
+
+    /** Returns the use of every lock that this process uses, by name. */
+    fun listUsage(): Request<List<LockUsage>> =
+        Request("ListUsage", fields().toString()) { v -> v.jsonArray.map { toLockUsage(it) } }
+
+    /** Acquires all locks or none. Their own waits are ignored. */
+    fun acquireAll(locks: List<LockSpec>, tryOnly: Boolean? = null, wait: String? = null): Acquisition =
+        Acquisition("AcquireAll", fields("locks" to JsonArray(locks.map { it.toJson() }), "try_only" to tryOnly?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
+
+    /** Tries each lock independently. The lease has a part for each lock that was acquired. */
+    fun tryAcquireEach(locks: List<LockSpec>): Acquisition =
+        Acquisition("TryAcquireEach", fields("locks" to JsonArray(locks.map { it.toJson() })).toString())
+
+    /** Returns one result per requested lock, for the lease of `TryAcquireEach`. */
+    fun eachResults(): Request<List<EachResult>> =
+        Request("EachResults", fields().toString()) { v -> v.jsonArray.map { toEachResult(it) } }
+
+    /** Asks a lock's holders to release it and waits for them, through a client or a manager. */
+    fun requestRelease(request: ReleaseRequestSpec): Request<RequestReleaseResult> =
+        Request("RequestRelease", fields("request" to request.toJson()).toString()) { v -> toRequestReleaseResult(v) }
+
+    /** Requests a release through a manager, and force-releases the leases that remain. */
+    fun revoke(request: ReleaseRequestSpec): Request<RequestReleaseResult> =
+        Request("Revoke", fields("request" to request.toJson()).toString()) { v -> toRequestReleaseResult(v) }
+
+    /**
+     * The release requests for a single lease, until it ends. Each request goes to one subscription, so
+     * a lease's listeners should share one.
+     */
+    fun releaseRequests(): Topic<ReleaseRequest> =
+        Topic("ReleaseRequests", fields().toString()) { v -> toReleaseRequest(v) }
+
+    /** Creates an empty test store. */
+    fun openTestStore(): Spec =
+        Spec("OpenTestStore", fields().toString())
+
+    /** Creates a client of a test store. */
+    fun connectTestStore(client: ClientSpec): Spec =
+        Spec("ConnectTestStore", fields("client" to client.toJson()).toString())
+
+    /** Skips time in a test store. The renewals and expiries in between happen before it finishes. */
+    fun advance(duration: String): Request<Unit> =
+        Request("Advance", fields("duration" to JsonPrimitive(duration)).toString()) {}
+
+    /** Ends all leases of a lock in a test store immediately, and returns whether there was one. */
+    fun lose(name: String): Request<Boolean> =
+        Request("Lose", fields("name" to JsonPrimitive(name)).toString()) { v -> v.jsonPrimitive.boolean }
+
+    /** Starts or ends an outage of a test store. */
+    fun setOutage(outage: Boolean): Request<Unit> =
+        Request("SetOutage", fields("outage" to JsonPrimitive(outage)).toString()) {}
+}
+
+internal fun toAuditAction(v: JsonElement): AuditAction = AuditAction.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toAuditEvent(v: JsonElement): AuditEvent = AuditEvent(
+    Instant.EPOCH + toDuration(v["at"].jsonPrimitive.double),
+    toClientInfo(v["actor"]),
+    toAuditAction(v["action"]),
+    v["store"].jsonPrimitive.content,
+    v["lock"].jsonPrimitive.content,
+    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+    v["reason"].jsonPrimitive.content,
+    if (v["holder"] is JsonNull) null else toClientInfo(v["holder"]),
+    toAuditOutcome(v["outcome"]),
+    if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
+)
+
+internal fun toAuditOutcome(v: JsonElement): AuditOutcome = AuditOutcome.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toClientInfo(v: JsonElement): ClientInfo = ClientInfo(
+    v["host"].jsonPrimitive.content,
+    v["pid"].jsonPrimitive.long.toInt(),
+    v["language"].jsonPrimitive.content,
+    Instant.EPOCH + toDuration(v["since"].jsonPrimitive.double),
+    v["note"].jsonPrimitive.content,
+)
+
+internal fun toColumnSql(v: JsonElement): ColumnSql = ColumnSql(
+    v["definition_sql"].jsonPrimitive.content,
+    v["set_sql"].jsonPrimitive.content,
+    v["where_sql"].jsonPrimitive.content,
+)
+
+internal fun toDeadlockStats(v: JsonElement): DeadlockStats = DeadlockStats(
+    v["checks"].jsonPrimitive.long,
+    v["cycles_found"].jsonPrimitive.long,
+    v["victims"].jsonPrimitive.long,
+    v["max_cycle_len"].jsonPrimitive.long,
+    v["max_chain_len"].jsonPrimitive.long,
+    v["max_blocked_waiters"].jsonPrimitive.long,
+    v["truncated_checks"].jsonPrimitive.long,
+)
+
+internal fun toEachResult(v: JsonElement): EachResult = EachResult(
+    if (v["part"] is JsonNull) null else v["part"].jsonPrimitive.long.toInt(),
+    if (v["error"] is JsonNull) null else fromFailure(v["error"]),
+)
+
+internal fun toFencingConstants(v: JsonElement): FencingConstants = FencingConstants(
+    v["http_header"].jsonPrimitive.content,
+    v["http_stale_status"].jsonPrimitive.long.toInt(),
+    v["redis_script"].jsonPrimitive.content,
+    v["redis_stale_error"].jsonPrimitive.content,
+)
+
+internal fun toFencingHeader(v: JsonElement): FencingHeader = FencingHeader(
+    v["lock"].jsonPrimitive.content,
+    v["fencing_token"].jsonPrimitive.long,
+)
+
+internal fun toHolderInfo(v: JsonElement): HolderInfo = HolderInfo(
+    toLockMode(v["mode"]),
+    if (v["permits"] is JsonNull) null else v["permits"].jsonPrimitive.long.toInt(),
+    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+    toDuration(v["remaining_ttl"].jsonPrimitive.double),
+    toDuration(v["store_ttl"].jsonPrimitive.double),
+    toClientInfo(v["client"]),
+)
+
+internal fun toLeader(v: JsonElement): Leader = Leader(
+    v["fencing_token"].jsonPrimitive.long,
+    v["value"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    toClientInfo(v["client"]),
+)
+
+internal fun toLeaseDetails(v: JsonElement): LeaseDetails = LeaseDetails(
+    toLockMode(v["mode"]),
+    if (v["epoch"] is JsonNull) null else v["epoch"].jsonPrimitive.long,
+    if (v["owner"] is JsonNull) null else v["owner"].jsonPrimitive.content,
+)
+
+internal fun toLockInfo(v: JsonElement): LockInfo = LockInfo(
+    v["name"].jsonPrimitive.content,
+    v["holders"].jsonArray.map { toHolderInfo(it) },
+    v["holder_count"].jsonPrimitive.long,
+    v["waiters"].jsonArray.map { toWaiterInfo(it) },
+    v["waiter_count"].jsonPrimitive.long,
+)
+
+internal fun toLockMode(v: JsonElement): LockMode = LockMode.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toLockUsage(v: JsonElement): LockUsage = LockUsage(
+    v["name"].jsonPrimitive.content,
+    v["held"].jsonPrimitive.long,
+    v["waiting"].jsonPrimitive.long,
+    v["idle"].jsonPrimitive.long,
+    if (v["last_used"] is JsonNull) null else Instant.EPOCH + toDuration(v["last_used"].jsonPrimitive.double),
+)
+
+internal fun toLogEvent(v: JsonElement): LogEvent = LogEvent(
+    toLogLevel(v["level"]),
+    v["message"].jsonPrimitive.content,
+)
+
+internal fun toLogLevel(v: JsonElement): LogLevel = LogLevel.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toLostReason(v: JsonElement): LostReason = LostReason.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toReleaseRequest(v: JsonElement): ReleaseRequest = ReleaseRequest(
+    toClientInfo(v["requester"]),
+    v["reason"].jsonPrimitive.content,
+    toDuration(v["grace_period"].jsonPrimitive.double),
+)
+
+internal fun toReleaseStatus(v: JsonElement): ReleaseStatus = ReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toRequestReleaseResult(v: JsonElement): RequestReleaseResult = RequestReleaseResult(
+    toRequestReleaseStatus(v["status"]),
+    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+    if (v["holder"] is JsonNull) null else toClientInfo(v["holder"]),
+    v["others"].jsonArray.map { it.jsonPrimitive.long },
+)
+
+internal fun toRequestReleaseStatus(v: JsonElement): RequestReleaseStatus = RequestReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toStoreHealth(v: JsonElement): StoreHealth = StoreHealth(
+    v["store"].jsonPrimitive.content,
+    v["url"].jsonPrimitive.content,
+    if (v["round_trip"] is JsonNull) null else toDuration(v["round_trip"].jsonPrimitive.double),
+    if (v["error"] is JsonNull) null else fromFailure(v["error"]),
+    v["held"].jsonPrimitive.long,
+    v["waiting"].jsonPrimitive.long,
+)
+
+internal fun toStoreLockInfo(v: JsonElement): StoreLockInfo = StoreLockInfo(
+    v["store"].jsonPrimitive.content,
+    toLockInfo(v["lock"]),
+)
+
+internal fun toTableSql(v: JsonElement): TableSql = TableSql(
+    v["create"].jsonPrimitive.content,
+    v["validate"].jsonArray.map { it.jsonPrimitive.content },
+    v["remove"].jsonPrimitive.content,
+)
+
+internal fun toTtlEstimate(v: JsonElement): TtlEstimate = TtlEstimate(
+    toDuration(v["ttl"].jsonPrimitive.double),
+    toDuration(v["wait"].jsonPrimitive.double),
+    v["samples"].jsonPrimitive.long.toInt(),
+    toDuration(v["hold_p95"].jsonPrimitive.double),
+    toDuration(v["wait_p95"].jsonPrimitive.double),
+    v["contention"].jsonPrimitive.double,
+    v["summary"].jsonPrimitive.content,
+)
+
+internal fun toWaiterInfo(v: JsonElement): WaiterInfo = WaiterInfo(
+    toLockMode(v["mode"]),
+    if (v["permits"] is JsonNull) null else v["permits"].jsonPrimitive.long.toInt(),
+    toClientInfo(v["client"]),
+)

@@ -1,0 +1,79 @@
+package leasehold
+
+import java.io.File
+import java.net.ServerSocket
+import java.time.Duration as JavaDuration
+import kotlin.test.assertEquals
+import kotlin.test.assertFailsWith
+import kotlin.test.assertFalse
+import kotlin.test.assertTrue
+import kotlin.time.Duration
+import kotlin.time.Duration.Companion.hours
+import kotlinx.coroutines.async
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.runBlocking
+import org.junit.jupiter.api.Test
+
+internal class OptionsTest {
+    @Test
+    fun `minHold keeps a released lock unless it is cancelled`() = Store.MEMORY.test { client ->
+        val options = LockOptions().ttl(JavaDuration.ofHours(1)).minHold(JavaDuration.ofHours(1))
+        client.withLock("a", ttl = 1.hours, minHold = 1.hours) {}
+        client.withLock("b", ttl = 1.hours, minHold = 1.hours) { it.cancelMinHold() }
+        client.blocking().withLock("c", options) {}
+        client.blocking().withLock("d", options) { it.cancelMinHold() }
+        assertEquals(listOf("a", "c"), client.list().map { it.name })
+    }
+
+    @Test
+    fun `maxQueue rejects a further waiter`() = Store.MEMORY.test { client ->
+        val next = client.withLock("a") {
+            client.blocking().acquireAsync("a").also {
+                queued(client, "a")
+                assertFailsWith<QueueFullException> { client.lock("a", maxQueue = 1).acquire() }
+                assertFailsWith<QueueFullException> { client.blocking().acquire("a", LockOptions().maxQueue(1)) }
+            }
+        }
+        next.join().close()
+    }
+
+    @Test
+    fun `an infinite wait overrides a manager's configuration`(): Unit = runBlocking {
+        val manager = Manager.fromToml("stores.main.url = \"memory://\"\ndefaults.wait = \"none\"")
+        val first = manager.lock("a").acquire()
+        assertFailsWith<LockTimeoutException> { manager.lock("a").acquire() }
+        val second = async { manager.lock("a", wait = Duration.INFINITE).acquire() }
+        eventually("a waiter") { manager.inspect("a").waiterCount == 1L }
+        first.release()
+        assertTrue(second.await().isHeld)
+        manager.close()
+    }
+
+    @Test
+    fun `a store without fencing tokens rejects reading one`(): Unit = runBlocking {
+        val program = File("${System.getenv("LEASEHOLD_SERVERS")}/valkey9/bin/valkey-server")
+        available("valkey9", runCatching { check(program.exists()) { "$program is missing: make servers" } })
+        val port = ServerSocket(0).use { it.localPort }
+        val server = ProcessBuilder("$program", "--bind", "127.0.0.1", "--port", "$port", "--dir", "${folder()}").start()
+        try {
+            check(server.inputReader().lineSequence().any { "Ready to accept" in it }) { "the server did not start" }
+            val client = Leasehold.connect("redis://127.0.0.1:$port?lua=no")
+            client.withLock("a") { lease ->
+                assertFailsWith<UnsupportedException> { lease.fencingToken }
+                assertFalse("token" in "$lease")
+            }
+            client.close()
+        } finally {
+            server.destroyForcibly()
+        }
+    }
+
+    @Test
+    fun `a loop of immediate operations yields to other coroutines`(): Unit = runBlocking {
+        val client = Leasehold.connect("memory://")
+        val other = launch {}
+        repeat(1000) { client.isLocked("a") }
+        assertTrue(other.isCompleted)
+        client.close()
+    }
+}

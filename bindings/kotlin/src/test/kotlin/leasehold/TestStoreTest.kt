@@ -1,0 +1,55 @@
+package leasehold
+
+import kotlin.test.assertEquals
+import kotlin.test.assertFailsWith
+import kotlin.test.assertFalse
+import kotlin.test.assertNotNull
+import kotlin.test.assertNull
+import kotlin.test.assertTrue
+import kotlin.time.Duration.Companion.hours
+import kotlin.time.Duration.Companion.minutes
+import kotlinx.coroutines.awaitCancellation
+import kotlinx.coroutines.runBlocking
+import leasehold.testing.TestStore
+import org.junit.jupiter.api.Test
+import org.junit.jupiter.api.Timeout
+
+@Timeout(60)
+internal class TestStoreTest {
+    private val store = TestStore()
+    private val client = store.client()
+
+    @Test
+    fun `advancing the clock renews or expires leases`(): Unit = runBlocking {
+        val renewed = client.lock("a", ttl = 1.minutes).acquire()
+        val expiring = client.lock("b", ttl = 1.minutes, renew = false).acquire()
+        store.advance(1.hours)
+        assertTrue(renewed.isHeld)
+        assertEquals(LostReason.EXPIRED, expiring.lostReason)
+        assertNull(store.client().lock("a").tryAcquire())
+        assertNotNull(store.client().lock("b").tryAcquire()).release()
+        renewed.release()
+    }
+
+    @Test
+    fun `losing a lock cancels its block`(): Unit = runBlocking {
+        assertFalse(store.lose("a"))
+        assertFailsWith<LockLostException> {
+            client.withLock("a") { lease ->
+                assertTrue(store.lose("a"))
+                assertFalse(lease.isHeld)
+                awaitCancellation()
+            }
+        }
+    }
+
+    @Test
+    fun `an outage stops renewals until it ends`(): Unit = runBlocking {
+        val lease = client.lock("a", ttl = 1.minutes).acquire()
+        store.outage = true
+        store.advance(2.minutes)
+        assertEquals(LostReason.STORE_UNREACHABLE, lease.lostReason)
+        store.outage = false
+        assertTrue(client.withLock("a") { it.isHeld })
+    }
+}

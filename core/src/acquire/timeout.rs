@@ -1,0 +1,58 @@
+//! Describes a timeout: how long the caller waited, who holds the lock, and how many others wait.
+
+use std::time::Duration;
+
+use super::Attempt;
+use crate::options::WaitTimeout;
+use crate::runtime::timeout_at;
+use crate::store::{InspectQuery, LockInfo};
+use crate::{Error, ErrorKind, Name};
+
+/// How long a timed-out call may spend removing its queue entry and looking up the holder.
+const CLEANUP_TIMEOUT: Duration = Duration::from_millis(50);
+/// Limits the load that many simultaneous timeouts put on the store.
+pub(super) const MAX_CONCURRENT_LOOKUPS: usize = 4;
+
+impl Attempt {
+    /// Returns the error for a lock that stayed busy for `wait`. It omits the holder if the store
+    /// does not respond quickly.
+    pub(crate) async fn timeout_error(&self, name: &Name, wait: WaitTimeout) -> Error {
+        let deadline = self.runtime.env.now() + CLEANUP_TIMEOUT;
+        // Other clients should not see the waiter once its caller has seen the timeout.
+        self.await_cleanup(name, deadline).await;
+        let lookup = async {
+            let _permit = self.acquirer.lookups.acquire().await;
+            self.store.inspect(&InspectQuery::Name(name.clone())).await.ok()?.pop()
+        };
+        let lock = timeout_at(&self.runtime.env, deadline, lookup).await.flatten();
+        let details = lock.as_ref().map(describe).unwrap_or_default();
+        let message = match wait {
+            WaitTimeout::After(wait) => {
+                // A multi-lock passes what is left of its wait.
+                let wait = Duration::from_millis((wait.as_secs_f64() * 1e3).round() as u64);
+                format!("timed out after {wait:?} waiting for lock {name}{details}")
+            }
+            _ => format!("lock {name} is busy{details}"),
+        };
+        Error::new(ErrorKind::Timeout, message)
+    }
+}
+
+fn describe(lock: &LockInfo) -> String {
+    let Some(client) = lock.holder.as_ref().map(|holder| &holder.client_info) else {
+        return String::new();
+    };
+    // Both come from the store, and must not break the line.
+    let mut holder = match client.pid {
+        0 => "another library".to_owned(),
+        pid => format!("{} (pid {pid})", client.host.escape_debug()),
+    };
+    if client.pid != 0 && !client.note.is_empty() {
+        holder += &format!(" for {:?}", client.note);
+    }
+    if lock.holder_count > 1 {
+        holder += &format!(" and {} more", lock.holder_count - 1);
+    }
+    let plural = if lock.waiter_count == 1 { "" } else { "s" };
+    format!(", held by {holder}; {} other waiter{plural}", lock.waiter_count)
+}

@@ -1,0 +1,149 @@
+/** The options and operations that clients and managers share. */
+
+import { forwardLogs } from "./logs.js";
+import { call, open } from "./messages.js";
+import type { Handle } from "./native.js";
+import type { Duration } from "./options.js";
+import { LANGUAGE } from "./platform.js";
+import * as protocol from "./protocol.js";
+import type { LockInfo, RequestReleaseResult } from "./records.js";
+import { type RequestReleaseOptions, encodeReleaseRequest } from "./release-request.js";
+import {
+  encodeDuration,
+  optional,
+  requireBoolean,
+  requireName,
+  requireNonNegative,
+  requireOptions,
+  requireString,
+  requireUint32,
+} from "./validate.js";
+
+/** The options of a client or a manager. */
+export interface ClientOptions {
+  /**
+   * The longest chain of waiting owners that deadlock detection follows, from 1 to 10,000. Default
+   * 64. Clients that wait for each other should use the same value.
+   */
+  readonly deadlockSearchDepth?: number | undefined;
+  /**
+   * The path of an audit log. A JSON line is appended before and after each force release and
+   * release request. If the first line cannot be written, the action fails.
+   */
+  readonly audit?: string | undefined;
+}
+
+/** The options of `forceRelease`. */
+export interface ForceReleaseOptions {
+  /** The reason, for the audit log. */
+  readonly reason: string;
+  /** Releases only the lease with this fencing token. Default: all holders. */
+  readonly fencingToken?: number | undefined;
+  /**
+   * Also deletes a Redis key that leasehold did not write, such as another library's lock. Otherwise
+   * such a key is an `InvalidInputError`, because it may hold application data. Default false.
+   */
+  readonly foreign?: boolean | undefined;
+}
+
+/** Selects a page of `list`. */
+export interface ListOptions {
+  /** The last name of the previous page. */
+  readonly after?: string | undefined;
+  /** The largest number of locks to return. Default 100. */
+  readonly limit?: number | undefined;
+}
+
+export function encodePage(
+  prefix: string,
+  options: ListOptions | undefined,
+): Parameters<typeof protocol.listLocks>[0] {
+  const { after, limit = 100 } = requireOptions(options, ["after", "limit"]);
+  return {
+    prefix: requireString("prefix", prefix),
+    after: optional(requireString, "after", after),
+    limit: requireUint32("limit", limit),
+  };
+}
+
+/** Opens a client or a manager. Log forwarding starts before `createSpec` is called. */
+export function openClient(
+  parent: Handle,
+  options: ClientOptions | undefined,
+  createSpec: (client: protocol.ClientSpec) => protocol.Spec,
+): Handle {
+  const { deadlockSearchDepth, audit } = requireOptions(options, ["deadlockSearchDepth", "audit"]);
+  forwardLogs();
+  const client = {
+    language: LANGUAGE,
+    deadlock_search_depth: optional(requireUint32, "deadlockSearchDepth", deadlockSearchDepth),
+    audit_file: optional(requireString, "audit", audit),
+  };
+  return open(parent, createSpec(client));
+}
+
+/** The base class of `Client` and `Manager`. */
+export abstract class ClientBase implements AsyncDisposable {
+  /** @internal */
+  protected readonly handle: Handle;
+
+  /** @internal */
+  constructor(handle: Handle) {
+    this.handle = handle;
+  }
+
+  /** Returns a snapshot of a lock's holders and waiters. */
+  async inspect(name: string): Promise<LockInfo> {
+    return call(this.handle, protocol.inspect({ name: requireName(name) }), name);
+  }
+
+  /** Returns whether a lock has a holder. The result may be stale, so use it only for diagnostics. */
+  async isLocked(name: string): Promise<boolean> {
+    return (await this.inspect(name)).holderCount > 0;
+  }
+
+  /**
+   * Ends a lock's leases without their holders' cooperation. Returns the fencing token of the first,
+   * or null if there was none.
+   *
+   * A holder learns of the loss at its next renewal, and until then only fencing stops its writes.
+   * A manager rejects with `UnsupportedError` unless `permissions.force_release` is set.
+   */
+  async forceRelease(name: string, options: ForceReleaseOptions): Promise<number | null> {
+    const keys = ["reason", "fencingToken", "foreign"];
+    const { reason, fencingToken, foreign = false } = requireOptions(options, keys);
+    const request = protocol.forceRelease({
+      name: requireName(name),
+      reason: requireString("reason", reason),
+      fencing_token: optional(requireNonNegative, "fencingToken", fencingToken),
+      foreign: requireBoolean("foreign", foreign),
+    });
+    return call(this.handle, request, name);
+  }
+
+  /**
+   * Asks up to 100 holders of a lock to release it, and waits for them for at most the grace period.
+   * Holders receive the request through `lease.onReleaseRequested` or `lease.releaseRequests`, and may
+   * ignore it. To get the lock next, start acquiring it before this call.
+   */
+  async requestRelease(
+    name: string,
+    options: RequestReleaseOptions,
+  ): Promise<RequestReleaseResult> {
+    const request = encodeReleaseRequest(name, options);
+    return call(this.handle, protocol.requestRelease({ request }), name, options.signal);
+  }
+
+  /**
+   * Reports a loss to all holders, rejects all waiters, and releases all leases. Returns whether the
+   * releases finished within `timeout`, which is 1 s by default. Later calls fail with `ShutDownError`.
+   */
+  async close(timeout: Duration = 1000): Promise<boolean> {
+    return call(this.handle, protocol.close({ timeout: encodeDuration("timeout", timeout) }));
+  }
+
+  /** Calls `close()` at the end of an `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+}

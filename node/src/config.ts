@@ -1,0 +1,61 @@
+/** A manager's configuration as an object. The keys are those of the TOML file in docs/manager.md. */
+
+import { InvalidInputError } from "./errors.js";
+import type { Duration } from "./options.js";
+import { encodeDuration, encodeTtl, typeError } from "./validate.js";
+
+/**
+ * The settings for a name, for a prefix, or for the defaults. See `LockOptions` for their meaning. A
+ * numeric duration is in milliseconds here, but in seconds in TOML.
+ */
+export interface LockConfig {
+  /** The store's name in the configuration. */
+  readonly store?: string;
+  /** The lock type. Default `"exclusive"`. */
+  readonly kind?: "exclusive" | "rwlock" | "semaphore";
+  /** The number of permits of a semaphore. */
+  readonly capacity?: number;
+  readonly ttl?: Duration;
+  /** A duration, `"forever"` or `"none"`. */
+  readonly wait?: Duration;
+  readonly renew?: boolean;
+  readonly max_hold?: Duration;
+  readonly min_hold?: Duration;
+  readonly priority?: number;
+  readonly deadlock_priority?: number;
+  readonly max_queue?: number;
+  readonly fair?: boolean;
+  readonly note?: string;
+}
+
+/** Maps lock names to stores and settings. */
+export interface Config {
+  /** The stores, by the names that the settings use. */
+  readonly stores: Readonly<Record<string, { readonly url: string }>>;
+  /** The settings that apply unless a name or prefix overrides them. */
+  readonly defaults?: LockConfig;
+  /** The settings for exact names. */
+  readonly name?: Readonly<Record<string, LockConfig>>;
+  /** The settings for name prefixes. The longest matching prefix applies. */
+  readonly prefix?: Readonly<Record<string, LockConfig>>;
+  /** The administrative actions that this manager may perform. */
+  readonly permissions?: { readonly force_release?: boolean };
+}
+
+const DURATION_KEYS = ["ttl", "wait", "max_hold", "min_hold"];
+
+export function encodeConfig(config: Config): string {
+  if (typeof config !== "object" || config === null) {
+    throw typeError("the configuration", config, "an object");
+  }
+  return JSON.stringify(config, (key, value: unknown) => {
+    if (DURATION_KEYS.includes(key) && (typeof value === "number" || typeof value === "string")) {
+      return (key === "ttl" ? encodeTtl : encodeDuration)(key, value);
+    }
+    // JSON would turn it into null, which selects the default.
+    if (typeof value === "number" && !Number.isFinite(value)) {
+      throw new InvalidInputError(`${key} is ${value}: expected a finite number`);
+    }
+    return value;
+  });
+}

@@ -1,0 +1,116 @@
+/**
+ * Resolves promises and calls listeners for the ids in this thread's completion queue.
+ *
+ * An awaited operation keeps the process alive, like any pending request. A listener does not, so
+ * a process that has no other work exits and releases its locks.
+ */
+
+import { addAbortCallback, callIsolated, removeAbortCallback } from "./abort.js";
+import type { LeaseHandle, Operation } from "./native.js";
+import {
+  createKeepAlive,
+  native,
+  perThread,
+  registerExitHook,
+  yieldToEventLoop,
+} from "./platform.js";
+
+/** After this many operations that finished immediately, the caller yields to the event loop. */
+const MAX_IMMEDIATE_COMPLETIONS = 64;
+let immediateCompletions = 0;
+
+const state = perThread("dispatcher", () => {
+  const queue = new native.CompletionQueue(dispatchCompletions);
+  const awaited = new Map<number, { operation: Operation; resolve(): void }>();
+  registerExitHook(() => awaited.forEach(({ operation }) => operation.cancel()));
+  const listeners = new Map<number, () => void>();
+  return { queue, awaited, listeners, keepAlive: createKeepAlive(), lastId: 0 };
+});
+const { queue, awaited, listeners, keepAlive } = state;
+
+/** Handles all ids that are in the queue now. */
+export function dispatchCompletions(): void {
+  for (const id of queue.drain()) {
+    const entry = awaited.get(id);
+    if (entry !== undefined) {
+      stopAwaiting(id);
+      entry.resolve();
+    } else {
+      const listener = listeners.get(id);
+      if (listener !== undefined) {
+        listeners.delete(id);
+        callIsolated(listener);
+      }
+    }
+  }
+}
+
+/**
+ * Resolves when `operation` finishes, or when one of `signals` aborts, which cancels it. Usually
+ * returns no promise if it has finished already.
+ */
+export function awaitDone(
+  operation: Operation,
+  signals?: readonly AbortSignal[],
+): Promise<void> | undefined {
+  const id = ++state.lastId;
+  if (!operation.notify(queue, id)) {
+    return yieldOccasionally();
+  }
+  return new Promise((resolve) => {
+    if (signals === undefined) {
+      return startAwaiting(id, operation, resolve);
+    }
+    const finish = (): void => {
+      signals.forEach((signal) => removeAbortCallback(signal, abort));
+      resolve();
+    };
+    const abort = (): void => {
+      stopAwaiting(id);
+      operation.cancel();
+      finish();
+    };
+    startAwaiting(id, operation, finish);
+    signals.forEach((signal) => addAbortCallback(signal, abort));
+  });
+}
+
+/** Resolves when `operation` finishes, without keeping the process alive. */
+export function awaitInBackground(operation: Operation): Promise<void> | undefined {
+  const id = ++state.lastId;
+  return operation.notify(queue, id)
+    ? new Promise((resolve) => listeners.set(id, resolve))
+    : yieldOccasionally();
+}
+
+/** Calls `listener` if `lease` is lost, and returns the id for `removeLossListener`. */
+export function addLossListener(lease: LeaseHandle, listener: () => void): number {
+  const id = ++state.lastId;
+  listeners.set(id, listener);
+  lease.notifyLost(queue, id);
+  return id;
+}
+
+export function removeLossListener(id: number): void {
+  listeners.delete(id);
+}
+
+/** Without this, a loop over an in-process store would run in microtasks and starve other tasks. */
+function yieldOccasionally(): Promise<void> | undefined {
+  immediateCompletions = (immediateCompletions + 1) % MAX_IMMEDIATE_COMPLETIONS;
+  return immediateCompletions === 0 ? yieldToEventLoop() : undefined;
+}
+
+function startAwaiting(id: number, operation: Operation, resolve: () => void): void {
+  awaited.set(id, { operation, resolve });
+  if (awaited.size === 1) {
+    keepAlive.ref();
+  }
+}
+
+function stopAwaiting(id: number): void {
+  awaited.delete(id);
+  if (awaited.size === 0) {
+    keepAlive.unref();
+  }
+}

@@ -1,0 +1,94 @@
+/** Reads the events of a native subscription. */
+
+import { callIsolated, throwIfAborted } from "./abort.js";
+import { awaitDone, awaitInBackground } from "./dispatcher.js";
+import { takeResponse } from "./messages.js";
+import type { Subscription } from "./native.js";
+import { emitWarning } from "./platform.js";
+
+/** A stream of events for `for await`. It keeps the process alive while `next()` is pending. */
+export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable {
+  readonly #subscription: Subscription;
+  readonly #convert: (value: unknown) => T;
+  readonly #lock: string;
+  readonly #signal: AbortSignal | undefined;
+  readonly #closed = new AbortController();
+
+  /** @internal */
+  constructor(
+    subscription: Subscription,
+    convert: (value: unknown) => T,
+    lock: string,
+    signal: AbortSignal | undefined,
+  ) {
+    this.#subscription = subscription;
+    this.#convert = convert;
+    this.#lock = lock;
+    this.#signal = signal;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  /** Waits for the next event. After a store error it can be called again, and loses no event. */
+  async next(): Promise<IteratorResult<T, undefined>> {
+    const [signal, closed] = [this.#signal, this.#closed.signal];
+    while (!closed.aborted) {
+      throwIfAborted(signal);
+      const ready = this.#subscription.ready();
+      await awaitDone(ready, signal === undefined ? [closed] : [signal, closed]);
+      if (closed.aborted) {
+        break;
+      }
+      throwIfAborted(signal);
+      if (!takeResponse(ready, this.#lock)) {
+        break;
+      }
+      // Another reader of the subscription may have taken the event.
+      const json = this.#subscription.tryNext();
+      if (json !== null) {
+        return { done: false, value: this.#convert(JSON.parse(json)) };
+      }
+    }
+    return { done: true, value: undefined };
+  }
+
+  /** Ends the stream, including any pending `next()`. */
+  async return(): Promise<IteratorResult<T, undefined>> {
+    this.#closed.abort();
+    return { done: true, value: undefined };
+  }
+
+  /** Ends the stream at the end of an `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
+  }
+}
+
+/**
+ * Calls `listener` with each event until the stream ends, without keeping the process alive. A
+ * failure ends it with a process warning, in which `what` names the events.
+ */
+export async function forwardEvents(
+  what: string,
+  subscription: Subscription,
+  listener: (value: unknown) => void,
+): Promise<void> {
+  try {
+    for (;;) {
+      const ready = subscription.ready();
+      await awaitInBackground(ready);
+      if (!takeResponse(ready)) {
+        return;
+      }
+      const json = subscription.tryNext();
+      if (json !== null) {
+        callIsolated(() => listener(JSON.parse(json)));
+      }
+    }
+  } catch (error) {
+    const { message } = error as Error;
+    emitWarning("LEASEHOLD_LISTENER_FAILED", `stopped listening for ${what}: ${message}`);
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * Resource-side checks of fencing tokens.
+ *
+ * A holder can be paused between checking its lease and writing. The resource therefore records the
+ * highest token that it has seen, and rejects writes with a lower one. The check and the write must
+ * be atomic, so the SQL helpers use one transaction and the Redis helper uses one script.
+ */
+
+import { LockLostError } from "./errors.js";
+import type { Lease } from "./lease.js";
+import { ROOT, callSync, open } from "./messages.js";
+import { INSPECT } from "./platform.js";
+import * as protocol from "./protocol.js";
+import type { FencingHeader } from "./records.js";
+import { requireName, requirePositive, requireString, typeError } from "./validate.js";
+
+export type { FencingHeader };
+
+const constants = callSync(ROOT, protocol.getFencingConstants());
+
+/** The name of the HTTP header that carries a fencing token. */
+export const HTTP_HEADER: string = constants.httpHeader;
+
+/** The HTTP status for a request with a stale token: 412 Precondition Failed. */
+export const HTTP_STALE: number = constants.httpStaleStatus;
+
+/** The Lua script that `redisCommand` runs. */
+export const REDIS_SCRIPT: string = constants.redisScript;
+
+/** An SQL dialect. `mariadb` is the same as `mysql`. */
+export type Dialect = "sqlite" | "postgresql" | "mysql" | "mariadb";
+
+/** A driver's placeholder syntax: `?`, `$1`, `:1` or `:resource`. */
+export type ParamStyle = "qmark" | "dollar" | "numeric" | "named";
+
+/**
+ * The number of rows that a statement changed, as a driver returns it: a number, `rowCount` (pg),
+ * `changes` (SQLite), `affectedRows` (mariadb), or an array that starts with one of these (mysql2).
+ */
+export type ExecuteResult =
+  | number
+  | bigint
+  | { readonly rowCount: number | null }
+  | { readonly changes: number | bigint }
+  | { readonly affectedRows: number | bigint }
+  | readonly [unknown, ...unknown[]];
+
+/** Runs a statement in the caller's transaction. The values are the resource and the token. */
+export type ExecuteFn<T> = (sql: string, values: [string, number]) => T;
+
+/**
+ * An SQL table with the highest fencing token of each resource.
+ *
+ *     const tokens = new fencing.FencingTable("fencing_tokens", "postgresql");
+ *     await db.query(tokens.createSql); // once, in a migration
+ *     await db.query("BEGIN");
+ *     await tokens.validate((sql, values) => db.query(sql, values), "account:42", lease.fencingToken);
+ *     await db.query("UPDATE account SET …");
+ *     await db.query("COMMIT"); // or ROLLBACK after an error
+ *
+ * Call `validate` first, in the same transaction as the writes. Its row lock then blocks newer holders
+ * until the commit. This works at any isolation level.
+ */
+export class FencingTable {
+  /** Creates the table if it does not exist. On MySQL this commits the open transaction. */
+  readonly createSql: string;
+  /**
+   * The statements to run in order, each with the resource and the token. The last changes one row,
+   * or none if the token is stale.
+   */
+  readonly validateSql: readonly string[];
+  /** Deletes the token of a resource, which is its only parameter. */
+  readonly removeSql: string;
+
+  /** The default `paramStyle` is `dollar` for PostgreSQL, and otherwise `qmark`. */
+  constructor(name: string, dialect: Dialect, paramStyle?: ParamStyle) {
+    const style = paramStyle ?? (dialect === "postgresql" ? "dollar" : "qmark");
+    const request = protocol.fencingTableSql({
+      dialect: requireString("dialect", dialect),
+      name: requireString("the table name", name),
+      param_style: requireString("paramStyle", style),
+    });
+    const sql = callSync(ROOT, request);
+    [this.createSql, this.validateSql, this.removeSql] = [sql.create, sql.validate, sql.remove];
+  }
+
+  /**
+   * Records the token for `resource`. Rejects with `LockLostError` (`superseded`) if the table has a
+   * higher one, in which case the caller must roll back.
+   */
+  async validate(
+    execute: ExecuteFn<ExecuteResult | PromiseLike<ExecuteResult>>,
+    resource: string,
+    fencingToken: number,
+  ): Promise<void> {
+    let result: ExecuteResult = 0;
+    for (const sql of this.validateSql) {
+      result = await execute(sql, parameters(resource, fencingToken));
+    }
+    throwIfStale(result, resource, fencingToken);
+  }
+
+  /** Validates a token with a blocking driver: `(sql, values) => db.prepare(sql).run(...values)`. */
+  validateSync(execute: ExecuteFn<ExecuteResult>, resource: string, fencingToken: number): void {
+    const results = this.validateSql.map((sql) => execute(sql, parameters(resource, fencingToken)));
+    throwIfStale(results.at(-1), resource, fencingToken);
+  }
+
+  /** @internal */
+  [INSPECT](): string {
+    return `<FencingTable: ${this.createSql}>`;
+  }
+}
+
+function parameters(resource: string, fencingToken: number): [string, number] {
+  return [requireString("resource", resource), requireToken(fencingToken)];
+}
+
+function throwIfStale(result: unknown, resource: string, fencingToken: number): void {
+  const first: unknown = Array.isArray(result) ? result[0] : result;
+  const { rowCount, changes, affectedRows } = Object(first) as Record<string, unknown>;
+  const count = [first, rowCount, changes, affectedRows].find(
+    (value) => typeof value === "number" || typeof value === "bigint",
+  );
+  if (count === undefined) {
+    throw typeError("the statement's result", result, "the number of changed rows");
+  }
+  if (count < 1) {
+    const message = `fencing token ${fencingToken} is stale: ${resource} has seen a higher one`;
+    throw new LockLostError(message, { reason: "superseded" });
+  }
+}
+
+/**
+ * SQL fragments for a row that stores its own fencing token. `placeholder` stands for the token.
+ *
+ *     const token = new fencing.FencingColumn("fencing_token", "postgresql", "$3");
+ *     await db.query(
+ *       `UPDATE account SET balance = $1, ${token.setSql} WHERE id = $2 AND ${token.whereSql}`,
+ *       [balance, id, lease.fencingToken],
+ *     );
+ *
+ * With `?`, pass the token twice. If no row changes, the token is stale or the row does not exist.
+ */
+export class FencingColumn {
+  /**
+   * The column definition for `CREATE TABLE`. MySQL gets a second column that counts writes, because
+   * it would report a repeated write as changing no row.
+   */
+  readonly definitionSql: string;
+  /** The assignment for `UPDATE … SET`. */
+  readonly setSql: string;
+  /** The condition for `WHERE`. */
+  readonly whereSql: string;
+
+  constructor(name: string, dialect: Dialect, placeholder = "?") {
+    const request = protocol.fencingColumnSql({
+      dialect: requireString("dialect", dialect),
+      name: requireString("the column name", name),
+      placeholder: requireString("placeholder", placeholder),
+    });
+    const sql = callSync(ROOT, request);
+    [this.definitionSql, this.setSql, this.whereSql] = [
+      sql.definitionSql,
+      sql.setSql,
+      sql.whereSql,
+    ];
+  }
+}
+
+/**
+ * Wraps a Redis command so that it runs only if the token is not stale. Pass the result to ioredis's
+ * `call(...args)` or node-redis's `sendCommand(args)`, and test errors with `isStaleTokenError`.
+ *
+ *     redisCommand("{stock}:token", ["{stock}:left"], lease.fencingToken, "DECRBY", "{stock}:left", 3)
+ *
+ * `tokenKey` stores the highest token, and must never be deleted. `keys` are the command's keys. On a
+ * cluster, all must be in one slot. Do not use ioredis's `keyPrefix`, which misses the wrapped command.
+ */
+export function redisCommand(
+  tokenKey: string,
+  keys: readonly string[],
+  fencingToken: number,
+  ...command: readonly (string | number | Buffer)[]
+): ["EVAL", ...(string | Buffer)[]] {
+  const args = command.map((arg) => (typeof arg === "number" ? String(arg) : arg));
+  const allKeys = [requireString("tokenKey", tokenKey), ...keys];
+  const token = String(requireToken(fencingToken));
+  return ["EVAL", REDIS_SCRIPT, String(allKeys.length), ...allKeys, token, ...args];
+}
+
+/** Returns whether a Redis client's error means that `redisCommand` had a stale token. */
+export function isStaleTokenError(error: unknown): boolean {
+  return error instanceof Error && error.message.startsWith(constants.redisStaleError);
+}
+
+/** Returns the value of `HTTP_HEADER` for a lease, such as `1795487746175228; lock=invoice:42`. */
+export function formatHeader(lease: Pick<Lease, "name" | "fencingToken">): string {
+  const fields = { lock: requireName(lease.name), fencing_token: requireToken(lease.fencingToken) };
+  return callSync(ROOT, protocol.formatHeader(fields));
+}
+
+/**
+ * Parses the value of `HTTP_HEADER`, or throws `InvalidInputError`. The server must check that the
+ * named lock is the one that protects the resource.
+ */
+export function parseHeader(value: string): FencingHeader {
+  return callSync(ROOT, protocol.parseHeader({ value: requireString(HTTP_HEADER, value) }));
+}
+
+/**
+ * Records the highest fencing token of each resource in memory. The caller must ensure that no other
+ * write runs between a validation and its write. For durable resources, use a `FencingTable`.
+ */
+export class FencingValidator {
+  readonly #handle = open(ROOT, protocol.openValidator());
+
+  /** Records the token, or throws `LockLostError` (`superseded`) if `resource` has a higher one. */
+  validate(resource: string, fencingToken: number): void {
+    const request = protocol.validateToken({
+      resource: requireString("resource", resource),
+      fencing_token: requireToken(fencingToken),
+    });
+    callSync(this.#handle, request);
+  }
+
+  /** Deletes the token of a resource that no longer exists. */
+  remove(resource: string): void {
+    const request = protocol.removeResource({ resource: requireString("resource", resource) });
+    callSync(this.#handle, request);
+  }
+}
+
+function requireToken(fencingToken: number): number {
+  return requirePositive("fencingToken", fencingToken);
+}

@@ -1,0 +1,176 @@
+/** The behaviour that single leases and multi-leases share. */
+
+import { addLossListener, awaitDone, removeLossListener } from "./dispatcher.js";
+import { type LockError, LockLostError, withLockName } from "./errors.js";
+import { call, callSync, takeResponse } from "./messages.js";
+import type { LeaseHandle } from "./native.js";
+import type { Duration } from "./options.js";
+import { bindContext, emitWarning } from "./platform.js";
+import * as protocol from "./protocol.js";
+import type { LostReason, ReleaseStatus } from "./records.js";
+import { encodeDuration, encodeTtl, requireCallback } from "./validate.js";
+
+const unreachable = new FinalizationRegistry<LeaseHandle>((lease) => {
+  if (lease.anyHeld()) {
+    emitWarning(
+      "LEASEHOLD_UNREACHABLE_LEASE",
+      `the lease of lock ${JSON.stringify(lease.name())} is unreachable but was never released; ` +
+        "the lock stays held until maxHold or the end of the process",
+    );
+  }
+});
+
+/** The base class of `Lease` and `MultiLease`. */
+export abstract class LeaseBase implements AsyncDisposable {
+  /** The lock's name. For a multi-lease, the names separated by commas. */
+  readonly name: string;
+  /** @internal */
+  protected readonly native: LeaseHandle;
+  /** The multi-lease that this lease is part of. It is unreachable only when all its parts are. */
+  readonly #parent: LeaseBase | undefined;
+  #controller: AbortController | undefined;
+  #listenerId: number | undefined;
+  #ended = false;
+
+  /** @internal */
+  constructor(name: string, native: LeaseHandle, parent?: LeaseBase) {
+    this.name = name;
+    this.native = native;
+    this.#parent = parent;
+    if (parent === undefined) {
+      unreachable.register(this, native, this);
+    }
+  }
+
+  /**
+   * Whether the lease is still valid. Each read compares the deadline with the clock, so the result
+   * is correct even after the process was paused. Once false, it stays false.
+   */
+  get isHeld(): boolean {
+    return this.native.isHeld();
+  }
+
+  /** The milliseconds for which the lease stays valid without a renewal, or 0 if it has ended. */
+  get remaining(): number {
+    return this.native.remainingSeconds() * 1000;
+  }
+
+  /** Why the lease was lost, if it was. */
+  get lostReason(): LostReason | undefined {
+    return this.native.lostReason() ?? undefined;
+  }
+
+  /**
+   * A signal that aborts with a `LockLostError` if the lease is lost. A release does not abort it.
+   * It does not keep the process alive.
+   */
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController();
+      if (!this.#ended) {
+        // The listener keeps the lease reachable, even if only code that awaits the loss uses it.
+        this.#listenerId = addLossListener(this.native, () => this.#abortIfLost());
+      }
+    }
+    // The notification may still be waiting for the event loop.
+    this.#abortIfLost();
+    return this.#controller.signal;
+  }
+
+  /**
+   * Calls `callback` once if the lease is lost. If it is lost already, the call happens in a
+   * microtask. The callback does not keep the process alive.
+   */
+  onLost(callback: (reason: LostReason) => void): void {
+    requireCallback(callback);
+    const { signal } = this;
+    const listener = bindContext(() => callback(this.lostReason ?? "expired"));
+    if (signal.aborted) {
+      queueMicrotask(listener);
+    } else {
+      signal.addEventListener("abort", listener, { once: true });
+    }
+  }
+
+  /** Throws `LockLostError` unless the lease is held and has at least `minRemaining` left. */
+  check(minRemaining: Duration = 0): void {
+    const min_remaining = encodeDuration("minRemaining", minRemaining);
+    callSync(this.native.handle(), protocol.check({ min_remaining }), this.name);
+  }
+
+  /**
+   * Renews the lease now for `ttl`, which later renewals also use. This works for a non-renewing
+   * lease too, and never shortens the current deadline.
+   *
+   * Rejects with `LockLostError` if the lease has ended. After a store error the deadline is unchanged.
+   */
+  async extend(ttl: Duration): Promise<void> {
+    await call(this.native.handle(), protocol.extend({ ttl: encodeTtl("ttl", ttl) }), this.name);
+  }
+
+  /** Restarts the `maxHold` timer. */
+  touch(): void {
+    callSync(this.native.handle(), protocol.touch(), this.name);
+  }
+
+  /** Makes the release free the lock immediately despite `minHold`, for example after a failure. */
+  cancelMinHold(): void {
+    callSync(this.native.handle(), protocol.cancelMinHold(), this.name);
+  }
+
+  /**
+   * Releases the lease. Repeating the call is safe, and never affects a later holder. If the store
+   * does not respond within a second, it returns `"pending"` and continues in the background.
+   */
+  async release(): Promise<ReleaseStatus> {
+    const operation = this.native.release();
+    this.markEnded();
+    const pending = awaitDone(operation);
+    if (pending !== undefined) {
+      await pending;
+    }
+    return protocol.toReleaseStatus(takeResponse(operation, this.name));
+  }
+
+  /**
+   * Releases the lease at the end of an `await using` block. It does not throw for a lost lease,
+   * because that would mask the block's own error. Use `signal` or `check()` to detect a loss.
+   */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch(() => undefined);
+  }
+
+  /** @internal Reports a loss that has not been delivered yet, and stops listening for one. */
+  markEnded(): void {
+    this.#abortIfLost();
+    this.#ended = true;
+    if (this.#listenerId !== undefined) {
+      removeLossListener(this.#listenerId);
+    }
+    const parent = this.#parent;
+    if (parent === undefined) {
+      unreachable.unregister(this);
+    } else if (!parent.#ended && parent.#controller !== undefined && !parent.native.anyHeld()) {
+      parent.markEnded();
+    }
+  }
+
+  /** @internal */
+  lostError(): LockError {
+    const error =
+      callSync(this.native.handle(), protocol.lostError()) ??
+      new LockLostError(`the lease of lock ${JSON.stringify(this.name)} was lost`);
+    return withLockName(error, this.name);
+  }
+
+  /** @internal */
+  protected describeState(): string {
+    return this.isHeld ? "held" : (this.lostReason ?? "released");
+  }
+
+  #abortIfLost(): void {
+    if (this.#controller?.signal.aborted === false && !this.#ended && this.lostReason) {
+      this.#controller.abort(this.lostError());
+    }
+  }
+}

@@ -1,0 +1,15 @@
+/** Forwards the core's log events to the platform's logging. */
+
+import { forwardEvents } from "./event-stream.js";
+import { ROOT, subscribe } from "./messages.js";
+import { perThread, publishLog } from "./platform.js";
+import * as protocol from "./protocol.js";
+
+/** Starts forwarding, unless this thread already does. */
+export function forwardLogs(): void {
+  void perThread("logs", () =>
+    forwardEvents("log events", subscribe(ROOT, protocol.logs()), (event) =>
+      publishLog(protocol.toLogEvent(event)),
+    ),
+  );
+}

@@ -1,0 +1,136 @@
+/** Everything that depends on Node: its built-in modules, `process`, and the native binary. */
+
+import { AsyncResource } from "node:async_hooks";
+import { channel } from "node:diagnostics_channel";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+// The global timers may be a browser's (jsdom, Electron) or a test's fakes.
+import { setImmediate, setInterval } from "node:timers";
+import { debuglog, inspect } from "node:util";
+import { isMainThread } from "node:worker_threads";
+
+import type { NativeModule } from "./native.js";
+import type { LogEvent } from "./records.js";
+
+interface NodeModule extends NativeModule {
+  realm(): typeof globalThis;
+  stopRenewing(): void;
+}
+
+function loadBinary(): NodeModule {
+  const directory = join(__dirname, "..", "binaries");
+  if (!existsSync(directory)) {
+    throw new Error(
+      `leasehold was bundled: the directory of its binaries, ${directory}, does not exist. ` +
+        'The package must stay external: `serverExternalPackages: ["leasehold"]` in Next.js, ' +
+        '`external: ["leasehold"]` in esbuild, `externals: { leasehold: "commonjs leasehold" }` in ' +
+        "webpack. If you use no bundler, the package was packed before it was built: run " +
+        "`make build-node` in the repository (needs Rust).",
+    );
+  }
+  const { platform, arch } = process;
+  const suffixes = platform === "linux" ? ["-gnu", "-musl"] : [""];
+  const files = suffixes.map((suffix) => `leasehold-${platform}-${arch}${suffix}.node`);
+  let cause: unknown;
+  for (const path of files.map((file) => join(directory, file)).filter(existsSync)) {
+    try {
+      return require(path);
+    } catch (error) {
+      cause ??= error;
+    }
+  }
+  const problem =
+    cause === undefined
+      ? `has no binary for ${platform} ${arch}`
+      : `has a binary for ${platform} ${arch} that does not load here`;
+  throw new Error(
+    `leasehold ${problem}: looked for ${files.join(" and ")} in ${directory}. ` +
+      "Install a package that was packed on this platform, or build it from source with " +
+      "`make build-node` in the repository (needs Rust).",
+    cause === undefined ? undefined : { cause },
+  );
+}
+
+const binary = loadBinary();
+export const native: NativeModule = binary;
+
+/** The language that is shown when a lock is inspected. */
+export const LANGUAGE = "node";
+
+/** The key of the method with which `console.log` formats an object. */
+export const INSPECT: unique symbol = Symbol.for("nodejs.util.inspect.custom");
+
+/**
+ * Returns this thread's value for `key`, and creates it on first use.
+ *
+ * A test runner may load the JavaScript many times, but loads the binary once. Sharing the queue
+ * and the timer lets all instances but the first be garbage-collected.
+ */
+export function perThread<T>(key: string, create: () => T): T {
+  const values = binary as unknown as Record<symbol, T>;
+  return (values[Symbol.for(`leasehold.${key}`)] ??= create());
+}
+
+/** Returns `LEASEHOLD_URL`. Native code cannot see a worker's environment, or Jest's. */
+export function environmentUrl(): string | undefined {
+  return process.env["LEASEHOLD_URL"] || undefined;
+}
+
+/** Formats a value on one line, for an error message. */
+export function formatValue(value: unknown): string {
+  return inspect(value, { depth: 0, breakLength: Infinity, maxStringLength: 80 });
+}
+
+/** Binds a callback to the current `AsyncLocalStorage` context. */
+export function bindContext<A extends unknown[]>(
+  callback: (...args: A) => void,
+): (...args: A) => void {
+  return AsyncResource.bind(callback);
+}
+
+// Captured now, because a test may install fake timers later.
+const schedule = setImmediate;
+
+/** Resolves in the next iteration of the event loop. */
+export function yieldToEventLoop(): Promise<void> {
+  return new Promise((resolve) => schedule(resolve));
+}
+
+/** Returns an object that keeps the process alive between `ref()` and `unref()`. */
+export function createKeepAlive(): { ref(): void; unref(): void } {
+  const timer = setInterval(() => {}, 2 ** 30);
+  timer.unref();
+  return timer;
+}
+
+export function emitWarning(code: string, message: string): void {
+  process.emitWarning(message, { type: "LeaseWarning", code });
+}
+
+const logChannel = channel("leasehold:log");
+const debug = debuglog("leasehold");
+
+export function publishLog(event: LogEvent): void {
+  logChannel.publish(event);
+  debug("%s: %s", event.level, event.message);
+}
+
+/**
+ * Calls `cancelPending` and stops renewals when the process begins to exit.
+ *
+ * native/exit.rs releases the leases later, once no worker or file operation can run under them.
+ * Node may wait indefinitely for its thread pool before that, and the leases must then expire.
+ */
+export function registerExitHook(cancelPending: () => void): void {
+  if (isMainThread) {
+    // Jest replaces `process` with a copy whose listeners are never called.
+    const host = binary.realm().process ?? process;
+    // This listener must not count towards the application's limit.
+    const limit = host.getMaxListeners();
+    host.setMaxListeners(limit === 0 ? 0 : limit + 1);
+    host.on("exit", () => {
+      cancelPending();
+      binary.stopRenewing();
+    });
+  }
+}

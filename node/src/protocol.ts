@@ -1,0 +1,637 @@
+// Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
+/** Encodes the messages to the native module, and decodes their results. */
+
+import { type LockError, fromFailure } from "./errors.js";
+import type * as records from "./records.js";
+
+interface Message<Kind> {
+  readonly kind: Kind;
+  readonly name: string;
+  readonly json: string;
+}
+export type Spec = Message<"Spec">;
+export type Acquisition = Message<"Acquisition">;
+export type Request<T> = Message<"Request"> & { convert(value: any): T };
+export type Topic<T> = Message<"Topic"> & { convert(value: any): T };
+
+/** The options of a client or a manager. */
+export interface ClientSpec {
+  /** The name of the caller's language, which is shown when a lock is inspected. */
+  readonly language: string;
+  /** Buffers audit events for the topic `AuditEvents`. */
+  readonly audit_events?: boolean | undefined;
+  /** Appends audit events to this file. */
+  readonly audit_file?: string | undefined;
+  readonly deadlock_search_depth?: number | undefined;
+}
+
+/** The form of a configuration. */
+export type ConfigFormat =
+  /** TOML text. */
+  | "toml"
+  /** The path of a TOML file. */
+  | "file"
+  /** JSON text. */
+  | "json";
+
+/** A lock and its options. An option that is absent comes from the client or the manager. */
+export interface LockSpec {
+  readonly name: string;
+  readonly capacity?: number | undefined;
+  readonly deadlock_priority?: number | undefined;
+  readonly fair?: boolean | undefined;
+  readonly max_hold?: string | undefined;
+  readonly max_queue?: number | undefined;
+  readonly min_hold?: string | undefined;
+  readonly note?: string | undefined;
+  /** The owner's id, in hexadecimal. */
+  readonly owner?: string | undefined;
+  /** Requests this many permits of a semaphore with `capacity` permits. */
+  readonly permits?: number | undefined;
+  readonly priority?: number | undefined;
+  readonly renew?: boolean | undefined;
+  /** Requests a read lock. */
+  readonly shared?: boolean | undefined;
+  readonly ttl?: string | undefined;
+  readonly wait?: string | undefined;
+}
+
+/** The type of a managed lock. */
+export type LockType =
+  /** An exclusive lock. */
+  | "exclusive"
+  /** A read-write lock. */
+  | "rwlock"
+  /** A semaphore. */
+  | "semaphore";
+
+/** The lock and the options of a release request. */
+export interface ReleaseRequestSpec {
+  readonly name: string;
+  readonly reason: string;
+  readonly grace_period: string;
+  readonly fencing_token?: number | undefined;
+}
+
+/** Creates an empty history. */
+export function openAdaptiveTtl(): Spec {
+  return { kind: "Spec", name: "OpenAdaptiveTtl", json: "{}" };
+}
+
+/** Returns a history's estimate. */
+export function estimate(): Request<records.TtlEstimate> {
+  return { kind: "Request", name: "Estimate", json: "{}", convert: (v) => toTtlEstimate(v) };
+}
+
+/** Adds a hold time, a wait time, or both, to a history. */
+export function recordSample(fields: { hold?: string | undefined; wait?: string | undefined }): Request<void> {
+  return { kind: "Request", name: "RecordSample", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/**
+ * Acquires a lock with the estimated ttl and wait, and records the times. The handle joins a history
+ * with a client or a managed lock.
+ */
+export function acquireAdaptive(fields: { lock: LockSpec }): Acquisition {
+  return { kind: "Acquisition", name: "AcquireAdaptive", json: JSON.stringify(fields) };
+}
+
+/**
+ * The audit events of a client or manager that was opened with `audit_events`. It never ends. While
+ * events are buffered, `ready` finishes immediately.
+ */
+export function auditEvents(): Topic<records.AuditEvent> {
+  return { kind: "Topic", name: "AuditEvents", json: "{}", convert: (v) => toAuditEvent(v) };
+}
+
+/** Creates a client. */
+export function connect(fields: { url: string; client: ClientSpec }): Spec {
+  return { kind: "Spec", name: "Connect", json: JSON.stringify(fields) };
+}
+
+/** Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file. */
+export function defaultUrl(fields: { ignore_environment: boolean }): Request<string> {
+  return { kind: "Request", name: "DefaultUrl", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** Returns a client's URL without credentials. A client of a test store has none. */
+export function clientUrl(): Request<string | null> {
+  return { kind: "Request", name: "ClientUrl", json: "{}", convert: (v) => v };
+}
+
+/** Returns the id of a new owner, as 32 hexadecimal digits. */
+export function newOwner(): Request<string> {
+  return { kind: "Request", name: "NewOwner", json: "{}", convert: (v) => v };
+}
+
+/** Checks that a client's store responds. */
+export function ping(): Request<void> {
+  return { kind: "Request", name: "Ping", json: "{}", convert: (v) => void v };
+}
+
+/** Closes a client or a manager, and returns whether its leases were released in time. */
+export function close(fields: { timeout: string }): Request<boolean> {
+  return { kind: "Request", name: "Close", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** Returns a client's deadlock counters. */
+export function getDeadlockStats(): Request<records.DeadlockStats> {
+  return { kind: "Request", name: "GetDeadlockStats", json: "{}", convert: (v) => toDeadlockStats(v) };
+}
+
+/** Returns every error code, for the test that each has an exception. */
+export function errorCodes(): Request<readonly string[]> {
+  return { kind: "Request", name: "ErrorCodes", json: "{}", convert: (v) => v.map((x: any) => x) };
+}
+
+/** Opens a latch on a client. Keep the handle to count down more than once. */
+export function openLatch(fields: { name: string; count: number; retention?: string | undefined }): Spec {
+  return { kind: "Spec", name: "OpenLatch", json: JSON.stringify(fields) };
+}
+
+/** Counts a latch down, and returns the remaining count. */
+export function countDown(fields: { count: number }): Request<number> {
+  return { kind: "Request", name: "CountDown", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** Returns a latch's remaining count. */
+export function latchCount(): Request<number> {
+  return { kind: "Request", name: "LatchCount", json: "{}", convert: (v) => v };
+}
+
+/** Waits until a latch is open. */
+export function awaitLatch(fields: { wait?: string | undefined }): Request<void> {
+  return { kind: "Request", name: "AwaitLatch", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note. */
+export function enterBarrier(fields: { lock: LockSpec; parties: number }): Acquisition {
+  return { kind: "Acquisition", name: "EnterBarrier", json: JSON.stringify(fields) };
+}
+
+/** Leaves a barrier, and waits until all members have. If it is cancelled, release the lease. */
+export function leaveBarrier(fields: { wait?: string | undefined }): Request<void> {
+  return { kind: "Request", name: "LeaveBarrier", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Becomes the leader of the election with the lock's name. */
+export function campaign(fields: { lock: LockSpec; value: readonly number[]; try_only?: boolean | undefined }): Acquisition {
+  return { kind: "Acquisition", name: "Campaign", json: JSON.stringify(fields) };
+}
+
+/** Publishes a new value under a leadership lease. */
+export function proclaim(fields: { value: readonly number[] }): Request<void> {
+  return { kind: "Request", name: "Proclaim", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Returns an election's leader, if it has one. */
+export function getLeader(fields: { name: string }): Request<records.Leader | null> {
+  return { kind: "Request", name: "GetLeader", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toLeader(v)) };
+}
+
+/** An election's current leader, and then each change. It never ends. */
+export function leaderChanges(fields: { name: string }): Topic<records.Leader | null> {
+  return { kind: "Topic", name: "LeaderChanges", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toLeader(v)) };
+}
+
+/** Returns the statements for a table. */
+export function fencingTableSql(fields: { dialect: string; name: string; param_style: string }): Request<records.TableSql> {
+  return { kind: "Request", name: "FencingTableSql", json: JSON.stringify(fields), convert: (v) => toTableSql(v) };
+}
+
+/** Returns the fragments for a column. `placeholder` stands for the token. */
+export function fencingColumnSql(fields: { dialect: string; name: string; placeholder: string }): Request<records.ColumnSql> {
+  return { kind: "Request", name: "FencingColumnSql", json: JSON.stringify(fields), convert: (v) => toColumnSql(v) };
+}
+
+/** Returns the value of the HTTP header. */
+export function formatHeader(fields: { lock: string; fencing_token: number }): Request<string> {
+  return { kind: "Request", name: "FormatHeader", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** Parses the value of the HTTP header. */
+export function parseHeader(fields: { value: string }): Request<records.FencingHeader> {
+  return { kind: "Request", name: "ParseHeader", json: JSON.stringify(fields), convert: (v) => toFencingHeader(v) };
+}
+
+/** Returns the constants. */
+export function getFencingConstants(): Request<records.FencingConstants> {
+  return { kind: "Request", name: "GetFencingConstants", json: "{}", convert: (v) => toFencingConstants(v) };
+}
+
+/** Creates an in-process record of the highest token of each resource. */
+export function openValidator(): Spec {
+  return { kind: "Spec", name: "OpenValidator", json: "{}" };
+}
+
+/** Fails if a validator has seen a higher token for the resource. */
+export function validateToken(fields: { resource: string; fencing_token: number }): Request<void> {
+  return { kind: "Request", name: "ValidateToken", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Removes a resource from a validator. */
+export function removeResource(fields: { resource: string }): Request<void> {
+  return { kind: "Request", name: "RemoveResource", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Returns a snapshot of a lock, through a client or a manager. */
+export function inspect(fields: { name: string }): Request<records.LockInfo> {
+  return { kind: "Request", name: "Inspect", json: JSON.stringify(fields), convert: (v) => toLockInfo(v) };
+}
+
+/** Returns a page of a client's locks that are held or waited for. */
+export function listLocks(fields: { prefix: string; limit: number; after?: string | undefined }): Request<readonly records.LockInfo[]> {
+  return { kind: "Request", name: "ListLocks", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toLockInfo(x)) };
+}
+
+/**
+ * Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
+ * token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
+ */
+export function forceRelease(fields: { name: string; reason: string; foreign: boolean; fencing_token?: number | undefined }): Request<number | null> {
+  return { kind: "Request", name: "ForceRelease", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** Describes a single lease. */
+export function describeLease(): Request<records.LeaseDetails> {
+  return { kind: "Request", name: "DescribeLease", json: "{}", convert: (v) => toLeaseDetails(v) };
+}
+
+/** Fails unless the leases are held and have at least `min_remaining` left. */
+export function check(fields: { min_remaining: string }): Request<void> {
+  return { kind: "Request", name: "Check", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Returns the error that reports the loss of a lease, if one was lost. */
+export function lostError(): Request<LockError | null> {
+  return { kind: "Request", name: "LostError", json: "{}", convert: (v) => (v === null ? null : fromFailure(v)) };
+}
+
+/** Renews the leases now for `ttl`, which later renewals also use. */
+export function extend(fields: { ttl: string }): Request<void> {
+  return { kind: "Request", name: "Extend", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Restarts the `max_hold` timer. */
+export function touch(): Request<void> {
+  return { kind: "Request", name: "Touch", json: "{}", convert: (v) => void v };
+}
+
+/** Makes a release free the locks immediately, despite `min_hold`. */
+export function cancelMinHold(): Request<void> {
+  return { kind: "Request", name: "CancelMinHold", json: "{}", convert: (v) => void v };
+}
+
+/** Makes the exit hook leave the leases to expire, because their thread may still be working. */
+export function expireAtExit(): Request<void> {
+  return { kind: "Request", name: "ExpireAtExit", json: "{}", convert: (v) => void v };
+}
+
+/** Turns a write lease into a read lease. */
+export function downgrade(): Request<void> {
+  return { kind: "Request", name: "Downgrade", json: "{}", convert: (v) => void v };
+}
+
+/** Turns the only read lease into a write lease, with a new fencing token. */
+export function upgrade(): Request<void> {
+  return { kind: "Request", name: "Upgrade", json: "{}", convert: (v) => void v };
+}
+
+/**
+ * Ends a lease without releasing its lock, and returns a ticket for `Resume`. Cancelling it before
+ * it has finished releases the lock.
+ */
+export function detach(): Request<string> {
+  return { kind: "Request", name: "Detach", json: "{}", convert: (v) => v };
+}
+
+/** Acquires a lock, through a client or a managed lock. */
+export function acquireLock(fields: { lock: LockSpec; try_only?: boolean | undefined }): Acquisition {
+  return { kind: "Acquisition", name: "AcquireLock", json: JSON.stringify(fields) };
+}
+
+/** Takes over a detached lease, through a client. */
+export function resume(fields: { ticket: string }): Acquisition {
+  return { kind: "Acquisition", name: "Resume", json: JSON.stringify(fields) };
+}
+
+/** Changes a semaphore's capacity, through a client or a managed lock. Returns the change's version. */
+export function resize(fields: { name: string; new_capacity: number; capacity?: number | undefined }): Request<number> {
+  return { kind: "Request", name: "Resize", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** The log events of this process from now on. It never ends. A forked child must subscribe again. */
+export function logs(): Topic<records.LogEvent> {
+  return { kind: "Topic", name: "Logs", json: "{}", convert: (v) => toLogEvent(v) };
+}
+
+/** Creates a manager. */
+export function openManager(fields: { format: ConfigFormat; config: string; client: ClientSpec }): Spec {
+  return { kind: "Spec", name: "OpenManager", json: JSON.stringify(fields) };
+}
+
+/** Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`. */
+export function openManagedLock(fields: { name: string; lock_type: LockType }): Spec {
+  return { kind: "Spec", name: "OpenManagedLock", json: JSON.stringify(fields) };
+}
+
+/** Returns the configured capacity of a managed semaphore. */
+export function managedCapacity(): Request<number> {
+  return { kind: "Request", name: "ManagedCapacity", json: "{}", convert: (v) => v };
+}
+
+/** Returns one holder of a manager's lock, if it is held. */
+export function getHolder(fields: { name: string }): Request<records.HolderInfo | null> {
+  return { kind: "Request", name: "GetHolder", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toHolderInfo(v)) };
+}
+
+/** Returns a page of the locks in all of a manager's stores. */
+export function listManagedLocks(fields: { prefix: string; limit: number; after?: string | undefined }): Request<readonly records.StoreLockInfo[]> {
+  return { kind: "Request", name: "ListManagedLocks", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toStoreLockInfo(x)) };
+}
+
+/** Checks all of a manager's stores concurrently. */
+export function checkHealth(): Request<readonly records.StoreHealth[]> {
+  return { kind: "Request", name: "CheckHealth", json: "{}", convert: (v) => v.map((x: any) => toStoreHealth(x)) };
+}
+
+/** Returns the use of one lock, if this process uses it. */
+export function getUsage(fields: { name: string }): Request<records.LockUsage | null> {
+  return { kind: "Request", name: "GetUsage", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toLockUsage(v)) };
+}
+
+/** Returns the use of every lock that this process uses, by name. */
+export function listUsage(): Request<readonly records.LockUsage[]> {
+  return { kind: "Request", name: "ListUsage", json: "{}", convert: (v) => v.map((x: any) => toLockUsage(x)) };
+}
+
+/** Acquires all locks or none. Their own waits are ignored. */
+export function acquireAll(fields: { locks: readonly LockSpec[]; try_only?: boolean | undefined; wait?: string | undefined }): Acquisition {
+  return { kind: "Acquisition", name: "AcquireAll", json: JSON.stringify(fields) };
+}
+
+/** Tries each lock independently. The lease has a part for each lock that was acquired. */
+export function tryAcquireEach(fields: { locks: readonly LockSpec[] }): Acquisition {
+  return { kind: "Acquisition", name: "TryAcquireEach", json: JSON.stringify(fields) };
+}
+
+/** Returns one result per requested lock, for the lease of `TryAcquireEach`. */
+export function eachResults(): Request<readonly records.EachResult[]> {
+  return { kind: "Request", name: "EachResults", json: "{}", convert: (v) => v.map((x: any) => toEachResult(x)) };
+}
+
+/** Asks a lock's holders to release it and waits for them, through a client or a manager. */
+export function requestRelease(fields: { request: ReleaseRequestSpec }): Request<records.RequestReleaseResult> {
+  return { kind: "Request", name: "RequestRelease", json: JSON.stringify(fields), convert: (v) => toRequestReleaseResult(v) };
+}
+
+/** Requests a release through a manager, and force-releases the leases that remain. */
+export function revoke(fields: { request: ReleaseRequestSpec }): Request<records.RequestReleaseResult> {
+  return { kind: "Request", name: "Revoke", json: JSON.stringify(fields), convert: (v) => toRequestReleaseResult(v) };
+}
+
+/**
+ * The release requests for a single lease, until it ends. Each request goes to one subscription, so
+ * a lease's listeners should share one.
+ */
+export function releaseRequests(): Topic<records.ReleaseRequest> {
+  return { kind: "Topic", name: "ReleaseRequests", json: "{}", convert: (v) => toReleaseRequest(v) };
+}
+
+/** Creates an empty test store. */
+export function openTestStore(): Spec {
+  return { kind: "Spec", name: "OpenTestStore", json: "{}" };
+}
+
+/** Creates a client of a test store. */
+export function connectTestStore(fields: { client: ClientSpec }): Spec {
+  return { kind: "Spec", name: "ConnectTestStore", json: JSON.stringify(fields) };
+}
+
+/** Skips time in a test store. The renewals and expiries in between happen before it finishes. */
+export function advance(fields: { duration: string }): Request<void> {
+  return { kind: "Request", name: "Advance", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Ends all leases of a lock in a test store immediately, and returns whether there was one. */
+export function lose(fields: { name: string }): Request<boolean> {
+  return { kind: "Request", name: "Lose", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** Starts or ends an outage of a test store. */
+export function setOutage(fields: { outage: boolean }): Request<void> {
+  return { kind: "Request", name: "SetOutage", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+export function toAuditAction(v: any): records.AuditAction {
+  return v;
+}
+
+export function toAuditEvent(v: any): records.AuditEvent {
+  return {
+    at: new Date(v.at * 1000),
+    actor: toClientInfo(v.actor),
+    action: toAuditAction(v.action),
+    store: v.store,
+    lock: v.lock,
+    fencingToken: v.fencing_token,
+    reason: v.reason,
+    holder: (v.holder === null ? null : toClientInfo(v.holder)),
+    outcome: toAuditOutcome(v.outcome),
+    error: v.error,
+  };
+}
+
+export function toAuditOutcome(v: any): records.AuditOutcome {
+  return v;
+}
+
+export function toClientInfo(v: any): records.ClientInfo {
+  return {
+    host: v.host,
+    pid: v.pid,
+    language: v.language,
+    since: new Date(v.since * 1000),
+    note: v.note,
+  };
+}
+
+export function toColumnSql(v: any): records.ColumnSql {
+  return {
+    definitionSql: v.definition_sql,
+    setSql: v.set_sql,
+    whereSql: v.where_sql,
+  };
+}
+
+export function toDeadlockStats(v: any): records.DeadlockStats {
+  return {
+    checks: v.checks,
+    cyclesFound: v.cycles_found,
+    victims: v.victims,
+    maxCycleLen: v.max_cycle_len,
+    maxChainLen: v.max_chain_len,
+    maxBlockedWaiters: v.max_blocked_waiters,
+    truncatedChecks: v.truncated_checks,
+  };
+}
+
+export function toEachResult(v: any): records.EachResult {
+  return {
+    part: v.part,
+    error: (v.error === null ? null : fromFailure(v.error)),
+  };
+}
+
+export function toFencingConstants(v: any): records.FencingConstants {
+  return {
+    httpHeader: v.http_header,
+    httpStaleStatus: v.http_stale_status,
+    redisScript: v.redis_script,
+    redisStaleError: v.redis_stale_error,
+  };
+}
+
+export function toFencingHeader(v: any): records.FencingHeader {
+  return {
+    lock: v.lock,
+    fencingToken: v.fencing_token,
+  };
+}
+
+export function toHolderInfo(v: any): records.HolderInfo {
+  return {
+    mode: toLockMode(v.mode),
+    permits: v.permits,
+    fencingToken: v.fencing_token,
+    remainingTtl: v.remaining_ttl * 1000,
+    storeTtl: v.store_ttl * 1000,
+    client: toClientInfo(v.client),
+  };
+}
+
+export function toLeader(v: any): records.Leader {
+  return {
+    fencingToken: v.fencing_token,
+    value: Uint8Array.from(v.value),
+    client: toClientInfo(v.client),
+  };
+}
+
+export function toLeaseDetails(v: any): records.LeaseDetails {
+  return {
+    mode: toLockMode(v.mode),
+    epoch: v.epoch,
+    owner: v.owner,
+  };
+}
+
+export function toLockInfo(v: any): records.LockInfo {
+  return {
+    name: v.name,
+    holders: v.holders.map((x: any) => toHolderInfo(x)),
+    holderCount: v.holder_count,
+    waiters: v.waiters.map((x: any) => toWaiterInfo(x)),
+    waiterCount: v.waiter_count,
+  };
+}
+
+export function toLockMode(v: any): records.LockMode {
+  return v;
+}
+
+export function toLockUsage(v: any): records.LockUsage {
+  return {
+    name: v.name,
+    held: v.held,
+    waiting: v.waiting,
+    idle: v.idle,
+    lastUsed: (v.last_used === null ? null : new Date(v.last_used * 1000)),
+  };
+}
+
+export function toLogEvent(v: any): records.LogEvent {
+  return {
+    level: toLogLevel(v.level),
+    message: v.message,
+  };
+}
+
+export function toLogLevel(v: any): records.LogLevel {
+  return v;
+}
+
+export function toLostReason(v: any): records.LostReason {
+  return v;
+}
+
+export function toReleaseRequest(v: any): records.ReleaseRequest {
+  return {
+    requester: toClientInfo(v.requester),
+    reason: v.reason,
+    gracePeriod: v.grace_period * 1000,
+  };
+}
+
+export function toReleaseStatus(v: any): records.ReleaseStatus {
+  return v;
+}
+
+export function toRequestReleaseResult(v: any): records.RequestReleaseResult {
+  return {
+    status: toRequestReleaseStatus(v.status),
+    fencingToken: v.fencing_token,
+    holder: (v.holder === null ? null : toClientInfo(v.holder)),
+    others: v.others.map((x: any) => x),
+  };
+}
+
+export function toRequestReleaseStatus(v: any): records.RequestReleaseStatus {
+  return v;
+}
+
+export function toStoreHealth(v: any): records.StoreHealth {
+  return {
+    store: v.store,
+    url: v.url,
+    roundTrip: (v.round_trip === null ? null : v.round_trip * 1000),
+    error: (v.error === null ? null : fromFailure(v.error)),
+    held: v.held,
+    waiting: v.waiting,
+  };
+}
+
+export function toStoreLockInfo(v: any): records.StoreLockInfo {
+  return {
+    store: v.store,
+    lock: toLockInfo(v.lock),
+  };
+}
+
+export function toTableSql(v: any): records.TableSql {
+  return {
+    create: v.create,
+    validate: v.validate.map((x: any) => x),
+    remove: v.remove,
+  };
+}
+
+export function toTtlEstimate(v: any): records.TtlEstimate {
+  return {
+    ttl: v.ttl * 1000,
+    wait: v.wait * 1000,
+    samples: v.samples,
+    holdP95: v.hold_p95 * 1000,
+    waitP95: v.wait_p95 * 1000,
+    contention: v.contention,
+    summary: v.summary,
+  };
+}
+
+export function toWaiterInfo(v: any): records.WaiterInfo {
+  return {
+    mode: toLockMode(v.mode),
+    permits: v.permits,
+    client: toClientInfo(v.client),
+  };
+}

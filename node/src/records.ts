@@ -1,0 +1,331 @@
+// Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
+/** The values that calls return. Durations are in milliseconds. */
+
+import type { LockError } from "./errors.js";
+
+/** An administrative action on another holder's lease. */
+export type AuditAction =
+  /** The lease is ended without its holder's cooperation. */
+  | "force_release"
+  /** The holder is asked to release the lease. */
+  | "request_release";
+
+/** One entry of the audit log. It contains no credentials. */
+export interface AuditEvent {
+  /** When it happened. */
+  readonly at: Date;
+  /** The process that performs the action. */
+  readonly actor: ClientInfo;
+  /** The action. */
+  readonly action: AuditAction;
+  /** The store's URL, without credentials. */
+  readonly store: string;
+  /** The lock's name. */
+  readonly lock: string;
+  /** The fencing token that was specified or found, if any. */
+  readonly fencingToken: number | null;
+  /** The reason that the caller gave. */
+  readonly reason: string;
+  /** The affected holder, if it is known. */
+  readonly holder: ClientInfo | null;
+  /** The progress or result. */
+  readonly outcome: AuditOutcome;
+  /** The error message, if the action failed or was denied. */
+  readonly error: string | null;
+}
+
+/** The progress or result of an administrative action. */
+export type AuditOutcome =
+  /** The action is about to start. Another event reports its result. */
+  | "started"
+  /** The configuration does not permit the action. */
+  | "denied"
+  /** The lock was not held, or not with the given fencing token. */
+  | "not_held"
+  /** The lease was force-released. */
+  | "force_released"
+  /** The holder was asked, and the lease ended within the grace period. */
+  | "released"
+  /** The holder was asked, and still holds the lock. */
+  | "still_held"
+  /** The action failed, and may or may not have taken effect. */
+  | "failed";
+
+/** Identifies the process of a holder or waiter, for diagnostics. */
+export interface ClientInfo {
+  /** The host name. */
+  readonly host: string;
+  /** The process id, or 0 for another library. */
+  readonly pid: number;
+  /** The client's language, such as `python` or `cli`. */
+  readonly language: string;
+  /** When the attempt started, by the client's wall clock. */
+  readonly since: Date;
+  /** The free text that the caller gave with its request. */
+  readonly note: string;
+}
+
+/** The fragments for a column that stores a row's fencing token. */
+export interface ColumnSql {
+  readonly definitionSql: string;
+  readonly setSql: string;
+  readonly whereSql: string;
+}
+
+/** The counters of one client's deadlock detection in this process. */
+export interface DeadlockStats {
+  /** The number of checks that were started. */
+  readonly checks: number;
+  /** The number of times a check found a cycle, whichever wait was its victim. */
+  readonly cyclesFound: number;
+  /** The number of this client's waits that failed as deadlock victims. */
+  readonly victims: number;
+  /** The number of owners in the longest cycle found. */
+  readonly maxCycleLen: number;
+  /** The number of owners in the longest chain of waits, whether or not it was a cycle. */
+  readonly maxChainLen: number;
+  /** The most waiters that were blocked by a deadlock whose victim belonged to this client. */
+  readonly maxBlockedWaiters: number;
+  /** The number of checks that were abandoned after 5 s or at the search depth. */
+  readonly truncatedChecks: number;
+}
+
+/** The result for one lock. If it has neither field, the lock is busy. */
+export interface EachResult {
+  /** The index of the lease's part. */
+  readonly part: number | null;
+  readonly error: LockError | null;
+}
+
+/** The constants for HTTP and Redis. */
+export interface FencingConstants {
+  readonly httpHeader: string;
+  readonly httpStaleStatus: number;
+  readonly redisScript: string;
+  /** The start of the script's error for a stale token. */
+  readonly redisStaleError: string;
+}
+
+/** The content of the HTTP header that carries a fencing token. */
+export interface FencingHeader {
+  /** The lock's name. */
+  readonly lock: string;
+  /** The lease's fencing token. */
+  readonly fencingToken: number;
+}
+
+/** A snapshot of one holder of a lock. */
+export interface HolderInfo {
+  /** The mode in which the lock is held. */
+  readonly mode: LockMode;
+  /** The number of permits, if the lock is a semaphore. */
+  readonly permits: number | null;
+  /** The lease's fencing token. Another library's lock has none. */
+  readonly fencingToken: number | null;
+  /** The time until the lease expires, excluding the lock-delay. */
+  readonly remainingTtl: number;
+  /** The time until the store frees the lock, including the lock-delay. */
+  readonly storeTtl: number;
+  /** The holder's process. */
+  readonly client: ClientInfo;
+}
+
+/** The current leader of an election. */
+export interface Leader {
+  /** The fencing token of its lease, which is greater than that of every earlier leader. */
+  readonly fencingToken: number;
+  /** The value that it proclaimed last. */
+  readonly value: Uint8Array;
+  /** The leader's process. */
+  readonly client: ClientInfo;
+}
+
+/** The properties of a single lease that have no getter. */
+export interface LeaseDetails {
+  readonly mode: LockMode;
+  /** For a read lease, the fencing token of the last writer before it. */
+  readonly epoch: number | null;
+  /** The owner's id, in hexadecimal. */
+  readonly owner: string | null;
+}
+
+/** A snapshot of one lock's holders and waiters. */
+export interface LockInfo {
+  /** The lock's name. */
+  readonly name: string;
+  /** Up to 100 holders. Empty if the lock is free. */
+  readonly holders: readonly HolderInfo[];
+  /** The total number of holders, including those that are not listed. */
+  readonly holderCount: number;
+  /** Up to 100 waiters in queue order, except that readers may be listed last. */
+  readonly waiters: readonly WaiterInfo[];
+  /** The total number of waiters, including those that are not listed. */
+  readonly waiterCount: number;
+}
+
+/** How a lock is held. */
+export type LockMode =
+  /** By one holder. */
+  | "exclusive"
+  /** Together with other readers, but no writer. */
+  | "shared"
+  /** As permits of a semaphore. */
+  | "permits";
+
+/** This process's use of one lock through a manager. */
+export interface LockUsage {
+  /** The lock's name. */
+  readonly name: string;
+  /** The number of leases that are held. */
+  readonly held: number;
+  /** The number of acquire calls in flight. */
+  readonly waiting: number;
+  /** The number of lock objects, plus leases that have ended but were not collected yet. */
+  readonly idle: number;
+  /** When the lock was last requested, granted, released or lost. Absent if it never was. */
+  readonly lastUsed: Date | null;
+}
+
+/** One log event. */
+export interface LogEvent {
+  readonly level: LogLevel;
+  /** The message, followed by its fields as `name=value`. */
+  readonly message: string;
+}
+
+/** The severity of a log event. */
+export type LogLevel =
+  /** A retry, or a failure without consequences. */
+  | "debug"
+  /** A choice that the library made. */
+  | "info"
+  /** A failed renewal, a reconnect, a lost lease or a deadlock. */
+  | "warn"
+  /** A failure of a listener or of the audit log. */
+  | "error";
+
+/** Why a lease ended before its release. */
+export type LostReason =
+  /** It was not renewed in time, because the process was paused or the lease is non-renewing. */
+  | "expired"
+  /** It was force-released. */
+  | "revoked"
+  /** Another holder has the lock, with a newer fencing token. */
+  | "superseded"
+  /** The store did not respond to renewals before the lease's deadline. */
+  | "store_unreachable"
+  /** The store session that the lease belonged to has ended. */
+  | "session_expired"
+  /** It reached its maximum hold time. */
+  | "max_hold"
+  /** It belongs to the parent of this forked process. */
+  | "forked"
+  /** The client was closed, or the process is exiting. */
+  | "shutdown";
+
+/** A request to release a lease, as its holder receives it. */
+export interface ReleaseRequest {
+  /** The process that made the request. */
+  readonly requester: ClientInfo;
+  /** The requester's reason. */
+  readonly reason: string;
+  /** The time that was left on receipt. After it, the requester may force-release the lease. */
+  readonly gracePeriod: number;
+}
+
+/** The outcome of releasing a lease. */
+export type ReleaseStatus =
+  /** The lease was released. A reentrant lock stays held until its owner's last lease is released. */
+  | "released"
+  /** The store has not confirmed the release. It is retried in the background. */
+  | "pending"
+  /** The lease was lost before the release, so another holder may have had the lock since. */
+  | "lost"
+  /** The lease had already been released or detached. */
+  | "already_released";
+
+/** The result of a release request. */
+export interface RequestReleaseResult {
+  /** The outcome. */
+  readonly status: RequestReleaseStatus;
+  /** The lease's fencing token, or the lowest of several. Absent if the lock was not held. */
+  readonly fencingToken: number | null;
+  /** The process that holds or held that lease. */
+  readonly holder: ClientInfo | null;
+  /** The fencing tokens of the other holders that were asked and still hold the lock. */
+  readonly others: readonly number[];
+}
+
+/** The outcome of a release request. */
+export type RequestReleaseStatus =
+  /** The lock was not held, or not with the given fencing token. */
+  | "not_held"
+  /** The lease ended within the grace period, by release or otherwise. */
+  | "released"
+  /** The grace period has passed, and the lock is still held. */
+  | "still_held"
+  /** The holder did not release the lock in time, so a manager's `revoke` force-released it. */
+  | "force_released";
+
+/** The result of one store's health check. */
+export interface StoreHealth {
+  /** The store's name in the configuration. */
+  readonly store: string;
+  /** Its URL, without credentials. */
+  readonly url: string;
+  /** How long it took to respond. Absent if it did not. */
+  readonly roundTrip: number | null;
+  /** Why it did not respond. */
+  readonly error: LockError | null;
+  /** The number of leases that this process holds in it through the manager. */
+  readonly held: number;
+  /** The number of this process's acquire calls that are in flight there. */
+  readonly waiting: number;
+}
+
+/** A lock in one of a manager's stores. */
+export interface StoreLockInfo {
+  /** The store's name in the configuration. */
+  readonly store: string;
+  /** The lock's holders and waiters. */
+  readonly lock: LockInfo;
+}
+
+/** The statements for a table of fencing tokens. */
+export interface TableSql {
+  readonly create: string;
+  /**
+   * To be run in order, each with the resource and the token. The last changes one row, or none if
+   * the token is stale.
+   */
+  readonly validate: readonly string[];
+  readonly remove: string;
+}
+
+/** A recommended ttl and wait, with the statistics behind them. */
+export interface TtlEstimate {
+  /** The recommended ttl, from 1 s to 30 s. It is 30 s until five holds have been recorded. */
+  readonly ttl: number;
+  /** The recommended wait, from 1 s to 30 s. It is never less than the ttl. */
+  readonly wait: number;
+  /** The number of recent holds that the estimate is based on, at most 50. */
+  readonly samples: number;
+  /** The 95th percentile of the recent hold times. */
+  readonly holdP95: number;
+  /** The 95th percentile of the recent wait times. */
+  readonly waitP95: number;
+  /** The fraction of recent acquires that had to wait, from 0 to 1. */
+  readonly contention: number;
+  /** All of the above as one line. */
+  readonly summary: string;
+}
+
+/** A snapshot of one waiter for a lock. */
+export interface WaiterInfo {
+  /** The requested mode. */
+  readonly mode: LockMode;
+  /** The requested number of permits, if the lock is a semaphore. */
+  readonly permits: number | null;
+  /** The waiter's process. */
+  readonly client: ClientInfo;
+}

@@ -1,0 +1,3 @@
+/** The ES module entry point of `leasehold/testing`. See index.mts. */
+
+export * from "./testing.js";

@@ -1,0 +1,141 @@
+/** Checks the JavaScript types of arguments. The core validates their values. */
+
+import { InvalidInputError } from "./errors.js";
+import type { Duration } from "./options.js";
+import { formatValue } from "./platform.js";
+
+/** A smaller number is more likely to be seconds, which other languages use, than milliseconds. */
+const MIN_NUMERIC_TTL = 100;
+
+export function typeError(what: string, value: unknown, expected: string): TypeError {
+  return new TypeError(`${what} is ${formatValue(value)}: expected ${expected}`);
+}
+
+function valueError(what: string, value: unknown, expected: string): InvalidInputError {
+  return new InvalidInputError(`${what} is ${formatValue(value)}: expected ${expected}`);
+}
+
+/** Applies `check` unless the value is absent. */
+export function optional<T, R>(
+  check: (what: string, value: T) => R,
+  what: string,
+  value: T | undefined,
+): R | undefined {
+  return value === undefined ? undefined : check(what, value);
+}
+
+/** Encodes a duration for the core, in which a number without a unit means seconds. */
+export function encodeDuration(what: string, value: Duration): string {
+  if (typeof value === "number") {
+    // The core's error would show the number in seconds.
+    if (!(value >= 0 && value < Infinity)) {
+      throw valueError(what, value, "a finite, non-negative number of milliseconds");
+    }
+    return String(value / 1000);
+  }
+  if (typeof value !== "string") {
+    throw typeError(what, value, 'milliseconds, or a string such as "30s"');
+  }
+  if (!Number.isNaN(Number(value))) {
+    throw valueError(what, value, 'a number with a unit, such as "30s" or "500ms"');
+  }
+  return requireString(what, value);
+}
+
+export function encodeTtl(what: string, value: Duration): string {
+  if (typeof value === "number" && value > 0 && value < MIN_NUMERIC_TTL) {
+    throw new InvalidInputError(
+      `${what} is ${value}: a number means milliseconds, and must be at least ${MIN_NUMERIC_TTL}; ` +
+        `write "${value}s" for seconds, or "${value}ms" if you mean milliseconds`,
+    );
+  }
+  return encodeDuration(what, value);
+}
+
+/** Also rejects lone surrogates, which have no UTF-8 encoding. */
+export function requireString(what: string, value: string): string {
+  if (typeof value !== "string") {
+    throw typeError(what, value, "a string");
+  }
+  if (!value.isWellFormed()) {
+    const [start, index] = [JSON.stringify(value.slice(0, 80)), value.search(/\p{Surrogate}/u)];
+    throw new InvalidInputError(
+      `${what} ${start} has a lone surrogate at index ${index}, so it is not valid Unicode`,
+    );
+  }
+  return value;
+}
+
+export function requireName(name: string): string {
+  return requireString("the lock name", name);
+}
+
+export function encodeBytes(what: string, value: string | Uint8Array): number[] {
+  if (typeof value === "string") {
+    return Array.from(new TextEncoder().encode(requireString(what, value)));
+  }
+  if (!(value instanceof Uint8Array)) {
+    throw typeError(what, value, "a string or a Uint8Array");
+  }
+  return Array.from(value);
+}
+
+function integerCheck(min: number, max: number): (what: string, value: number) => number {
+  return (what, value) => {
+    if (typeof value !== "number") {
+      throw typeError(what, value, "an integer");
+    }
+    if (!Number.isInteger(value) || value < min || value > max) {
+      throw valueError(what, value, `an integer from ${min} to ${max}`);
+    }
+    return value;
+  };
+}
+
+export const requireInt32 = integerCheck(-(2 ** 31), 2 ** 31 - 1);
+export const requireUint32 = integerCheck(0, 2 ** 32 - 1);
+export const requireNonNegative = integerCheck(0, Number.MAX_SAFE_INTEGER);
+export const requirePositive = integerCheck(1, Number.MAX_SAFE_INTEGER);
+
+export function requireBoolean(what: string, value: boolean): boolean {
+  if (typeof value !== "boolean") {
+    throw typeError(what, value, "true or false");
+  }
+  return value;
+}
+
+export function requireCallback<T>(callback: T | undefined): T {
+  if (typeof callback !== "function") {
+    throw typeError("the callback", callback, "a function");
+  }
+  return callback;
+}
+
+/**
+ * Checks an options object and its `signal`. Unknown keys are rejected, because a misspelled option
+ * would otherwise silently get its default.
+ */
+export function requireOptions<T extends object>(
+  options: T | undefined,
+  keys: readonly string[],
+): T {
+  if (options === undefined) {
+    return {} as T;
+  }
+  if (typeof options !== "object" || options === null) {
+    throw new TypeError(`options are ${formatValue(options)}: expected an object`);
+  }
+  for (const key of Object.keys(options)) {
+    if (!keys.includes(key)) {
+      throw new InvalidInputError(
+        `option ${formatValue(key)} is unknown: expected one of ${keys.join(", ")}`,
+      );
+    }
+  }
+  // `instanceof` would reject the signals of other realms and of polyfills.
+  const { signal } = options as { signal?: AbortSignal };
+  if (signal !== undefined && typeof signal?.addEventListener !== "function") {
+    throw typeError("signal", signal, "an AbortSignal");
+  }
+  return options;
+}

@@ -1,0 +1,42 @@
+/** The core's log events reach diagnostics_channel and NODE_DEBUG. */
+
+import assert from "node:assert/strict";
+import { subscribe } from "node:diagnostics_channel";
+import { test } from "node:test";
+
+import { type LogEvent, connect } from "leasehold";
+
+import { eventually, run } from "./helpers.mjs";
+
+test("a loss is published once, as a warning", async () => {
+  const events: LogEvent[] = [];
+  subscribe("leasehold:log", (event) => events.push(event as LogEvent));
+  await using first = connect("memory://");
+  await using second = connect("memory://");
+  const about = (name: string) => events.filter(({ message }) => message.includes(name));
+  for (const [client, name] of [
+    [first, "first-lock"],
+    [second, "second-lock"],
+  ] as const) {
+    await client.acquire(name, { maxHold: 20 });
+    await eventually(() => about(name).length > 0, `the event for ${name}`);
+  }
+  assert.deepEqual(
+    about("first-lock").map(({ level }) => level),
+    ["warn"],
+  );
+});
+
+test("NODE_DEBUG prints the events, and logging keeps no process alive", async () => {
+  const program = `
+    import { subscribe } from "node:diagnostics_channel";
+    import { connect } from "leasehold";
+    const timer = setInterval(() => {}, 1000);
+    subscribe("leasehold:log", ({ level }) => level === "warn" && clearInterval(timer));
+    await connect("memory://").acquire("a", { maxHold: 20 });
+  `;
+  const { code, err } = await run(program, [], { NODE_DEBUG: "leasehold" });
+  assert.equal(code, 0);
+  assert.match(err, /^LEASEHOLD \d+: warn: lease lost/m);
+  assert.deepEqual(await run(program), { code: 0, out: "", err: "" });
+});

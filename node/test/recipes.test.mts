@@ -1,0 +1,297 @@
+/**
+ * Election, latch, barrier, and several locks each alone. The rules are shown in core/tests/system/parties and
+ * by the scenarios; here it is what JavaScript makes of them.
+ */
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { inspect } from "node:util";
+
+import {
+  DeadlockError,
+  InvalidInputError,
+  LockLostError,
+  LockTimeoutError,
+  connect,
+} from "leasehold";
+import type { Client, Leader, Lease } from "leasehold";
+
+import { STORES, aborted, eventually, nothingLeft, queued, valueOf } from "./helpers.mjs";
+
+const ttl = "1h";
+
+/** What is shown of a leader. */
+const said = (leader: Leader | null | undefined): [number, string] | null =>
+  leader == null ? null : [leader.fencingToken, valueOf(leader) ?? ""];
+
+for (const store of STORES) {
+  describe(store.name, { skip: store.skip }, () => {
+    const on = (what: string, body: (client: Client, other: Client) => Promise<void>): void => {
+      test(what, async () => {
+        const url = store.name === "memory" ? `memory://${crypto.randomUUID()}` : store.url();
+        const [client, other] = [connect(url), connect(url)];
+        await body(client, other);
+        await Promise.all([client.close(5000), other.close(5000)]);
+      });
+    };
+
+    on("who observes is told of each leader, and what it says", async (client, other) => {
+      const told: ([number, string] | null)[] = [];
+      const fences: number[] = [];
+      const wait = async (count: number): Promise<void> =>
+        eventually(() => told.length >= count, `${count} changes`);
+      const watch = (async () => {
+        for await (const leader of other.election("e").observe()) {
+          told.push(said(leader));
+          if (valueOf(leader) === "the end") {
+            return leader;
+          }
+        }
+        return null;
+      })();
+      await wait(1);
+      const done = await client
+        .election("e")
+        .withLeadership({ value: "one", ttl }, async (leadership) => {
+          await wait(2);
+          fences.push(leadership.fencingToken);
+          assert.ok(leadership.isLeader && leadership.isHeld && !leadership.signal.aborted);
+          assert.deepEqual(said(await other.election("e").leader()), [
+            leadership.fencingToken,
+            "one",
+          ]);
+          assert.equal(
+            (await client.inspect("e")).holders[0]?.fencingToken,
+            leadership.fencingToken,
+          );
+          assert.equal(await client.election("e").tryCampaign({ value: "two" }), null);
+          await leadership.proclaim(Buffer.from("two"));
+          await wait(3);
+          assert.match(inspect(leadership), /^<Leadership of "e", fencing token \d+, held>$/);
+          return "done";
+        });
+      assert.equal(done, "done");
+      await wait(4);
+      const [first = 0] = fences;
+      assert.deepEqual(told, [null, [first, "one"], [first, "two"], null]);
+      await using last = await client.election("e").campaign({ value: "the end", note: "last" });
+      assert.ok(last.fencingToken > first);
+      const leader = await watch;
+      assert.deepEqual(said(leader), [last.fencingToken, "the end"]);
+      assert.deepEqual([leader?.client.language, leader?.client.note], ["node", "last"]);
+      assert.equal(leader?.client.pid, process.pid);
+    });
+
+    on("the end of the block resigns", async (client, other) => {
+      {
+        await using leadership = await client.election("e").campaign({ ttl });
+        assert.equal(said(await other.election("e").leader())?.[0], leadership.fencingToken);
+      }
+      assert.equal(await other.election("e").leader(), null);
+      await nothingLeft(other, "e");
+      const next = await other.election("e").campaign({ ttl });
+      assert.equal(await next.resign(), "released");
+      assert.equal(await next.resign(), "already_released");
+      assert.deepEqual([next.isLeader, next.lostReason], [false, undefined]);
+    });
+
+    on("a lead that is lost", async (client, other) => {
+      const body = client
+        .election("e")
+        .withLeadership({ value: "a", ttl: "3s" }, async (leadership) => {
+          assert.equal(
+            await other.forceRelease("e", { reason: "a test" }),
+            leadership.fencingToken,
+          );
+          await aborted(leadership.signal);
+          assert.equal(leadership.isLeader, false);
+          await assert.rejects(leadership.proclaim("still here"), LockLostError);
+        });
+      await assert.rejects(body, (error) => {
+        return error instanceof LockLostError && error.reason === "revoked" && error.lock === "e";
+      });
+      assert.equal(await other.election("e").leader(), null);
+      const own = new Error("own");
+      const failing = client.election("e").withLeadership(() => {
+        throw own;
+      });
+      await assert.rejects(failing, own);
+      await nothingLeft(other, "e");
+    });
+
+    on("an observer ends when its loop is left", async (client) => {
+      await using leadership = await client.election("e").campaign({ value: "0", ttl });
+      const observer = client.election("e").observe();
+      for await (const leader of observer) {
+        assert.equal(said(leader)?.[1], "0");
+        break;
+      }
+      assert.deepEqual(await observer.next(), { done: true, value: undefined });
+      // Two calls at a time share what comes: each change goes to one of them.
+      const both = client.election("e").observe();
+      const [one, two] = [both.next(), both.next()];
+      await Promise.race([one, two]);
+      await leadership.proclaim("1");
+      const seen = (await Promise.all([one, two])).map(({ value }) => said(value)?.[1]);
+      assert.deepEqual(seen.sort(), ["0", "1"]);
+      // What waits is ended, too.
+      const waiting = both.next();
+      await both.return();
+      assert.deepEqual(await waiting, { done: true, value: undefined });
+    });
+
+    on("a latch opens once it was counted down", async (client, other) => {
+      const latch = client.countDownLatch("l", 3);
+      assert.equal(await latch.count(), 3);
+      const waiting = [latch.wait(), other.countDownLatch("l", 3).wait({ wait: "60s" })];
+      assert.equal(await latch.countDown(), 2);
+      await assert.rejects(latch.wait({ wait: 50 }), (error) => {
+        return error instanceof LockTimeoutError && error.lock === "l";
+      });
+      assert.equal(await other.countDownLatch("l", 3, { retention: "1h" }).countDown(2), 0);
+      await Promise.all(waiting);
+      assert.deepEqual([await latch.count(), await latch.countDown()], [0, 0]);
+      assert.equal(inspect(latch), '<CountDownLatch "l">');
+    });
+
+    on("a barrier is gone into and left together", async (client, other) => {
+      const events: string[] = [];
+      const party = async (which: Client, name: string): Promise<number> =>
+        which
+          .doubleBarrier("b", 2)
+          .withBarrier({ ttl, wait: "60s", note: name }, async (inside) => {
+            events.push("in");
+            await new Promise((resolve) => setImmediate(resolve));
+            assert.equal(inside.mode, "permits");
+            events.push("out");
+            return inside.fencingToken;
+          });
+      for (let round = 0; round < 3; round += 1) {
+        const [one, two] = await Promise.all([party(client, "one"), party(other, "two")]);
+        assert.notEqual(one, two);
+        assert.deepEqual(events.splice(0).sort(), ["in", "in", "out", "out"]);
+      }
+      await nothingLeft(client, "b");
+      assert.equal(inspect(client.doubleBarrier("b", 2)), '<DoubleBarrier "b" of 2>');
+    });
+
+    on(
+      "who is late at a barrier holds the others up, and who fails does not",
+      async (client, other) => {
+        const enter = (which: Client) => which.doubleBarrier("b", 2).enter({ ttl });
+        const [one, two] = await Promise.all([enter(client), enter(other)]);
+        await assert.rejects(one.leave({ wait: 50 }), LockTimeoutError);
+        assert.deepEqual([one.isHeld, two.isHeld], [false, true]);
+        const again = one.leave();
+        await two.leave({ wait: "60s" });
+        await again;
+        assert.equal(await one.release(), "already_released");
+        const own = new Error("own");
+        const failing = client.doubleBarrier("b", 2).withBarrier({ ttl }, () => {
+          throw own;
+        });
+        const [, last] = await Promise.all([assert.rejects(failing, own), enter(other)]);
+        await last.leave({ wait: "60s" });
+        {
+          await using _ = await client.doubleBarrier("b", 1).enter({ ttl });
+        }
+        await nothingLeft(client, "b");
+      },
+    );
+
+    on("a place that is lost", async (client, other) => {
+      const inside = await client.doubleBarrier("b", 1).enter({ ttl: "3s" });
+      assert.equal(await other.forceRelease("b", { reason: "a test" }), inside.fencingToken);
+      await aborted(inside.signal);
+      await assert.rejects(inside.leave(), LockLostError);
+      await nothingLeft(client, "b");
+    });
+
+    on("each alone", async (client, other) => {
+      await using _ = await other.acquire("b", { ttl });
+      const each = await client.tryAcquireEach(
+        ["a", { lock: "b", note: "n" }, client.rwlock("c").read()],
+        { ttl },
+      );
+      const [a, b, c] = each.map((one) => (one.status === "fulfilled" ? one.value : one.reason));
+      assert.deepEqual([(a as Lease).name, b, (c as Lease).mode], ["a", null, "shared"]);
+      assert.equal(await (a as Lease).release(), "released");
+      assert.ok((c as Lease).isHeld);
+      // An error of one is its own.
+      await using readers = await other.rwlock("r").read().acquire();
+      const odd = await client
+        .tryAcquireEach(["r", client.semaphore("r", 2).permits(), "d"], { ttl })
+        .catch((error: unknown) => error);
+      assert.ok(odd instanceof InvalidInputError, "a name twice");
+      const [misfit, free] = await client.tryAcquireEach(
+        [client.semaphore("r", 2).permits(), "d"],
+        {
+          ttl,
+        },
+      );
+      assert.ok(misfit?.status === "rejected" && misfit.reason instanceof InvalidInputError);
+      assert.equal(misfit.reason.lock, "r");
+      assert.ok(free?.status === "fulfilled" && free.value?.isHeld === true && readers.isHeld);
+      assert.deepEqual(await client.tryAcquireEach([]), []);
+      await free.value.release();
+      await (c as Lease).release();
+    });
+
+    on("deadlocks are counted", async (client) => {
+      const [one, two] = [client.newOwner(), client.newOwner()];
+      await using _ = await client.acquire("a", { ttl, owner: one });
+      await using b = await client.acquire("b", { ttl, owner: two });
+      assert.equal(client.deadlockStats().victims, 0);
+      const waiting = client.acquire("b", { ttl, owner: one });
+      await queued(client, "b");
+      const other = client.acquire("a", { ttl, owner: two });
+      const results = await Promise.allSettled([waiting, other.finally(() => b.release())]);
+      const lost = results.filter((result) => result.status === "rejected");
+      assert.ok(lost.length === 1 && lost[0]?.reason instanceof DeadlockError);
+      const {
+        victims,
+        cyclesFound: found,
+        maxCycleLen: longest,
+        checks: looks,
+        truncatedChecks: cut,
+      } = client.deadlockStats();
+      assert.deepEqual([victims, longest, cut], [1, 2, 0]);
+      assert.ok(found >= 1 && looks >= found);
+      for (const result of results) {
+        await (result.status === "fulfilled" ? result.value.release() : undefined);
+      }
+    });
+
+    on("what is wrong is said", async (client) => {
+      const election = client.election("e");
+      await assert.rejects(election.campaign({ value: "x".repeat(61441) }), /61441 bytes/);
+      await assert.rejects(election.campaign({ value: "\ud800" }), /surrogate/);
+      await assert.rejects(election.campaign({ value: 7 as never }), TypeError);
+      await assert.rejects(election.campaign({ ttl: 0 }), InvalidInputError);
+      await assert.rejects(election.tryCampaign({ wait: 5 } as never), /wait/);
+      await assert.rejects(election.withLeadership({}, 5 as never), /the callback is 5/);
+      await assert.rejects(client.election("").leader(), InvalidInputError);
+      assert.throws(() => election.observe({ signal: 5 as never }), TypeError);
+      assert.throws(() => election.observe({ other: 5 } as never), /other/);
+      assert.throws(() => client.countDownLatch("l", -1), InvalidInputError);
+      assert.throws(() => client.countDownLatch("l", 1, { retention: -1 }), InvalidInputError);
+      await assert.rejects(client.countDownLatch("l", 0).countDown(), InvalidInputError);
+      await assert.rejects(
+        client.countDownLatch("l", 1, { retention: 5 }).count(),
+        InvalidInputError,
+      );
+      await assert.rejects(client.countDownLatch("l", 1).countDown(0), InvalidInputError);
+      await assert.rejects(client.countDownLatch("l", 1).countDown(0.5), InvalidInputError);
+      await assert.rejects(client.countDownLatch("l", 1).wait({ wait: -1 }), InvalidInputError);
+      assert.throws(() => client.doubleBarrier("b", -1), InvalidInputError);
+      for (const parties of [0, 101]) {
+        await assert.rejects(client.doubleBarrier("b", parties).enter(), InvalidInputError);
+      }
+      await assert.rejects(client.doubleBarrier("", 1).enter(), InvalidInputError);
+      await assert.rejects(client.doubleBarrier("b", 1).enter({ renew: false } as never), /renew/);
+      await assert.rejects(client.tryAcquireEach(["a", "a"]), InvalidInputError);
+      await assert.rejects(client.tryAcquireEach("ab"), TypeError);
+      assert.deepEqual(await client.list(), []);
+    });
+  });
+}

@@ -1,0 +1,314 @@
+"""The four ways to acquire: ``with``, ``async with``, ``acquire()`` and ``acquire_async()``.
+
+Each creates the operation first, and cancels it if anything is raised before the caller has the
+lease. Cancelling also releases a lease that was granted, so an interrupt leaves nothing behind.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+from abc import abstractmethod
+from collections.abc import Coroutine, Sequence
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+
+from leasehold import _blocked_loop, _lifecycle
+from leasehold._entry import Entry, find_entry
+from leasehold._native import ContextManager, LeaseHandle, Operation
+from leasehold._operation import (
+    reject_in_trio,
+    result,
+    result_async,
+    running_loop,
+    take,
+    wait,
+    wait_async,
+)
+from leasehold._options import duration, require_bool
+from leasehold._protocol import LockSpec
+from leasehold._source import Source
+from leasehold.errors import InvalidInput, LockError, LockTimeout
+from leasehold.lease import _LeaseBase
+from leasehold.records import ReleaseStatus
+from leasehold.types import Duration
+
+if TYPE_CHECKING:
+    from leasehold._asyncio import CancelScope
+
+_L = TypeVar("_L", bound=_LeaseBase)
+
+#: Above this many unreleased leases, a lock object stops tracking the lost ones.
+_MAX_TRACKED = 1024
+_LOST_JSON = f'"{ReleaseStatus.LOST}"'
+
+
+class _Acquirable(ContextManager, Generic[_L]):
+    """The base class of everything that can be acquired. ``_L`` is the type of its lease.
+
+    ``__exit__`` and ``__aexit__`` are native: see ``src/context_manager.rs``.
+    """
+
+    __slots__ = ("_acquired", "_entries", "_name", "_source", "_specs")
+
+    def __init__(self, source: Source, name: str, specs: Sequence[LockSpec]) -> None:
+        self._source = source
+        self._name = name
+        self._specs = specs
+        self._entries: list[Entry] = []
+        # The leases from acquire(), oldest first, each with the thread or task that acquired it.
+        self._acquired: dict[_LeaseBase, object] = {}
+
+    @abstractmethod
+    def _send(self, try_only: bool, wait: str | None) -> Operation:
+        """Starts the acquisition. If ``wait`` is given, it replaces the configured one."""
+
+    @abstractmethod
+    def _wrap(self, native: LeaseHandle, operation: Operation) -> _L: ...
+
+    @property
+    def name(self) -> str:
+        """The lock's name, or the names of a multi-lock separated by commas."""
+        return self._name
+
+    @overload
+    def acquire(self, blocking: Literal[True] = True) -> _L: ...
+    @overload
+    def acquire(self, blocking: bool = True, timeout: Duration | None = -1) -> _L | None: ...
+    def acquire(self, blocking: bool = True, timeout: Duration | None = -1) -> _L | None:
+        """Acquires the lock and returns its lease. Release it with ``release()`` on either object.
+
+        The arguments are those of ``threading.Lock.acquire``. Returns ``None`` if the lock is busy
+        and ``blocking`` is false, or if it is still busy after ``timeout``::
+
+            if lock.acquire(timeout=5):
+                try:
+                    work()
+                finally:
+                    lock.release()
+
+        Without a ``timeout``, the lock's ``wait`` applies, and ``LockTimeout`` is raised when that
+        expires. In a running event loop, issues a ``RuntimeWarning`` if it has to wait, and raises
+        ``RuntimeError`` if it would wait for a task of that loop.
+        """
+        limit = _wait_limit(blocking, timeout)
+        operation = self._start(not blocking, limit)
+        try:
+            return self._track(self._wait(operation, blocking))
+        except BaseException as error:
+            operation.cancel()
+            if limit is not None and isinstance(error, LockTimeout):
+                return None
+            raise
+
+    @overload
+    async def acquire_async(self, blocking: Literal[True] = True) -> _L: ...
+    @overload
+    async def acquire_async(
+        self, blocking: bool = True, timeout: Duration | None = -1
+    ) -> _L | None: ...
+    async def acquire_async(
+        self, blocking: bool = True, timeout: Duration | None = -1
+    ) -> _L | None:
+        """Like ``acquire``, for asyncio. If it is cancelled, the lock is not held."""
+        limit = _wait_limit(blocking, timeout)
+        operation = self._start(not blocking, limit)
+        try:
+            _blocked_loop.track(operation, self._source._store_id, self._specs)
+            await wait_async(operation)
+            return self._track(self._take(operation))
+        except BaseException as error:
+            operation.cancel()
+            if limit is not None and isinstance(error, LockTimeout):
+                return None
+            raise
+
+    def release(self) -> ReleaseStatus:
+        """Releases the lease that the calling thread or task acquired last through this object.
+        If the caller has none, releases the oldest one, so another thread may release a lock.
+
+        Raises ``RuntimeError`` if this object has no lease from ``acquire()``. Raises ``LockLost``
+        if the lease was lost, unless that would mask an exception that is being handled.
+        """
+        lease = self._untrack()
+        return _raise_if_lost(lease, lease.release())
+
+    async def release_async(self) -> ReleaseStatus:
+        """Like ``release``, for asyncio."""
+        lease = self._untrack()
+        return _raise_if_lost(lease, await lease.release_async())
+
+    def __enter__(self) -> _L:
+        operation = self._start(False, None)
+        try:
+            lease = self._wait(operation, True)
+            assert lease is not None, "a blocking acquisition returns a lease or raises"
+            self._entries.append(Entry(lease, operation, sys._getframe(1)))
+            return lease
+        except BaseException:
+            self._abandon(operation)
+            raise
+
+    async def __aenter__(self) -> _L:
+        operation = self._start(False, None)
+        try:
+            _blocked_loop.track(operation, self._source._store_id, self._specs)
+            await wait_async(operation)
+            lease = self._take(operation)
+            assert lease is not None, "a blocking acquisition returns a lease or raises"
+            entry = Entry(lease, operation, sys._getframe(1))
+            entry.scope = _open_scope(lease)
+            self._entries.append(entry)
+            return lease
+        except BaseException:
+            self._abandon(operation)
+            raise
+
+    def _find_entry(self) -> Entry | None:
+        entries = self._entries
+        return entries[0] if len(entries) == 1 else find_entry(entries, sys._getframe(1))
+
+    def _exit(
+        self,
+        entry: Entry,
+        error_type: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        lease, succeeded = entry.lease, error_type is None
+        try:
+            status = result(lease._start_exit(succeeded), self._name)
+        except LockError:
+            if succeeded:
+                raise
+        else:
+            if succeeded and status == _LOST_JSON:
+                raise lease._lost_error()
+
+    def _aexit(
+        self,
+        entry: Entry,
+        error_type: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> Coroutine[Any, Any, None]:
+        cancelled_by_loss = entry.scope is not None and entry.scope.close()
+        operation = entry.lease._start_exit(error_type is None)
+        return _finish_aexit(entry, operation, error_type, error, cancelled_by_loss)
+
+    def _start(self, try_only: bool, wait: str | None) -> Operation:
+        reject_in_trio()
+        if _lifecycle.unprepared:
+            _lifecycle.prepare()
+        return self._send(try_only, wait)
+
+    def _wait(self, operation: Operation, blocking: bool) -> _L | None:
+        if running_loop() is not None:
+            record = _blocked_loop.check if blocking else _blocked_loop.track
+            record(operation, self._source._store_id, self._specs)
+        wait(operation)
+        return self._take(operation)
+
+    def _take(self, operation: Operation) -> _L | None:
+        native = take(operation.take_lease, self._name or None)
+        return None if native is None else self._wrap(native, operation)
+
+    def _abandon(self, operation: Operation) -> None:
+        operation.cancel()
+        for entry in self._entries.copy():
+            if entry.operation is operation:
+                self._entries.remove(entry)
+
+    def _track(self, lease: _L | None) -> _L | None:
+        if lease is None:
+            return None
+        caller, is_full = current_caller(), len(self._acquired) >= _MAX_TRACKED
+        # Other threads may change the dictionary, so iterate over a copy.
+        for old, acquirer in self._acquired.copy().items():
+            is_obsolete = old._released or (acquirer is caller and old._ended_normally())
+            if is_obsolete or (is_full and not old._native.any_held()):
+                self._acquired.pop(old, None)
+        self._acquired[lease] = caller
+        return lease
+
+    def _own_leases(self) -> list[_LeaseBase]:
+        """Returns the caller's unreleased leases from ``acquire()``, newest first."""
+        caller, tracked = current_caller(), reversed(self._acquired.copy().items())
+        return [lease for lease, acquirer in tracked if acquirer is caller and not lease._released]
+
+    def _untrack(self) -> _LeaseBase:
+        others = (it for it in self._acquired.copy() if not (it._released or it._ended_normally()))
+        for lease in (*self._own_leases(), *others):
+            if self._acquired.pop(lease, None) is not None:
+                return lease
+        raise RuntimeError(
+            f"cannot release lock {self._name!r}: it was not acquired with this object's acquire()"
+        )
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        if self._entries or any(lease._native.any_held() for lease in self._acquired.copy()):
+            raise TypeError(f"cannot pickle {self!r} while it is held: use lease.detach()")
+        slots = (slot for base in type(self).__mro__ for slot in getattr(base, "__slots__", ()))
+        state = {slot: getattr(self, slot) for slot in slots} | {"_entries": [], "_acquired": {}}
+        return _allocate, (type(self),), (None, state)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self._name!r}>"
+
+
+def _allocate(cls: type[ContextManager]) -> ContextManager:
+    return cls.__new__(cls)
+
+
+def _wait_limit(blocking: bool, timeout: Duration | None) -> str | None:
+    require_bool("blocking", blocking)
+    if timeout is None or timeout == -1:
+        return None
+    if not blocking:
+        raise InvalidInput("cannot specify a timeout for a non-blocking call")
+    return duration("timeout", timeout)
+
+
+def _open_scope(lease: _LeaseBase) -> CancelScope | None:
+    # `wait_async` has imported the module. An import statement would be slower.
+    module = sys.modules["leasehold._asyncio"]
+    task = module.current_task()
+    return None if task is None else module.CancelScope(lease._native, task)
+
+
+async def _finish_aexit(
+    entry: Entry,
+    operation: Operation,
+    error_type: type[BaseException] | None,
+    error: BaseException | None,
+    cancelled_by_loss: bool,
+) -> None:
+    lease = entry.lease
+    if error_type is not None and issubclass(error_type, GeneratorExit):
+        # A coroutine that is being closed cannot wait, so the release continues in the background.
+        if cancelled_by_loss:
+            raise lease._lost_error()
+        return
+    try:
+        status = await result_async(operation, lease._native.name())
+    except BaseException as failure:
+        entry.operation.cancel()
+        if error_type is None or not isinstance(failure, LockError):
+            raise
+        return
+    if status == _LOST_JSON and error_type is None:
+        raise lease._lost_error()
+    if cancelled_by_loss and isinstance(error, sys.modules["asyncio"].CancelledError):
+        raise lease._lost_error() from error
+
+
+def current_caller() -> object:
+    """Identifies the current asyncio task or, outside of one, the current thread."""
+    task = None if running_loop() is None else sys.modules["asyncio"].current_task()
+    return task or threading.current_thread()
+
+
+def _raise_if_lost(lease: _LeaseBase, status: ReleaseStatus) -> ReleaseStatus:
+    if status is ReleaseStatus.LOST and sys.exc_info()[1] is None:
+        raise lease._lost_error()
+    return status

@@ -1,0 +1,182 @@
+"""Runs callbacks for losses and events.
+
+The core only pushes an id to a completion queue. The callback then runs in the event loop in which
+it was registered, or else in a daemon thread, so a slow callback never delays a renewal.
+
+A lease owns its listeners, and a dispatcher refers to them weakly. Otherwise a callback that
+mentions its lease would keep that alive, and an unreachable lease would never be reported.
+"""
+
+from __future__ import annotations
+
+import _thread
+import contextlib
+import contextvars
+import itertools
+import os
+import select
+import threading
+import weakref
+from collections import deque
+from collections.abc import Callable, Coroutine
+from typing import Protocol, TypeVar
+
+from leasehold import _lifecycle
+from leasehold._greenlets import original, start_native_thread
+from leasehold._native import CompletionQueue, LeaseHandle, Operation
+from leasehold._operation import running_loop
+from leasehold.records import LostReason
+
+_T = TypeVar("_T")
+
+#: The most callbacks that run concurrently in threads.
+_MAX_THREADS = 100
+_MAX_IDLE_THREADS = 2
+
+
+class Listener(Protocol):
+    def register(self, dispatcher: Dispatcher) -> None:
+        """Makes ``dispatcher`` fire this listener for its next event."""
+
+    def fire(self) -> None: ...
+
+
+class Dispatcher:
+    """A completion queue, and the listeners that wait for its ids."""
+
+    def __init__(self) -> None:
+        self.queue = CompletionQueue()
+        self.ids = itertools.count()
+        self.listeners: weakref.WeakValueDictionary[int, Listener] = weakref.WeakValueDictionary()
+
+    def on_lost(self, lease: LeaseHandle, listener: Listener) -> None:
+        self.listeners[key := next(self.ids)] = listener
+        lease.notify_lost(self.queue, key)
+
+    def on_done(self, operation: Operation, listener: Listener) -> None:
+        self.listeners[key := next(self.ids)] = listener
+        if not operation.notify(self.queue, key):
+            self.queue.push(key)
+
+
+class ThreadDispatcher(Dispatcher):
+    """Runs callbacks in a leader/followers pool, so that one callback may wait for another."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._leader = original(_thread, "allocate_lock")()
+        self._pending: deque[int] = deque()
+        # Lists serve as counters, because append and pop are atomic.
+        self._idle: list[None] = []
+        self._threads: list[None] = []
+        self._poller = original(select, "poll")()
+        self._poller.register(self.queue.fileno(), select.POLLIN)
+        self._start_thread()
+
+    def _start_thread(self) -> None:
+        start_native_thread(self._run, "leasehold-callbacks")
+
+    def _run(self) -> None:
+        self._threads.append(None)
+        while len(self._idle) < _MAX_IDLE_THREADS:
+            self._idle.append(None)
+            with self._leader:
+                self._idle.pop()
+                listener = self._next_listener()
+            may_grow = len(self._threads) < _MAX_THREADS and not _lifecycle.child_is_exiting
+            if may_grow and not self._idle:
+                # If no thread can be started, the next callback waits for this one.
+                with contextlib.suppress(RuntimeError):
+                    self._start_thread()
+            try:
+                listener.fire()
+            except BaseException as error:
+                details = (type(error), error, error.__traceback__, threading.current_thread())
+                threading.excepthook(threading.ExceptHookArgs(details))
+                del details
+            del listener
+        self._threads.pop()
+
+    def _next_listener(self) -> Listener:
+        while True:
+            while not self._pending:
+                self._poller.poll()
+                self._pending.extend(self.queue.drain())
+            if (listener := self.listeners.pop(self._pending.popleft(), None)) is not None:
+                return listener
+
+
+class LostCallback:
+    """Calls a function once with the reason for a loss, in the context of its registration."""
+
+    __slots__ = ("__weakref__", "_callback", "_context", "_fired", "_lease")
+
+    def __init__(self, lease: LeaseHandle, callback: Callable[[LostReason], object]) -> None:
+        self._lease = lease
+        self._callback = callback
+        self._context = contextvars.copy_context()
+        self._fired = False
+
+    def register(self, dispatcher: Dispatcher) -> None:
+        dispatcher.on_lost(self._lease, self)
+
+    def fire(self) -> None:
+        self._fired = True
+        _undelivered.discard(self)
+        if (reason := self._lease.lost_reason()) is not None:
+            self._context.run(invoke, self._callback, LostReason(reason))
+
+    def keep_alive(self) -> None:
+        """Outlives the lease if a loss has not been delivered yet."""
+        if self._lease.lost_reason() is not None:
+            _undelivered.add(self)
+            if self._fired:
+                _undelivered.discard(self)
+
+
+_undelivered: set[LostCallback] = set()
+# An event loop refers to its tasks only weakly.
+_tasks: set[object] = set()
+_thread_dispatcher: ThreadDispatcher | None = None
+# Reentrant, because a finalizer or a signal handler may register a callback. Unlike
+# `threading.RLock`, it works across native threads after monkey patching.
+_mutex = _thread.RLock()
+
+
+def invoke(callback: Callable[[_T], object], event: _T) -> None:
+    """Calls ``callback(event)``. An ``async def`` becomes a task of the running loop."""
+    result = callback(event)
+    if not isinstance(result, Coroutine):
+        return
+    if (loop := running_loop()) is None:
+        result.close()
+        raise TypeError(f"{callback!r} is async: register it in a running event loop")
+    task = loop.create_task(result)
+    _tasks.add(task)
+    task.add_done_callback(_tasks.discard)
+
+
+def current_dispatcher() -> Dispatcher:
+    """Returns the dispatcher of the running event loop, or else the one for threads."""
+    if (loop := running_loop()) is None:
+        return thread_dispatcher()
+    from leasehold._asyncio import loop_dispatcher
+
+    return loop_dispatcher(loop)
+
+
+def thread_dispatcher() -> ThreadDispatcher:
+    global _thread_dispatcher
+    with _mutex:
+        # This also detects a fork in C code, such as uWSGI's, which skips Python's hooks.
+        if _thread_dispatcher is None or _thread_dispatcher.queue.is_inherited():
+            _thread_dispatcher = ThreadDispatcher()
+        return _thread_dispatcher
+
+
+def _after_fork() -> None:
+    global _mutex
+    _mutex = _thread.RLock()
+
+
+os.register_at_fork(after_in_child=_after_fork)

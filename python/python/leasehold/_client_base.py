@@ -1,0 +1,162 @@
+"""The methods that a client and a manager have in common."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import Self, TypeAlias
+
+from leasehold import _lifecycle, _logging, _protocol
+from leasehold._event_pump import EventPump
+from leasehold._native import Handle
+from leasehold._operation import call, call_async, open_handle, reject_in_loop
+from leasehold._options import duration, optional_int, require_bool, require_name, require_str
+from leasehold._source import Source
+from leasehold.records import AuditEvent, LockInfo, RequestReleaseResult
+from leasehold.types import Duration, Name
+
+#: The destination of the audit log: the path of a file, or a function.
+AuditSink: TypeAlias = str | os.PathLike[str] | Callable[[AuditEvent], object]
+
+_lifecycle.prepare_hooks.append(_logging.start)
+
+
+class _ClientBase(Source):
+    __slots__ = ("_audit_pump",)
+
+    def _open(
+        self,
+        parent: Handle,
+        spec: Callable[[_protocol.ClientSpec], _protocol.Spec],
+        deadlock_search_depth: int | None,
+        audit: AuditSink | None,
+    ) -> None:
+        options: _protocol.ClientSpec = {
+            "language": "python",
+            "deadlock_search_depth": optional_int("deadlock_search_depth", deadlock_search_depth),
+            "audit_events": callable(audit),
+        }
+        if isinstance(audit, str | os.PathLike):
+            options["audit_file"] = require_str("the path of the audit file", os.fspath(audit))
+        elif not (audit is None or callable(audit)):
+            raise TypeError(f"audit is {audit!r}: expected a path or a function")
+        _lifecycle.prepare()
+        Source.__init__(self, open_handle(parent, spec(options)), object())
+        self._audit_pump = (
+            EventPump(self._handle, _protocol.audit_events(), audit) if callable(audit) else None
+        )
+
+    def inspect(self, name: Name) -> LockInfo:
+        """Returns a snapshot of a lock's holders and waiters."""
+        name = require_name(name)
+        return call(self._handle, _protocol.inspect(name=name), name)
+
+    async def inspect_async(self, name: Name) -> LockInfo:
+        """Like ``inspect``, for asyncio."""
+        name = require_name(name)
+        return await call_async(self._handle, _protocol.inspect(name=name), name)
+
+    def is_locked(self, name: Name) -> bool:
+        """Returns whether a lock has a holder. The result may be stale, so do not act on it."""
+        return self.inspect(name).holder_count > 0
+
+    async def is_locked_async(self, name: Name) -> bool:
+        """Like ``is_locked``, for asyncio."""
+        return (await self.inspect_async(name)).holder_count > 0
+
+    def force_release(
+        self, name: Name, *, reason: str, fencing_token: int | None = None, foreign: bool = False
+    ) -> int | None:
+        """Ends a lock's leases, or only the one with ``fencing_token``, without their holders'
+        cooperation. Returns the token of the first, or ``None`` if there was no such lease.
+
+        A holder learns of the loss at its next renewal. Until then, only fencing stops its writes,
+        so try ``request_release`` first. ``reason`` is written to the audit log.
+
+        On Redis, a key that leasehold did not write raises ``InvalidInput``, because it may hold
+        application data. If it is another library's lock, pass ``foreign=True`` to delete it.
+        A manager raises ``Unsupported`` unless ``permissions.force_release`` is set.
+        """
+        name = require_name(name)
+        return call(self._handle, self._force_release(name, reason, fencing_token, foreign), name)
+
+    async def force_release_async(
+        self, name: Name, *, reason: str, fencing_token: int | None = None, foreign: bool = False
+    ) -> int | None:
+        """Like ``force_release``, for asyncio."""
+        name = require_name(name)
+        request = self._force_release(name, reason, fencing_token, foreign)
+        return await call_async(self._handle, request, name)
+
+    def request_release(
+        self, name: Name, *, reason: str, grace_period: Duration, fencing_token: int | None = None
+    ) -> RequestReleaseResult:
+        """Asks a lock's holders, or only the one with ``fencing_token``, to release it, and waits
+        for that at most ``grace_period``. Only the first 100 holders are asked.
+
+        A holder receives the request through ``lease.release_requests()`` or
+        ``lease.on_release_requested``, and may ignore it. If this call is interrupted, the request
+        stays until its grace period ends. Raises ``RuntimeError`` in a running event loop.
+        """
+        reject_in_loop("request_release()", "await request_release_async()")
+        spec = self._release_request(name, reason, grace_period, fencing_token)
+        return call(self._handle, _protocol.request_release(request=spec), spec["name"])
+
+    async def request_release_async(
+        self, name: Name, *, reason: str, grace_period: Duration, fencing_token: int | None = None
+    ) -> RequestReleaseResult:
+        """Like ``request_release``, for asyncio."""
+        spec = self._release_request(name, reason, grace_period, fencing_token)
+        return await call_async(self._handle, _protocol.request_release(request=spec), spec["name"])
+
+    def close(self, timeout: Duration = 1.0) -> bool:
+        """Reports a loss to this object's holders, fails its waiters, and releases its leases.
+
+        Waits for the releases at most ``timeout``, and returns whether they finished. Later calls
+        raise ``ShutDown``. Leaving ``with`` or ``async with`` on this object also closes it.
+        """
+        return call(self._handle, _protocol.close(timeout=duration("timeout", timeout)))
+
+    async def close_async(self, timeout: Duration = 1.0) -> bool:
+        """Like ``close``, for asyncio."""
+        return await call_async(self._handle, _protocol.close(timeout=duration("timeout", timeout)))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close_async()
+
+    def _force_release(
+        self, name: str, reason: str, fencing_token: int | None, foreign: bool
+    ) -> _protocol.Request[int | None]:
+        self._start_audit()
+        return _protocol.force_release(
+            name=name,
+            reason=require_str("reason", reason),
+            fencing_token=optional_int("fencing_token", fencing_token),
+            foreign=require_bool("foreign", foreign),
+        )
+
+    def _release_request(
+        self, name: Name, reason: str, grace_period: Duration, fencing_token: int | None
+    ) -> _protocol.ReleaseRequestSpec:
+        self._start_audit()
+        return {
+            "name": require_name(name),
+            "reason": require_str("reason", reason),
+            "grace_period": duration("grace_period", grace_period),
+            "fencing_token": optional_int("fencing_token", fencing_token),
+        }
+
+    def _start_audit(self) -> None:
+        if _lifecycle.unprepared:
+            _lifecycle.prepare()
+        if self._audit_pump is not None:
+            self._audit_pump.start()

@@ -1,0 +1,140 @@
+"""Sends messages to the native module, and waits for their operations in a thread or a task."""
+
+from __future__ import annotations
+
+import json
+import sys
+import threading
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from leasehold import _greenlets, _lifecycle
+from leasehold._native import Failure, Handle, Operation, Subscription
+from leasehold._protocol import Request, Spec, Topic
+from leasehold.errors import from_failure
+
+if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop
+
+_T = TypeVar("_T")
+
+#: The handle for messages that need no client.
+ROOT = Handle()
+
+# A thread waits in slices, between which Python runs signal handlers and raises asynchronous
+# exceptions. Only the main thread handles signals, so the others can wake less often.
+_MAIN_SLICE_MS = 50
+_OTHER_SLICE_MS = 500
+
+_wait_in_task: Callable[[Operation], Awaitable[None]] | None = None
+
+
+def open_handle(parent: Handle, spec: Spec, name: str | None = None) -> Handle:
+    try:
+        return parent.open(spec.name, spec.json)
+    except Failure as failure:
+        error = to_exception(failure, name)
+    raise error
+
+
+def subscribe(handle: Handle, topic: Topic[Any], name: str | None = None) -> Subscription:
+    try:
+        return handle.subscribe(topic.name, topic.json)
+    except Failure as failure:
+        error = to_exception(failure, name)
+    raise error
+
+
+def call_local(handle: Handle, request: Request[_T], name: str | None = None) -> _T:
+    """Sends a request that needs no store, and so has finished when ``start`` returns."""
+    return request.decode(take(handle.start(request.name, request.json).take_json, name))
+
+
+def call(handle: Handle, request: Request[_T], name: str | None = None) -> _T:
+    """Sends a request, and blocks until its response. ``name`` is the lock's name, for errors."""
+    return request.decode(result(handle.start(request.name, request.json), name))
+
+
+async def call_async(handle: Handle, request: Request[_T], name: str | None = None) -> _T:
+    return request.decode(await result_async(handle.start(request.name, request.json), name))
+
+
+def result(operation: Operation, name: str | None) -> str:
+    """Blocks until ``operation`` has finished, and returns its JSON. An interrupt cancels it."""
+    try:
+        wait(operation)
+    except BaseException:
+        operation.cancel()
+        raise
+    return take(operation.take_json, name)
+
+
+async def result_async(operation: Operation, name: str | None) -> str:
+    try:
+        await wait_async(operation)
+    except BaseException:
+        operation.cancel()
+        raise
+    return take(operation.take_json, name)
+
+
+def wait(operation: Operation) -> None:
+    if _greenlets.is_patched():
+        _greenlets.wait(operation)
+    elif not operation.is_done() and not operation.wait_timeout(_MAIN_SLICE_MS):
+        is_main = threading.get_ident() == threading.main_thread().ident
+        while not operation.wait_timeout(_MAIN_SLICE_MS if is_main else _OTHER_SLICE_MS):
+            pass
+
+
+def wait_async(operation: Operation) -> Awaitable[None]:
+    global _wait_in_task
+    if _wait_in_task is None:
+        # Imported on first use, because importing asyncio is slow.
+        from leasehold._asyncio import wait as wait_in_task
+
+        _wait_in_task = wait_in_task
+    return _wait_in_task(operation)
+
+
+def take(getter: Callable[[], _T], name: str | None) -> _T:
+    """Calls a native method, and raises its failure as a ``LockError``."""
+    try:
+        return getter()
+    except Failure as failure:
+        error = to_exception(failure, name)
+    try:
+        # Raised outside the handler, so that the native failure is not shown as its context.
+        raise error
+    finally:
+        # Breaks the cycle through the traceback.
+        del error
+
+
+def to_exception(failure: Failure, name: str | None) -> BaseException:
+    if _lifecycle.child_is_exiting and _lifecycle.in_daemon_thread():
+        # The exit hook interrupted this call. End the thread without a traceback.
+        return SystemExit()
+    return from_failure(json.loads(failure.args[0]), name)
+
+
+def running_loop() -> AbstractEventLoop | None:
+    """Returns this thread's running event loop, without importing asyncio."""
+    # Another thread may be in the middle of the import.
+    get_loop = getattr(sys.modules.get("asyncio.events"), "_get_running_loop", None)
+    return None if get_loop is None else get_loop()
+
+
+def reject_in_loop(what: str, alternative: str) -> None:
+    """Raises ``RuntimeError`` if an unbounded wait would block this thread's event loop."""
+    if running_loop() is not None:
+        raise RuntimeError(f"{what} would block the running event loop: use {alternative}")
+    reject_in_trio()
+
+
+def reject_in_trio() -> None:
+    if (sniffio := sys.modules.get("sniffio")) is None:
+        return
+    # Old versions of sniffio have no `thread_local`.
+    if getattr(getattr(sniffio, "thread_local", None), "name", None) == "trio":
+        raise RuntimeError("leasehold cannot wait in a trio task: use trio.to_thread.run_sync")

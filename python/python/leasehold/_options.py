@@ -1,0 +1,121 @@
+"""Checks the Python types of arguments, and converts them for the core, which checks the values."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import timedelta
+from typing import Any
+
+from leasehold._protocol import LockSpec
+from leasehold.errors import InvalidInput
+from leasehold.types import Duration, Name, Owner
+
+_MAX_QUOTED = 80
+
+
+def duration(what: str, value: Duration) -> str:
+    """Returns a duration as the text that the core parses."""
+    if type(value) is int or type(value) is float:
+        return repr(value)
+    if isinstance(value, str):
+        return require_str(what, value)
+    if isinstance(value, timedelta):
+        return repr(value.total_seconds())
+    if isinstance(value, bool) or not hasattr(value, "__float__"):
+        raise TypeError(f"{what} is {value!r}: expected seconds, a timedelta or text such as '30s'")
+    return repr(float(value))
+
+
+def optional_duration(what: str, value: Duration | None) -> str | None:
+    return None if value is None else duration(what, value)
+
+
+def require_name(value: Name, what: str = "the lock name") -> str:
+    if type(value) is str and value.isascii():
+        return value
+    if not isinstance(value, bytes):
+        return require_str(what, value)
+    try:
+        return value.decode()
+    except UnicodeDecodeError:
+        raise InvalidInput(f"{what} is {value[:_MAX_QUOTED]!r}: expected UTF-8") from None
+
+
+def require_str(what: str, value: str) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"{what} is {value!r}: expected a str")
+    return value if value.isascii() else require_secret(f"{what} {value[:_MAX_QUOTED]!a}", value)
+
+
+def require_secret(what: str, value: str) -> str:
+    """Checks a string that may contain a password, which errors must not quote."""
+    if not isinstance(value, str):
+        raise TypeError(f"{what} is of type {type(value).__name__}: expected a str")
+    try:
+        value.encode()
+        return value
+    except UnicodeEncodeError as error:
+        index = error.start
+    # Raised outside the handler, because the UnicodeEncodeError contains the whole string.
+    raise InvalidInput(f"{what} has a lone surrogate at index {index}: expected valid Unicode")
+
+
+def require_int(what: str, value: int) -> int:
+    if isinstance(value, bool) or not isinstance(value, int):
+        raise TypeError(f"{what} is {value!r}: expected an int")
+    return value
+
+
+def optional_int(what: str, value: int | None) -> int | None:
+    return None if value is None else require_int(what, value)
+
+
+def require_bool(what: str, value: bool) -> bool:
+    if not isinstance(value, bool):
+        raise TypeError(f"{what} is {value!r}: expected True or False")
+    return value
+
+
+def _owner_id(what: str, value: Owner | None) -> str | None:
+    if not isinstance(value, Owner | None):
+        raise TypeError(f"{what} is {value!r}: expected the result of client.new_owner()")
+    return None if value is None else f"{value.id:x}"
+
+
+_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
+    "ttl": duration,
+    "wait": optional_duration,
+    "renew": require_bool,
+    "max_hold": optional_duration,
+    "min_hold": optional_duration,
+    "owner": _owner_id,
+    "priority": require_int,
+    "deadlock_priority": optional_int,
+    "max_queue": optional_int,
+    "fair": require_bool,
+    "note": require_str,
+}
+
+
+def lock_spec(name: Name, options: Mapping[str, object]) -> LockSpec:
+    """Converts a name and ``LockOptions``. An option that was not given stays absent."""
+    spec: LockSpec = {"name": require_name(name)}
+    for option, value in options.items():
+        if (convert := _CONVERTERS.get(option)) is None:
+            raise TypeError(f"unknown option {option!r}: expected one of {', '.join(_CONVERTERS)}")
+        spec[option] = convert(option, value)  # type: ignore[literal-required]
+    return spec
+
+
+def with_wait(spec: LockSpec, wait: str | None) -> LockSpec:
+    """Returns ``spec``, with ``wait`` in place of its own if one is given."""
+    return spec if wait is None else {**spec, "wait": wait}
+
+
+def page(prefix: Name, after: Name | None, limit: int) -> dict[str, Any]:
+    """Converts the arguments of a listing."""
+    return {
+        "prefix": require_name(prefix, "prefix"),
+        "after": None if after is None else require_name(after, "after"),
+        "limit": require_int("limit", limit),
+    }

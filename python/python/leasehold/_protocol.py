@@ -1,0 +1,541 @@
+# Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
+"""Encodes the messages to the native module, and decodes their results."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from typing import Any, Generic, Literal, NotRequired, TypeAlias, TypedDict, TypeVar
+
+from leasehold import records
+from leasehold.errors import LockError, from_failure
+
+_T = TypeVar("_T")
+_encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+
+
+class _Message:
+    __slots__ = ("json", "name")
+
+    def __init__(self, name: str, fields: dict[str, object]) -> None:
+        self.name = name
+        self.json = _encode(fields)
+
+
+class _MessageWithResult(_Message, Generic[_T]):
+    __slots__ = ("_convert",)
+
+    def __init__(self, name: str, fields: dict[str, object], convert: Callable[[Any], _T]) -> None:
+        super().__init__(name, fields)
+        self._convert = convert
+
+    def decode(self, text: str) -> _T:
+        return self._convert(json.loads(text))
+
+
+class Spec(_Message):
+    __slots__ = ()
+
+
+class Acquisition(_Message):
+    __slots__ = ()
+
+
+class Request(_MessageWithResult[_T]):
+    __slots__ = ()
+
+
+class Topic(_MessageWithResult[_T]):
+    __slots__ = ()
+
+
+class ClientSpec(TypedDict):
+    """The options of a client or a manager."""
+
+    language: str
+    audit_events: NotRequired[bool | None]
+    audit_file: NotRequired[str | None]
+    deadlock_search_depth: NotRequired[int | None]
+
+
+ConfigFormat: TypeAlias = Literal["toml"] | Literal["file"] | Literal["json"]
+
+
+class LockSpec(TypedDict):
+    """A lock and its options. An option that is absent comes from the client or the manager."""
+
+    name: str
+    capacity: NotRequired[int | None]
+    deadlock_priority: NotRequired[int | None]
+    fair: NotRequired[bool | None]
+    max_hold: NotRequired[str | None]
+    max_queue: NotRequired[int | None]
+    min_hold: NotRequired[str | None]
+    note: NotRequired[str | None]
+    owner: NotRequired[str | None]
+    permits: NotRequired[int | None]
+    priority: NotRequired[int | None]
+    renew: NotRequired[bool | None]
+    shared: NotRequired[bool | None]
+    ttl: NotRequired[str | None]
+    wait: NotRequired[str | None]
+
+
+LockType: TypeAlias = Literal["exclusive"] | Literal["rwlock"] | Literal["semaphore"]
+
+
+class ReleaseRequestSpec(TypedDict):
+    """The lock and the options of a release request."""
+
+    name: str
+    reason: str
+    grace_period: str
+    fencing_token: NotRequired[int | None]
+
+
+def open_adaptive_ttl() -> Spec:
+    """Creates an empty history."""
+    return Spec("OpenAdaptiveTtl", {})
+
+
+def estimate() -> Request[records.TtlEstimate]:
+    """Returns a history's estimate."""
+    return Request("Estimate", {}, lambda v: _ttl_estimate(v))
+
+
+def record_sample(*, hold: str | None = None, wait: str | None = None) -> Request[None]:
+    """Adds a hold time, a wait time, or both, to a history."""
+    return Request("RecordSample", {"hold": hold, "wait": wait}, lambda v: v)
+
+
+def acquire_adaptive(*, lock: LockSpec) -> Acquisition:
+    """Acquires a lock with the estimated ttl and wait, and records the times. The handle joins a history
+    with a client or a managed lock."""
+    return Acquisition("AcquireAdaptive", {"lock": lock})
+
+
+def audit_events() -> Topic[records.AuditEvent]:
+    """The audit events of a client or manager that was opened with `audit_events`. It never ends. While
+    events are buffered, `ready` finishes immediately."""
+    return Topic("AuditEvents", {}, lambda v: _audit_event(v))
+
+
+def connect(*, url: str, client: ClientSpec) -> Spec:
+    """Creates a client."""
+    return Spec("Connect", {"url": url, "client": client})
+
+
+def default_url(*, ignore_environment: bool) -> Request[str]:
+    """Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file."""
+    return Request("DefaultUrl", {"ignore_environment": ignore_environment}, lambda v: v)
+
+
+def client_url() -> Request[str | None]:
+    """Returns a client's URL without credentials. A client of a test store has none."""
+    return Request("ClientUrl", {}, lambda v: v)
+
+
+def new_owner() -> Request[str]:
+    """Returns the id of a new owner, as 32 hexadecimal digits."""
+    return Request("NewOwner", {}, lambda v: v)
+
+
+def ping() -> Request[None]:
+    """Checks that a client's store responds."""
+    return Request("Ping", {}, lambda v: v)
+
+
+def close(*, timeout: str) -> Request[bool]:
+    """Closes a client or a manager, and returns whether its leases were released in time."""
+    return Request("Close", {"timeout": timeout}, lambda v: v)
+
+
+def get_deadlock_stats() -> Request[records.DeadlockStats]:
+    """Returns a client's deadlock counters."""
+    return Request("GetDeadlockStats", {}, lambda v: _deadlock_stats(v))
+
+
+def error_codes() -> Request[tuple[str, ...]]:
+    """Returns every error code, for the test that each has an exception."""
+    return Request("ErrorCodes", {}, lambda v: tuple(x for x in v))
+
+
+def open_latch(*, name: str, count: int, retention: str | None = None) -> Spec:
+    """Opens a latch on a client. Keep the handle to count down more than once."""
+    return Spec("OpenLatch", {"name": name, "count": count, "retention": retention})
+
+
+def count_down(*, count: int) -> Request[int]:
+    """Counts a latch down, and returns the remaining count."""
+    return Request("CountDown", {"count": count}, lambda v: v)
+
+
+def latch_count() -> Request[int]:
+    """Returns a latch's remaining count."""
+    return Request("LatchCount", {}, lambda v: v)
+
+
+def await_latch(*, wait: str | None = None) -> Request[None]:
+    """Waits until a latch is open."""
+    return Request("AwaitLatch", {"wait": wait}, lambda v: v)
+
+
+def enter_barrier(*, lock: LockSpec, parties: int) -> Acquisition:
+    """Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note."""
+    return Acquisition("EnterBarrier", {"lock": lock, "parties": parties})
+
+
+def leave_barrier(*, wait: str | None = None) -> Request[None]:
+    """Leaves a barrier, and waits until all members have. If it is cancelled, release the lease."""
+    return Request("LeaveBarrier", {"wait": wait}, lambda v: v)
+
+
+def campaign(*, lock: LockSpec, value: bytes, try_only: bool | None = None) -> Acquisition:
+    """Becomes the leader of the election with the lock's name."""
+    return Acquisition("Campaign", {"lock": lock, "value": list(value), "try_only": try_only})
+
+
+def proclaim(*, value: bytes) -> Request[None]:
+    """Publishes a new value under a leadership lease."""
+    return Request("Proclaim", {"value": list(value)}, lambda v: v)
+
+
+def get_leader(*, name: str) -> Request[records.Leader | None]:
+    """Returns an election's leader, if it has one."""
+    return Request("GetLeader", {"name": name}, lambda v: None if v is None else _leader(v))
+
+
+def leader_changes(*, name: str) -> Topic[records.Leader | None]:
+    """An election's current leader, and then each change. It never ends."""
+    return Topic("LeaderChanges", {"name": name}, lambda v: None if v is None else _leader(v))
+
+
+def fencing_table_sql(*, dialect: str, name: str, param_style: str) -> Request[records.TableSql]:
+    """Returns the statements for a table."""
+    return Request("FencingTableSql", {"dialect": dialect, "name": name, "param_style": param_style}, lambda v: _table_sql(v))
+
+
+def fencing_column_sql(*, dialect: str, name: str, placeholder: str) -> Request[records.ColumnSql]:
+    """Returns the fragments for a column. `placeholder` stands for the token."""
+    return Request("FencingColumnSql", {"dialect": dialect, "name": name, "placeholder": placeholder}, lambda v: _column_sql(v))
+
+
+def format_header(*, lock: str, fencing_token: int) -> Request[str]:
+    """Returns the value of the HTTP header."""
+    return Request("FormatHeader", {"lock": lock, "fencing_token": fencing_token}, lambda v: v)
+
+
+def parse_header(*, value: str) -> Request[records.FencingHeader]:
+    """Parses the value of the HTTP header."""
+    return Request("ParseHeader", {"value": value}, lambda v: _fencing_header(v))
+
+
+def get_fencing_constants() -> Request[records.FencingConstants]:
+    """Returns the constants."""
+    return Request("GetFencingConstants", {}, lambda v: _fencing_constants(v))
+
+
+def open_validator() -> Spec:
+    """Creates an in-process record of the highest token of each resource."""
+    return Spec("OpenValidator", {})
+
+
+def validate_token(*, resource: str, fencing_token: int) -> Request[None]:
+    """Fails if a validator has seen a higher token for the resource."""
+    return Request("ValidateToken", {"resource": resource, "fencing_token": fencing_token}, lambda v: v)
+
+
+def remove_resource(*, resource: str) -> Request[None]:
+    """Removes a resource from a validator."""
+    return Request("RemoveResource", {"resource": resource}, lambda v: v)
+
+
+def inspect(*, name: str) -> Request[records.LockInfo]:
+    """Returns a snapshot of a lock, through a client or a manager."""
+    return Request("Inspect", {"name": name}, lambda v: _lock_info(v))
+
+
+def list_locks(*, prefix: str, limit: int, after: str | None = None) -> Request[tuple[records.LockInfo, ...]]:
+    """Returns a page of a client's locks that are held or waited for."""
+    return Request("ListLocks", {"prefix": prefix, "limit": limit, "after": after}, lambda v: tuple(_lock_info(x) for x in v))
+
+
+def force_release(*, name: str, reason: str, foreign: bool, fencing_token: int | None = None) -> Request[int | None]:
+    """Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
+    token of the first, which is 0 for another library's lock, or nothing if the lock was not held."""
+    return Request("ForceRelease", {"name": name, "reason": reason, "foreign": foreign, "fencing_token": fencing_token}, lambda v: v)
+
+
+def describe_lease() -> Request[records.LeaseDetails]:
+    """Describes a single lease."""
+    return Request("DescribeLease", {}, lambda v: _lease_details(v))
+
+
+def check(*, min_remaining: str) -> Request[None]:
+    """Fails unless the leases are held and have at least `min_remaining` left."""
+    return Request("Check", {"min_remaining": min_remaining}, lambda v: v)
+
+
+def lost_error() -> Request[LockError | None]:
+    """Returns the error that reports the loss of a lease, if one was lost."""
+    return Request("LostError", {}, lambda v: None if v is None else from_failure(v))
+
+
+def extend(*, ttl: str) -> Request[None]:
+    """Renews the leases now for `ttl`, which later renewals also use."""
+    return Request("Extend", {"ttl": ttl}, lambda v: v)
+
+
+def touch() -> Request[None]:
+    """Restarts the `max_hold` timer."""
+    return Request("Touch", {}, lambda v: v)
+
+
+def cancel_min_hold() -> Request[None]:
+    """Makes a release free the locks immediately, despite `min_hold`."""
+    return Request("CancelMinHold", {}, lambda v: v)
+
+
+def expire_at_exit() -> Request[None]:
+    """Makes the exit hook leave the leases to expire, because their thread may still be working."""
+    return Request("ExpireAtExit", {}, lambda v: v)
+
+
+def downgrade() -> Request[None]:
+    """Turns a write lease into a read lease."""
+    return Request("Downgrade", {}, lambda v: v)
+
+
+def upgrade() -> Request[None]:
+    """Turns the only read lease into a write lease, with a new fencing token."""
+    return Request("Upgrade", {}, lambda v: v)
+
+
+def detach() -> Request[str]:
+    """Ends a lease without releasing its lock, and returns a ticket for `Resume`. Cancelling it before
+    it has finished releases the lock."""
+    return Request("Detach", {}, lambda v: v)
+
+
+def acquire_lock(*, lock: LockSpec, try_only: bool | None = None) -> Acquisition:
+    """Acquires a lock, through a client or a managed lock."""
+    return Acquisition("AcquireLock", {"lock": lock, "try_only": try_only})
+
+
+def resume(*, ticket: str) -> Acquisition:
+    """Takes over a detached lease, through a client."""
+    return Acquisition("Resume", {"ticket": ticket})
+
+
+def resize(*, name: str, new_capacity: int, capacity: int | None = None) -> Request[int]:
+    """Changes a semaphore's capacity, through a client or a managed lock. Returns the change's version."""
+    return Request("Resize", {"name": name, "new_capacity": new_capacity, "capacity": capacity}, lambda v: v)
+
+
+def logs() -> Topic[records.LogEvent]:
+    """The log events of this process from now on. It never ends. A forked child must subscribe again."""
+    return Topic("Logs", {}, lambda v: _log_event(v))
+
+
+def open_manager(*, format: ConfigFormat, config: str, client: ClientSpec) -> Spec:
+    """Creates a manager."""
+    return Spec("OpenManager", {"format": format, "config": config, "client": client})
+
+
+def open_managed_lock(*, name: str, lock_type: LockType) -> Spec:
+    """Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`."""
+    return Spec("OpenManagedLock", {"name": name, "lock_type": lock_type})
+
+
+def managed_capacity() -> Request[int]:
+    """Returns the configured capacity of a managed semaphore."""
+    return Request("ManagedCapacity", {}, lambda v: v)
+
+
+def get_holder(*, name: str) -> Request[records.HolderInfo | None]:
+    """Returns one holder of a manager's lock, if it is held."""
+    return Request("GetHolder", {"name": name}, lambda v: None if v is None else _holder_info(v))
+
+
+def list_managed_locks(*, prefix: str, limit: int, after: str | None = None) -> Request[tuple[records.StoreLockInfo, ...]]:
+    """Returns a page of the locks in all of a manager's stores."""
+    return Request("ListManagedLocks", {"prefix": prefix, "limit": limit, "after": after}, lambda v: tuple(_store_lock_info(x) for x in v))
+
+
+def check_health() -> Request[tuple[records.StoreHealth, ...]]:
+    """Checks all of a manager's stores concurrently."""
+    return Request("CheckHealth", {}, lambda v: tuple(_store_health(x) for x in v))
+
+
+def get_usage(*, name: str) -> Request[records.LockUsage | None]:
+    """Returns the use of one lock, if this process uses it."""
+    return Request("GetUsage", {"name": name}, lambda v: None if v is None else _lock_usage(v))
+
+
+def list_usage() -> Request[tuple[records.LockUsage, ...]]:
+    """Returns the use of every lock that this process uses, by name."""
+    return Request("ListUsage", {}, lambda v: tuple(_lock_usage(x) for x in v))
+
+
+def acquire_all(*, locks: Sequence[LockSpec], try_only: bool | None = None, wait: str | None = None) -> Acquisition:
+    """Acquires all locks or none. Their own waits are ignored."""
+    return Acquisition("AcquireAll", {"locks": locks, "try_only": try_only, "wait": wait})
+
+
+def try_acquire_each(*, locks: Sequence[LockSpec]) -> Acquisition:
+    """Tries each lock independently. The lease has a part for each lock that was acquired."""
+    return Acquisition("TryAcquireEach", {"locks": locks})
+
+
+def each_results() -> Request[tuple[records.EachResult, ...]]:
+    """Returns one result per requested lock, for the lease of `TryAcquireEach`."""
+    return Request("EachResults", {}, lambda v: tuple(_each_result(x) for x in v))
+
+
+def request_release(*, request: ReleaseRequestSpec) -> Request[records.RequestReleaseResult]:
+    """Asks a lock's holders to release it and waits for them, through a client or a manager."""
+    return Request("RequestRelease", {"request": request}, lambda v: _request_release_result(v))
+
+
+def revoke(*, request: ReleaseRequestSpec) -> Request[records.RequestReleaseResult]:
+    """Requests a release through a manager, and force-releases the leases that remain."""
+    return Request("Revoke", {"request": request}, lambda v: _request_release_result(v))
+
+
+def release_requests() -> Topic[records.ReleaseRequest]:
+    """The release requests for a single lease, until it ends. Each request goes to one subscription, so
+    a lease's listeners should share one."""
+    return Topic("ReleaseRequests", {}, lambda v: _release_request(v))
+
+
+def open_test_store() -> Spec:
+    """Creates an empty test store."""
+    return Spec("OpenTestStore", {})
+
+
+def connect_test_store(*, client: ClientSpec) -> Spec:
+    """Creates a client of a test store."""
+    return Spec("ConnectTestStore", {"client": client})
+
+
+def advance(*, duration: str) -> Request[None]:
+    """Skips time in a test store. The renewals and expiries in between happen before it finishes."""
+    return Request("Advance", {"duration": duration}, lambda v: v)
+
+
+def lose(*, name: str) -> Request[bool]:
+    """Ends all leases of a lock in a test store immediately, and returns whether there was one."""
+    return Request("Lose", {"name": name}, lambda v: v)
+
+
+def set_outage(*, outage: bool) -> Request[None]:
+    """Starts or ends an outage of a test store."""
+    return Request("SetOutage", {"outage": outage}, lambda v: v)
+
+
+def _audit_action(v: Any) -> records.AuditAction:
+    return records.AuditAction(v)
+
+
+def _audit_event(v: Any) -> records.AuditEvent:
+    return records.AuditEvent(v["at"], _client_info(v["actor"]), _audit_action(v["action"]), v["store"], v["lock"], v["fencing_token"], v["reason"], None if v["holder"] is None else _client_info(v["holder"]), _audit_outcome(v["outcome"]), v["error"])
+
+
+def _audit_outcome(v: Any) -> records.AuditOutcome:
+    return records.AuditOutcome(v)
+
+
+def _client_info(v: Any) -> records.ClientInfo:
+    return records.ClientInfo(v["host"], v["pid"], v["language"], v["since"], v["note"])
+
+
+def _column_sql(v: Any) -> records.ColumnSql:
+    return records.ColumnSql(v["definition_sql"], v["set_sql"], v["where_sql"])
+
+
+def _deadlock_stats(v: Any) -> records.DeadlockStats:
+    return records.DeadlockStats(v["checks"], v["cycles_found"], v["victims"], v["max_cycle_len"], v["max_chain_len"], v["max_blocked_waiters"], v["truncated_checks"])
+
+
+def _each_result(v: Any) -> records.EachResult:
+    return records.EachResult(v["part"], None if v["error"] is None else from_failure(v["error"]))
+
+
+def _fencing_constants(v: Any) -> records.FencingConstants:
+    return records.FencingConstants(v["http_header"], v["http_stale_status"], v["redis_script"], v["redis_stale_error"])
+
+
+def _fencing_header(v: Any) -> records.FencingHeader:
+    return records.FencingHeader(v["lock"], v["fencing_token"])
+
+
+def _holder_info(v: Any) -> records.HolderInfo:
+    return records.HolderInfo(_lock_mode(v["mode"]), v["permits"], v["fencing_token"], v["remaining_ttl"], v["store_ttl"], _client_info(v["client"]))
+
+
+def _leader(v: Any) -> records.Leader:
+    return records.Leader(v["fencing_token"], bytes(v["value"]), _client_info(v["client"]))
+
+
+def _lease_details(v: Any) -> records.LeaseDetails:
+    return records.LeaseDetails(_lock_mode(v["mode"]), v["epoch"], v["owner"])
+
+
+def _lock_info(v: Any) -> records.LockInfo:
+    return records.LockInfo(v["name"], tuple(_holder_info(x) for x in v["holders"]), v["holder_count"], tuple(_waiter_info(x) for x in v["waiters"]), v["waiter_count"])
+
+
+def _lock_mode(v: Any) -> records.LockMode:
+    return records.LockMode(v)
+
+
+def _lock_usage(v: Any) -> records.LockUsage:
+    return records.LockUsage(v["name"], v["held"], v["waiting"], v["idle"], v["last_used"])
+
+
+def _log_event(v: Any) -> records.LogEvent:
+    return records.LogEvent(_log_level(v["level"]), v["message"])
+
+
+def _log_level(v: Any) -> records.LogLevel:
+    return records.LogLevel(v)
+
+
+def _lost_reason(v: Any) -> records.LostReason:
+    return records.LostReason(v)
+
+
+def _release_request(v: Any) -> records.ReleaseRequest:
+    return records.ReleaseRequest(_client_info(v["requester"]), v["reason"], v["grace_period"])
+
+
+def _release_status(v: Any) -> records.ReleaseStatus:
+    return records.ReleaseStatus(v)
+
+
+def _request_release_result(v: Any) -> records.RequestReleaseResult:
+    return records.RequestReleaseResult(_request_release_status(v["status"]), v["fencing_token"], None if v["holder"] is None else _client_info(v["holder"]), tuple(x for x in v["others"]))
+
+
+def _request_release_status(v: Any) -> records.RequestReleaseStatus:
+    return records.RequestReleaseStatus(v)
+
+
+def _store_health(v: Any) -> records.StoreHealth:
+    return records.StoreHealth(v["store"], v["url"], v["round_trip"], None if v["error"] is None else from_failure(v["error"]), v["held"], v["waiting"])
+
+
+def _store_lock_info(v: Any) -> records.StoreLockInfo:
+    return records.StoreLockInfo(v["store"], _lock_info(v["lock"]))
+
+
+def _table_sql(v: Any) -> records.TableSql:
+    return records.TableSql(v["create"], tuple(x for x in v["validate"]), v["remove"])
+
+
+def _ttl_estimate(v: Any) -> records.TtlEstimate:
+    return records.TtlEstimate(v["ttl"], v["wait"], v["samples"], v["hold_p95"], v["wait_p95"], v["contention"], v["summary"])
+
+
+def _waiter_info(v: Any) -> records.WaiterInfo:
+    return records.WaiterInfo(_lock_mode(v["mode"]), v["permits"], _client_info(v["client"]))

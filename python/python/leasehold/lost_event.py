@@ -1,0 +1,59 @@
+"""The loss of a lease as an event to wait for."""
+
+from __future__ import annotations
+
+import math
+from datetime import timedelta
+
+from leasehold._greenlets import wait_readable
+from leasehold._native import CompletionQueue, LeaseHandle
+from leasehold._operation import reject_in_loop, take
+
+#: How often a wait checks for a release that bypassed the lease object, in seconds.
+_POLL_INTERVAL = 1.0
+
+
+class LostEvent:
+    """Like a ``threading.Event`` that is set when a lease is lost, from ``lease.lost``."""
+
+    __slots__ = ("_lease", "_queue")
+
+    def __init__(self, lease: LeaseHandle) -> None:
+        self._lease = lease
+        # It is never drained, so it stays readable for every waiter.
+        self._queue: CompletionQueue | None = None
+
+    def is_set(self) -> bool:
+        """Returns whether the lease was lost, judging by the clock."""
+        return self._lease.lost_reason() is not None
+
+    def wait(self, timeout: float | timedelta | None = None) -> bool:
+        """Blocks until the lease is lost, at most for ``timeout`` seconds, and returns whether it
+        was. Returns false as soon as the lease is released.
+
+        Raises ``RuntimeError`` in a running event loop: use ``lease.on_lost`` there.
+        """
+        reject_in_loop("lost.wait()", "on_lost()")
+        if type(timeout) in (bool, str):
+            raise TypeError(f"timeout is {timeout!r}: expected seconds or a timedelta")
+        if isinstance(timeout, timedelta):
+            timeout = timeout.total_seconds()
+        remaining = math.inf if timeout is None else timeout
+        if (queue := self._queue) is None:
+            queue = take(CompletionQueue, None)
+            self._lease.notify_lost(queue, 0)
+            self._queue = queue
+        while remaining > 0 and not self.is_set() and self._lease.any_held():
+            # Counted instead of measured, because a test may have frozen Python's clock.
+            interval = min(remaining, _POLL_INTERVAL)
+            remaining -= interval
+            if wait_readable(queue, interval):
+                break
+        return self.is_set()
+
+    def _wake(self) -> None:
+        if self._queue is not None:
+            self._queue.push(0)
+
+    def __repr__(self) -> str:
+        return f"<LostEvent: {self._lease.lost_reason() or 'not lost'}>"

@@ -1,0 +1,390 @@
+# Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
+"""The values that calls return. Durations are in seconds, and times in seconds since 1970."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from leasehold.errors import LockError
+
+
+class AuditAction(StrEnum):
+    """An administrative action on another holder's lease."""
+
+    #: The lease is ended without its holder's cooperation.
+    FORCE_RELEASE = "force_release"
+    #: The holder is asked to release the lease.
+    REQUEST_RELEASE = "request_release"
+
+
+@dataclass(frozen=True, slots=True)
+class AuditEvent:
+    """One entry of the audit log. It contains no credentials."""
+
+    #: When it happened.
+    at: float
+    #: The process that performs the action.
+    actor: ClientInfo
+    #: The action.
+    action: AuditAction
+    #: The store's URL, without credentials.
+    store: str
+    #: The lock's name.
+    lock: str
+    #: The fencing token that was specified or found, if any.
+    fencing_token: int | None
+    #: The reason that the caller gave.
+    reason: str
+    #: The affected holder, if it is known.
+    holder: ClientInfo | None
+    #: The progress or result.
+    outcome: AuditOutcome
+    #: The error message, if the action failed or was denied.
+    error: str | None
+
+
+class AuditOutcome(StrEnum):
+    """The progress or result of an administrative action."""
+
+    #: The action is about to start. Another event reports its result.
+    STARTED = "started"
+    #: The configuration does not permit the action.
+    DENIED = "denied"
+    #: The lock was not held, or not with the given fencing token.
+    NOT_HELD = "not_held"
+    #: The lease was force-released.
+    FORCE_RELEASED = "force_released"
+    #: The holder was asked, and the lease ended within the grace period.
+    RELEASED = "released"
+    #: The holder was asked, and still holds the lock.
+    STILL_HELD = "still_held"
+    #: The action failed, and may or may not have taken effect.
+    FAILED = "failed"
+
+
+@dataclass(frozen=True, slots=True)
+class ClientInfo:
+    """Identifies the process of a holder or waiter, for diagnostics."""
+
+    #: The host name.
+    host: str
+    #: The process id, or 0 for another library.
+    pid: int
+    #: The client's language, such as `python` or `cli`.
+    language: str
+    #: When the attempt started, by the client's wall clock.
+    since: float
+    #: The free text that the caller gave with its request.
+    note: str
+
+
+@dataclass(frozen=True, slots=True)
+class ColumnSql:
+    """The fragments for a column that stores a row's fencing token."""
+
+    definition_sql: str
+    set_sql: str
+    where_sql: str
+
+
+@dataclass(frozen=True, slots=True)
+class DeadlockStats:
+    """The counters of one client's deadlock detection in this process."""
+
+    #: The number of checks that were started.
+    checks: int
+    #: The number of times a check found a cycle, whichever wait was its victim.
+    cycles_found: int
+    #: The number of this client's waits that failed as deadlock victims.
+    victims: int
+    #: The number of owners in the longest cycle found.
+    max_cycle_len: int
+    #: The number of owners in the longest chain of waits, whether or not it was a cycle.
+    max_chain_len: int
+    #: The most waiters that were blocked by a deadlock whose victim belonged to this client.
+    max_blocked_waiters: int
+    #: The number of checks that were abandoned after 5 s or at the search depth.
+    truncated_checks: int
+
+
+@dataclass(frozen=True, slots=True)
+class EachResult:
+    """The result for one lock. If it has neither field, the lock is busy."""
+
+    #: The index of the lease's part.
+    part: int | None
+    error: LockError | None
+
+
+@dataclass(frozen=True, slots=True)
+class FencingConstants:
+    """The constants for HTTP and Redis."""
+
+    http_header: str
+    http_stale_status: int
+    redis_script: str
+    #: The start of the script's error for a stale token.
+    redis_stale_error: str
+
+
+@dataclass(frozen=True, slots=True)
+class FencingHeader:
+    """The content of the HTTP header that carries a fencing token."""
+
+    #: The lock's name.
+    lock: str
+    #: The lease's fencing token.
+    fencing_token: int
+
+
+@dataclass(frozen=True, slots=True)
+class HolderInfo:
+    """A snapshot of one holder of a lock."""
+
+    #: The mode in which the lock is held.
+    mode: LockMode
+    #: The number of permits, if the lock is a semaphore.
+    permits: int | None
+    #: The lease's fencing token. Another library's lock has none.
+    fencing_token: int | None
+    #: The time until the lease expires, excluding the lock-delay.
+    remaining_ttl: float
+    #: The time until the store frees the lock, including the lock-delay.
+    store_ttl: float
+    #: The holder's process.
+    client: ClientInfo
+
+
+@dataclass(frozen=True, slots=True)
+class Leader:
+    """The current leader of an election."""
+
+    #: The fencing token of its lease, which is greater than that of every earlier leader.
+    fencing_token: int
+    #: The value that it proclaimed last.
+    value: bytes
+    #: The leader's process.
+    client: ClientInfo
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseDetails:
+    """The properties of a single lease that have no getter."""
+
+    mode: LockMode
+    #: For a read lease, the fencing token of the last writer before it.
+    epoch: int | None
+    #: The owner's id, in hexadecimal.
+    owner: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class LockInfo:
+    """A snapshot of one lock's holders and waiters."""
+
+    #: The lock's name.
+    name: str
+    #: Up to 100 holders. Empty if the lock is free.
+    holders: tuple[HolderInfo, ...]
+    #: The total number of holders, including those that are not listed.
+    holder_count: int
+    #: Up to 100 waiters in queue order, except that readers may be listed last.
+    waiters: tuple[WaiterInfo, ...]
+    #: The total number of waiters, including those that are not listed.
+    waiter_count: int
+
+
+class LockMode(StrEnum):
+    """How a lock is held."""
+
+    #: By one holder.
+    EXCLUSIVE = "exclusive"
+    #: Together with other readers, but no writer.
+    SHARED = "shared"
+    #: As permits of a semaphore.
+    PERMITS = "permits"
+
+
+@dataclass(frozen=True, slots=True)
+class LockUsage:
+    """This process's use of one lock through a manager."""
+
+    #: The lock's name.
+    name: str
+    #: The number of leases that are held.
+    held: int
+    #: The number of acquire calls in flight.
+    waiting: int
+    #: The number of lock objects, plus leases that have ended but were not collected yet.
+    idle: int
+    #: When the lock was last requested, granted, released or lost. Absent if it never was.
+    last_used: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class LogEvent:
+    """One log event."""
+
+    level: LogLevel
+    #: The message, followed by its fields as `name=value`.
+    message: str
+
+
+class LogLevel(StrEnum):
+    """The severity of a log event."""
+
+    #: A retry, or a failure without consequences.
+    DEBUG = "debug"
+    #: A choice that the library made.
+    INFO = "info"
+    #: A failed renewal, a reconnect, a lost lease or a deadlock.
+    WARN = "warn"
+    #: A failure of a listener or of the audit log.
+    ERROR = "error"
+
+
+class LostReason(StrEnum):
+    """Why a lease ended before its release."""
+
+    #: It was not renewed in time, because the process was paused or the lease is non-renewing.
+    EXPIRED = "expired"
+    #: It was force-released.
+    REVOKED = "revoked"
+    #: Another holder has the lock, with a newer fencing token.
+    SUPERSEDED = "superseded"
+    #: The store did not respond to renewals before the lease's deadline.
+    STORE_UNREACHABLE = "store_unreachable"
+    #: The store session that the lease belonged to has ended.
+    SESSION_EXPIRED = "session_expired"
+    #: It reached its maximum hold time.
+    MAX_HOLD = "max_hold"
+    #: It belongs to the parent of this forked process.
+    FORKED = "forked"
+    #: The client was closed, or the process is exiting.
+    SHUTDOWN = "shutdown"
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseRequest:
+    """A request to release a lease, as its holder receives it."""
+
+    #: The process that made the request.
+    requester: ClientInfo
+    #: The requester's reason.
+    reason: str
+    #: The time that was left on receipt. After it, the requester may force-release the lease.
+    grace_period: float
+
+
+class ReleaseStatus(StrEnum):
+    """The outcome of releasing a lease."""
+
+    #: The lease was released. A reentrant lock stays held until its owner's last lease is released.
+    RELEASED = "released"
+    #: The store has not confirmed the release. It is retried in the background.
+    PENDING = "pending"
+    #: The lease was lost before the release, so another holder may have had the lock since.
+    LOST = "lost"
+    #: The lease had already been released or detached.
+    ALREADY_RELEASED = "already_released"
+
+
+@dataclass(frozen=True, slots=True)
+class RequestReleaseResult:
+    """The result of a release request."""
+
+    #: The outcome.
+    status: RequestReleaseStatus
+    #: The lease's fencing token, or the lowest of several. Absent if the lock was not held.
+    fencing_token: int | None
+    #: The process that holds or held that lease.
+    holder: ClientInfo | None
+    #: The fencing tokens of the other holders that were asked and still hold the lock.
+    others: tuple[int, ...]
+
+
+class RequestReleaseStatus(StrEnum):
+    """The outcome of a release request."""
+
+    #: The lock was not held, or not with the given fencing token.
+    NOT_HELD = "not_held"
+    #: The lease ended within the grace period, by release or otherwise.
+    RELEASED = "released"
+    #: The grace period has passed, and the lock is still held.
+    STILL_HELD = "still_held"
+    #: The holder did not release the lock in time, so a manager's `revoke` force-released it.
+    FORCE_RELEASED = "force_released"
+
+
+@dataclass(frozen=True, slots=True)
+class StoreHealth:
+    """The result of one store's health check."""
+
+    #: The store's name in the configuration.
+    store: str
+    #: Its URL, without credentials.
+    url: str
+    #: How long it took to respond. Absent if it did not.
+    round_trip: float | None
+    #: Why it did not respond.
+    error: LockError | None
+    #: The number of leases that this process holds in it through the manager.
+    held: int
+    #: The number of this process's acquire calls that are in flight there.
+    waiting: int
+
+
+@dataclass(frozen=True, slots=True)
+class StoreLockInfo:
+    """A lock in one of a manager's stores."""
+
+    #: The store's name in the configuration.
+    store: str
+    #: The lock's holders and waiters.
+    lock: LockInfo
+
+
+@dataclass(frozen=True, slots=True)
+class TableSql:
+    """The statements for a table of fencing tokens."""
+
+    create: str
+    #: To be run in order, each with the resource and the token. The last changes one row, or none if
+    #: the token is stale.
+    validate: tuple[str, ...]
+    remove: str
+
+
+@dataclass(frozen=True, slots=True)
+class TtlEstimate:
+    """A recommended ttl and wait, with the statistics behind them."""
+
+    #: The recommended ttl, from 1 s to 30 s. It is 30 s until five holds have been recorded.
+    ttl: float
+    #: The recommended wait, from 1 s to 30 s. It is never less than the ttl.
+    wait: float
+    #: The number of recent holds that the estimate is based on, at most 50.
+    samples: int
+    #: The 95th percentile of the recent hold times.
+    hold_p95: float
+    #: The 95th percentile of the recent wait times.
+    wait_p95: float
+    #: The fraction of recent acquires that had to wait, from 0 to 1.
+    contention: float
+    #: All of the above as one line.
+    summary: str
+
+
+@dataclass(frozen=True, slots=True)
+class WaiterInfo:
+    """A snapshot of one waiter for a lock."""
+
+    #: The requested mode.
+    mode: LockMode
+    #: The requested number of permits, if the lock is a semaphore.
+    permits: int | None
+    #: The waiter's process.
+    client: ClientInfo

@@ -1,0 +1,37 @@
+"""The read-write lock."""
+
+from __future__ import annotations
+
+from leasehold._protocol import LockSpec
+from leasehold._source import Source
+from leasehold.lock import Lock
+
+
+class RwLock:
+    """A lock for many readers or one writer, from ``client.rwlock(name)``.
+
+    Neither side starves. A reader that arrives while a writer waits queues behind it, and all
+    waiting readers are granted together when a writer releases.
+    """
+
+    __slots__ = ("_source", "_spec")
+
+    def __init__(self, source: Source, spec: LockSpec) -> None:
+        self._source = source
+        self._spec = spec
+
+    @property
+    def name(self) -> str:
+        """The lock's name."""
+        return self._spec["name"]
+
+    def read(self) -> Lock:
+        """Returns the lock that readers share."""
+        return Lock(self._source, {**self._spec, "shared": True})
+
+    def write(self) -> Lock:
+        """Returns the exclusive lock, which is the same as ``client.lock(name)``."""
+        return Lock(self._source, self._spec)
+
+    def __repr__(self) -> str:
+        return f"<RwLock {self.name!r}>"

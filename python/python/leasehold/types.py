@@ -1,0 +1,48 @@
+"""The types of arguments. The types of results are in ``records``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import TypeAlias, TypedDict
+
+from leasehold.errors import InvalidInput
+
+#: A number of seconds, a ``timedelta``, or text such as ``"30s"``, ``"500ms"`` or ``"1h 5m"``.
+Duration: TypeAlias = float | timedelta | str
+
+#: A lock's name: 1 to 1,024 bytes of UTF-8.
+Name: TypeAlias = str | bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Owner:
+    """The identity of one unit of work, for reentrancy and deadlock detection.
+
+    Create one with ``client.new_owner()``. Another process can recreate it as ``Owner(id)``.
+    """
+
+    #: A 128-bit number.
+    id: int
+
+    def __post_init__(self) -> None:
+        if isinstance(self.id, bool) or not isinstance(self.id, int):
+            raise TypeError(f"the owner's id is {self.id!r}: expected an int")
+        if not 0 <= self.id < 1 << 128:
+            raise InvalidInput(f"the owner's id is {self.id:#x}: expected at most 128 bits")
+
+
+class LockOptions(TypedDict, total=False):
+    """The keyword arguments of a lock. ``Client.lock`` documents them."""
+
+    ttl: Duration
+    wait: Duration | None
+    renew: bool
+    max_hold: Duration | None
+    min_hold: Duration | None
+    owner: Owner | None
+    priority: int
+    deadlock_priority: int | None
+    max_queue: int | None
+    fair: bool
+    note: str

@@ -1,0 +1,68 @@
+"""The testing kit."""
+
+from __future__ import annotations
+
+import asyncio
+import subprocess
+import sys
+from pathlib import Path
+
+import leasehold
+import pytest
+from conftest import PATIENCE, run
+from leasehold.testing import TestStore
+
+
+def test_advancing_the_clock_renews_and_expires_leases() -> None:
+    with TestStore() as store:
+        renewed = store.client().lock("a").acquire()
+        fixed = store.client().lock("b", renew=False).acquire()
+        store.advance("10m")
+        assert (renewed.is_held(), fixed.lost_reason) == (True, "expired")
+        assert [info.name for info in store.client().list()] == ["a"]
+    assert renewed.lost_reason == "shutdown"
+
+
+def test_a_loss_is_immediate() -> None:
+    async def main(store: TestStore) -> None:
+        async with store.client().lock("a") as lease:
+            assert store.lose("a")
+            assert not lease.is_held()
+            await asyncio.sleep(PATIENCE)
+
+    with TestStore() as store:
+        assert not store.lose("a")
+        with pytest.raises(leasehold.LockLost):
+            asyncio.run(main(store))
+
+
+def test_an_outage() -> None:
+    with TestStore() as store:
+        client = store.client()
+        lease = client.lock("a").acquire()
+        with store.outage():
+            with pytest.raises(leasehold.StoreUnavailable):
+                client.lock("b", wait=0).acquire()
+            store.advance(60)
+        assert lease.lost_reason == "store_unreachable"
+        client.ping()
+
+
+def test_the_fixture(tmp_path: Path) -> None:
+    (tmp_path / "test_user.py").write_text(
+        "def test(leasehold_store):\n"
+        "    with leasehold_store.client().lock('a'):\n"
+        "        assert leasehold_store.client().is_locked('a')\n"
+    )
+    command = [sys.executable, "-m", "pytest", "-p", "leasehold.testing"]
+    subprocess.run(command, cwd=tmp_path, check=True, timeout=PATIENCE)
+
+
+def test_pytest_is_optional() -> None:
+    program = """
+        import sys
+        sys.modules["pytest"] = None
+        from leasehold.testing import TestStore
+        TestStore().client().ping()
+    """
+    assert run(program) == (0, "", "")
