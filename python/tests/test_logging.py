@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import logging
+import subprocess
+import sys
 
 import leasehold
 import pytest
@@ -34,3 +36,19 @@ def test_forwarding_resumes_after_a_fork(url: str) -> None:
     print("done")
     """
     ok(program, url)
+
+
+def test_an_event_during_finalization_prints_no_traceback() -> None:
+    program = """
+import leasehold, sys
+class Late:
+    def __del__(self):
+        self.client.force_release("a", reason="late")
+late = Late()
+late.client = leasehold.connect("memory://")
+late.lease = late.client.lock("a").acquire()
+# Keeps the module alive, so that finalization clears its globals one by one.
+sys.kept = sys.modules["leasehold._logging"]
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (0, "")

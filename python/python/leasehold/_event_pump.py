@@ -69,8 +69,13 @@ class EventPump(Generic[_T]):
         finally:
             self._mutex.release()
 
-    def __del__(self) -> None:
-        self.flush()
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        try:
+            self.flush()
+        except Exception:
+            # Finalization may have cleared the globals that the callback needs, and those here.
+            if not is_finalizing():
+                raise
 
 
 _started: weakref.WeakSet[EventPump[Any]] = weakref.WeakSet()
