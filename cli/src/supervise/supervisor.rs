@@ -255,9 +255,9 @@ async fn under(
         due: BootTime::NEVER,
         turn: BootTime::default(),
         interrupted: false,
-        told_to_end: false,
+        stop_requested: false,
         lost: None,
-        told_at: BootTime::default(),
+        notified_at: BootTime::default(),
         ending: false,
         killed: false,
     };
@@ -271,7 +271,7 @@ struct Supervisor<'a> {
     killer: Killer,
     terminal: Option<Terminal>,
     acquired_at: BootTime,
-    /// The deadline that the killer was told last.
+    /// The deadline that was last sent to the killer.
     killer_deadline: BootTime,
     /// When we were to look again.
     due: BootTime,
@@ -280,11 +280,11 @@ struct Supervisor<'a> {
     /// SIGINT came to us.
     interrupted: bool,
     /// So did one that means the end of it all.
-    told_to_end: bool,
+    stop_requested: bool,
     /// Why the program was told to end on the lease's account.
     lost: Option<String>,
     /// When it was told so.
-    told_at: BootTime,
+    notified_at: BootTime,
     /// Whether that is still so: the lease may be renewed in time after all.
     ending: bool,
     killed: bool,
@@ -303,11 +303,11 @@ impl Supervisor<'_> {
                     return Err(Failure::system("failed to wait for the program", cause));
                 }
             }
-            let nap = self.look();
+            let delay = self.look();
             tokio::select! {
                 signal = signals.next() => self.signal(signal),
                 reason = self.lease.lost(), if !self.killed => self.kill(why(reason).to_owned()),
-                () = tokio::time::sleep(nap) => {}
+                () = tokio::time::sleep(delay) => {}
             }
         }
     }
@@ -335,7 +335,7 @@ impl Supervisor<'_> {
             if now < self.turn {
                 return self.turn.since(now);
             }
-            (self.lost, self.told_at, self.ending) = (Some(self.reason(left)), now, true);
+            (self.lost, self.notified_at, self.ending) = (Some(self.reason(left)), now, true);
             self.process.send(Signal::TERM);
             // A stopped program can't heed it.
             self.process.send(Signal::CONT);
@@ -347,9 +347,9 @@ impl Supervisor<'_> {
         }
         // Often enough for the killer not to act on an old deadline when we are held up.
         let due = if self.ending { left - ahead } else { left - self.config.kill_after };
-        let nap = due.min(ttl / 6).min(MAX_SLEEP).max(Duration::from_millis(1));
-        self.due = now + nap;
-        nap
+        let delay = due.min(ttl / 6).min(MAX_SLEEP).max(Duration::from_millis(1));
+        self.due = now + delay;
+        delay
     }
 
     /// Why a lease ends that has `left` left. The library tells only when it is over.
@@ -383,7 +383,7 @@ impl Supervisor<'_> {
             signal => {
                 self.interrupted |= signal == Signal::INT;
                 if ENDING.contains(&signal) {
-                    self.told_to_end = true;
+                    self.stop_requested = true;
                     self.process.send(signal);
                     // A stopped program can't heed it.
                     self.process.send(Signal::CONT);
@@ -456,8 +456,8 @@ impl Supervisor<'_> {
         // starts it anew. One that has gone on for a while since has ended by itself.
         self.ending &= self.lease.remaining() <= self.config.kill_after;
         let stands_by = matches!(self.config.target, LockTarget::Election(_));
-        let heeds = BootClock.now().since(self.told_at) < self.config.options.ttl
-            && !self.told_to_end
+        let heeds = BootClock.now().since(self.notified_at) < self.config.options.ttl
+            && !self.stop_requested
             && (struck || stands_by);
         let mut lost = self.lost.take().filter(|_| self.killed || self.ending || heeds);
         lost = lost.or_else(|| self.lease.lost_reason().map(|reason| why(reason).into()));
@@ -487,7 +487,7 @@ impl Supervisor<'_> {
         if struck || lost.is_some() {
             gone(group, self.lease.remaining().min(LAST_BREATH), || true).await;
         }
-        let (mut known, mut for_good) = ("the program was terminated", self.told_to_end);
+        let (mut known, mut for_good) = ("the program was terminated", self.stop_requested);
         if let (ReleaseStatus::Lost(reason), None) = (self.lease.release().await, &lost) {
             lost = Some(why(reason).to_owned());
             known = "the program exited before the loss was detected";
