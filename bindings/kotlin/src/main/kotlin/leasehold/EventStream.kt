@@ -15,7 +15,10 @@ internal class EventStream<T>(handle: Handle, private val topic: Topic<T>, priva
     /** Starts waiting for an event, without taking it. */
     fun ready(): Operation = subscription.ready()
 
-    /** Takes each event after `emit`, which throws if the collector was cancelled in the meantime. */
+    /**
+     * Takes each event after `emit`, which throws if the collector was cancelled in the meantime. Wrapping the result in
+     * another `flow {}` would check for cancellation again, and lose the event.
+     */
     fun asFlow(): Flow<T> = flow {
         while (ready().awaitJson(lock).toBoolean()) {
             emit(Unit)

@@ -9,7 +9,6 @@ import kotlin.time.Duration.Companion.seconds
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.flow.Flow
-import kotlinx.coroutines.flow.emitAll
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.launch
 import kotlinx.serialization.json.Json
@@ -93,7 +92,7 @@ public open class Lease internal constructor(
      * Collecting it adds a read of the store to every renewal. It throws [UnsupportedException] if the store does not
      * support release requests.
      */
-    public val releaseRequests: Flow<ReleaseRequest> get() = flow { emitAll(requestStream.asFlow()) }
+    public val releaseRequests: Flow<ReleaseRequest> get() = requestStream.asFlow()
 
     /**
      * Calls [callback] once if the lease is lost, or immediately if it has been lost. It runs on a background thread, or in
