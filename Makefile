@@ -47,6 +47,8 @@ export LEASEHOLD_PYTHON := $(VENV)/bin/python
 export LEASEHOLD_CLI := $(CARGO_TARGET_DIR)/debug/leasehold
 # Where tests find the real servers that `servers` fetched.
 export LEASEHOLD_SERVERS := $(CURDIR)/.cache/servers
+# Toolchains and the browser.
+TOOLS := $(CURDIR)/.cache/tools
 # Where they find the locks of others that `peers` made.
 export LEASEHOLD_PEERS := $(CURDIR)/.cache/peers
 # What Maven and npm fetch stays with the rest, not in the home folder, which may be read-only.
@@ -66,7 +68,7 @@ export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the runners of the scenarios say what they have played.
 PLAYED := $(CARGO_TARGET_DIR)/scenarios
-SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
 ##@ To begin with
 
@@ -118,8 +120,8 @@ fix: preflight-check $(VENV)/ready ## Format, and apply what the lints suggest
 .PHONY: bench
 bench: PROFILE := release
 bench: preflight servers peers $(VENV)/bench ## Compare each language with its usual library and with the raw protocol (release build)
-	$(CARGO_BUILD) --workspace --lib --bin bench --bin leasehold-bindgen
-	@$(MAKE) --no-print-directory python build-node build-kotlin PROFILE=$(PROFILE) CARGO_BUILD=true
+	$(CARGO_BUILD) --workspace --lib --bin bench --bin leasehold-bindgen --bin leasehold-wasm-bindgen
+	@$(MAKE) --no-print-directory python build-node build-kotlin build-wasm build-swift PROFILE=$(PROFILE) CARGO_BUILD=true
 	$(NATIVE)/bench $(ARGS)
 
 .PHONY: simulate
@@ -144,7 +146,7 @@ stubs: preflight $(VENV)/ready ## Generate each language's records and message e
 
 .PHONY: docs
 docs: preflight $(VENV)/ready ## Build the Rust documentation into target/doc
-	cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --no-deps --lib
+	cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --exclude leasehold-wasm --no-deps --lib
 	@echo "$(CARGO_TARGET_DIR)/doc/leasehold/index.html"
 
 .PHONY: clean
@@ -153,6 +155,7 @@ clean: ## Remove what was built, and the virtual environment
 	find . -name __pycache__ -prune -exec rm -rf {} +
 	rm -rf node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
 	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
+	git clean -dfqX bindings/wasm bindings/swift
 	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so
 
 ##@ Parts of the above
@@ -204,8 +207,8 @@ build-node: preflight $(VENV)/ready node/node_modules/ready ## Build the Node pa
 	fi
 
 # Is not there afterwards where npm can't fetch.
-node/node_modules/ready: node/package-lock.json
-	@! scripts/preflight --node >/dev/null || node/scripts/fetch
+%/node_modules/ready: %/package-lock.json
+	@! scripts/preflight --node >/dev/null || node/scripts/fetch $*
 
 # Fails and says why, where the package was left out.
 NODE_BUILT := scripts/preflight --node && { [ -e node/node_modules/ready ] || \
@@ -221,6 +224,32 @@ build-kotlin: preflight $(VENV)/ready
 	  bindings/kotlin/scripts/place $(NATIVE) && \
 	  { $(MAVEN) --quiet install dependency:build-classpath -DskipTests \
 	    -DincludeScope=runtime -Dmdep.outputFile=target/classpath || [ $$? = 2 ]; }; \
+	fi
+
+# These two fetch their toolchains into the cache. Without a toolchain the package is skipped, and the file
+# $(SKIPPED)/NAME says why.
+SKIPPED := $(CARGO_TARGET_DIR)/skipped
+
+.PHONY: build-wasm
+build-wasm: preflight $(VENV)/ready bindings/wasm/node_modules/ready ## Build the WebAssembly package
+	@mkdir -p $(SKIPPED); rm -f $(SKIPPED)/wasm; \
+	if [ ! -e bindings/wasm/node_modules/ready ]; then echo "it needs Node and npm's packages" >$(SKIPPED)/wasm; \
+	elif ! why=$$(scripts/wasm32 --fetch); then echo "$$why" >$(SKIPPED)/wasm; \
+	else \
+	  scripts/wasm32 build --profile wasm -p leasehold-wasm; \
+	  $(CARGO_BUILD) -p leasehold-wasm-bindgen; \
+	  node bindings/wasm/scripts/build.mjs $(NATIVE)/leasehold-wasm-bindgen \
+	    $(CARGO_TARGET_DIR)/wasm/wasm32-unknown-unknown/wasm/leasehold_wasm.wasm; \
+	fi
+
+.PHONY: build-swift
+build-swift: preflight $(VENV)/ready ## Build the Swift package
+	@mkdir -p $(SKIPPED); rm -f $(SKIPPED)/swift; \
+	if ! swift --version 2>&1 | grep -qE 'Swift version ([6-9]|[1-9][0-9])\.' && \
+	  ! why=$$(scripts/servers $(TOOLS) swift 2>&1); then echo "$${why##*$$'\n'}" >$(SKIPPED)/swift; \
+	else \
+	  $(CARGO_BUILD) -p leasehold-uniffi -p leasehold-bindgen; \
+	  bindings/swift/scripts/swift build $(NATIVE) $(notdir $(NATIVE)); \
 	fi
 
 # The suites of `make test` and the steps of `make check`: each is one row of the ledger.
@@ -240,7 +269,8 @@ peers: ## Fetch and build the locks of others that tests run against
 
 .PHONY: test-build
 test-build: preflight $(VENV)/ready
-	@$(SUITE) run build -- $(MAKE) --no-print-directory build python build-node build-kotlin CARGO_BUILD=true
+	@$(SUITE) run build -- $(MAKE) --no-print-directory build python build-node build-kotlin build-wasm build-swift \
+	  CARGO_BUILD=true
 
 .PHONY: test-rust
 test-rust: servers peers test-build ## Test the Rust crates, the command and the examples
@@ -264,8 +294,9 @@ test-python: servers test-build ## Test the Python package
 
 .PHONY: test-node
 test-node: servers test-build ## Test the Node package
+	@rm -f $(PLAYED)/node.tsv
 	@if why=$$($(NODE_BUILT)); then \
-	  $(SUITE) run node -- bash -c 'npm run --silent --prefix node build-tests && node node/test/run.mjs'; \
+	  $(SUITE) run node -- npm test --silent --prefix node; \
 	else $(SUITE) absent node "$$why"; fi
 
 .PHONY: test-kotlin
@@ -274,9 +305,23 @@ test-kotlin: servers test-build ## Test the Kotlin package
 	  $(SUITE) run kotlin --absent 2 -- $(MAVEN) surefire:test; \
 	else $(SUITE) absent kotlin "$$why"; fi
 
+.PHONY: test-wasm
+test-wasm: servers test-build ## Test the WebAssembly package in Node, workerd and Chromium
+	@rm -f $(PLAYED)/wasm*.tsv
+	@if [ -e $(SKIPPED)/wasm ]; then $(SUITE) absent wasm "$$(cat $(SKIPPED)/wasm)"; else \
+	  command -v chromium >/dev/null || $(SUITE) run chromium --absent 2 -- scripts/servers $(TOOLS) chromium; \
+	  PATH=$$PATH:$(TOOLS)/chromium/bin $(SUITE) run wasm -- npm test --silent --prefix bindings/wasm; \
+	fi
+
+.PHONY: test-swift
+test-swift: servers test-build ## Test the Swift package
+	@if [ -e $(SKIPPED)/swift ]; then $(SUITE) absent swift "$$(cat $(SKIPPED)/swift)"; else \
+	  $(SUITE) run swift -- bindings/swift/scripts/swift test; \
+	fi
+
 # Side by side: each waits most of the time. What one says comes when it is done, so that they don't mix. Not by
 # the shell's `&`, which has them ignore Ctrl-C.
-BINDINGS := python node kotlin
+BINDINGS := python node kotlin wasm swift
 .PHONY: test-bindings
 test-bindings: servers test-build
 	@echo "== side by side: $(BINDINGS)"; said=$(CARGO_TARGET_DIR)/suites code=0; \
@@ -294,7 +339,9 @@ scenarios: servers test-build ## Play the scenarios in all languages, and write 
 	rm -rf $(PLAYED)
 	$(CARGO_TEST) --test contract --test scenarios
 	$(PYTEST) --quiet python/tests/test_scenarios.py
-	npm run --silent --prefix node build-tests && node node/test/run.mjs scenarios
+	npm test --silent --prefix node scenarios
+	npm test --silent --prefix bindings/wasm scenarios
+	bindings/swift/scripts/swift test Scenario
 	$(MAVEN) surefire:test -Dtest=ScenariosTest
 	$(PYTHON) scripts/scenarios write $(PLAYED)
 
@@ -318,22 +365,19 @@ check-format: preflight-check
 check-lints: preflight-check $(VENV)/ready
 	@$(SUITE) run lints -- cargo clippy --workspace $(FEATURES) --all-targets -- -D warnings
 
-# On a WebAssembly host nothing is Send; check-lints looks after that lint everywhere else.
 .PHONY: check-features
 check-features: preflight-check $(VENV)/ready
-	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd manager wasm; do (set -x; \
-	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- \
-	  -D warnings -A clippy::arc_with_non_send_sync) || exit; done'
+	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd manager; do (set -x; \
+	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done'
 
 .PHONY: check-docs
 check-docs: preflight-check $(VENV)/ready
 	@RUSTDOCFLAGS="-D warnings" $(SUITE) run docs -- \
-	  cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --no-deps --lib
+	  cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --exclude leasehold-wasm --no-deps --lib
 
 .PHONY: check-wasm32
 check-wasm32: preflight-check
-	@$(SUITE) run wasm32 --absent 2 -- scripts/wasm32 .cache/wasm32 \
-	  -p leasehold --lib --no-default-features --features wasm
+	@$(SUITE) run wasm32 --absent 2 -- scripts/wasm32 clippy -p leasehold-wasm -- -D warnings
 
 # Without a Python of that system's, pyo3 takes the oldest that it is to run on.
 .PHONY: check-apple

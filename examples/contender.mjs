@@ -1,5 +1,6 @@
 /**
- * The demo's contender in Node: `contender.mjs LOCK URL FOLDER WHO`, with `oracle-step` on PATH. Orders
+ * The demo's contender in Node, and in WebAssembly if WHO starts with `wasm`:
+ * `contender.mjs LOCK URL FOLDER WHO`, with `oracle-step` on PATH. Orders
  * come in on stdin and what happens goes out on stdout, a line each; contender.py does the same.
  *
  * What it does under the lock is deliberately unsafe without it: `oracle-step` reads a number and writes
@@ -11,10 +12,10 @@ import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { createInterface } from "node:readline";
 
-import { connect } from "../node/dist/index.mjs";
+import { connect } from "./connect.mjs";
 
 const [lock, url, folder, who] = process.argv.slice(2);
-const client = connect(url);
+const client = await connect(url, who.startsWith("wasm"));
 const orders = createInterface({ input: process.stdin })[
   Symbol.asyncIterator
 ]();

@@ -68,12 +68,14 @@ fn main() -> Result<()> {
         "| cycles per second | | 0.5 ms, 1 task | 0.5 ms, 64 tasks | loopback, 1 task | loopback, 64 tasks |"
     );
     println!("|---|---|--:|--:|--:|--:|");
-    let groups: [(_, fn() -> _, &[_]); 5] = [
+    let groups: [(_, fn() -> _, &[_]); 7] = [
         ("Rust", rust::runner, &["leasehold", "two raw scripts", "rslock"]),
         ("Python threads", || Worker::python("threads"), &["leasehold", "redis-py"]),
         ("Python asyncio", || Worker::python("asyncio"), &["leasehold", "redis-py"]),
         ("Node", Worker::node, &["leasehold", "redis-semaphore"]),
         ("JVM threads", Worker::jvm, &["leasehold", "Redisson"]),
+        ("Swift", Worker::swift, &["leasehold"]),
+        ("WebAssembly on ioredis", Worker::wasm, &["leasehold"]),
     ];
     for (label, start, implementations) in groups {
         match start() {

@@ -7,6 +7,8 @@ use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use leasehold_testkit::{Face, swift_program};
+
 use crate::{Job, Result, Runner};
 
 pub(crate) struct Worker {
@@ -27,6 +29,15 @@ impl Worker {
 
     pub(crate) fn node() -> Result<Runner> {
         Self::start(Command::new("node").arg("bench/workers/worker.mjs"))
+    }
+
+    pub(crate) fn wasm() -> Result<Runner> {
+        let runner = Face::Wasm.runner()?;
+        Self::start(runner.command("bench/workers/worker.mjs").arg("--wasm"))
+    }
+
+    pub(crate) fn swift() -> Result<Runner> {
+        Self::start(&mut Command::new(swift_program("bench-worker")))
     }
 
     pub(crate) fn jvm() -> Result<Runner> {

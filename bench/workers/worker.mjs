@@ -1,9 +1,9 @@
-/** The Node worker. The protocol is in src/worker.rs. */
+/** The Node worker, or with `--wasm` the WebAssembly worker. The protocol is in src/worker.rs. */
 
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 
-import { connect } from "../../node/dist/index.mjs";
+import { connect } from "../../examples/connect.mjs";
 
 const require = createRequire(new URL("../../.cache/peers/node/package.json", import.meta.url));
 const { Redis } = require("ioredis");
@@ -13,8 +13,8 @@ const TTL = 30_000;
 
 /** Each function connects, and returns one acquire/release cycle. */
 const IMPLEMENTATIONS = {
-  leasehold(url) {
-    const client = connect(url);
+  async leasehold(url) {
+    const client = await connect(url, process.argv[2] === "--wasm");
     return async (name) => (await client.acquire(name, { ttl: TTL })).release();
   },
   "redis-semaphore"(url, tasks) {
@@ -32,7 +32,7 @@ const connected = {};
 console.log("ready");
 for await (const line of createInterface(process.stdin)) {
   const [implementation, url, tasks, millis] = line.split(" ");
-  const cycle = (connected[[implementation, url, tasks]] ??= IMPLEMENTATIONS[implementation](
+  const cycle = (connected[[implementation, url, tasks]] ??= await IMPLEMENTATIONS[implementation](
     url,
     Number(tasks),
   ));

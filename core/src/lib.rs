@@ -33,7 +33,6 @@ mod recipes;
 pub mod runtime;
 pub mod store;
 pub mod sys;
-#[cfg(feature = "native")]
 pub mod testing;
 mod watchdog;
 

@@ -1,11 +1,12 @@
-//! `make demo`: two processes in each language that is built here contend for one lock on the embedded store. One
-//! holder is killed with -9, one is paused beyond its lease and goes on. It shows live who holds
+//! `make demo`: two processes in each language that is built here contend for one lock. The
+//! store is SQLite, or Redis if WebAssembly takes part. One holder is killed with -9, one is paused beyond its lease and goes on. It shows live who holds
 //! what with its fence, and ends with what was checked, by means outside the library.
 //!
 //! The demo only gives orders and watches; which contender gets the lock is between them.
 
 mod checks;
 mod contender;
+mod redis;
 mod scenario;
 mod screen;
 
@@ -14,7 +15,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use contender::Program;
-use leasehold_testkit::Face;
+use leasehold_testkit::{Face, swift_program};
+use redis::Redis;
 use scenario::{Halt, Scenario};
 use screen::Screen;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -44,8 +46,15 @@ async fn demo() -> Result<bool, Halt> {
     // Before the first child: a signal that comes meanwhile must find the handlers.
     let signals = Signals::install()?;
     let mut programs = programs().map_err(Halt::Failed)?;
-    for (face, program) in OTHERS {
-        match beside(face, program) {
+    let mut redis = None;
+    for face in OPTIONAL {
+        let program = optional_program(face).and_then(|program| {
+            if face == Face::Wasm {
+                redis = Some(Redis::start().map_err(|cause| format!("no redis-server: {cause}"))?);
+            }
+            Ok(program)
+        });
+        match program {
             Ok(program) => programs.push(program),
             Err(why) => println!("left out: {} ({why})", face.name()),
         }
@@ -55,7 +64,10 @@ async fn demo() -> Result<bool, Halt> {
         .tempdir()
         .map_err(|cause| Halt::Failed(format!("no temporary folder: {cause}")))?;
     fs::write(folder.path().join("counter"), "0")?;
-    let url = format!("sqlite://{}/locks.db", folder.path().display());
+    let url = match &redis {
+        Some(redis) => redis.url.clone(),
+        None => format!("sqlite://{}/locks.db", folder.path().display()),
+    };
     let screen = Screen::new(&format!("lock {}, ttl 2 s, on {url}", scenario::LOCK));
 
     let mut scenario = Scenario::start(&programs, &url, folder.path(), screen)?;
@@ -94,19 +106,17 @@ fn programs() -> Result<Vec<Program>, String> {
     ])
 }
 
-/// Languages that a machine may well lack, and their contenders. Those are shown that are built: `make
-/// demo` builds Node's, which takes seconds, and not Kotlin's, for whose compiler Maven fetches 130 MB and then
-/// works for most of a minute. That is too much before the first thing that a newcomer sees.
-const OTHERS: [(Face, &str); 2] =
-    [(Face::Node, "contender.mjs"), (Face::Kotlin, "demo.ContenderKt")];
+/// The languages that take part if they are built. `make demo` builds only Node's package, because
+/// the others need large downloads.
+const OPTIONAL: [Face; 4] = [Face::Node, Face::Kotlin, Face::Swift, Face::Wasm];
 
-/// The contender in another language, or why there is none.
-fn beside(face: Face, program: &str) -> Result<Program, String> {
+/// Returns the contender of an optional language, or the reason why there is none.
+fn optional_program(face: Face) -> Result<Program, String> {
     let runner = face.runner()?;
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let contender = match face {
-        Face::Kotlin => program.into(),
-        _ => here.join(program).into_os_string(),
+        Face::Kotlin => "demo.ContenderKt".into(),
+        Face::Swift => swift_program("demo-contender").into_os_string(),
+        _ => Path::new(env!("CARGO_MANIFEST_DIR")).join("contender.mjs").into_os_string(),
     };
     let built = std::env::current_exe().map_err(|cause| cause.to_string())?;
     let start = Program::new(face.name(), runner.path).with_path_to(&[&built]);

@@ -33,7 +33,7 @@ const PAUSE: Duration = Duration::from_millis(2_500);
 /// How often each is to hold the lock before the first mishap.
 const ROUNDS: u32 = 2;
 /// What comes to nothing in this time has failed.
-const LIMIT: Duration = Duration::from_secs(15);
+const LIMIT: Duration = Duration::from_secs(30);
 
 /// Why the demo can't go on.
 #[derive(Debug)]

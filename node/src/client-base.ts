@@ -4,7 +4,7 @@ import { forwardLogs } from "./logs.js";
 import { call, open } from "./messages.js";
 import type { Handle } from "./native.js";
 import type { Duration } from "./options.js";
-import { LANGUAGE } from "./platform.js";
+import { LANGUAGE, PLATFORM_KEYS, type PlatformOptions, applyPlatformOptions } from "./platform.js";
 import * as protocol from "./protocol.js";
 import type { LockInfo, RequestReleaseResult } from "./records.js";
 import { type RequestReleaseOptions, encodeReleaseRequest } from "./release-request.js";
@@ -20,7 +20,7 @@ import {
 } from "./validate.js";
 
 /** The options of a client or a manager. */
-export interface ClientOptions {
+export interface ClientOptions extends PlatformOptions {
   /**
    * The longest chain of waiting owners that deadlock detection follows, from 1 to 10,000. Default
    * 64. Clients that wait for each other should use the same value.
@@ -72,14 +72,15 @@ export function openClient(
   options: ClientOptions | undefined,
   createSpec: (client: protocol.ClientSpec) => protocol.Spec,
 ): Handle {
-  const { deadlockSearchDepth, audit } = requireOptions(options, ["deadlockSearchDepth", "audit"]);
+  const checked = requireOptions(options, ["deadlockSearchDepth", "audit", ...PLATFORM_KEYS]);
+  const { deadlockSearchDepth, audit } = checked;
   forwardLogs();
   const client = {
     language: LANGUAGE,
     deadlock_search_depth: optional(requireUint32, "deadlockSearchDepth", deadlockSearchDepth),
     audit_file: optional(requireString, "audit", audit),
   };
-  return open(parent, createSpec(client));
+  return open(applyPlatformOptions(parent, checked), createSpec(client));
 }
 
 /** The base class of `Client` and `Manager`. */

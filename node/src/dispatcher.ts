@@ -75,12 +75,14 @@ export function awaitDone(
   });
 }
 
-/** Resolves when `operation` finishes, without keeping the process alive. */
-export function awaitInBackground(operation: Operation): Promise<void> | undefined {
+/** Calls `listener` later, when `operation` has finished, without keeping the process alive. */
+export function onDone(operation: Operation, listener: () => void): void {
   const id = ++state.lastId;
-  return operation.notify(queue, id)
-    ? new Promise((resolve) => listeners.set(id, resolve))
-    : yieldOccasionally();
+  if (operation.notify(queue, id)) {
+    listeners.set(id, listener);
+  } else {
+    void Promise.resolve(yieldOccasionally()).then(listener);
+  }
 }
 
 /** Calls `listener` if `lease` is lost, and returns the id for `removeLossListener`. */

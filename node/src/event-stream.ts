@@ -1,7 +1,7 @@
 /** Reads the events of a native subscription. */
 
 import { callIsolated, throwIfAborted } from "./abort.js";
-import { awaitDone, awaitInBackground } from "./dispatcher.js";
+import { awaitDone, onDone } from "./dispatcher.js";
 import { takeResponse } from "./messages.js";
 import type { Subscription } from "./native.js";
 import { emitWarning } from "./platform.js";
@@ -70,25 +70,25 @@ export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable
  * Calls `listener` with each event until the stream ends, without keeping the process alive. A
  * failure ends it with a process warning, in which `what` names the events.
  */
-export async function forwardEvents(
+export function forwardEvents(
   what: string,
   subscription: Subscription,
   listener: (value: unknown) => void,
-): Promise<void> {
-  try {
-    for (;;) {
-      const ready = subscription.ready();
-      await awaitInBackground(ready);
-      if (!takeResponse(ready)) {
-        return;
+): void {
+  const ready = subscription.ready();
+  // Not a promise, because Cloudflare Workers drop its continuation when the request ends.
+  onDone(ready, () => {
+    try {
+      if (takeResponse(ready)) {
+        const json = subscription.tryNext();
+        if (json !== null) {
+          callIsolated(() => listener(JSON.parse(json)));
+        }
+        forwardEvents(what, subscription, listener);
       }
-      const json = subscription.tryNext();
-      if (json !== null) {
-        callIsolated(() => listener(JSON.parse(json)));
-      }
+    } catch (error) {
+      const { message } = error as Error;
+      emitWarning("LEASEHOLD_LISTENER_FAILED", `stopped listening for ${what}: ${message}`);
     }
-  } catch (error) {
-    const { message } = error as Error;
-    emitWarning("LEASEHOLD_LISTENER_FAILED", `stopped listening for ${what}: ${message}`);
-  }
+  });
 }

@@ -177,13 +177,13 @@ export class FencingColumn {
  * `tokenKey` stores the highest token, and must never be deleted. `keys` are the command's keys. On a
  * cluster, all must be in one slot. Do not use ioredis's `keyPrefix`, which misses the wrapped command.
  */
-export function redisCommand(
+export function redisCommand<Command extends readonly (string | number | Uint8Array)[]>(
   tokenKey: string,
   keys: readonly string[],
   fencingToken: number,
-  ...command: readonly (string | number | Buffer)[]
-): ["EVAL", ...(string | Buffer)[]] {
-  const args = command.map((arg) => (typeof arg === "number" ? String(arg) : arg));
+  ...command: Command
+): ["EVAL", ...(string | Extract<Command[number], Uint8Array>)[]] {
+  const args = command.map((arg) => (typeof arg === "number" ? String(arg) : arg)) as string[];
   const allKeys = [requireString("tokenKey", tokenKey), ...keys];
   const token = String(requireToken(fencingToken));
   return ["EVAL", REDIS_SCRIPT, String(allKeys.length), ...allKeys, token, ...args];

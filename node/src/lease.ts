@@ -70,7 +70,7 @@ export class Lease extends LeaseBase {
     const listener = bindContext(requireCallback(callback));
     // Reading the signal keeps the lease reachable until it ends.
     void this.signal;
-    void forwardEvents("release requests", this.#subscription(), (request) =>
+    forwardEvents("release requests", this.#subscription(), (request) =>
       listener(protocol.toReleaseRequest(request)),
     );
   }

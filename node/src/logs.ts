@@ -7,9 +7,9 @@ import * as protocol from "./protocol.js";
 
 /** Starts forwarding, unless this thread already does. */
 export function forwardLogs(): void {
-  void perThread("logs", () =>
-    forwardEvents("log events", subscribe(ROOT, protocol.logs()), (event) =>
-      publishLog(protocol.toLogEvent(event)),
-    ),
-  );
+  perThread("logs", () => {
+    const subscription = subscribe(ROOT, protocol.logs());
+    forwardEvents("log events", subscription, (event) => publishLog(protocol.toLogEvent(event)));
+    return subscription;
+  });
 }

@@ -1,4 +1,7 @@
-/** Everything that depends on Node: its built-in modules, `process`, and the native binary. */
+/**
+ * Everything that depends on Node: its built-in modules, `process`, and the native binary. The
+ * WebAssembly package replaces this file, and shares all others.
+ */
 
 import { AsyncResource } from "node:async_hooks";
 import { channel } from "node:diagnostics_channel";
@@ -9,7 +12,7 @@ import { setImmediate, setInterval } from "node:timers";
 import { debuglog, inspect } from "node:util";
 import { isMainThread } from "node:worker_threads";
 
-import type { NativeModule } from "./native.js";
+import type { Handle, NativeModule } from "./native.js";
 import type { LogEvent } from "./records.js";
 
 interface NodeModule extends NativeModule {
@@ -56,6 +59,15 @@ export const native: NativeModule = binary;
 
 /** The language that is shown when a lock is inspected. */
 export const LANGUAGE = "node";
+
+/** The client options that exist only on this platform. Node has none. */
+export interface PlatformOptions {}
+export const PLATFORM_KEYS: readonly string[] = [];
+
+/** Returns the handle from which to open a client with `options`. */
+export function applyPlatformOptions(parent: Handle, _options: PlatformOptions): Handle {
+  return parent;
+}
 
 /** The key of the method with which `console.log` formats an object. */
 export const INSPECT: unique symbol = Symbol.for("nodejs.util.inspect.custom");

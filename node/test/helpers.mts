@@ -19,11 +19,14 @@ import type { Client, Leader } from "leasehold";
 /** Beyond it something hangs. Never a measure: the machine may be slow and busy. */
 export const PATIENCE = 60_000;
 
-/** The package's folder. */
+/** The package's directory. */
 export const HERE = join(import.meta.dirname, "..");
 
+/** The repository's directory. The WebAssembly package, which shares this file, is one level deeper. */
+export const ROOT = join(HERE, existsSync(join(HERE, "..", "Cargo.toml")) ? ".." : "../..");
+
 /** What cargo has built. */
-export const TARGET = process.env["CARGO_TARGET_DIR"] ?? join(HERE, "..", "target");
+export const TARGET = process.env["CARGO_TARGET_DIR"] ?? join(ROOT, "target");
 
 /** A Redis of our own, and the testkit's fault proxy before it (testkit/src/bin/redis.rs). */
 export class Redis {

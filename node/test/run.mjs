@@ -1,6 +1,6 @@
 /**
- * Runs the tests that tsc has put into build/, one process each, and ends with a line that counts
- * them for the ledger: `run.mjs [NAME...]`, or all.
+ * `run.mjs [NAME...]`: runs the named tests in ./build, or all, each in its own process. It ends with
+ * a line of counts for scripts/suite.
  */
 
 import { readdirSync } from "node:fs";
@@ -9,7 +9,7 @@ import process from "node:process";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 
-const folder = join(import.meta.dirname, "..", "build");
+const folder = join(process.cwd(), "build");
 const wanted = process.argv.slice(2);
 const files = readdirSync(folder)
   .filter((name) => name.endsWith(".test.mjs"))

@@ -1,5 +1,5 @@
 /**
- * contender.mjs URL NAME COUNT DIR WHO: takes the lock COUNT times, with a section for the oracle under
+ * contender.mjs URL NAME COUNT DIR WHO [--wasm]: takes the lock COUNT times, with a section for the oracle under
  * each lease. JavaScript can't read the oracle's clock, so that a program ($STEP) does the section.
  *
  * Prints `ready`, waits for a line on its input, and prints `done` at the end.
@@ -9,10 +9,10 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import process from "node:process";
 
-import { connect } from "../../node/dist/index.mjs";
+import { connect } from "../../examples/connect.mjs";
 
-const [url, name, count, folder, who] = process.argv.slice(2);
-const client = connect(url);
+const [url, name, count, folder, who, flag] = process.argv.slice(2);
+const client = await connect(url, flag === "--wasm");
 
 function section(lease) {
   const env = { ...process.env, LEASEHOLD_FENCING_TOKEN: String(lease.fencingToken) };

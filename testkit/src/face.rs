@@ -21,6 +21,10 @@ pub enum Face {
     Node,
     /// The Kotlin package, under the Java of `JAVA_HOME` or the one on PATH.
     Kotlin,
+    /// The Swift package, whose programs are executables.
+    Swift,
+    /// The WebAssembly package, under the same Node. It has no SQLite or etcd.
+    Wasm,
 }
 
 /// What starts programs of a language: an interpreter, and its arguments before the program.
@@ -44,7 +48,8 @@ impl Runner {
 
 impl Face {
     /// All of them.
-    pub const ALL: [Self; 5] = [Self::Rust, Self::Python, Self::Cli, Self::Node, Self::Kotlin];
+    pub const ALL: [Self; 7] =
+        [Self::Rust, Self::Python, Self::Cli, Self::Node, Self::Kotlin, Self::Swift, Self::Wasm];
 
     /// Its name, as in `REQUIRE`.
     #[must_use]
@@ -55,6 +60,8 @@ impl Face {
             Self::Cli => "cli",
             Self::Node => "node",
             Self::Kotlin => "kotlin",
+            Self::Swift => "swift",
+            Self::Wasm => "wasm",
         }
     }
 
@@ -67,8 +74,15 @@ impl Face {
             Self::Rust => Err("its programs run by themselves".to_owned()),
             Self::Python => python(),
             Self::Cli => Ok(Runner { path: "/bin/sh".into(), arguments: Vec::new() }),
-            Self::Node => node(),
+            Self::Node => node(["node/dist/index.mjs", "node/binaries"], "build-node"),
             Self::Kotlin => kotlin(),
+            Self::Swift => there(&swift_program("test-contender"))
+                .map(|()| Runner { path: "/usr/bin/env".into(), arguments: Vec::new() })
+                .map_err(|why| format!("{why}: `make build-swift`")),
+            Self::Wasm => node(
+                ["bindings/wasm/dist/generated", "bindings/wasm/node_modules/ioredis"],
+                "build-wasm",
+            ),
         }
     }
 
@@ -94,17 +108,25 @@ impl Face {
             Self::Cli => self.runner()?.command(scripts.join("contender.sh")),
             Self::Node => self.runner()?.command(scripts.join("contender.mjs")),
             Self::Kotlin => self.runner()?.command("contenders.ContenderKt"),
+            Self::Swift => self.runner()?.command(swift_program("test-contender")),
+            Self::Wasm if url.starts_with("redis:") => {
+                self.runner()?.command(scripts.join("contender.mjs"))
+            }
+            Self::Wasm => return Err("WebAssembly reaches only Redis".to_owned()),
         };
         command.args([url, name, &count.to_string()]).arg(folder);
         match self {
             Self::Rust => command.args(["--who", who]),
             _ => command.arg(who),
         };
+        if self == Self::Wasm {
+            command.arg("--wasm");
+        }
         if self == Self::Cli {
             command.env("LEASEHOLD", program("leasehold-cli", "leasehold"));
         }
         // Those that can't read the oracle's clock have this do the section.
-        if matches!(self, Self::Cli | Self::Node | Self::Kotlin) {
+        if !matches!(self, Self::Rust | Self::Python) {
             command.env("STEP", program("leasehold-testkit", "oracle-step"));
         }
         Ok(command)
@@ -118,11 +140,17 @@ fn python() -> Result<Runner, String> {
     there(&path).map(|()| Runner { path, arguments: Vec::new() })
 }
 
-fn node() -> Result<Runner, String> {
+/// Returns the path of a program of the Swift package.
+#[must_use]
+pub fn swift_program(name: &str) -> PathBuf {
+    repository().join("bindings/swift/.build/bin").join(name)
+}
+
+fn node(built: [&str; 2], target: &str) -> Result<Runner, String> {
     let named = std::env::var_os("LEASEHOLD_NODE").map(PathBuf::from);
     let path = named.or_else(|| on_path("node")).ok_or("there is no node on PATH")?;
-    for needed in ["node/dist/index.mjs", "node/binaries"] {
-        there(&repository().join(needed)).map_err(|why| format!("{why}: `make build-node`"))?;
+    for needed in built {
+        there(&repository().join(needed)).map_err(|why| format!("{why}: `make {target}`"))?;
     }
     Ok(Runner { path, arguments: Vec::new() })
 }

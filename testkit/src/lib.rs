@@ -8,7 +8,7 @@ mod folder;
 pub mod oracle;
 mod program;
 
-pub use face::{Face, Runner};
+pub use face::{Face, Runner, swift_program};
 pub use folder::{folder, folder_in_memory};
 pub use program::program;
 

@@ -3,14 +3,12 @@
 //! A library thread must never enter an interpreter or a JVM, because it would wait for the GIL or
 //! for garbage collection. It pushes an id here instead, and signals only if the queue was empty.
 
-use std::os::fd::{AsRawFd, RawFd};
 use std::sync::{Arc, Mutex};
 
 use leasehold::sys::fork::generation;
-use leasehold::{Error, ErrorKind, Result};
-use rustix::event::{PollFd, PollFlags, poll};
 
 use crate::lock;
+#[cfg(feature = "native")]
 use crate::wake_fd::WakeFd;
 
 /// A queue of ids that the language has chosen. Clones share the queue.
@@ -25,23 +23,12 @@ struct Shared {
 }
 
 enum Signal {
+    #[cfg(feature = "native")]
     Descriptor(WakeFd),
     Callback(Box<dyn Fn() + Send + Sync>),
 }
 
 impl CompletionQueue {
-    /// Creates a queue with a [descriptor](Self::descriptor) that is readable while it has ids.
-    ///
-    /// # Errors
-    /// `INTERNAL` if no file descriptor is available.
-    pub fn new() -> Result<Self> {
-        let wake_fd = WakeFd::new().map_err(|cause| {
-            let message = "cannot create a file descriptor for completions";
-            Error::new(ErrorKind::Internal, message).with_source(cause)
-        })?;
-        Ok(Self::with_signal(Signal::Descriptor(wake_fd)))
-    }
-
     /// Creates a queue that calls `wake`, on any thread, when it stops being empty. `wake` must not
     /// block.
     pub fn with_callback(wake: impl Fn() + Send + Sync + 'static) -> Self {
@@ -50,12 +37,6 @@ impl CompletionQueue {
 
     fn with_signal(signal: Signal) -> Self {
         Self(Arc::new(Shared { ids: Mutex::default(), signal, generation: generation() }))
-    }
-
-    /// Returns the descriptor to poll, if there is one. The caller must not close it.
-    #[must_use]
-    pub fn descriptor(&self) -> Option<RawFd> {
-        self.wake_fd().map(|wake_fd| wake_fd.read_fd().as_raw_fd())
     }
 
     /// Returns whether this process inherited the queue through a fork, so that nothing will arrive.
@@ -74,6 +55,7 @@ impl CompletionQueue {
         let was_empty = ids.len() == 1;
         drop(ids);
         match &self.0.signal {
+            #[cfg(feature = "native")]
             Signal::Descriptor(wake_fd) if was_empty => wake_fd.wake(),
             Signal::Callback(wake) if was_empty => wake(),
             _ => {}
@@ -87,13 +69,37 @@ impl CompletionQueue {
             return Vec::new();
         }
         // Cleared first, so that an id that is pushed afterwards signals again.
+        #[cfg(feature = "native")]
         self.wake_fd().into_iter().for_each(WakeFd::clear);
         std::mem::take(&mut *lock(&self.0.ids))
+    }
+}
+
+#[cfg(feature = "native")]
+impl CompletionQueue {
+    /// Creates a queue with a [descriptor](Self::descriptor) that is readable while it has ids.
+    ///
+    /// # Errors
+    /// `INTERNAL` if no file descriptor is available.
+    pub fn new() -> leasehold::Result<Self> {
+        let wake_fd = WakeFd::new().map_err(|cause| {
+            let message = "cannot create a file descriptor for completions";
+            leasehold::Error::new(leasehold::ErrorKind::Internal, message).with_source(cause)
+        })?;
+        Ok(Self::with_signal(Signal::Descriptor(wake_fd)))
+    }
+
+    /// Returns the descriptor to poll, if there is one. The caller must not close it.
+    #[must_use]
+    pub fn descriptor(&self) -> Option<std::os::fd::RawFd> {
+        use std::os::fd::AsRawFd;
+        self.wake_fd().map(|wake_fd| wake_fd.read_fd().as_raw_fd())
     }
 
     /// Blocks until the descriptor is readable, and takes all ids. There may be none.
     #[must_use]
     pub fn wait(&self) -> Vec<u64> {
+        use rustix::event::{PollFd, PollFlags, poll};
         if let Some(wake_fd) = self.wake_fd() {
             let _ = poll(&mut [PollFd::from_borrowed_fd(wake_fd.read_fd(), PollFlags::IN)], None);
         }

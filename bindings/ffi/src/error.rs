@@ -42,3 +42,8 @@ pub fn error_json(error: &Error) -> String {
 pub(crate) fn inherited(what: &str) -> Error {
     Error::new(ErrorKind::Forked, format!("{what} was inherited through fork"))
 }
+
+#[cfg(not(feature = "native"))]
+pub(crate) fn no_files(what: &str) -> Error {
+    Error::new(ErrorKind::Unsupported, format!("WebAssembly cannot open {what}"))
+}

@@ -52,8 +52,10 @@ impl Handle {
         Self([&self.0[..], &other.0[..]].concat())
     }
 
-    /// Returns this handle with one more object.
-    pub(crate) fn with(&self, object: impl Any + Send + Sync) -> Self {
+    /// Returns this handle with one more object. With an `Arc<dyn TransportFactory>`, the clients that
+    /// are opened from it reach Redis through that factory.
+    #[must_use]
+    pub fn with(&self, object: impl Any + Send + Sync) -> Self {
         self.join(&Self(vec![Arc::new(object)]))
     }
 

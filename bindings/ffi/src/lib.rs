@@ -26,6 +26,7 @@ pub mod message;
 mod operation;
 mod subscription;
 mod values;
+#[cfg(feature = "native")]
 mod wake_fd;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,7 +36,9 @@ pub use error::error_json;
 pub use features::visit_messages;
 pub use handle::Handle;
 pub use lease::LeaseHandle;
-pub use leasehold::{Error, release_all, shutdown, stop_renewing};
+pub use leasehold::Error;
+#[cfg(feature = "native")]
+pub use leasehold::{release_all, shutdown, stop_renewing};
 pub use operation::{Operation, Output};
 pub use subscription::Subscription;
 

@@ -3,6 +3,7 @@
 mod kotlin;
 mod model;
 mod python;
+mod swift;
 mod typescript;
 
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use model::Model;
 
 const NOTICE: &str = "Generated from bindings/ffi/src/features by `make stubs`. Do not edit.";
 
-fn files() -> [(PathBuf, String); 6] {
+fn files() -> [(PathBuf, String); 8] {
     let (model, root) = (Model::collect(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
     [
         ("python/python/leasehold/records.py", python::records(&model)),
@@ -20,6 +21,8 @@ fn files() -> [(PathBuf, String); 6] {
         ("node/src/protocol.ts", typescript::protocol(&model)),
         ("bindings/kotlin/src/main/kotlin/leasehold/Records.kt", kotlin::records(&model)),
         ("bindings/kotlin/src/main/kotlin/leasehold/Protocol.kt", kotlin::protocol(&model)),
+        ("bindings/swift/Sources/Leasehold/Records.swift", swift::records(&model)),
+        ("bindings/swift/Sources/Leasehold/Protocol.swift", swift::protocol(&model)),
     ]
     .map(|(path, text)| (root.join(path), text))
 }

@@ -1,6 +1,8 @@
-//! Generates the Kotlin code that calls a library: `leasehold-bindgen LIBRARY DIRECTORY`.
+//! Generates the code that calls a library: `leasehold-bindgen [--swift] LIBRARY DIRECTORY`.
 //!
-//! uniffi's output is patched in two ways. Its top-level declarations become `internal`, because they
+//! The default language is Kotlin. uniffi's Swift is used unchanged, in a module of its own.
+//!
+//! uniffi's Kotlin is patched in two ways. Its top-level declarations become `internal`, because they
 //! are not part of the public API. Each thread also reuses one call status, because allocating a JNA
 //! structure for every call accounts for more than half of the call's cost.
 
@@ -10,7 +12,7 @@ use std::{env, fs, io};
 
 use uniffi_bindgen::bindings::{GenerateOptions, TargetLanguage, generate};
 
-/// The keyarguments that can start a top-level declaration.
+/// The keywords that can start a top-level declaration.
 const DECLARATIONS: [&str; 15] = [
     "class",
     "interface",
@@ -31,17 +33,22 @@ const DECLARATIONS: [&str; 15] = [
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    let [library, directory] = arguments.as_slice() else {
-        return Err("usage: leasehold-bindgen LIBRARY DIRECTORY".into());
+    let (is_swift, library, directory) = match arguments.as_slice() {
+        [library, directory] => (false, library, directory),
+        [flag, library, directory] if flag == "--swift" => (true, library, directory),
+        _ => return Err("usage: leasehold-bindgen [--swift] LIBRARY DIRECTORY".into()),
     };
     let options = GenerateOptions {
-        languages: vec![TargetLanguage::Kotlin],
+        languages: vec![if is_swift { TargetLanguage::Swift } else { TargetLanguage::Kotlin }],
         source: library.into(),
         out_dir: directory.into(),
         ..GenerateOptions::default()
     };
     generate(options).map_err(|error| format!("{error:#}"))?;
-    Ok(patch(Path::new(directory))?)
+    if !is_swift {
+        patch(Path::new(directory))?;
+    }
+    Ok(())
 }
 
 /// Patches every file in a directory tree.

@@ -52,5 +52,5 @@ pub(crate) fn execute(args: &ShowArgs, store: Option<&OsStr>) -> Result<Exit, Fa
 
 /// The wall-clock time in microseconds since 1970.
 pub(super) fn wall_us() -> Result<u64, Failure> {
-    Ok(leasehold::runtime::native_env()?.timestamp().wall_us)
+    Ok(leasehold::runtime::default_env()?.timestamp().wall_us)
 }

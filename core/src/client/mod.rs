@@ -13,6 +13,7 @@ use crate::observability::{Audit, AuditAction, AuditEvent, AuditOutcome, AuditSi
 use crate::options::{DEFAULT_DEADLOCK_SEARCH_DEPTH, validate_depth};
 use crate::runtime::timeout_at;
 use crate::store::queue::{QueueBackend, QueueStore};
+use crate::store::redis::TransportFactory;
 use crate::store::{
     self, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery, LockInfo, Store,
     StoreListener, StoreUrl,
@@ -40,6 +41,7 @@ struct Shared {
     language: String,
     audit: Option<Arc<dyn AuditSink>>,
     runtime: Option<Arc<Runtime>>,
+    redis_transport: Option<Arc<dyn TransportFactory>>,
     deadlock_search_depth: u32,
     /// Per-process state. The `Once` subscribes to the store after initialization, so that a thread
     /// that loses the race to initialize this field does not subscribe.
@@ -64,6 +66,9 @@ pub struct ClientOptions {
     pub audit: Option<Arc<dyn AuditSink>>,
     /// The runtime that renews this client's leases. Default: the process-wide runtime.
     pub runtime: Option<Arc<Runtime>>,
+    /// Reaches the servers of Redis URLs through another client library. Default: leasehold's own
+    /// connections.
+    pub redis_transport: Option<Arc<dyn TransportFactory>>,
     /// The maximum number of owners that deadlock detection follows, from 1 to 10,000. Default 64.
     ///
     /// This client does not detect a longer cycle, so unbounded waits in it never end. Truncated
@@ -120,7 +125,6 @@ impl Client {
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if an option is out of range.
-    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub fn from_queue_backend(
         backend: Arc<dyn QueueBackend>,
         options: ClientOptions,
@@ -140,6 +144,7 @@ impl Client {
                 language: options.language.unwrap_or_else(|| "rust".to_owned()),
                 audit: options.audit,
                 runtime: options.runtime,
+                redis_transport: options.redis_transport,
                 deadlock_search_depth,
                 process: ForkSafeOnce::new(),
                 closed: AtomicBool::new(false),
@@ -393,11 +398,12 @@ impl Client {
         Ok(Arc::clone(acquirer))
     }
 
-    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     fn open(&self) -> Result<Arc<Acquirer>> {
         let runtime = self.shared.runtime.clone().map_or_else(shared_runtime, Ok)?;
         let store = match &self.shared.source {
-            Source::Url(url) => store::open(url, &runtime.env)?,
+            Source::Url(url) => {
+                store::open(url, &runtime.env, self.shared.redis_transport.as_deref())?
+            }
             Source::Custom(store) if store.forked() => {
                 let message = "the client's store was created before the fork";
                 return Err(Error::new(ErrorKind::Forked, message));
@@ -414,9 +420,11 @@ fn shared_runtime() -> Result<Arc<Runtime>> {
     crate::watchdog::shared_runtime()
 }
 
+/// Each client has its own watchdog, because Cloudflare Workers cancel the timers of a request when
+/// it ends, which must not affect the clients of other requests.
 #[cfg(not(feature = "native"))]
 fn shared_runtime() -> Result<Arc<Runtime>> {
-    Err(Error::invalid_input("a build without an operating system needs ClientOptions::runtime"))
+    Ok(Arc::new(Runtime::new(crate::runtime::default_env()?)))
 }
 
 #[cfg(feature = "sqlite")]

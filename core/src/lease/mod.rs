@@ -21,8 +21,8 @@ use std::time::Duration;
 use crate::options::validate_ttl;
 use crate::runtime::run_unless;
 use crate::store::LockMode;
+use crate::sys::BootTime;
 use crate::sys::fork::ForkLocal;
-use crate::sys::{BootTime, MaybeSend, MaybeSync};
 use crate::watchdog::{LeaseState, Runtime};
 use crate::{Error, LostReason, Name, Owner, Result};
 
@@ -39,7 +39,7 @@ pub(crate) use usage::UsageRegistry;
 use usage::UsageState;
 
 /// The local waiters that may take over a lease without a request to the store.
-pub(crate) trait Successors: MaybeSend + MaybeSync {
+pub(crate) trait Successors: Send + Sync {
     /// Hands the lease to the next waiter. Returns false if it must be released instead.
     fn hand_off(
         self: Arc<Self>,
@@ -252,7 +252,7 @@ impl Lease {
     ///
     /// The listener must not block. It runs on the watchdog thread, or on the thread that discovers
     /// the loss.
-    pub fn on_lost(&self, listener: impl FnOnce(LostReason) + MaybeSend + 'static) {
+    pub fn on_lost(&self, listener: impl FnOnce(LostReason) + Send + 'static) {
         if self.inner.forked() {
             listener(LostReason::Forked);
         } else {

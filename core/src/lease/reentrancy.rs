@@ -172,11 +172,11 @@ impl Drop for FirstAcquireGuard<'_> {
 #[cfg(all(test, feature = "native"))]
 mod tests {
     use super::*;
-    use crate::runtime::{block_on, native_env};
+    use crate::runtime::{block_on, default_env};
 
     #[test]
     fn failed_acquire_leaves_no_entry() {
-        let (env, reentrancy) = (native_env().unwrap(), ReentrancyTable::default());
+        let (env, reentrancy) = (default_env().unwrap(), ReentrancyTable::default());
         for index in 0..1000_u32 {
             let name = Name::new(index.to_string()).unwrap();
             let owner = Owner::from_id(u128::from(index));

@@ -8,7 +8,6 @@ use std::time::Duration;
 use crate::lease::release_together;
 use crate::options::WaitTimeout;
 use crate::runtime::run_unless;
-use crate::sys::MaybeSend;
 use crate::{Client, Error, ErrorKind, Lease, Lock, LostReason, ReleaseStatus, Result};
 
 /// A group of locks that are acquired all or none, created by [`Client::multi_lock`].
@@ -204,7 +203,7 @@ impl MultiLease {
 
     /// Calls `listener` once, when the first loss occurs. It must not block; see
     /// [`Lease::on_lost`].
-    pub fn on_lost(&self, listener: impl FnOnce(LostReason) + MaybeSend + 'static) {
+    pub fn on_lost(&self, listener: impl FnOnce(LostReason) + Send + 'static) {
         let listener = Arc::new(Mutex::new(Some(listener)));
         for lease in &self.0 {
             let listener = Arc::clone(&listener);

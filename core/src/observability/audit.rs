@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::sys::{Env, MaybeSend, MaybeSync};
+use crate::sys::Env;
 use crate::{ClientInfo, ErrorKind, Name, Result};
 
 /// An administrative action on another client's lease.
@@ -71,7 +71,7 @@ pub struct AuditEvent {
 /// Receives the [`AuditEvent`]s of a client. It runs in the caller's task, so it should be fast.
 ///
 /// Closures that take `&AuditEvent` implement this trait.
-pub trait AuditSink: MaybeSend + MaybeSync {
+pub trait AuditSink: Send + Sync {
     /// Records `event`.
     ///
     /// # Errors
@@ -80,7 +80,7 @@ pub trait AuditSink: MaybeSend + MaybeSync {
     fn record(&self, event: &AuditEvent) -> Result<()>;
 }
 
-impl<F: Fn(&AuditEvent) -> Result<()> + MaybeSend + MaybeSync> AuditSink for F {
+impl<F: Fn(&AuditEvent) -> Result<()> + Send + Sync> AuditSink for F {
     fn record(&self, event: &AuditEvent) -> Result<()> {
         self(event)
     }

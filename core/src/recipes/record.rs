@@ -13,7 +13,6 @@ use crate::client::UpdateAction;
 use crate::lease::ReleaseRequestWatcher;
 use crate::runtime::run_unless;
 use crate::store::KvEntry;
-use crate::sys::{MaybeSend, MaybeSync};
 use crate::{Error, ErrorKind, Lease, Name, Result};
 
 /// How long a participant's record outlives its lease, at least. This is longer than a request can
@@ -85,7 +84,7 @@ pub(super) fn ttl(lease_ttl: Duration, current: Option<&KvEntry>) -> Duration {
 /// `value` returns what to write in place of the current record, or `None` to leave it alone.
 pub(super) fn keep_alive(
     lease: &Lease,
-    value: impl Fn(Option<&KvEntry>) -> Result<Option<Vec<u8>>> + MaybeSend + MaybeSync + 'static,
+    value: impl Fn(Option<&KvEntry>) -> Result<Option<Vec<u8>>> + Send + Sync + 'static,
 ) {
     let Some(ReleaseRequestWatcher { state, context, released, .. }) =
         lease.release_request_watcher()

@@ -32,7 +32,7 @@ use crate::observability::{AuditAction, AuditOutcome, AuditTarget};
 use crate::options::{HEARTBEAT_INTERVAL, MAX_WAIT, MIN_TTL};
 use crate::runtime::run_unless;
 use crate::store::{KvEntry, LockInfo, LockMode};
-use crate::sys::{BootTime, MaybeSend};
+use crate::sys::BootTime;
 use crate::{Client, ClientInfo, Error, ErrorKind, Lease, Name, Result};
 
 pub(super) const RECORD_TAG: &str = "ask-back";
@@ -239,10 +239,7 @@ impl Lease {
     /// Calls `listener` with each request to release this lease. The listener runs in leasehold's
     /// I/O pool and must not block. Until the lease ends, this polls the store as
     /// [`release_requests`](Self::release_requests) does.
-    pub fn on_release_requested(
-        &self,
-        mut listener: impl FnMut(ReleaseRequest) + MaybeSend + 'static,
-    ) {
+    pub fn on_release_requested(&self, mut listener: impl FnMut(ReleaseRequest) + Send + 'static) {
         let Some(watcher) = self.release_request_watcher() else { return };
         // Each listener receives every request, including those that other listeners have seen.
         let watcher = ReleaseRequestWatcher { seen: Arc::default(), ..watcher };

@@ -122,7 +122,7 @@ fn shared() -> Result<Arc<(Env, Arc<Threads>)>> {
 ///
 /// # Errors
 /// [`Internal`](ErrorKind::Internal) if the threads cannot be started.
-pub fn native_env() -> Result<Env> {
+pub fn default_env() -> Result<Env> {
     Ok(shared()?.0.clone())
 }
 

@@ -4,6 +4,8 @@
 mod block_on;
 #[cfg(feature = "native")]
 mod executor;
+#[cfg(not(feature = "native"))]
+mod hosted;
 mod schedule;
 mod shutdown;
 mod time;
@@ -13,7 +15,9 @@ pub use block_on::block_on;
 #[cfg(feature = "sqlite")]
 pub(crate) use executor::io_handle;
 #[cfg(feature = "native")]
-pub use executor::{native_env, spawn};
+pub use executor::{default_env, spawn};
+#[cfg(not(feature = "native"))]
+pub use hosted::{default_env, set_default_env, spawn};
 pub(crate) use schedule::Schedule;
 pub(crate) use shutdown::ShutdownSignal;
 pub(crate) use time::{Backoff, run_unless, timeout_at};

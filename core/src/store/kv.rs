@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use crate::sys::{BoxFuture, MaybeSend, MaybeSync, lock};
+use crate::sys::{BoxFuture, lock};
 use crate::{Error, Name, Result};
 
 /// A versioned value.
@@ -53,7 +53,7 @@ pub enum WatchResponse {
 }
 
 /// Versioned values. An entry is unrelated to the lock of the same name.
-pub trait KvStore: MaybeSend + MaybeSync {
+pub trait KvStore: Send + Sync {
     /// Returns the entry, if it exists.
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>>;
 

@@ -46,7 +46,7 @@ pub use url::StoreUrl;
 pub(crate) use url::redacted;
 pub use wait_graph::{WaitEdge, WaitForGraph};
 
-use crate::sys::{AttemptId, BootTime, BoxFuture, MaybeSend, MaybeSync};
+use crate::sys::{AttemptId, BootTime, BoxFuture};
 use crate::{LostReason, Name, Result};
 
 /// One client's connection to a backend that holds lock state.
@@ -62,7 +62,7 @@ use crate::{LostReason, Name, Result};
 ///
 /// Methods may do a bounded amount of local work on the polling thread. `renew` must never block,
 /// because it runs on the watchdog thread.
-pub trait Store: MaybeSend + MaybeSync {
+pub trait Store: Send + Sync {
     /// Returns what this store supports.
     fn capabilities(&self) -> &Capabilities;
 
@@ -149,7 +149,7 @@ pub trait Store: MaybeSend + MaybeSync {
 }
 
 /// Receives a store's notifications. It is called outside the store's own locks.
-pub trait StoreListener: MaybeSend + MaybeSync {
+pub trait StoreListener: Send + Sync {
     /// These leases have ended without a release, for example with their session.
     fn on_lease_lost(&self, attempts: &[AttemptId], reason: LostReason);
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::memory::{self, MemoryStore, Shared};
 use super::queue::{QueueBackend, QueueStore};
+use super::redis::TransportFactory;
 use super::{Store, StoreUrl};
 use crate::sys::Env;
 use crate::{Error, ErrorKind, Result};
@@ -12,8 +13,11 @@ use crate::{Error, ErrorKind, Result};
 ///
 /// # Errors
 /// [`Unsupported`](ErrorKind::Unsupported) if this build lacks the store.
-#[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
-pub fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
+pub fn open(
+    url: &StoreUrl,
+    env: &Env,
+    redis_transport: Option<&dyn TransportFactory>,
+) -> Result<Arc<dyn Store>> {
     let backend: Arc<dyn QueueBackend> = match url {
         StoreUrl::Memory { name } => {
             let shared = name.as_deref().map_or_else(Arc::<Shared>::default, memory::named);
@@ -22,6 +26,9 @@ pub fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
         #[cfg(feature = "sqlite")]
         StoreUrl::Sqlite { path } => {
             Arc::new(super::sqlite::SqliteStore::open(path.as_ref(), env)?)
+        }
+        StoreUrl::Redis(url) if let Some(factory) = redis_transport => {
+            super::redis::open(factory.create(url)?, env, &url.config())
         }
         #[cfg(feature = "redis")]
         StoreUrl::Redis(url) => {
@@ -34,8 +41,14 @@ pub fn open(url: &StoreUrl, env: &Env) -> Result<Arc<dyn Store>> {
         #[allow(unreachable_patterns, reason = "reachable if a store's feature is off")]
         url => {
             let feature = url.store_name();
-            let message =
-                format!("this build has no {feature} store: enable the feature `{feature}`");
+            let message = match cfg!(target_arch = "wasm32") {
+                true => format!(
+                    "WebAssembly cannot open {url}: use memory://, or Redis with a transport"
+                ),
+                false => {
+                    format!("this build has no {feature} store: enable the feature `{feature}`")
+                }
+            };
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
     };

@@ -243,7 +243,7 @@ impl StoreUrl {
     /// directory may have changed by then.
     pub(crate) fn into_absolute(self) -> Result<Self> {
         match self {
-            Self::Sqlite { path } => {
+            Self::Sqlite { path } if cfg!(feature = "sqlite") => {
                 let absolute = std::path::absolute(&path).map_err(|cause| {
                     Error::invalid_input(format!(
                         "cannot make the database path {} absolute",

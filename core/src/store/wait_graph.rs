@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{HolderInfo, LockMode};
-use crate::sys::{AttemptId, BoxFuture, MaybeSend, MaybeSync};
+use crate::sys::{AttemptId, BoxFuture};
 use crate::{ClientInfo, Name, Owner, Result};
 
 /// One waiting attempt and the holders that block it.
@@ -27,7 +27,7 @@ pub struct WaitEdge {
 }
 
 /// Finds what an owner is waiting for.
-pub trait WaitForGraph: MaybeSend + MaybeSync {
+pub trait WaitForGraph: Send + Sync {
     /// Returns the live waits of `owner`. Each edge is a consistent snapshot of one lock.
     fn edges(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<WaitEdge>>>;
 

@@ -73,7 +73,7 @@ impl Env {
 
     /// Runs `emit`, which writes a log message, through [`Executor::log`]. The application's logger
     /// may block or panic, which must not affect tasks that others wait for.
-    pub(crate) fn log(&self, emit: impl FnOnce() + super::MaybeSend + 'static) {
+    pub(crate) fn log(&self, emit: impl FnOnce() + Send + 'static) {
         self.executor.log(Box::pin(async move { emit() }));
     }
 
@@ -86,6 +86,10 @@ impl Env {
     /// Returns the host name and the process id.
     pub(crate) fn process(&self) -> (String, u32) {
         self.executor.process()
+    }
+
+    pub(crate) fn random(&self) -> Arc<dyn Rng> {
+        Arc::clone(&self.random)
     }
 
     /// Returns the clock, for a store that reads the time inside its transactions.

@@ -6,7 +6,6 @@
 mod attempt_id;
 mod clock;
 mod env;
-mod maybe_send;
 mod once;
 mod traits;
 
@@ -25,7 +24,7 @@ mod native;
 pub use attempt_id::AttemptId;
 pub use clock::{BootTime, Timestamp};
 pub use env::Env;
-pub use maybe_send::{BoxFuture, MaybeSend, MaybeSync};
+pub use futures_util::future::BoxFuture;
 #[cfg(feature = "native")]
 pub(crate) use native::OsRandom;
 #[cfg(feature = "native")]

@@ -1,10 +1,10 @@
 //! The services that the core gets by injection instead of from globals: time, randomness and
 //! spawning.
 
-use super::{BootTime, BoxFuture, MaybeSend, MaybeSync, Timestamp};
+use super::{BootTime, BoxFuture, Timestamp};
 
 /// Reads the clocks.
-pub trait Clock: MaybeSend + MaybeSync {
+pub trait Clock: Send + Sync {
     /// Returns the boot time and the wall time, read together.
     fn timestamp(&self) -> Timestamp;
 
@@ -15,13 +15,13 @@ pub trait Clock: MaybeSend + MaybeSync {
 }
 
 /// Fills buffers with unpredictable bytes.
-pub trait Rng: MaybeSend + MaybeSync {
+pub trait Rng: Send + Sync {
     /// Fills `bytes`. Never blocks after the machine's early boot.
     fn fill(&self, bytes: &mut [u8]);
 }
 
 /// Runs futures and provides timers.
-pub trait Executor: MaybeSend + MaybeSync {
+pub trait Executor: Send + Sync {
     /// Runs `task` to completion in the background.
     fn spawn(&self, task: BoxFuture<'static, ()>);
 

@@ -41,8 +41,9 @@ impl TestStore {
     /// # Errors
     /// [`Internal`](crate::ErrorKind::Internal) if the library's threads cannot be started.
     pub fn new() -> Result<Self> {
-        let clock = TestClock::start(crate::runtime::native_env()?);
-        let env = Env::new(clock.clone(), Arc::new(crate::sys::OsRandom), clock.clone());
+        let real = crate::runtime::default_env()?;
+        let clock = TestClock::start(real.clone());
+        let env = Env::new(clock.clone(), real.random(), clock.clone());
         // The runtime's tasks refer to the clock, so the store's state decides when they end.
         let shared = Arc::new(Shared::with_drop_guard(clock.stop_on_drop()));
         Ok(Self { clock, runtime: Arc::new(Runtime::new(env)), shared })

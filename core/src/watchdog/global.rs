@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use super::Runtime;
 use crate::Result;
-use crate::runtime::{block_on, native_env};
+use crate::runtime::{block_on, default_env};
 use crate::sys::ForkSafeOnce;
 
 static SHARED: ForkSafeOnce<Runtime> = ForkSafeOnce::new();
 
 pub(crate) fn shared_runtime() -> Result<Arc<Runtime>> {
-    SHARED.get_or_try_init(|| native_env().map(Runtime::new))
+    SHARED.get_or_try_init(|| default_env().map(Runtime::new))
 }
 
 /// Calls [`Runtime::release_all`] for the whole process, and blocks until it returns. Call it before

@@ -73,7 +73,6 @@ struct Shared {
 }
 
 impl Reaper {
-    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub(crate) fn new(env: Env) -> Self {
         let (sender, receiver) = mpsc::unbounded_channel();
         let shared = Shared {

@@ -27,7 +27,6 @@ pub struct Runtime {
 impl Runtime {
     /// Creates a runtime on `env`.
     #[must_use]
-    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub fn new(env: Env) -> Self {
         let reaper = Reaper::new(env.clone());
         let watchdog = Arc::new(Watchdog::new(env.clone(), reaper.clone()));
@@ -60,7 +59,6 @@ impl Runtime {
     }
 
     /// Registers a client, and returns the tracker of its attempts.
-    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub(crate) fn add_client(&self, store: &Arc<dyn Store>) -> Arc<AttemptTracker> {
         self.reaper.start();
         let tracker = Arc::new(AttemptTracker::new(Arc::clone(store), self.reaper.clone()));

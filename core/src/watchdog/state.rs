@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 
 use crate::options::HANDOFF_TTL;
 use crate::store::{Grant, LeaseRef, LockMode, Store};
-use crate::sys::{BootTime, Env, MaybeSend};
+use crate::sys::{BootTime, Env};
 use crate::{LockOptions, LostReason, Owner};
 
 const HELD: u8 = 0;
@@ -24,10 +24,7 @@ const LOST: u8 = 2;
 /// A flag in the handle count that forbids reentrancy and local hand-offs.
 const SEALED: u32 = 1 << 31;
 
-#[cfg(not(feature = "wasm"))]
 type LostCallback = Box<dyn FnOnce(LostReason) + Send>;
-#[cfg(feature = "wasm")]
-type LostCallback = Box<dyn FnOnce(LostReason)>;
 
 /// A callback for the loss of the lease.
 struct Listener {
@@ -500,7 +497,7 @@ impl LeaseState {
     pub(crate) fn on_lost(
         &self,
         released: Option<Arc<AtomicBool>>,
-        listener: impl FnOnce(LostReason) + MaybeSend + 'static,
+        listener: impl FnOnce(LostReason) + Send + 'static,
     ) {
         let mut listeners = self.listeners();
         match self.state.load(Ordering::Acquire) {

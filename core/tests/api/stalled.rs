@@ -135,7 +135,7 @@ fn an_acquire_that_was_given_up_does_not_take_place_late() {
     let file = File::new();
     let turn = file.turn();
     // The store is used directly, because a client would also send a release.
-    let sys = leasehold::runtime::native_env().expect("a runtime");
+    let sys = leasehold::runtime::default_env().expect("a runtime");
     let store = SqliteStore::open(&file.folder.path().join("locks.db"), &sys).expect("a store");
     let request = [AcquireRequest {
         name: "given-up".parse().expect("a name"),

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use leasehold::runtime::native_env;
+use leasehold::runtime::default_env;
 use leasehold::store::ForceReleaseOptions;
 use leasehold::store::queue::QueueBackend;
 use leasehold::store::sqlite::SqliteStore;
@@ -367,7 +367,7 @@ fn reads_create_no_files() {
 /// Applications and tests delete the directory as soon as they have closed the client.
 fn a_closed_client_touches_no_files() {
     let folder = folder("closed").expect("a directory");
-    let (state, sys) = (folder.path().join("state"), native_env().expect("a runtime"));
+    let (state, sys) = (folder.path().join("state"), default_env().expect("a runtime"));
     let store = Arc::new(SqliteStore::open(&state.join("locks.db"), &sys).expect("a store"));
     let client = Client::from_queue_backend(Arc::clone(&store) as _, ClientOptions::default())
         .expect("a client");

@@ -65,7 +65,7 @@ impl Marked {
     /// Waits until none is left; a process that was killed takes its time to go, and there is no
     /// event for the end of another's child.
     fn wait_for_none(&self) {
-        let sys = leasehold::runtime::native_env().expect("threads");
+        let sys = leasehold::runtime::default_env().expect("threads");
         let limit = sys.now() + Duration::from_secs(20);
         while !self.left().is_empty() {
             assert!(sys.now() < limit, "still there: {:?}", self.left());

@@ -49,7 +49,7 @@ fn each_language_waits_for_another_holder() {
 /// Completes when the program is in the queue. Looked at again and again: the store tells nobody of
 /// a new waiter.
 async fn waiter(client: &leasehold::Client) {
-    let sys = leasehold::runtime::native_env().expect("threads");
+    let sys = leasehold::runtime::default_env().expect("threads");
     let limit = sys.now() + Duration::from_secs(30);
     while client.inspect("invoice:42").await.expect("a store that answers").waiter_count == 0 {
         assert!(sys.now() < limit, "nobody waits");

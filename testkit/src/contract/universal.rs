@@ -86,11 +86,11 @@ type Waiter<'a> = Pin<Box<dyn Future<Output = Result<Grant>> + 'a>>;
 impl Fixture {
     fn run(url: &str, case: impl AsyncFnOnce(&Self)) {
         let (env, url) = (
-            leasehold::runtime::native_env().expect("threads"),
+            leasehold::runtime::default_env().expect("threads"),
             StoreUrl::parse(url).expect("a URL"),
         );
         let listener = Arc::<Listener>::default();
-        let [a, b] = [(); 2].map(|()| store::open(&url, &env).expect("a store"));
+        let [a, b] = [(); 2].map(|()| store::open(&url, &env, None).expect("a store"));
         for store in [&a, &b] {
             store.subscribe(Arc::downgrade(&listener) as _);
         }

@@ -105,7 +105,7 @@ struct AcquireAdaptive {
 
 impl Acquisition for AcquireAdaptive {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
-        let (env, history) = (leasehold::runtime::native_env()?, history(&handle)?);
+        let (env, history) = (leasehold::runtime::default_env()?, history(&handle)?);
         let (estimate, started) = (history.estimate(), env.now());
         let result =
             self.lock.resolve(&handle)?.ttl(estimate.ttl).wait(estimate.wait).acquire().await;

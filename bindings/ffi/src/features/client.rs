@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use leasehold::manager::Manager;
-use leasehold::{Client, ErrorKind, Result};
+use leasehold::store::redis::TransportFactory;
+use leasehold::{AuditSink, Client, ErrorKind, Result};
 use macro_rules_attribute::apply;
 
 use super::audit::AuditBuffer;
@@ -41,14 +42,22 @@ impl ClientSpec {
         let (mut options, mut handle) = (leasehold::ClientOptions::default(), parent.clone());
         options.language = Some(self.language);
         options.deadlock_search_depth = self.deadlock_search_depth;
+        options.redis_transport = parent.find::<Arc<dyn TransportFactory>>().cloned();
         if let Some(path) = self.audit_file {
-            options.audit = Some(Arc::new(leasehold::AuditFile::open(path)?));
+            options.audit = Some(open_audit_file(&path)?);
         } else if self.audit_events == Some(true) {
             let buffer = AuditBuffer(Arc::new(EventBuffer::new()));
             options.audit = Some(Arc::new(buffer.clone()));
             handle = handle.with(buffer);
         }
         Ok((options, handle))
+    }
+}
+
+fn open_audit_file(path: &str) -> Result<Arc<dyn AuditSink>> {
+    cfg_select! {
+        feature = "native" => Ok(Arc::new(leasehold::AuditFile::open(path)?)),
+        _ => Err(crate::error::no_files(&format!("the audit file {path:?}"))),
     }
 }
 
@@ -78,8 +87,12 @@ impl Request for DefaultUrl {
 
     async fn run(self, _: Handle) -> Result<String> {
         match self.ignore_environment {
+            #[cfg(feature = "native")]
             true => leasehold::default_sqlite_url(),
+            #[cfg(feature = "native")]
             false => leasehold::default_url(),
+            #[cfg(not(feature = "native"))]
+            _ => Err(crate::error::no_files("the default store: pass a transport or memory://")),
         }
     }
 }

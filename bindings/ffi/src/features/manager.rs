@@ -45,7 +45,10 @@ impl Spec for OpenManager {
     fn open(self, parent: &Handle) -> Result<Handle> {
         let config = match self.format {
             ConfigFormat::Toml => Config::from_toml(&self.config)?,
-            ConfigFormat::File => Config::from_file(&self.config)?,
+            ConfigFormat::File => cfg_select! {
+                feature = "native" => Config::from_file(&self.config)?,
+                _ => return Err(crate::error::no_files("a configuration file: pass its text")),
+            },
             ConfigFormat::Json => Config::from_json(&self.config)?,
         };
         let (options, handle) = self.client.resolve(parent)?;

@@ -116,12 +116,10 @@ impl State {
 
 impl Shared {
     /// Creates an empty store that owns `guard`.
-    #[cfg(feature = "native")]
     pub(crate) fn with_drop_guard(guard: DropGuard) -> Self {
         Self { _drop_guard: Some(guard), ..Self::default() }
     }
 
-    #[cfg(feature = "native")]
     pub(crate) fn set_unavailable(&self, unavailable: bool) {
         self.unavailable.store(unavailable, Ordering::Release);
     }
@@ -147,7 +145,7 @@ impl Shared {
 }
 
 /// Wraps `value` in a future that is immediately ready.
-pub(super) fn resolved<'a, T: crate::sys::MaybeSend + 'a>(value: T) -> BoxFuture<'a, T> {
+pub(super) fn resolved<'a, T: Send + 'a>(value: T) -> BoxFuture<'a, T> {
     Box::pin(ready(value))
 }
 

@@ -9,13 +9,13 @@ use crate::store::{
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
     RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
-use crate::sys::{AttemptId, BootTime, BoxFuture, MaybeSend, MaybeSync};
+use crate::sys::{AttemptId, BootTime, BoxFuture};
 use crate::{Name, Result};
 
 /// A backend that runs the lock state machine. Each operation on a lock is atomic, and none waits.
 ///
 /// Methods without further documentation behave like those of [`Store`](crate::store::Store).
-pub trait QueueBackend: MaybeSend + MaybeSync {
+pub trait QueueBackend: Send + Sync {
     /// Returns what this backend supports.
     fn capabilities(&self) -> &Capabilities;
 
@@ -133,7 +133,7 @@ pub enum AcquireResponse {
 }
 
 /// Receives a backend's notifications. It is called outside the backend's own locks.
-pub trait BackendListener: MaybeSend + MaybeSync {
+pub trait BackendListener: Send + Sync {
     /// A lock was handed off to a waiter of this client.
     fn on_grant(&self, notice: HandOffNotice);
 

@@ -33,7 +33,6 @@ pub struct QueueStore {
 impl QueueStore {
     /// Creates a store on `backend`, which no other store may use.
     #[must_use]
-    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub fn new(backend: Arc<dyn QueueBackend>, env: &Env) -> Self {
         let waiters = Arc::new(WaiterRegistry::new(Arc::clone(&backend), env));
         Self { env: env.clone(), backend, waiters }

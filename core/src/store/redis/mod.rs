@@ -35,7 +35,7 @@ pub use keys::LockKeys;
 pub use standalone::Standalone;
 #[cfg(feature = "redis")]
 pub use tcp::TcpConnector;
-pub use transport::{ConnectionRole, PubSub, Subscriber, Transport};
+pub use transport::{ConnectionRole, PubSub, Subscriber, Transport, TransportFactory};
 pub use url::{RedisConfig, RedisUrl};
 
 use super::queue::QueueBackend;
@@ -43,7 +43,6 @@ use crate::sys::Env;
 
 /// Creates the backend that `config` describes, on `transport`.
 #[must_use]
-#[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
 pub fn open(
     transport: Arc<dyn Transport>,
     env: &Env,

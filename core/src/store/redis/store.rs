@@ -47,7 +47,6 @@ pub(super) struct RedisStore {
 }
 
 impl RedisStore {
-    #[allow(clippy::arc_with_non_send_sync, reason = "a WebAssembly host is single-threaded")]
     pub(super) fn new(transport: Arc<dyn Transport>, env: &Env, config: &RedisConfig) -> Self {
         let (keys, notifications) = (KeyLayout::new(config), Arc::<Notifications>::default());
         let channel = keys.channel(env.attempt_id());

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use redis::{Cmd, Value};
 
-use crate::sys::{BootTime, BoxFuture, MaybeSend, MaybeSync};
+use super::RedisUrl;
+use crate::sys::{BootTime, BoxFuture};
 use crate::{ErrorKind, Result};
 
 /// Sends commands to a Redis deployment. It connects and reconnects by itself.
-pub trait Transport: MaybeSend + MaybeSync {
+pub trait Transport: Send + Sync {
     /// Sends `commands` as a pipeline, and returns one reply for each. Error replies are values.
     ///
     /// The keys of each command are in one cluster slot, except for an atomic multi-lock, `dual=` and
@@ -34,6 +35,15 @@ pub trait Transport: MaybeSend + MaybeSync {
     fn close(&self);
 }
 
+/// Creates the transport of each client that uses a Redis URL.
+pub trait TransportFactory: std::fmt::Debug + Send + Sync {
+    /// Creates a transport to the server of `url`.
+    ///
+    /// # Errors
+    /// An error fails the client's current call. The next call tries again.
+    fn create(&self, url: &RedisUrl) -> Result<Arc<dyn Transport>>;
+}
+
 /// Separates renewals from other traffic, which must not delay them.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum ConnectionRole {
@@ -55,7 +65,7 @@ pub enum PubSub {
 }
 
 /// Receives the messages of a subscription.
-pub trait Subscriber: MaybeSend + MaybeSync {
+pub trait Subscriber: Send + Sync {
     /// A message has arrived.
     fn on_message(&self, payload: &[u8]);
 

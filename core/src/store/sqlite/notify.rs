@@ -354,7 +354,7 @@ mod tests {
     fn sends_to_a_paused_client_stop_blocking() {
         let temp = tempfile::tempdir().unwrap();
         let notifier =
-            Notifier::new(&temp.path().join("locks.db"), crate::runtime::native_env().unwrap());
+            Notifier::new(&temp.path().join("locks.db"), crate::runtime::default_env().unwrap());
         fs::create_dir(notifier.socket_dir()).unwrap();
         let bind =
             |channel| UnixDatagram::bind(notifier.socket_dir().join(file_name(channel))).unwrap();

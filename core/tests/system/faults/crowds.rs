@@ -316,7 +316,7 @@ impl Queue {
 
 /// 10,000 waiters against 10, in turns on one server, so that both have the same luck.
 fn script_time(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_env().expect("threads");
+    let sys = leasehold::runtime::default_env().expect("threads");
     let store = redis_at(&scene.server.url(), |_| {});
     let queue = |count: usize| {
         block_on(Queue::new(&*store, &sys, &format!("queue-{count}"), count)).expect("a queue")

@@ -33,7 +33,7 @@ const LASTING: &str = "
     return ''";
 
 fn each(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_env().expect("threads");
+    let sys = leasehold::runtime::default_env().expect("threads");
     let commands: Vec<&str> = MINIMAL_ACL.split(' ').filter(|rule| rule.starts_with('+')).collect();
     assert!(commands.len() > 20, "{commands:?}");
     everything(scene, &sys, MINIMAL_ACL).expect("they are enough");
@@ -76,7 +76,7 @@ fn for_a_while(scene: &Scene<'_>) {
 
 /// Somebody forbids to publish while others wait: a release that is refused leaves them their places.
 fn to_tell(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_env().expect("threads");
+    let sys = leasehold::runtime::default_env().expect("threads");
     let store = store(scene, MINIMAL_ACL, "");
     let ask = |ask: &AcquireRequest| {
         let answers = block_on(store.acquire(std::slice::from_ref(ask), BatchMode::Independent));
@@ -96,7 +96,7 @@ fn to_tell(scene: &Scene<'_>) {
 
 /// Somebody narrows the user's keys while leases are renewed, and given back, in one request.
 fn of_one(scene: &Scene<'_>) {
-    let sys = leasehold::runtime::native_env().expect("threads");
+    let sys = leasehold::runtime::default_env().expect("threads");
     let store = store(scene, MINIMAL_ACL, "");
     let other_ttl = AcquireRequest { ttl: LONG * 2, ..ask_for(&sys, "ours 2") };
     let asks = [ask_for(&sys, "ours 1"), ask_for(&sys, "theirs"), other_ttl];
@@ -117,7 +117,7 @@ fn of_one(scene: &Scene<'_>) {
 
 /// Every key and channel starts with the prefix, so a tenant needs no rights outside it.
 fn prefix_only(scene: &Scene<'_>) {
-    let env = leasehold::runtime::native_env().expect("threads");
+    let env = leasehold::runtime::default_env().expect("threads");
     let rules = MINIMAL_ACL.replace("~*", "~app:*").replace("&*leasehold:*", "&app:*");
     block_on(steps(&*store(scene, &rules, "?prefix=app:"), &env)).expect("the rights suffice");
 }

@@ -40,7 +40,7 @@ impl Transport for WithoutPubSub {
 
 fn polling_client(url: &str) -> Client {
     let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(url) else { panic!("not a Redis URL") };
-    let (config, env) = (url.config(), leasehold::runtime::native_env().expect("threads"));
+    let (config, env) = (url.config(), leasehold::runtime::default_env().expect("threads"));
     let transport = WithoutPubSub(Standalone::new(Arc::new(TcpConnector::new(url)), &env, &config));
     let backend = open(Arc::new(transport), &env, &config);
     Client::from_queue_backend(backend, ClientOptions::default()).expect("a client")

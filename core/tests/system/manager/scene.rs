@@ -153,11 +153,11 @@ impl Scene {
 
 /// A runtime that nobody else uses.
 pub(crate) fn runtime() -> Arc<Runtime> {
-    Arc::new(Runtime::new(leasehold::runtime::native_env().expect("a system")))
+    Arc::new(Runtime::new(leasehold::runtime::default_env().expect("a system")))
 }
 
 fn memory(shared: &Arc<Shared>) -> Arc<MemoryStore> {
-    let sys = leasehold::runtime::native_env().expect("a system");
+    let sys = leasehold::runtime::default_env().expect("a system");
     Arc::new(MemoryStore::new(Arc::clone(shared), sys.clock()))
 }
 

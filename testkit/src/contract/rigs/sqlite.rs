@@ -50,7 +50,7 @@ impl SqliteRig {
     /// # Errors
     /// Where no file can be made here.
     pub fn real() -> Result<Self, String> {
-        let sys = leasehold::runtime::native_env().map_err(|error| format!("{error:?}"))?;
+        let sys = leasehold::runtime::default_env().map_err(|error| format!("{error:?}"))?;
         Self::with(Time::Real(sys))
     }
 

@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::*;
-use crate::runtime::{block_on, native_env};
+use crate::runtime::{block_on, default_env};
 use crate::store::memory::MemoryStore;
 use crate::store::queue::QueueStore;
 use crate::store::{
@@ -116,7 +116,7 @@ fn holder() -> AcquireRequest {
 impl Fixture {
     fn new() -> Self {
         let (env, shared, (sender, events)) =
-            (native_env().unwrap(), Arc::default(), mpsc::channel());
+            (default_env().unwrap(), Arc::default(), mpsc::channel());
         let memory = || MemoryStore::new(Arc::clone(&shared), env.clock());
         let backend = Arc::new(Gated { inner: memory(), gate: Semaphore::new(1), events: sender });
         let registry = Arc::new(WaiterRegistry::new(Arc::clone(&backend) as _, &env));

@@ -1,0 +1,1 @@
+../../../../bench/workers/worker.swift

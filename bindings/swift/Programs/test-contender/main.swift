@@ -1,0 +1,1 @@
+../../../../testkit/contenders/contender.swift

@@ -1,0 +1,96 @@
+// Cancellation-safe acquisition, and the scope that releases a lease without masking the body's error.
+
+internal import LeaseholdNative
+
+extension Handle {
+    /// Returns nil if the message does not wait and the lock is busy. `wrap` creates the result.
+    func tryAcquire<Grant>(
+        _ message: Acquisition, lock: String?, wrap: (LeaseState) throws -> Grant
+    ) async throws -> Grant? {
+        try Task.checkCancellation()
+        let dispatcher = try Dispatcher.shared()
+        let operation = acquire(name: message.name, json: message.json)
+        do {
+            try await dispatcher.wait(for: operation)
+            try Task.checkCancellation()
+            guard let native = try mapFailure(lock: lock, operation.takeLease) else { return nil }
+            return try wrap(LeaseState(name: lock ?? native.name(), native: native, dispatcher: dispatcher))
+        } catch {
+            // Releases a lease that was granted but will never reach the caller.
+            operation.cancel()
+            throw error
+        }
+    }
+
+    /// Sends a message that waits for the lock.
+    func acquire<Grant>(
+        _ message: Acquisition, lock: String?, wrap: (LeaseState) throws -> Grant
+    ) async throws -> Grant {
+        guard let grant = try await tryAcquire(message, lock: lock, wrap: wrap) else {
+            throw LockError(.internalError, "internal error: \(message.name) returned no lease")
+        }
+        return grant
+    }
+}
+
+extension LeaseState {
+    /// Runs `body` in a child task that is cancelled if the lease is lost, and then releases the lease.
+    func run<Value: Sendable>(
+        isolation: isolated (any Actor)?, _ body: () async throws -> Value
+    ) async throws -> Value {
+        let result = await withoutActuallyEscaping(body) { body in
+            await Scope(body).run(isolation: isolation, holding: self)
+        }
+        let status = await release()
+        switch result {
+        case .success where status == .lost:
+            throw lostError()
+        case .failure(is CancellationError) where lostReason != nil && !Task.isCancelled:
+            throw lostError()
+        default:
+            return try result.get()
+        }
+    }
+}
+
+/// Lends a closure that is not `Sendable` to a child task.
+///
+/// This is safe, because the parent does nothing but wait while the child runs, and the child runs on
+/// the parent's actor.
+private final class Scope<Value: Sendable>: @unchecked Sendable {
+    private var body: (() async throws -> Value)?
+    private var result: Result<Value, any Error> = .failure(CancellationError())
+
+    init(_ body: @escaping () async throws -> Value) {
+        self.body = body
+    }
+
+    func run(isolation: isolated (any Actor)?, holding lease: LeaseState) async -> Result<Value, any Error> {
+        // A finished child task may still refer to this object, and the closure must not escape.
+        defer { body = nil }
+        guard lease.lostReason == nil else { return result }
+        await withTaskGroup(of: Bool.self) { group in
+            group.addTask {
+                await self.callBody(isolation: isolation)
+                return true
+            }
+            group.addTask {
+                for await case .lost in lease.events() { return true }
+                // The body released or detached the lease itself, and may continue.
+                return false
+            }
+            while await group.next() == false {}
+            group.cancelAll()
+        }
+        return result
+    }
+
+    private func callBody(isolation: isolated (any Actor)?) async {
+        guard let body else { return }
+        do {
+            result = .success(try await body())
+        } catch {
+            result = .failure(error)
+        }
+    }
+}

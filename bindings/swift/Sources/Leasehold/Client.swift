@@ -1,0 +1,192 @@
+internal import LeaseholdNative
+
+/// A connection to one store. It is the entry point of leasehold, a distributed lock with fencing tokens.
+///
+/// ```swift
+/// let client = try Client(url: "redis://localhost")
+/// try await client.withLock("invoice:42", ttl: .seconds(30), wait: .seconds(5)) { lease in
+///     try await save(row, fencingToken: lease.fencingToken)
+/// }
+/// ```
+public final class Client: Sendable {
+    let handle: Handle
+
+    /// Creates a client. It connects on the first request; use ``ping()`` to check the store earlier.
+    ///
+    /// - Parameters:
+    ///   - url: `redis://[user:password@]host[:port][/database]`, `rediss://…`, `etcd://host:port`,
+    ///     `sqlite:///path`, `memory://` (private to the client) or `memory://name` (shared within the
+    ///     process). The default is `LEASEHOLD_URL`, or else the user's SQLite file.
+    ///   - deadlockSearchDepth: The longest chain of waits that deadlock detection follows, from 1 to
+    ///     10,000. The default is 64. Clients that wait for each other should use the same value.
+    ///   - auditFile: The path of a file to which each force release and release request is appended as
+    ///     JSON, before and after it runs. If the entry cannot be written, the action fails.
+    /// - Throws: ``LockError/Code/invalidInput`` if the URL is invalid, or ``LockError/Code/unsupported``
+    ///   if this build does not include the store.
+    public init(url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil) throws {
+        let url = try url ?? Handle.root.callLocal(Messages.defaultURL(ignoreEnvironment: false))
+        let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile)
+        handle = try Handle.root.open(Messages.connect(url: url, client: spec))
+    }
+
+    init(handle: Handle) {
+        self.handle = handle
+    }
+
+    /// The store's URL without credentials, or `test://` for a test store.
+    public var url: String { handle.callInfallible(Messages.clientURL()) ?? "test://" }
+
+    // MARK: Locks
+
+    /// Creates an exclusive lock. The store is not contacted, and nothing is validated, until it is acquired.
+    ///
+    /// - Parameters:
+    ///   - name: 1 to 1,024 bytes of UTF-8.
+    ///   - ttl: How long the lease lasts without a renewal, from 10 ms to 365 days. The default is 30 s.
+    ///   - wait: How long an acquire waits, from zero to 365 days. The default is unlimited.
+    ///   - options: The less common options.
+    public func lock(_ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()) -> Lock {
+        Lock(handle: handle, spec: options.spec(name, ttl: ttl, wait: wait))
+    }
+
+    /// Runs `body` while holding a lock, and cancels it if the lease is lost.
+    ///
+    /// See ``lock(_:ttl:wait:options:)`` for the parameters, and ``Lock/withLock(isolation:_:)`` for the errors.
+    public func withLock<Value: Sendable>(
+        _ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init(),
+        isolation: isolated (any Actor)? = #isolation, _ body: (Lease) async throws -> Value
+    ) async throws -> Value {
+        try await lock(name, ttl: ttl, wait: wait, options: options).withLock(isolation: isolation, body)
+    }
+
+    /// Creates a read-write lock. See ``lock(_:ttl:wait:options:)`` for the parameters.
+    public func rwlock(
+        _ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()
+    ) -> RWLock {
+        RWLock(write: lock(name, ttl: ttl, wait: wait, options: options))
+    }
+
+    /// Creates a semaphore with `capacity` permits. See ``lock(_:ttl:wait:options:)`` for the other parameters.
+    public func semaphore(
+        _ name: String, capacity: Int, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()
+    ) -> Semaphore {
+        Semaphore(lock: lock(name, ttl: ttl, wait: wait, options: options), capacity: capacity)
+    }
+
+    /// Takes over the lease that ``Lease/detach()`` turned into a ticket, and keeps its fencing token.
+    ///
+    /// - Throws: ``LockError/Code/lockLost`` if the ticket was used or has expired, or
+    ///   ``LockError/Code/invalidInput`` if it is malformed or was altered.
+    public func resume(_ ticket: String) async throws -> Lease {
+        try await handle.acquire(Messages.resume(ticket: ticket), lock: nil, wrap: Lease.init)
+    }
+
+    /// Calls ``resume(_:)``, runs `body`, and releases the lease, like ``Lock/withLock(isolation:_:)``.
+    public func withResumed<Value: Sendable>(
+        _ ticket: String, isolation: isolated (any Actor)? = #isolation, _ body: (Lease) async throws -> Value
+    ) async throws -> Value {
+        let lease = try await resume(ticket)
+        return try await lease.state.run(isolation: isolation) { try await body(lease) }
+    }
+
+    /// Creates a new owner, without contacting the store.
+    public func newOwner() -> Owner {
+        Owner(handle.callInfallible(Messages.newOwner()))!
+    }
+
+    // MARK: Coordination
+
+    /// Creates a leader election. See ``lock(_:ttl:wait:options:)``. A campaign with an owner is rejected.
+    public func election(
+        _ name: String, ttl: Duration? = nil, wait: Duration? = nil, options: LockOptions = .init()
+    ) -> Election {
+        Election(lock: lock(name, ttl: ttl, wait: wait, options: options))
+    }
+
+    /// Creates a latch that opens when it has been counted down by `count`, through at most about 2,000 latch values.
+    ///
+    /// The store keeps the latch for `retention` after it has opened: at least a minute, by default an hour.
+    public func countDownLatch(_ name: String, count: Int, retention: Duration? = nil) throws -> CountDownLatch {
+        let spec = Messages.openLatch(name: name, count: count, retention: retention?.text)
+        return CountDownLatch(handle: try handle.open(spec, lock: name), name: name)
+    }
+
+    /// Creates a double barrier for up to 100 parties.
+    ///
+    /// A member that has crashed still counts as present for `ttl`, by default 30 s. ``inspect(_:)`` shows the `note`.
+    public func doubleBarrier(_ name: String, parties: Int, ttl: Duration? = nil, note: String? = nil) -> DoubleBarrier {
+        DoubleBarrier(lock: lock(name, ttl: ttl, options: LockOptions(note: note)), parties: parties)
+    }
+
+    // MARK: Administration
+
+    /// The counters of this client's deadlock detection.
+    public var deadlockStats: DeadlockStats { handle.callInfallible(Messages.getDeadlockStats()) }
+
+    /// Checks that the store responds.
+    public func ping() async throws {
+        try await handle.call(Messages.ping())
+    }
+
+    /// Returns a snapshot of a lock's holders and waiters.
+    public func inspect(_ name: String) async throws -> LockInfo {
+        try await handle.call(Messages.inspect(name: name), lock: name)
+    }
+
+    /// Returns whether a lock is held. The result may be out of date immediately, so use it only for diagnostics.
+    public func isLocked(_ name: String) async throws -> Bool {
+        try await inspect(name).holderCount > 0
+    }
+
+    /// Returns up to `limit` locks that are held or waited for and whose names start with `prefix`, in name order.
+    ///
+    /// For the next page, pass the last name as `after`.
+    public func list(prefix: String = "", after: String? = nil, limit: Int = 100) async throws -> [LockInfo] {
+        try await handle.call(Messages.listLocks(prefix: prefix, limit: limit, after: after))
+    }
+
+    /// Ends a lock's leases without their holders' cooperation.
+    ///
+    /// A holder learns of it at its next renewal, and until then only fencing stops its writes. Consider
+    /// ``requestRelease(_:reason:gracePeriod:fencingToken:)`` first.
+    ///
+    /// - Parameters:
+    ///   - name: The lock's name.
+    ///   - reason: The text for the audit log.
+    ///   - fencingToken: Ends only the lease with this token.
+    ///   - foreign: On Redis, allows deleting another library's lock. Otherwise a key that leasehold did
+    ///     not write throws ``LockError/Code/invalidInput``, because it may hold application data.
+    /// - Returns: The fencing token of the first lease that was ended, or nil if there was none.
+    @discardableResult
+    public func forceRelease(
+        _ name: String, reason: String, fencingToken: Int? = nil, foreign: Bool = false
+    ) async throws -> Int? {
+        let request = Messages.forceRelease(name: name, reason: reason, foreign: foreign, fencingToken: fencingToken)
+        return try await handle.call(request, lock: name)
+    }
+
+    /// Asks a lock's first 100 holders, or the one with `fencingToken`, to release it, and waits up to `gracePeriod`.
+    ///
+    /// A holder receives the request through ``Lease/releaseRequests``, and may ignore it. If the task is
+    /// cancelled, the request stays in effect until the grace period ends.
+    public func requestRelease(
+        _ name: String, reason: String, gracePeriod: Duration, fencingToken: Int? = nil
+    ) async throws -> RequestReleaseResult {
+        let spec = ReleaseRequestSpec(name: name, reason: reason, gracePeriod: gracePeriod.text, fencingToken: fencingToken)
+        return try await handle.call(Messages.requestRelease(request: spec), lock: name)
+    }
+
+    /// Closes the client, even if the task is cancelled. Returns whether its leases were released within `timeout`.
+    ///
+    /// Its waiters fail, and its holders are notified of the loss before their leases are released.
+    @discardableResult
+    public func close(timeout: Duration = .seconds(1)) async throws -> Bool {
+        try await handle.call(Messages.close(timeout: timeout.text), cancellable: false)
+    }
+}
+
+extension ClientSpec {
+    static func swift(deadlockSearchDepth: Int? = nil, auditFile: String? = nil) -> ClientSpec {
+        ClientSpec(language: "swift", auditFile: auditFile, deadlockSearchDepth: deadlockSearchDepth)
+    }
+}

@@ -1,0 +1,632 @@
+// Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
+
+import Foundation
+
+/// The options of a client or a manager.
+struct ClientSpec: Argument {
+    /// The name of the caller's language, which is shown when a lock is inspected.
+    var language: String
+    /// Buffers audit events for the topic `AuditEvents`.
+    var auditEvents: Bool?
+    /// Appends audit events to this file.
+    var auditFile: String?
+    var deadlockSearchDepth: Int?
+
+    var json: String { object(["language": language.json, "audit_events": auditEvents?.json, "audit_file": auditFile?.json, "deadlock_search_depth": deadlockSearchDepth?.json]) }
+}
+
+/// The form of a configuration.
+enum ConfigFormat: String, Argument {
+    /// TOML text.
+    case toml = "toml"
+    /// The path of a TOML file.
+    case file = "file"
+    /// JSON text.
+    case json = "json"
+}
+
+/// A lock and its options. An option that is absent comes from the client or the manager.
+struct LockSpec: Argument {
+    var name: String
+    var capacity: Int?
+    var deadlockPriority: Int?
+    var fair: Bool?
+    var maxHold: String?
+    var maxQueue: Int?
+    var minHold: String?
+    var note: String?
+    /// The owner's id, in hexadecimal.
+    var owner: String?
+    /// Requests this many permits of a semaphore with `capacity` permits.
+    var permits: Int?
+    var priority: Int?
+    var renew: Bool?
+    /// Requests a read lock.
+    var shared: Bool?
+    var ttl: String?
+    var wait: String?
+
+    var json: String { object(["name": name.json, "capacity": capacity?.json, "deadlock_priority": deadlockPriority?.json, "fair": fair?.json, "max_hold": maxHold?.json, "max_queue": maxQueue?.json, "min_hold": minHold?.json, "note": note?.json, "owner": owner?.json, "permits": permits?.json, "priority": priority?.json, "renew": renew?.json, "shared": shared?.json, "ttl": ttl?.json, "wait": wait?.json]) }
+}
+
+/// The type of a managed lock.
+enum LockType: String, Argument {
+    /// An exclusive lock.
+    case exclusive = "exclusive"
+    /// A read-write lock.
+    case rwlock = "rwlock"
+    /// A semaphore.
+    case semaphore = "semaphore"
+}
+
+/// The lock and the options of a release request.
+struct ReleaseRequestSpec: Argument {
+    var name: String
+    var reason: String
+    var gracePeriod: String
+    var fencingToken: Int?
+
+    var json: String { object(["name": name.json, "reason": reason.json, "grace_period": gracePeriod.json, "fencing_token": fencingToken?.json]) }
+}
+
+/// Encodes the messages to the native library.
+enum Messages {
+    /// Creates an empty history.
+    static func openAdaptiveTTL() -> Spec {
+        Spec(name: "OpenAdaptiveTtl", json: object([:]))
+    }
+
+    /// Returns a history's estimate.
+    static func estimate() -> Request<TTLEstimate> {
+        Request(name: "Estimate", json: object([:]))
+    }
+
+    /// Adds a hold time, a wait time, or both, to a history.
+    static func recordSample(hold: String? = nil, wait: String? = nil) -> Request<Empty> {
+        Request(name: "RecordSample", json: object(["hold": hold?.json, "wait": wait?.json]))
+    }
+
+    /// Acquires a lock with the estimated ttl and wait, and records the times. The handle joins a history
+    /// with a client or a managed lock.
+    static func acquireAdaptive(lock: LockSpec) -> Acquisition {
+        Acquisition(name: "AcquireAdaptive", json: object(["lock": lock.json]))
+    }
+
+    /// The audit events of a client or manager that was opened with `audit_events`. It never ends. While
+    /// events are buffered, `ready` finishes immediately.
+    static func auditEvents() -> Topic<AuditEvent> {
+        Topic(name: "AuditEvents", json: object([:]))
+    }
+
+    /// Creates a client.
+    static func connect(url: String, client: ClientSpec) -> Spec {
+        Spec(name: "Connect", json: object(["url": url.json, "client": client.json]))
+    }
+
+    /// Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file.
+    static func defaultURL(ignoreEnvironment: Bool) -> Request<String> {
+        Request(name: "DefaultUrl", json: object(["ignore_environment": ignoreEnvironment.json]))
+    }
+
+    /// Returns a client's URL without credentials. A client of a test store has none.
+    static func clientURL() -> Request<String?> {
+        Request(name: "ClientUrl", json: object([:]))
+    }
+
+    /// Returns the id of a new owner, as 32 hexadecimal digits.
+    static func newOwner() -> Request<String> {
+        Request(name: "NewOwner", json: object([:]))
+    }
+
+    /// Checks that a client's store responds.
+    static func ping() -> Request<Empty> {
+        Request(name: "Ping", json: object([:]))
+    }
+
+    /// Closes a client or a manager, and returns whether its leases were released in time.
+    static func close(timeout: String) -> Request<Bool> {
+        Request(name: "Close", json: object(["timeout": timeout.json]))
+    }
+
+    /// Returns a client's deadlock counters.
+    static func getDeadlockStats() -> Request<DeadlockStats> {
+        Request(name: "GetDeadlockStats", json: object([:]))
+    }
+
+    /// Returns every error code, for the test that each has an exception.
+    static func errorCodes() -> Request<[String]> {
+        Request(name: "ErrorCodes", json: object([:]))
+    }
+
+    /// Opens a latch on a client. Keep the handle to count down more than once.
+    static func openLatch(name: String, count: Int, retention: String? = nil) -> Spec {
+        Spec(name: "OpenLatch", json: object(["name": name.json, "count": count.json, "retention": retention?.json]))
+    }
+
+    /// Counts a latch down, and returns the remaining count.
+    static func countDown(count: Int) -> Request<Int> {
+        Request(name: "CountDown", json: object(["count": count.json]))
+    }
+
+    /// Returns a latch's remaining count.
+    static func latchCount() -> Request<Int> {
+        Request(name: "LatchCount", json: object([:]))
+    }
+
+    /// Waits until a latch is open.
+    static func awaitLatch(wait: String? = nil) -> Request<Empty> {
+        Request(name: "AwaitLatch", json: object(["wait": wait?.json]))
+    }
+
+    /// Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note.
+    static func enterBarrier(lock: LockSpec, parties: Int) -> Acquisition {
+        Acquisition(name: "EnterBarrier", json: object(["lock": lock.json, "parties": parties.json]))
+    }
+
+    /// Leaves a barrier, and waits until all members have. If it is cancelled, release the lease.
+    static func leaveBarrier(wait: String? = nil) -> Request<Empty> {
+        Request(name: "LeaveBarrier", json: object(["wait": wait?.json]))
+    }
+
+    /// Becomes the leader of the election with the lock's name.
+    static func campaign(lock: LockSpec, value: Data, tryOnly: Bool? = nil) -> Acquisition {
+        Acquisition(name: "Campaign", json: object(["lock": lock.json, "value": value.json, "try_only": tryOnly?.json]))
+    }
+
+    /// Publishes a new value under a leadership lease.
+    static func proclaim(value: Data) -> Request<Empty> {
+        Request(name: "Proclaim", json: object(["value": value.json]))
+    }
+
+    /// Returns an election's leader, if it has one.
+    static func getLeader(name: String) -> Request<Leader?> {
+        Request(name: "GetLeader", json: object(["name": name.json]))
+    }
+
+    /// An election's current leader, and then each change. It never ends.
+    static func leaderChanges(name: String) -> Topic<Leader?> {
+        Topic(name: "LeaderChanges", json: object(["name": name.json]))
+    }
+
+    /// Returns the statements for a table.
+    static func fencingTableSQL(dialect: String, name: String, paramStyle: String) -> Request<TableSQL> {
+        Request(name: "FencingTableSql", json: object(["dialect": dialect.json, "name": name.json, "param_style": paramStyle.json]))
+    }
+
+    /// Returns the fragments for a column. `placeholder` stands for the token.
+    static func fencingColumnSQL(dialect: String, name: String, placeholder: String) -> Request<ColumnSQL> {
+        Request(name: "FencingColumnSql", json: object(["dialect": dialect.json, "name": name.json, "placeholder": placeholder.json]))
+    }
+
+    /// Returns the value of the HTTP header.
+    static func formatHeader(lock: String, fencingToken: Int) -> Request<String> {
+        Request(name: "FormatHeader", json: object(["lock": lock.json, "fencing_token": fencingToken.json]))
+    }
+
+    /// Parses the value of the HTTP header.
+    static func parseHeader(value: String) -> Request<FencingHeader> {
+        Request(name: "ParseHeader", json: object(["value": value.json]))
+    }
+
+    /// Returns the constants.
+    static func getFencingConstants() -> Request<FencingConstants> {
+        Request(name: "GetFencingConstants", json: object([:]))
+    }
+
+    /// Creates an in-process record of the highest token of each resource.
+    static func openValidator() -> Spec {
+        Spec(name: "OpenValidator", json: object([:]))
+    }
+
+    /// Fails if a validator has seen a higher token for the resource.
+    static func validateToken(resource: String, fencingToken: Int) -> Request<Empty> {
+        Request(name: "ValidateToken", json: object(["resource": resource.json, "fencing_token": fencingToken.json]))
+    }
+
+    /// Removes a resource from a validator.
+    static func removeResource(resource: String) -> Request<Empty> {
+        Request(name: "RemoveResource", json: object(["resource": resource.json]))
+    }
+
+    /// Returns a snapshot of a lock, through a client or a manager.
+    static func inspect(name: String) -> Request<LockInfo> {
+        Request(name: "Inspect", json: object(["name": name.json]))
+    }
+
+    /// Returns a page of a client's locks that are held or waited for.
+    static func listLocks(prefix: String, limit: Int, after: String? = nil) -> Request<[LockInfo]> {
+        Request(name: "ListLocks", json: object(["prefix": prefix.json, "limit": limit.json, "after": after?.json]))
+    }
+
+    /// Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
+    /// token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
+    static func forceRelease(name: String, reason: String, foreign: Bool, fencingToken: Int? = nil) -> Request<Int?> {
+        Request(name: "ForceRelease", json: object(["name": name.json, "reason": reason.json, "foreign": foreign.json, "fencing_token": fencingToken?.json]))
+    }
+
+    /// Describes a single lease.
+    static func describeLease() -> Request<LeaseDetails> {
+        Request(name: "DescribeLease", json: object([:]))
+    }
+
+    /// Fails unless the leases are held and have at least `min_remaining` left.
+    static func check(minRemaining: String) -> Request<Empty> {
+        Request(name: "Check", json: object(["min_remaining": minRemaining.json]))
+    }
+
+    /// Returns the error that reports the loss of a lease, if one was lost.
+    static func lostError() -> Request<LockError?> {
+        Request(name: "LostError", json: object([:]))
+    }
+
+    /// Renews the leases now for `ttl`, which later renewals also use.
+    static func extend(ttl: String) -> Request<Empty> {
+        Request(name: "Extend", json: object(["ttl": ttl.json]))
+    }
+
+    /// Restarts the `max_hold` timer.
+    static func touch() -> Request<Empty> {
+        Request(name: "Touch", json: object([:]))
+    }
+
+    /// Makes a release free the locks immediately, despite `min_hold`.
+    static func cancelMinHold() -> Request<Empty> {
+        Request(name: "CancelMinHold", json: object([:]))
+    }
+
+    /// Makes the exit hook leave the leases to expire, because their thread may still be working.
+    static func expireAtExit() -> Request<Empty> {
+        Request(name: "ExpireAtExit", json: object([:]))
+    }
+
+    /// Turns a write lease into a read lease.
+    static func downgrade() -> Request<Empty> {
+        Request(name: "Downgrade", json: object([:]))
+    }
+
+    /// Turns the only read lease into a write lease, with a new fencing token.
+    static func upgrade() -> Request<Empty> {
+        Request(name: "Upgrade", json: object([:]))
+    }
+
+    /// Ends a lease without releasing its lock, and returns a ticket for `Resume`. Cancelling it before
+    /// it has finished releases the lock.
+    static func detach() -> Request<String> {
+        Request(name: "Detach", json: object([:]))
+    }
+
+    /// Acquires a lock, through a client or a managed lock.
+    static func acquireLock(lock: LockSpec, tryOnly: Bool? = nil) -> Acquisition {
+        Acquisition(name: "AcquireLock", json: object(["lock": lock.json, "try_only": tryOnly?.json]))
+    }
+
+    /// Takes over a detached lease, through a client.
+    static func resume(ticket: String) -> Acquisition {
+        Acquisition(name: "Resume", json: object(["ticket": ticket.json]))
+    }
+
+    /// Changes a semaphore's capacity, through a client or a managed lock. Returns the change's version.
+    static func resize(name: String, newCapacity: Int, capacity: Int? = nil) -> Request<Int> {
+        Request(name: "Resize", json: object(["name": name.json, "new_capacity": newCapacity.json, "capacity": capacity?.json]))
+    }
+
+    /// The log events of this process from now on. It never ends. A forked child must subscribe again.
+    static func logs() -> Topic<LogEvent> {
+        Topic(name: "Logs", json: object([:]))
+    }
+
+    /// Creates a manager.
+    static func openManager(format: ConfigFormat, config: String, client: ClientSpec) -> Spec {
+        Spec(name: "OpenManager", json: object(["format": format.json, "config": config.json, "client": client.json]))
+    }
+
+    /// Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`.
+    static func openManagedLock(name: String, lockType: LockType) -> Spec {
+        Spec(name: "OpenManagedLock", json: object(["name": name.json, "lock_type": lockType.json]))
+    }
+
+    /// Returns the configured capacity of a managed semaphore.
+    static func managedCapacity() -> Request<Int> {
+        Request(name: "ManagedCapacity", json: object([:]))
+    }
+
+    /// Returns one holder of a manager's lock, if it is held.
+    static func getHolder(name: String) -> Request<HolderInfo?> {
+        Request(name: "GetHolder", json: object(["name": name.json]))
+    }
+
+    /// Returns a page of the locks in all of a manager's stores.
+    static func listManagedLocks(prefix: String, limit: Int, after: String? = nil) -> Request<[StoreLockInfo]> {
+        Request(name: "ListManagedLocks", json: object(["prefix": prefix.json, "limit": limit.json, "after": after?.json]))
+    }
+
+    /// Checks all of a manager's stores concurrently.
+    static func checkHealth() -> Request<[StoreHealth]> {
+        Request(name: "CheckHealth", json: object([:]))
+    }
+
+    /// Returns the use of one lock, if this process uses it.
+    static func getUsage(name: String) -> Request<LockUsage?> {
+        Request(name: "GetUsage", json: object(["name": name.json]))
+    }
+
+    /// Returns the use of every lock that this process uses, by name.
+    static func listUsage() -> Request<[LockUsage]> {
+        Request(name: "ListUsage", json: object([:]))
+    }
+
+    /// Acquires all locks or none. Their own waits are ignored.
+    static func acquireAll(locks: [LockSpec], tryOnly: Bool? = nil, wait: String? = nil) -> Acquisition {
+        Acquisition(name: "AcquireAll", json: object(["locks": locks.json, "try_only": tryOnly?.json, "wait": wait?.json]))
+    }
+
+    /// Tries each lock independently. The lease has a part for each lock that was acquired.
+    static func tryAcquireEach(locks: [LockSpec]) -> Acquisition {
+        Acquisition(name: "TryAcquireEach", json: object(["locks": locks.json]))
+    }
+
+    /// Returns one result per requested lock, for the lease of `TryAcquireEach`.
+    static func eachResults() -> Request<[EachResult]> {
+        Request(name: "EachResults", json: object([:]))
+    }
+
+    /// Asks a lock's holders to release it and waits for them, through a client or a manager.
+    static func requestRelease(request: ReleaseRequestSpec) -> Request<RequestReleaseResult> {
+        Request(name: "RequestRelease", json: object(["request": request.json]))
+    }
+
+    /// Requests a release through a manager, and force-releases the leases that remain.
+    static func revoke(request: ReleaseRequestSpec) -> Request<RequestReleaseResult> {
+        Request(name: "Revoke", json: object(["request": request.json]))
+    }
+
+    /// The release requests for a single lease, until it ends. Each request goes to one subscription, so
+    /// a lease's listeners should share one.
+    static func releaseRequests() -> Topic<ReleaseRequest> {
+        Topic(name: "ReleaseRequests", json: object([:]))
+    }
+
+    /// Creates an empty test store.
+    static func openTestStore() -> Spec {
+        Spec(name: "OpenTestStore", json: object([:]))
+    }
+
+    /// Creates a client of a test store.
+    static func connectTestStore(client: ClientSpec) -> Spec {
+        Spec(name: "ConnectTestStore", json: object(["client": client.json]))
+    }
+
+    /// Skips time in a test store. The renewals and expiries in between happen before it finishes.
+    static func advance(duration: String) -> Request<Empty> {
+        Request(name: "Advance", json: object(["duration": duration.json]))
+    }
+
+    /// Ends all leases of a lock in a test store immediately, and returns whether there was one.
+    static func lose(name: String) -> Request<Bool> {
+        Request(name: "Lose", json: object(["name": name.json]))
+    }
+
+    /// Starts or ends an outage of a test store.
+    static func setOutage(outage: Bool) -> Request<Empty> {
+        Request(name: "SetOutage", json: object(["outage": outage.json]))
+    }
+}
+
+extension AuditAction: Response {}
+
+extension AuditEvent: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        at = try fields.decode("at")
+        actor = try fields.decode("actor")
+        action = try fields.decode("action")
+        store = try fields.decode("store")
+        lock = try fields.decode("lock")
+        fencingToken = try fields.decode("fencing_token")
+        reason = try fields.decode("reason")
+        holder = try fields.decode("holder")
+        outcome = try fields.decode("outcome")
+        error = try fields.decode("error")
+    }
+}
+
+extension AuditOutcome: Response {}
+
+extension ClientInfo: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        host = try fields.decode("host")
+        pid = try fields.decode("pid")
+        language = try fields.decode("language")
+        since = try fields.decode("since")
+        note = try fields.decode("note")
+    }
+}
+
+extension ColumnSQL: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        definitionSQL = try fields.decode("definition_sql")
+        setSQL = try fields.decode("set_sql")
+        whereSQL = try fields.decode("where_sql")
+    }
+}
+
+extension DeadlockStats: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        checks = try fields.decode("checks")
+        cyclesFound = try fields.decode("cycles_found")
+        victims = try fields.decode("victims")
+        maxCycleLen = try fields.decode("max_cycle_len")
+        maxChainLen = try fields.decode("max_chain_len")
+        maxBlockedWaiters = try fields.decode("max_blocked_waiters")
+        truncatedChecks = try fields.decode("truncated_checks")
+    }
+}
+
+extension EachResult: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        part = try fields.decode("part")
+        error = try fields.decode("error")
+    }
+}
+
+extension FencingConstants: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        httpHeader = try fields.decode("http_header")
+        httpStaleStatus = try fields.decode("http_stale_status")
+        redisScript = try fields.decode("redis_script")
+        redisStaleError = try fields.decode("redis_stale_error")
+    }
+}
+
+extension FencingHeader: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        lock = try fields.decode("lock")
+        fencingToken = try fields.decode("fencing_token")
+    }
+}
+
+extension HolderInfo: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        mode = try fields.decode("mode")
+        permits = try fields.decode("permits")
+        fencingToken = try fields.decode("fencing_token")
+        remainingTTL = try fields.decode("remaining_ttl")
+        storeTTL = try fields.decode("store_ttl")
+        client = try fields.decode("client")
+    }
+}
+
+extension Leader: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        fencingToken = try fields.decode("fencing_token")
+        value = try fields.decode("value")
+        client = try fields.decode("client")
+    }
+}
+
+extension LeaseDetails: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        mode = try fields.decode("mode")
+        epoch = try fields.decode("epoch")
+        owner = try fields.decode("owner")
+    }
+}
+
+extension LockInfo: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        name = try fields.decode("name")
+        holders = try fields.decode("holders")
+        holderCount = try fields.decode("holder_count")
+        waiters = try fields.decode("waiters")
+        waiterCount = try fields.decode("waiter_count")
+    }
+}
+
+extension LockMode: Response {}
+
+extension LockUsage: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        name = try fields.decode("name")
+        held = try fields.decode("held")
+        waiting = try fields.decode("waiting")
+        idle = try fields.decode("idle")
+        lastUsed = try fields.decode("last_used")
+    }
+}
+
+extension LogEvent: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        level = try fields.decode("level")
+        message = try fields.decode("message")
+    }
+}
+
+extension LogLevel: Response {}
+
+extension LostReason: Response {}
+
+extension ReleaseRequest: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        requester = try fields.decode("requester")
+        reason = try fields.decode("reason")
+        gracePeriod = try fields.decode("grace_period")
+    }
+}
+
+extension ReleaseStatus: Response {}
+
+extension RequestReleaseResult: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        status = try fields.decode("status")
+        fencingToken = try fields.decode("fencing_token")
+        holder = try fields.decode("holder")
+        others = try fields.decode("others")
+    }
+}
+
+extension RequestReleaseStatus: Response {}
+
+extension StoreHealth: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        store = try fields.decode("store")
+        url = try fields.decode("url")
+        roundTrip = try fields.decode("round_trip")
+        error = try fields.decode("error")
+        held = try fields.decode("held")
+        waiting = try fields.decode("waiting")
+    }
+}
+
+extension StoreLockInfo: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        store = try fields.decode("store")
+        lock = try fields.decode("lock")
+    }
+}
+
+extension TableSQL: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        create = try fields.decode("create")
+        validate = try fields.decode("validate")
+        remove = try fields.decode("remove")
+    }
+}
+
+extension TTLEstimate: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        ttl = try fields.decode("ttl")
+        wait = try fields.decode("wait")
+        samples = try fields.decode("samples")
+        holdP95 = try fields.decode("hold_p95")
+        waitP95 = try fields.decode("wait_p95")
+        contention = try fields.decode("contention")
+        summary = try fields.decode("summary")
+    }
+}
+
+extension WaiterInfo: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        mode = try fields.decode("mode")
+        permits = try fields.decode("permits")
+        client = try fields.decode("client")
+    }
+}

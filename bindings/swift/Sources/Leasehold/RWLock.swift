@@ -1,0 +1,17 @@
+/// A lock for many readers or one writer, from ``Client/rwlock(_:ttl:wait:options:)``.
+///
+/// Neither side starves. A new reader queues behind a waiting writer, and waiting readers are granted together.
+public struct RWLock: Sendable {
+    /// The write lock, which is the same as an exclusive lock with this name.
+    public let write: Lock
+
+    /// The read lock.
+    public var read: Lock {
+        var spec = write.spec
+        spec.shared = true
+        return Lock(handle: write.handle, spec: spec)
+    }
+
+    /// The lock's name.
+    public var name: String { write.name }
+}

@@ -1,0 +1,335 @@
+// Generated from bindings/ffi/src/features by `make stubs`. Do not edit.
+
+import Foundation
+
+/// An administrative action on another holder's lease.
+public enum AuditAction: String, Sendable, CaseIterable {
+    /// The lease is ended without its holder's cooperation.
+    case forceRelease = "force_release"
+    /// The holder is asked to release the lease.
+    case requestRelease = "request_release"
+}
+
+/// One entry of the audit log. It contains no credentials.
+public struct AuditEvent: Sendable, Hashable {
+    /// When it happened.
+    public let at: Date
+    /// The process that performs the action.
+    public let actor: ClientInfo
+    /// The action.
+    public let action: AuditAction
+    /// The store's URL, without credentials.
+    public let store: String
+    /// The lock's name.
+    public let lock: String
+    /// The fencing token that was specified or found, if any.
+    public let fencingToken: Int?
+    /// The reason that the caller gave.
+    public let reason: String
+    /// The affected holder, if it is known.
+    public let holder: ClientInfo?
+    /// The progress or result.
+    public let outcome: AuditOutcome
+    /// The error message, if the action failed or was denied.
+    public let error: String?
+}
+
+/// The progress or result of an administrative action.
+public enum AuditOutcome: String, Sendable, CaseIterable {
+    /// The action is about to start. Another event reports its result.
+    case started = "started"
+    /// The configuration does not permit the action.
+    case denied = "denied"
+    /// The lock was not held, or not with the given fencing token.
+    case notHeld = "not_held"
+    /// The lease was force-released.
+    case forceReleased = "force_released"
+    /// The holder was asked, and the lease ended within the grace period.
+    case released = "released"
+    /// The holder was asked, and still holds the lock.
+    case stillHeld = "still_held"
+    /// The action failed, and may or may not have taken effect.
+    case failed = "failed"
+}
+
+/// Identifies the process of a holder or waiter, for diagnostics.
+public struct ClientInfo: Sendable, Hashable {
+    /// The host name.
+    public let host: String
+    /// The process id, or 0 for another library.
+    public let pid: Int
+    /// The client's language, such as `python` or `cli`.
+    public let language: String
+    /// When the attempt started, by the client's wall clock.
+    public let since: Date
+    /// The free text that the caller gave with its request.
+    public let note: String
+}
+
+/// The fragments for a column that stores a row's fencing token.
+struct ColumnSQL: Sendable, Hashable {
+    let definitionSQL: String
+    let setSQL: String
+    let whereSQL: String
+}
+
+/// The counters of one client's deadlock detection in this process.
+public struct DeadlockStats: Sendable, Hashable {
+    /// The number of checks that were started.
+    public let checks: Int
+    /// The number of times a check found a cycle, whichever wait was its victim.
+    public let cyclesFound: Int
+    /// The number of this client's waits that failed as deadlock victims.
+    public let victims: Int
+    /// The number of owners in the longest cycle found.
+    public let maxCycleLen: Int
+    /// The number of owners in the longest chain of waits, whether or not it was a cycle.
+    public let maxChainLen: Int
+    /// The most waiters that were blocked by a deadlock whose victim belonged to this client.
+    public let maxBlockedWaiters: Int
+    /// The number of checks that were abandoned after 5 s or at the search depth.
+    public let truncatedChecks: Int
+}
+
+/// The result for one lock. If it has neither field, the lock is busy.
+struct EachResult: Sendable, Hashable {
+    /// The index of the lease's part.
+    let part: Int?
+    let error: LockError?
+}
+
+/// The constants for HTTP and Redis.
+struct FencingConstants: Sendable, Hashable {
+    let httpHeader: String
+    let httpStaleStatus: Int
+    let redisScript: String
+    /// The start of the script's error for a stale token.
+    let redisStaleError: String
+}
+
+/// The content of the HTTP header that carries a fencing token.
+public struct FencingHeader: Sendable, Hashable {
+    /// The lock's name.
+    public let lock: String
+    /// The lease's fencing token.
+    public let fencingToken: Int
+}
+
+/// A snapshot of one holder of a lock.
+public struct HolderInfo: Sendable, Hashable {
+    /// The mode in which the lock is held.
+    public let mode: LockMode
+    /// The number of permits, if the lock is a semaphore.
+    public let permits: Int?
+    /// The lease's fencing token. Another library's lock has none.
+    public let fencingToken: Int?
+    /// The time until the lease expires, excluding the lock-delay.
+    public let remainingTTL: Duration
+    /// The time until the store frees the lock, including the lock-delay.
+    public let storeTTL: Duration
+    /// The holder's process.
+    public let client: ClientInfo
+}
+
+/// The current leader of an election.
+public struct Leader: Sendable, Hashable {
+    /// The fencing token of its lease, which is greater than that of every earlier leader.
+    public let fencingToken: Int
+    /// The value that it proclaimed last.
+    public let value: Data
+    /// The leader's process.
+    public let client: ClientInfo
+}
+
+/// The properties of a single lease that have no getter.
+struct LeaseDetails: Sendable, Hashable {
+    let mode: LockMode
+    /// For a read lease, the fencing token of the last writer before it.
+    let epoch: Int?
+    /// The owner's id, in hexadecimal.
+    let owner: String?
+}
+
+/// A snapshot of one lock's holders and waiters.
+public struct LockInfo: Sendable, Hashable {
+    /// The lock's name.
+    public let name: String
+    /// Up to 100 holders. Empty if the lock is free.
+    public let holders: [HolderInfo]
+    /// The total number of holders, including those that are not listed.
+    public let holderCount: Int
+    /// Up to 100 waiters in queue order, except that readers may be listed last.
+    public let waiters: [WaiterInfo]
+    /// The total number of waiters, including those that are not listed.
+    public let waiterCount: Int
+}
+
+/// How a lock is held.
+public enum LockMode: String, Sendable, CaseIterable {
+    /// By one holder.
+    case exclusive = "exclusive"
+    /// Together with other readers, but no writer.
+    case shared = "shared"
+    /// As permits of a semaphore.
+    case permits = "permits"
+}
+
+/// This process's use of one lock through a manager.
+public struct LockUsage: Sendable, Hashable {
+    /// The lock's name.
+    public let name: String
+    /// The number of leases that are held.
+    public let held: Int
+    /// The number of acquire calls in flight.
+    public let waiting: Int
+    /// The number of lock objects, plus leases that have ended but were not collected yet.
+    public let idle: Int
+    /// When the lock was last requested, granted, released or lost. Absent if it never was.
+    public let lastUsed: Date?
+}
+
+/// One log event.
+public struct LogEvent: Sendable, Hashable {
+    public let level: LogLevel
+    /// The message, followed by its fields as `name=value`.
+    public let message: String
+}
+
+/// The severity of a log event.
+public enum LogLevel: String, Sendable, CaseIterable {
+    /// A retry, or a failure without consequences.
+    case debug = "debug"
+    /// A choice that the library made.
+    case info = "info"
+    /// A failed renewal, a reconnect, a lost lease or a deadlock.
+    case warn = "warn"
+    /// A failure of a listener or of the audit log.
+    case error = "error"
+}
+
+/// Why a lease ended before its release.
+public enum LostReason: String, Sendable, CaseIterable {
+    /// It was not renewed in time, because the process was paused or the lease is non-renewing.
+    case expired = "expired"
+    /// It was force-released.
+    case revoked = "revoked"
+    /// Another holder has the lock, with a newer fencing token.
+    case superseded = "superseded"
+    /// The store did not respond to renewals before the lease's deadline.
+    case storeUnreachable = "store_unreachable"
+    /// The store session that the lease belonged to has ended.
+    case sessionExpired = "session_expired"
+    /// It reached its maximum hold time.
+    case maxHold = "max_hold"
+    /// It belongs to the parent of this forked process.
+    case forked = "forked"
+    /// The client was closed, or the process is exiting.
+    case shutdown = "shutdown"
+}
+
+/// A request to release a lease, as its holder receives it.
+public struct ReleaseRequest: Sendable, Hashable {
+    /// The process that made the request.
+    public let requester: ClientInfo
+    /// The requester's reason.
+    public let reason: String
+    /// The time that was left on receipt. After it, the requester may force-release the lease.
+    public let gracePeriod: Duration
+}
+
+/// The outcome of releasing a lease.
+public enum ReleaseStatus: String, Sendable, CaseIterable {
+    /// The lease was released. A reentrant lock stays held until its owner's last lease is released.
+    case released = "released"
+    /// The store has not confirmed the release. It is retried in the background.
+    case pending = "pending"
+    /// The lease was lost before the release, so another holder may have had the lock since.
+    case lost = "lost"
+    /// The lease had already been released or detached.
+    case alreadyReleased = "already_released"
+}
+
+/// The result of a release request.
+public struct RequestReleaseResult: Sendable, Hashable {
+    /// The outcome.
+    public let status: RequestReleaseStatus
+    /// The lease's fencing token, or the lowest of several. Absent if the lock was not held.
+    public let fencingToken: Int?
+    /// The process that holds or held that lease.
+    public let holder: ClientInfo?
+    /// The fencing tokens of the other holders that were asked and still hold the lock.
+    public let others: [Int]
+}
+
+/// The outcome of a release request.
+public enum RequestReleaseStatus: String, Sendable, CaseIterable {
+    /// The lock was not held, or not with the given fencing token.
+    case notHeld = "not_held"
+    /// The lease ended within the grace period, by release or otherwise.
+    case released = "released"
+    /// The grace period has passed, and the lock is still held.
+    case stillHeld = "still_held"
+    /// The holder did not release the lock in time, so a manager's `revoke` force-released it.
+    case forceReleased = "force_released"
+}
+
+/// The result of one store's health check.
+public struct StoreHealth: Sendable, Hashable {
+    /// The store's name in the configuration.
+    public let store: String
+    /// Its URL, without credentials.
+    public let url: String
+    /// How long it took to respond. Absent if it did not.
+    public let roundTrip: Duration?
+    /// Why it did not respond.
+    public let error: LockError?
+    /// The number of leases that this process holds in it through the manager.
+    public let held: Int
+    /// The number of this process's acquire calls that are in flight there.
+    public let waiting: Int
+}
+
+/// A lock in one of a manager's stores.
+public struct StoreLockInfo: Sendable, Hashable {
+    /// The store's name in the configuration.
+    public let store: String
+    /// The lock's holders and waiters.
+    public let lock: LockInfo
+}
+
+/// The statements for a table of fencing tokens.
+struct TableSQL: Sendable, Hashable {
+    let create: String
+    /// To be run in order, each with the resource and the token. The last changes one row, or none if
+    /// the token is stale.
+    let validate: [String]
+    let remove: String
+}
+
+/// A recommended ttl and wait, with the statistics behind them.
+public struct TTLEstimate: Sendable, Hashable {
+    /// The recommended ttl, from 1 s to 30 s. It is 30 s until five holds have been recorded.
+    public let ttl: Duration
+    /// The recommended wait, from 1 s to 30 s. It is never less than the ttl.
+    public let wait: Duration
+    /// The number of recent holds that the estimate is based on, at most 50.
+    public let samples: Int
+    /// The 95th percentile of the recent hold times.
+    public let holdP95: Duration
+    /// The 95th percentile of the recent wait times.
+    public let waitP95: Duration
+    /// The fraction of recent acquires that had to wait, from 0 to 1.
+    public let contention: Double
+    /// All of the above as one line.
+    public let summary: String
+}
+
+/// A snapshot of one waiter for a lock.
+public struct WaiterInfo: Sendable, Hashable {
+    /// The requested mode.
+    public let mode: LockMode
+    /// The requested number of permits, if the lock is a semaphore.
+    public let permits: Int?
+    /// The waiter's process.
+    public let client: ClientInfo
+}

@@ -1,0 +1,166 @@
+import LeaseholdNative
+import LeaseholdTesting
+import XCTest
+
+@testable import Leasehold
+
+/// One test for each feature that the scenarios do not cover. The core's tests cover the details.
+final class FeaturesTests: XCTestCase {
+    func testEveryErrorCodeHasACase() throws {
+        let codes = try Handle.root.callLocal(Messages.errorCodes())
+        XCTAssertEqual(Set(codes), Set(LockError.Code.allCases.map(\.rawValue)))
+    }
+
+    func testAnErrorHasItsDetails() async throws {
+        let client = try Client(url: "memory://")
+        let error = try await client.withLock("job", ttl: oneHour) { _ in
+            try await failure { try await client.lock("job", wait: .zero).acquire() }
+        }
+        XCTAssertTrue(LockError.Code.lockTimeout ~= error)
+        XCTAssertFalse(LockError.Code.lockLost ~= error)
+        XCTAssertTrue(error.isRetryable)
+        XCTAssertEqual(error.lock, "job")
+        XCTAssertTrue(error.localizedDescription.contains("job"))
+    }
+
+    func testExtremeArgumentsAreRejected() async throws {
+        let client = try Client(url: "memory://")
+        let locks = [
+            client.lock("job", ttl: .seconds(-1)), client.lock("job", ttl: .seconds(Int64.max)),
+            client.lock("job", options: .init(priority: .max)), client.semaphore("job", capacity: -1).permits(),
+        ]
+        for lock in locks { try expect(await failure { try await lock.acquire() }.code, .invalidInput) }
+        let foreign = try Client(url: "memory://").lock("job")
+        try expect(await failure { try await client.acquireAll([foreign]) }.code, .invalidInput)
+    }
+
+    func testTextAndBytesSurviveEncoding() async throws {
+        let (text, bytes) = ("\"\\ é 🔒", Data([0, 10, 255]))
+        let election = try Client(url: "memory://").election(text, ttl: oneHour, options: .init(note: text))
+        let leader = try await election.withLeadership(bytes) { _ in try await election.leader() }
+        XCTAssertEqual(leader?.value, bytes)
+        XCTAssertEqual(leader?.client.note, text)
+        XCTAssertEqual(leader?.client.language, "swift")
+        XCTAssertEqual(try String(parsing: "\0\n\u{1f}".json), "\0\n\u{1f}")
+    }
+
+    func testOwners() async throws {
+        let client = try Client(url: "memory://")
+        let owner = client.newOwner()
+        XCTAssertEqual(Owner(owner.description.uppercased()), owner)
+        XCTAssertNil(Owner("not hexadecimal"))
+        try await client.withLock("job", ttl: oneHour, options: .init(owner: owner)) { XCTAssertEqual($0.owner, owner) }
+        XCTAssertEqual(client.deadlockStats.victims, 0)
+    }
+
+    func testAdministrationAndAudit() async throws {
+        let audit = try temporaryDirectory().appendingPathComponent("audit.jsonl").path
+        let client = try Client(url: "memory://", auditFile: audit)
+        try await client.ping()
+        XCTAssertTrue(client.url.hasPrefix("memory:"))
+        let leases = try await client.acquireAll(["a:1", "a:2", "b:1"].map { client.lock($0, ttl: oneHour) })
+        try expect(await client.list(prefix: "a:", after: "a:1").map(\.name), ["a:2"])
+        try expect(await client.forceRelease("b:1", reason: "stuck"), leases[2].fencingToken)
+        XCTAssertTrue(try String(contentsOfFile: audit, encoding: .utf8).contains("stuck"))
+        await leases.release()
+    }
+
+    func testAMultiLeaseEndsWithItsLastPart() async throws {
+        let client = try Client(url: "memory://")
+        let leases = try await client.acquireAll(["a", "b"].map { client.lock($0, ttl: oneHour) })
+        for lease in leases { await lease.release() }
+        try expect(await leases.events.firstElement(), .released(.released))
+        try await client.withLocks([]) { XCTAssertNil($0.remaining) }
+    }
+
+    func testDetachingInAScope() async throws {
+        let client = try Client(url: "memory://")
+        let (lease, ticket) = try await client.withLock("job", ttl: oneHour) { ($0, try await $0.detach()) }
+        try expect(await lease.events.firstElement(), .detached)
+        try expect(await client.withResumed(ticket) { $0.name }, "job")
+        try await client.waitUntilUnused("job")
+    }
+
+    func testManager() async throws {
+        let file = try temporaryDirectory().appendingPathComponent("locks.toml").path
+        let config = """
+            stores.main.url = "memory://"
+            defaults = { store = "main", ttl = "1h" }
+            name.workers = { kind = "semaphore", capacity = 3 }
+            name.prices = { kind = "rwlock" }
+            permissions.force_release = true
+            """
+        try config.write(toFile: file, atomically: false, encoding: .utf8)
+        XCTAssertEqual(try Manager(toml: config).semaphore("workers").capacity, 3)
+        let manager = try Manager(file: file)
+        try expect(await failure { try manager.lock("workers") }.code, .invalidInput)
+        try expect(await manager.rwlock("prices").read.withLock { $0.mode }, .shared)
+        let lease = try await manager.lock("job").acquire()
+        XCTAssertGreaterThan(lease.remaining, .seconds(1800))
+        XCTAssertEqual(try manager.usage(of: "job")?.held, 1)
+        try expect(await manager.holder(of: "job")?.fencingToken, lease.fencingToken)
+        try expect(await manager.list(prefix: "job").map(\.store), ["main"])
+        try expect(await manager.health().map(\.store), ["main"])
+        try expect(await manager.revoke("job", reason: "stuck", gracePeriod: .milliseconds(10)).status, .forceReleased)
+        try expect(await manager.isLocked("job"), false)
+        try await manager.close()
+        XCTAssertFalse(lease.isHeld)
+    }
+
+    func testAdaptiveTTL() async throws {
+        let history = AdaptiveTTL()
+        try await history.wrap(TestStore().client().lock("job")).withLock { _ in }
+        try history.record(hold: .milliseconds(20))
+        XCTAssertEqual(history.estimate.samples, 2)
+        XCTAssertEqual(history.estimate.ttl, .seconds(30))
+    }
+
+    func testTestStore() async throws {
+        let store = try TestStore()
+        let lease = try await store.client().lock("job", options: .init(maxHold: oneHour)).acquire()
+        for _ in 0..<2 {
+            try store.advance(by: .seconds(2400))
+            try lease.touch()
+        }
+        XCTAssertTrue(lease.isHeld)
+        store.setOutage(true)
+        try store.advance(by: .seconds(60))
+        XCTAssertEqual(lease.lostReason, .storeUnreachable)
+    }
+
+    func testCancellingTheMinimumHold() async throws {
+        let client = try TestStore().client()
+        try await client.withLock("job", ttl: oneHour, options: .init(minHold: oneHour)) { $0.cancelMinHold() }
+        try await client.waitUntilUnused("job")
+    }
+
+    func testFencingValidator() async throws {
+        let validator = FencingValidator()
+        try validator.validate("account", fencingToken: 2)
+        try expect(await failure { try validator.validate("account", fencingToken: 1) }.reason, .superseded)
+        try validator.remove("account")
+        try validator.validate("account", fencingToken: 1)
+    }
+
+    func testHTTPAndRedisFencing() async throws {
+        try await TestStore().client().withLock("invoice:42") { lease in
+            try expect(HTTPFencing.parse(HTTPFencing.format(lease)), .init(lock: lease.name, fencingToken: lease.fencingToken))
+        }
+        XCTAssertEqual(try RedisFencing.arguments(fencingToken: 7, command: ["DEL", "key"]), ["7", "DEL", "key"])
+        XCTAssertThrowsError(try RedisFencing.arguments(fencingToken: 0, command: []))
+        XCTAssertTrue(RedisFencing.isStaleTokenError(TestFailure("ERR \(fencingConstants.redisStaleError) 7")))
+        XCTAssertFalse(RedisFencing.isStaleTokenError(TestFailure("ERR unknown command")))
+    }
+
+    func testSQLFencing() async throws {
+        let table = try FencingTable("tokens", dialect: .mysql)
+        var statements: [String] = []
+        try await table.validate("account", fencingToken: 2) { sql, _, _ in
+            statements.append(sql)
+            return 1
+        }
+        XCTAssertEqual(statements, table.validateSQL)
+        try expect(await failure { try await table.validate("account", fencingToken: 1) { _, _, _ in 0 } }.reason, .superseded)
+        XCTAssertTrue(try FencingColumn("token", dialect: .postgresql, placeholder: "$3").whereSQL.contains("$3"))
+    }
+}

@@ -1,0 +1,5 @@
+/** The entry point for Cloudflare Workers. */
+
+import "./load-workerd.js";
+
+export * from "../index.js";

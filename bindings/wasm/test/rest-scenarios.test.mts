@@ -1,0 +1,8 @@
+/** The shared scenarios over HTTP, where waiters poll. */
+
+import { connect } from "leasehold-wasm";
+
+import { defineScenarios } from "./scenario-runner.mjs";
+import { REDIS, TRANSPORTS } from "./stores.mjs";
+
+defineScenarios("wasm-rest", REDIS, (url) => connect(url, { transport: TRANSPORTS.rest }));

@@ -1,0 +1,9 @@
+/** The shared scenarios, in memory and on Redis with pub/sub. */
+
+import { connect } from "leasehold-wasm";
+
+import { defineScenarios } from "./scenario-runner.mjs";
+import { REDIS, TRANSPORTS } from "./stores.mjs";
+
+defineScenarios("wasm", { name: "memory", skip: false, url: () => "memory://" }, connect);
+defineScenarios("wasm", REDIS, (url) => connect(url, { transport: TRANSPORTS.ioredis }));
