@@ -124,6 +124,10 @@ bench: preflight servers peers $(VENV)/bench ## Compare each language with its u
 	@$(MAKE) --no-print-directory python build-node build-kotlin build-wasm build-swift PROFILE=$(PROFILE) CARGO_BUILD=true
 	$(NATIVE)/bench $(ARGS)
 
+.PHONY: bench-chart
+bench-chart: $(VENV)/bench ## Draw the README's chart from the table in bench/README.md
+	$(VENV)/bin/python bench/chart.py
+
 .PHONY: simulate
 simulate: preflight ## Run 112,500 simulated schedules of Redis under faults, of which 100,000 count (ARGS="--schedules 1000")
 	cargo run --release -p leasehold-testkit --bin simulate -- --schedules 112500 --jobs 2 $(ARGS)

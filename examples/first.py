@@ -4,4 +4,4 @@ import leasehold
 
 client = leasehold.connect()
 with client.lock("invoice:42", ttl=30, wait=5) as lease:
-    print(lease.name, "is ours, fence", lease.fencing_token)
+    print(f"holding {lease.name} with fencing token {lease.fencing_token}")

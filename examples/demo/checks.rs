@@ -31,14 +31,14 @@ pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
         Check::new(
             verdict.counter == verdict.ended && verdict.killed == 2,
             format!(
-                "{} increments of an unlocked counter, which says {}",
+                "{} increments of a counter that only the lock protects; its value is {}",
                 verdict.ended, verdict.counter
             ),
         ),
         Check::new(
             verdict.disorder.is_empty() && !verdict.sections.is_empty(),
             format!(
-                "{} fences, {} not larger than the one before",
+                "{} fencing tokens, {} out of order",
                 verdict.sections.len(),
                 verdict.disorder.len()
             ),
@@ -46,7 +46,7 @@ pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
         Check::new(
             observed.after_kill <= TTL + SLACK,
             format!(
-                "the next holder came {:.2} s after the kill",
+                "the lock was granted again {:.2} s after the kill",
                 observed.after_kill.as_secs_f64()
             ),
         ),
@@ -63,20 +63,23 @@ fn overlaps(observed: &Observed, verdict: &Verdict) -> Check {
     let all: usize = observed.held.iter().map(|(_, held)| *held as usize).sum();
     Check::new(
         verdict.overlaps.is_empty() && each && verdict.sections.len() == all,
-        format!("{} overlaps in {all} tenures ({})", verdict.overlaps.len(), languages.join(", ")),
+        format!("{} overlaps in {all} leases ({})", verdict.overlaps.len(), languages.join(", ")),
     )
 }
 
 fn told(observed: &Observed, verdict: &Verdict) -> Check {
     let Some((fence, Said::Refused(refused, reason))) = &observed.paused else {
-        return Check::new(false, format!("the paused holder was not told: {:?}", observed.paused));
+        return Check::new(
+            false,
+            format!("the paused holder did not detect its loss: {:?}", observed.paused),
+        );
     };
     let wrote = verdict.sections.iter().any(|one| one.fence == *fence && one.end.is_some());
     Check::new(
         fence == refused && !wrote && observed.paused_for > TTL,
         format!(
-            "the holder paused for {:.2} s was told ({reason}) and refused to write; the next had \
-             come after {:.2} s",
+            "after a pause of {:.2} s, the holder detected its loss ({reason}) and did not write; \
+             the lock was granted again after {:.2} s",
             observed.paused_for.as_secs_f64(),
             observed.after_pause.as_secs_f64(),
         ),

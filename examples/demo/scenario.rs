@@ -147,7 +147,7 @@ impl Scenario {
         self.contenders[who].signal(Signal::KILL)?;
         let killed = Instant::now();
         self.contenders[who].state = State::Killed;
-        let text = format!("{} is killed with -9 while it holds", self.contenders[who].name);
+        let text = format!("{} is killed while holding the lock", self.contenders[who].name);
         self.screen.tell(&text, &self.contenders);
 
         let (next, _) = self.next_holder(|_| true).await?;
@@ -165,7 +165,7 @@ impl Scenario {
         let paused = Instant::now();
         self.contenders[who].state = State::Paused(fence);
         let name = self.contenders[who].name.clone();
-        self.screen.tell(&format!("{name} is paused while it holds"), &self.contenders);
+        self.screen.tell(&format!("{name} is paused while holding the lock"), &self.contenders);
 
         let (next, _) = self.next_holder(|_| true).await?;
         self.observed.after_pause = paused.elapsed();
@@ -175,7 +175,7 @@ impl Scenario {
 
         self.contenders[who].signal(Signal::CONT)?;
         self.observed.paused_for = paused.elapsed();
-        self.screen.tell(&format!("{name} goes on and is asked to write"), &self.contenders);
+        self.screen.tell(&format!("{name} resumes and is asked to write"), &self.contenders);
         self.contenders[who].order("write").await;
         let limit = Instant::now() + LIMIT;
         loop {
@@ -183,7 +183,7 @@ impl Scenario {
             if speaker == who && said != Said::Gone {
                 let text = match &said {
                     Said::Refused(fence, reason) => {
-                        format!("{name} refuses to write with fence {fence}: {reason}")
+                        format!("{name} refuses to write: its lease {fence} is lost ({reason})")
                     }
                     other => format!("{name} answers {other:?}"),
                 };
@@ -295,7 +295,7 @@ impl Scenario {
             Said::Gone => Err(Halt::Failed(format!("{name} ended by itself"))),
             // Only a paused one may find its lease gone.
             Said::Refused(fence, reason) => {
-                Err(Halt::Failed(format!("{name} lost fence {fence}: {reason}")))
+                Err(Halt::Failed(format!("{name} lost lease {fence}: {reason}")))
             }
             Said::Other(line) => Err(Halt::Failed(format!("{name} said {line:?}"))),
         }
@@ -304,7 +304,8 @@ impl Scenario {
     fn holds(&mut self, who: usize, fence: u64) {
         self.contenders[who].state = State::Holds(fence);
         self.contenders[who].held += 1;
-        let text = format!("{} holds with fence {fence}", self.contenders[who].name);
+        let text =
+            format!("{} holds the lock with fencing token {fence}", self.contenders[who].name);
         self.screen.tell(&text, &self.contenders);
     }
 

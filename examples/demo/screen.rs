@@ -50,7 +50,11 @@ impl Screen {
         let wide = terminal::size().map_or(80, |(columns, _)| usize::from(columns)).max(20) - 1;
         let mut rows = vec![
             self.title.clone().attribute(Attribute::Bold),
-            format!("  {:<10} {:<16} {:>18} {:>6}", "contender", "state", "fence", "held").dim(),
+            format!(
+                "  {:<10} {:<16} {:>18} {:>6}",
+                "contender", "state", "fencing token", "leases"
+            )
+            .dim(),
         ];
         rows.extend(contenders.iter().map(row));
         rows.extend(self.news.iter().map(|line| line.clone().stylize()));

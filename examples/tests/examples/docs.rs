@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 
 use leasehold::{ErrorKind, LostReason};
 
-const PAGES: [&str; 18] = [
+const PAGES: [&str; 21] = [
     "README.md",
     "ARCHITECTURE.md",
     "FEATURES.md",
     "CONTRIBUTING.md",
     "CHANGELOG.md",
+    "docs/concepts.md",
     "docs/guarantees.md",
     "docs/errors.md",
     "docs/cli.md",
@@ -24,6 +25,8 @@ const PAGES: [&str; 18] = [
     "cli/README.md",
     "node/README.md",
     "bindings/kotlin/README.md",
+    "bindings/swift/README.md",
+    "bindings/wasm/README.md",
     "python/README.md",
 ];
 

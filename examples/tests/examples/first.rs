@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use crate::common::{first_programs, here, said, url};
 
-/// The fence in "invoice:42 is ours, fence 7".
+/// The fence in "holding invoice:42 with fencing token 7".
 fn fence(name: &str, text: &str) -> u64 {
-    let number =
-        text.strip_prefix("invoice:42 is ours, fence ").and_then(|rest| rest.trim().parse().ok());
+    let number = text
+        .strip_prefix("holding invoice:42 with fencing token ")
+        .and_then(|rest| rest.trim().parse().ok());
     number.unwrap_or_else(|| panic!("{name} said {text:?}"))
 }
 
