@@ -1,8 +1,8 @@
-# The only place where commands live. `make` lists them; `make demo` and `make test` do all the
-# set-up that they need, on a machine with Rust, Python, a C compiler and make.
+# All of the project's commands. `make` lists them. `make demo` and `make test` do their own set-up,
+# and need only Rust, Python, a C compiler and make.
 
-# A path that make or the shell takes apart would be two in the recipes: `rm -rf` would delete another folder
-# than ours.
+# Reject a checkout path that make or the shell would split or expand, because `rm -rf` in a recipe
+# could then delete the wrong directory.
 UNFIT := & ; | < > ( ) [ ] { } ' " ` \ : * ? ! ^ $$ \#
 ifneq ($(words $(CURDIR))$(strip $(foreach c,$(UNFIT),$(findstring $c,$(CURDIR)))),1)
 $(error make can't handle "$(CURDIR)": move the checkout to a path without spaces and without $(UNFIT))
@@ -12,22 +12,21 @@ SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-# One cargo at a time: two would wait for each other's lock on the target folder.
+# Parallel cargo invocations would only block on the target directory's lock.
 .NOTPARALLEL:
 
-# One target folder for everything, so that nothing is built twice because of its place.
+# All builds share one target directory, so that nothing is compiled twice.
 export CARGO_TARGET_DIR := $(CURDIR)/target
-# One that is too old is not taken, whoever names it.
+# Ignore a Python that is too old, even if it was specified on the command line.
 override PYTHON := $(shell PYTHON='$(PYTHON)' scripts/preflight --python)
-# Not by itself, where it was named after `make`.
+# make does not export an overridden variable automatically.
 export PYTHON
 VENV := $(CURDIR)/.venv
-# How the native halves of the packages for Node, Kotlin and Java are built: `release` to be used, `dev` to
-# be tested, which builds in a fraction of the time.
+# The cargo profile of the bindings' native modules. `dev` builds much faster and is meant for tests.
+# Use `release` for production.
 PROFILE ?= dev
 NATIVE = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
-# Both what builds the extension module and what lints it must see the same Python, or cargo builds
-# pyo3 anew at every change of target.
+# Builds and lints of the extension module must use the same Python, or cargo rebuilds pyo3 each time.
 export PYO3_PYTHON := $(VENV)/bin/python
 # Builds the extension module without linking libpython, as maturin does.
 export PYO3_BUILD_EXTENSION_MODULE := 1
@@ -35,28 +34,28 @@ export VIRTUAL_ENV := $(VENV)
 # The etcd client compiles its protocol definitions, so the feature is off for a plain `cargo build`.
 export PROTOC := $(VENV)/bin/protoc
 FEATURES := --features etcd
-# Beside VIRTUAL_ENV, maturin refuses it.
+# maturin fails if both CONDA_PREFIX and VIRTUAL_ENV are set.
 unexport CONDA_PREFIX
-# With it, what is built lies in another folder than the recipes look into.
+# This variable would move cargo's output to a directory where the recipes do not expect it.
 unexport CARGO_BUILD_TARGET
-# The environment outlives the Python that it was made with, and would be taken for ready.
+# Recreate the virtual environment if it no longer works, for example because its Python was removed.
 $(shell [ ! -e $(VENV)/ready ] || $(VENV)/bin/python -c 'import pip' >/dev/null 2>&1 || rm -f $(VENV)/ready)
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
-# What tests with processes of several languages run.
+# The executables that cross-language tests run.
 export LEASEHOLD_PYTHON := $(VENV)/bin/python
 export LEASEHOLD_CLI := $(CARGO_TARGET_DIR)/debug/leasehold
-# Where tests find the real servers that `servers` fetched.
+# Where `make servers` puts the servers that tests use.
 export LEASEHOLD_SERVERS := $(CURDIR)/.cache/servers
 # Toolchains and the browser.
 TOOLS := $(CURDIR)/.cache/tools
-# Where they find the locks of others that `peers` made.
+# Where `make peers` puts the third-party lock libraries that tests use.
 export LEASEHOLD_PEERS := $(CURDIR)/.cache/peers
-# What Maven and npm fetch stays with the rest, not in the home folder, which may be read-only.
+# Keep Maven's and npm's downloads in .cache, because the home directory may be read-only.
 MAVEN := bindings/kotlin/scripts/maven $(CURDIR)/.cache/maven
 export npm_config_cache := $(CURDIR)/.cache/npm
-# A store that the caller's shell names must not be what a test locks.
+# Tests must not use a store that is configured in the caller's environment.
 unexport LEASEHOLD_URL
-# What programs say is read, by the demo and for the ledger.
+# The demo and scripts/suite parse program output, so it must not contain colour codes.
 unexport FORCE_COLOR PY_COLORS CARGO_TERM_COLOR
 
 SUITE := scripts/suite
@@ -66,11 +65,11 @@ CARGO_TEST := LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/debug cargo test --workspac
 # Most tests wait more than they compute, so they use more workers than there are cores.
 export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
-# Where the runners of the scenarios say what they have played.
+# Where the scenario runners record their results.
 PLAYED := $(CARGO_TARGET_DIR)/scenarios
 SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
-##@ To begin with
+##@ Main targets
 
 .PHONY: help
 help: ## Show this list
@@ -79,39 +78,39 @@ help: ## Show this list
 	  /^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: build-demo ## All languages that are built contend for one lock; one is killed, one is paused
+demo: build-demo ## Run the demo: all built languages contend for one lock; one holder is killed and one is paused
 	@$(CARGO_TARGET_DIR)/debug/demo
 
 .PHONY: test-quick
-test-quick: preflight $(VENV)/ready ## The edit loop: unit, model and contract tests on memory, SQLite and Redis
+test-quick: preflight $(VENV)/ready ## Run the unit, model and contract tests on the memory, SQLite and Redis stores
 	@scripts/servers $(LEASEHOLD_SERVERS) redis || [ $$? = 2 ]
 	cargo build --workspace $(FEATURES) --bins --tests
 	$(CARGO_TEST) --quiet --lib --test api
 	$(CARGO_TEST) --quiet --test contract -- $(QUICK_SKIPS)
-# The contract suite's other servers, and its cases in real time.
+# Skips the contract suite's other server variants and its real-time cases.
 QUICK_SKIPS := $(addprefix --skip ,redis- redis6 redis8 valkey nolua etcd universal)
 
 .PHONY: test
 test: export LEDGER := test
-test: preflight ## Build, test every store and language, run the demo, and show what each suite cost
+test: preflight ## Build, test every store and language, run the demo, and print a summary of each suite
 	@rm -rf $(PLAYED)
 	@$(SUITE) begin
 	@code=0; $(MAKE) --no-print-directory -k servers peers test-build test-rust test-simulate test-porcupine test-bindings test-scenarios test-demo || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: soak
-soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Full matrices, large counts, long simulations and mutants; each part also runs separately
+soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Run the long tests: full matrices, simulations and mutants (each part is also a target)
 
 .PHONY: check
 check: export LEDGER := check
-check: preflight-check ## Format, lints, types, documentation, each feature alone, WebAssembly, macOS
+check: preflight-check ## Check formatting, lints, types, documentation, each cargo feature, WebAssembly and macOS
 	@$(SUITE) begin
 	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs \
 	  check-wasm32 check-apple check-types check-node check-scripts || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: fix
-fix: preflight-check $(VENV)/ready ## Format, and apply what the lints suggest
+fix: preflight-check $(VENV)/ready ## Format the code and apply lint suggestions
 	cargo fmt --all
 	cargo clippy --workspace $(FEATURES) --all-targets --fix --allow-dirty --allow-staged
 	cd python && $(VENV)/bin/ruff check --quiet --fix . && $(VENV)/bin/ruff format --quiet .
@@ -129,19 +128,19 @@ bench-chart: $(VENV)/bench ## Draw the README's chart from the table in bench/RE
 	$(VENV)/bin/python bench/chart.py
 
 .PHONY: simulate
-simulate: preflight ## Run 112,500 simulated schedules of Redis under faults, of which 100,000 count (ARGS="--schedules 1000")
+simulate: preflight ## Simulate 112,500 Redis fault schedules, to get 100,000 that count (ARGS="--schedules 1000")
 	cargo run --release -p leasehold-testkit --bin simulate -- --schedules 112500 --jobs 2 $(ARGS)
 
 .PHONY: soak-rust soak-model soak-bindings
 soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
-soak-rust: servers peers test-build ## The Rust tests with full matrices and counts, except the model tests
+soak-rust: servers peers test-build ## Run the Rust tests, except the model tests, with full matrices and iteration counts
 	cargo build --release --workspace $(FEATURES) --bins
 	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace $(FEATURES) --no-fail-fast --test '*' -- --skip rules:: $(ARGS)
 
 soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
 	cargo test --release --workspace $(FEATURES) --test api -- --show-output rules:: $(ARGS)
 
-soak-bindings: test-bindings ## The bindings' tests on every store, and the wheel
+soak-bindings: test-bindings ## Test the bindings on every store, and test the Python wheel
 
 .PHONY: stubs
 stubs: preflight $(VENV)/ready ## Generate each language's records and message encoders from bindings/ffi
@@ -154,7 +153,7 @@ docs: preflight $(VENV)/ready ## Build the Rust documentation into target/doc
 	@echo "$(CARGO_TARGET_DIR)/doc/leasehold/index.html"
 
 .PHONY: clean
-clean: ## Remove what was built, and the virtual environment
+clean: ## Remove build output, downloads and the virtual environment
 	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache
 	find . -name __pycache__ -prune -exec rm -rf {} +
 	rm -rf node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
@@ -162,10 +161,10 @@ clean: ## Remove what was built, and the virtual environment
 	git clean -dfqX bindings/wasm bindings/swift
 	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so
 
-##@ Parts of the above
+##@ Individual steps
 
 .PHONY: preflight preflight-check
-preflight: ## Say which tools are missing, if any
+preflight: ## List any missing build tools
 	@scripts/preflight
 preflight-check:
 	@scripts/preflight --check
@@ -174,7 +173,7 @@ preflight-check:
 build: preflight $(VENV)/ready ## Build the Rust libraries, programs and tests (dev profile)
 	cargo build --workspace $(FEATURES) --all-targets
 
-# Only what the demo runs, in one invocation: a newcomer should not wait for the test kit's dependencies.
+# Builds only what the demo runs, in one invocation, so that a first run skips the test kit's dependencies.
 .PHONY: build-demo
 build-demo: preflight $(VENV)/ready node/node_modules/ready
 	cargo build --no-default-features -p leasehold-cli -p leasehold-examples -p leasehold-testkit \
@@ -193,7 +192,7 @@ python: preflight $(VENV)/ready ## Build the Python package into the virtual env
 $(VENV)/ready: python/requirements-dev.txt
 	@scripts/preflight
 	@if [ ! -e $@ ] && [ -e $(VENV)/pyvenv.cfg ] && ! grep -q "^prompt = 'leasehold'" $(VENV)/pyvenv.cfg; then \
-	  echo "$(VENV) was not made by make, which would empty it: move it away or remove it" >&2; exit 1; fi
+	  echo "$(VENV) was not created by this Makefile and would be overwritten: move or remove it" >&2; exit 1; fi
 	$(PYTHON) -m venv --clear --prompt leasehold $(VENV)
 	$(VENV)/bin/python -m pip install --quiet --requirement python/requirements-dev.txt
 	@touch $@
@@ -202,26 +201,26 @@ $(VENV)/bench: $(VENV)/ready bench/requirements.txt
 	$(VENV)/bin/python -m pip install --quiet --requirement bench/requirements.txt
 	@touch $@
 
-# Where there is no Node, or npm can't fetch, its package is left out, and said to be.
+# Skips the package, with a message, if Node is missing or npm cannot download the dependencies.
 .PHONY: build-node
-build-node: preflight $(VENV)/ready node/node_modules/ready ## Build the Node package, its native half included, where Node is
+build-node: preflight $(VENV)/ready node/node_modules/ready ## Build the Node package and its native module, if Node is installed
 	@if scripts/preflight --node && [ -e node/node_modules/ready ]; then \
 	  $(CARGO_BUILD) -p leasehold-node && node node/scripts/place.mjs $(NATIVE) && \
 	  npm run --silent --prefix node build; \
 	fi
 
-# Is not there afterwards where npm can't fetch.
+# The target file is not created if npm cannot download the dependencies.
 %/node_modules/ready: %/package-lock.json
 	@! scripts/preflight --node >/dev/null || node/scripts/fetch $*
 
-# Fails and says why, where the package was left out.
+# A command that fails and prints the reason if the Node package was skipped.
 NODE_BUILT := scripts/preflight --node && { [ -e node/node_modules/ready ] || \
-  { echo "npm could not fetch what the Node package needs"; false; }; }
+  { echo "npm could not download the dependencies of the Node package"; false; }; }
 NODE_BUILT_QUIETLY := { $(NODE_BUILT); } >/dev/null
 
-# Where there is no Java or no Maven, or Maven can't fetch, its package is left out, and said to be.
+# Skips the package, with a message, if Java or Maven is missing or Maven cannot download the dependencies.
 .PHONY: kotlin build-kotlin
-kotlin: build-kotlin test-kotlin ## Build and test the Kotlin package, where Java and Maven are
+kotlin: build-kotlin test-kotlin ## Build and test the Kotlin package, if Java and Maven are installed
 build-kotlin: preflight $(VENV)/ready
 	@if scripts/preflight --kotlin; then \
 	  $(CARGO_BUILD) -p leasehold-uniffi -p leasehold-bindgen && \
@@ -230,14 +229,14 @@ build-kotlin: preflight $(VENV)/ready
 	    -DincludeScope=runtime -Dmdep.outputFile=target/classpath || [ $$? = 2 ]; }; \
 	fi
 
-# These two fetch their toolchains into the cache. Without a toolchain the package is skipped, and the file
-# $(SKIPPED)/NAME says why.
+# The next two targets download their toolchains into the cache. If a toolchain is unavailable, the
+# package is skipped and the reason is written to $(SKIPPED)/NAME.
 SKIPPED := $(CARGO_TARGET_DIR)/skipped
 
 .PHONY: build-wasm
 build-wasm: preflight $(VENV)/ready bindings/wasm/node_modules/ready ## Build the WebAssembly package
 	@mkdir -p $(SKIPPED); rm -f $(SKIPPED)/wasm; \
-	if [ ! -e bindings/wasm/node_modules/ready ]; then echo "it needs Node and npm's packages" >$(SKIPPED)/wasm; \
+	if [ ! -e bindings/wasm/node_modules/ready ]; then echo "Node or the npm dependencies are missing" >$(SKIPPED)/wasm; \
 	elif ! why=$$(scripts/wasm32 --fetch); then echo "$$why" >$(SKIPPED)/wasm; \
 	else \
 	  scripts/wasm32 build --profile wasm -p leasehold-wasm; \
@@ -256,19 +255,18 @@ build-swift: preflight $(VENV)/ready ## Build the Swift package
 	  bindings/swift/scripts/swift build $(NATIVE) $(notdir $(NATIVE)); \
 	fi
 
-# The suites of `make test` and the steps of `make check`: each is one row of the ledger.
+# The suites of `make test` and the steps of `make check`. Each is one row of the final summary.
 
-# Where one can't be had, its tests are ignored, unless REQUIRE names it. The ledger has a row for
-# each.
+# If a server is unavailable, its tests are ignored, unless REQUIRE lists it.
 SERVERS := redis valkey redis6 redis8 valkey9 etcd postgresql mariadb
 .PHONY: servers
-servers: ## Fetch the real servers that tests run against
+servers: ## Download the servers that tests run against
 	@code=0; for server in $(SERVERS); do \
 	  $(SUITE) run $$server --absent 2 -- scripts/servers $(LEASEHOLD_SERVERS) $$server || code=$$?; \
 	done; exit $$code
 
 .PHONY: peers
-peers: ## Fetch and build the locks of others that tests run against
+peers: ## Download and build the third-party lock libraries for the interoperability tests
 	@$(SUITE) run peers --absent 2 -- scripts/peers $(LEASEHOLD_PEERS) python node go rust jvm
 
 .PHONY: test-build
@@ -277,16 +275,16 @@ test-build: preflight $(VENV)/ready
 	  CARGO_BUILD=true
 
 .PHONY: test-rust
-test-rust: servers peers test-build ## Test the Rust crates, the command and the examples
+test-rust: servers peers test-build ## Test the Rust crates, the CLI and the examples
 	@rm -rf $(CARGO_TARGET_DIR)/histories
 	@$(SUITE) run rust -- env $(CARGO_TEST) -- --show-output
 
-# A short part of the full run (`make simulate`), from the same seed on each time.
+# A short version of `make simulate`, with a fixed seed.
 .PHONY: test-simulate
 test-simulate: test-build
 	@$(SUITE) run simulate -- $(CARGO_TARGET_DIR)/debug/simulate --schedules 2000 --seconds 20 --seed 1 --jobs 2
 
-# After the tests that write the histories.
+# Checks the histories that the Rust tests record.
 .PHONY: test-porcupine
 test-porcupine: test-rust
 	@$(SUITE) run porcupine --absent 2 -- scripts/porcupine .cache/porcupine $(CARGO_TARGET_DIR)/histories
@@ -323,23 +321,23 @@ test-swift: servers test-build ## Test the Swift package
 	  $(SUITE) run swift -- bindings/swift/scripts/swift test; \
 	fi
 
-# Side by side: each waits most of the time. What one says comes when it is done, so that they don't mix. Not by
-# the shell's `&`, which has them ignore Ctrl-C.
+# The suites run in parallel because they mostly wait. Their output is buffered so that it does not
+# interleave. This uses xargs because jobs started with the shell's `&` ignore Ctrl-C.
 BINDINGS := python node kotlin wasm swift
 .PHONY: test-bindings
 test-bindings: servers test-build
-	@echo "== side by side: $(BINDINGS)"; said=$(CARGO_TARGET_DIR)/suites code=0; \
+	@echo "== in parallel: $(BINDINGS)"; said=$(CARGO_TARGET_DIR)/suites code=0; \
 	printf '%s\n' $(BINDINGS) | xargs -P 3 -I BINDING $(SHELL) -c \
 	  "$(MAKE) --no-print-directory -o servers -o test-build test-BINDING >$$said/BINDING.said 2>&1" || code=1; \
 	cat $(patsubst %,$$said/%.said,$(BINDINGS)); exit $$code
 
-# After the runs that it is held to.
+# Compares FEATURES.md with the results of the other suites, so it must run after them.
 .PHONY: test-scenarios
 test-scenarios:
 	@$(SUITE) run scenarios --absent 2 -- $(PYTHON) scripts/scenarios check $(PLAYED)
 
 .PHONY: scenarios
-scenarios: servers test-build ## Play the scenarios in all languages, and write the tables into FEATURES.md
+scenarios: servers test-build ## Run the scenarios in all languages, and update the tables in FEATURES.md
 	rm -rf $(PLAYED)
 	$(CARGO_TEST) --test contract --test scenarios
 	$(PYTEST) --quiet python/tests/test_scenarios.py
@@ -354,11 +352,11 @@ test-demo: test-build
 	@$(SUITE) run demo -- $(CARGO_TARGET_DIR)/debug/demo
 
 .PHONY: mutants
-mutants: servers ## Plant known bugs of other locks in ours, one by one; a test must find each
+mutants: servers ## Inject known bugs of other lock libraries, one at a time, and check that tests detect each
 	@$(SUITE) run mutants -- scripts/mutants $(ARGS)
 
 .PHONY: mutants-lock
-mutants-lock: preflight ## Change the rules of a lock, one place at a time; a test must notice (ARGS="--re 'in admits'")
+mutants-lock: preflight ## Mutation-test the lock state machine with cargo-mutants (ARGS="--re 'in admits'")
 	@$(SUITE) run mutants-lock --absent 2 -- scripts/mutants-lock $(ARGS)
 
 .PHONY: check-format
@@ -383,7 +381,7 @@ check-docs: preflight-check $(VENV)/ready
 check-wasm32: preflight-check
 	@$(SUITE) run wasm32 --absent 2 -- scripts/wasm32 clippy -p leasehold-wasm -- -D warnings
 
-# Without a Python of that system's, pyo3 takes the oldest that it is to run on.
+# No macOS Python is available, so pyo3 is configured for the oldest supported version.
 .PHONY: check-apple
 check-apple: preflight-check
 	@env -u PYO3_PYTHON PYO3_NO_PYTHON=1 $(SUITE) run apple --absent 2 -- scripts/apple \

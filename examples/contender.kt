@@ -1,11 +1,10 @@
 /**
- * The demo's contender in Kotlin: `LOCK URL FOLDER WHO`, with `oracle-step` on PATH. Orders come in on
- * stdin and what happens goes out on stdout, a line each; contender.py does the same. Compiled with the
- * Kotlin package's tests.
+ * The demo's Kotlin contender: `LOCK URL DIRECTORY ID`, with `oracle-step` on PATH. It is compiled with
+ * the Kotlin package's tests.
  *
- * What it does under the lock is deliberately unsafe without it: `oracle-step` reads a number and writes
- * the next one a little later, and nothing but the lock keeps another from doing so meanwhile. (It also
- * logs when, by a clock that a JVM can't read.)
+ * It reads one command per line from stdin, and reports one event per line on stdout. `oracle-step`
+ * reads a counter and writes the next value a little later, so it is correct only under the lock. It
+ * also logs the critical section, using a clock that the JVM cannot read.
  */
 package demo
 
@@ -16,7 +15,7 @@ import leasehold.Leasehold
 import leasehold.code
 
 internal fun main(arguments: Array<String>) = runBlocking {
-    val (lock, url, folder, who) = arguments
+    val (lock, url, directory, id) = arguments
     val client = Leasehold.connect(url)
     while (readlnOrNull() == "take") {
         println("waits")
@@ -26,11 +25,11 @@ internal fun main(arguments: Array<String>) = runBlocking {
             lease.release()
             break
         }
-        // However long the order took, or this whole process was stopped: ask the lease first.
+        // The process may have been paused while it waited for the command, so check the lease first.
         if (lease.isHeld) {
-            val step = ProcessBuilder("oracle-step", folder, who, "--hold-ms", "20").redirectError(INHERIT)
+            val step = ProcessBuilder("oracle-step", directory, id, "--hold-ms", "20").redirectError(INHERIT)
             step.environment()["LEASEHOLD_FENCING_TOKEN"] = lease.fencingToken.toString()
-            check(step.start().waitFor() == 0) { "the section failed" }
+            check(step.start().waitFor() == 0) { "oracle-step failed" }
             println("wrote ${lease.fencingToken}")
         } else {
             println("refused ${lease.fencingToken} ${lease.lostReason?.code}")

@@ -1,11 +1,10 @@
 /**
- * The demo's contender in Node, and in WebAssembly if WHO starts with `wasm`:
- * `contender.mjs LOCK URL FOLDER WHO`, with `oracle-step` on PATH. Orders
- * come in on stdin and what happens goes out on stdout, a line each; contender.py does the same.
+ * The demo's JavaScript contender: `contender.mjs LOCK URL DIRECTORY ID`, with `oracle-step` on PATH.
+ * It uses the WebAssembly package if ID starts with `wasm`, and otherwise the Node package.
  *
- * What it does under the lock is deliberately unsafe without it: `oracle-step` reads a number and writes
- * the next one a little later, and nothing but the lock keeps another from doing so meanwhile. (It also
- * logs when, by a clock that JavaScript can't read.)
+ * It reads one command per line from stdin, and reports one event per line on stdout. `oracle-step`
+ * reads a counter and writes the next value a little later, so it is correct only under the lock. It
+ * also logs the critical section, using a clock that JavaScript cannot read.
  */
 
 import { spawnSync } from "node:child_process";
@@ -14,30 +13,30 @@ import { createInterface } from "node:readline";
 
 import { connect } from "./connect.mjs";
 
-const [lock, url, folder, who] = process.argv.slice(2);
-const client = await connect(url, who.startsWith("wasm"));
-const orders = createInterface({ input: process.stdin })[
+const [lock, url, directory, id] = process.argv.slice(2);
+const client = await connect(url, id.startsWith("wasm"));
+const commands = createInterface({ input: process.stdin })[
   Symbol.asyncIterator
 ]();
-const order = async () => (await orders.next()).value;
+const nextCommand = async () => (await commands.next()).value;
 
-while ((await order()) === "take") {
+while ((await nextCommand()) === "take") {
   console.log("waits");
   const lease = await client.acquire(lock, { ttl: "2s" });
   try {
     console.log(`held ${lease.fencingToken}`);
-    if ((await order()) !== "write") {
+    if ((await nextCommand()) !== "write") {
       break;
     }
-    // However long the order took, or this whole process was stopped: ask the lease first.
+    // The process may have been paused while it waited for the command, so check the lease first.
     if (lease.isHeld) {
       const env = { ...process.env, LEASEHOLD_FENCING_TOKEN: String(lease.fencingToken) };
-      const step = spawnSync("oracle-step", [folder, who, "--hold-ms", "20"], {
+      const step = spawnSync("oracle-step", [directory, id, "--hold-ms", "20"], {
         env,
         stdio: "inherit",
       });
       if (step.status !== 0) {
-        throw step.error ?? new Error(`oracle-step ended with ${step.status}`);
+        throw step.error ?? new Error(`oracle-step exited with ${step.status}`);
       }
       console.log(`wrote ${lease.fencingToken}`);
     } else {

@@ -1,9 +1,9 @@
-"""The demo's contender in Python: ``contender.py LOCK URL FOLDER WHO``. Orders come in on stdin and
-what happens goes out on stdout, a line each; contender/main.rs and contender.sh do the same.
+"""The demo's Python contender: ``contender.py LOCK URL DIRECTORY ID``.
 
-What it does under the lock is deliberately unsafe without it: it reads a number when it takes the
-lock and writes the next one, and nothing but the lock keeps another from doing so meanwhile. When
-it did so is logged for the judge of overlaps, in the form that testkit/src/oracle.rs describes.
+It reads one command per line from stdin, and reports one event per line on stdout. It reads a
+counter after acquiring the lock and writes the next value later, which is correct only under the
+lock. Each critical section is logged in the format described in testkit/src/oracle.rs, so that
+the demo can check for overlaps.
 """
 
 import os
@@ -14,30 +14,30 @@ from pathlib import Path
 import leasehold
 
 TTL = 2
-#: The clock that all contenders log by; macOS counts sleep in its monotonic clock.
+#: The clock for all contenders' logs. On macOS, the monotonic clock includes system suspend.
 CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 
-def main(lock: str, url: str, folder: Path, who: str) -> None:
+def main(lock: str, url: str, directory: Path, name: str) -> None:
     client = leasehold.connect(url)
-    counter = folder / "counter"
-    with (folder / f"{who}-{os.getpid()}.log").open("ab", buffering=0) as log:
+    counter = directory / "counter"
+    with (directory / f"{name}-{os.getpid()}.log").open("ab", buffering=0) as log:
         while sys.stdin.readline() == "take\n":
             print("waits", flush=True)
             lease = client.lock(lock, ttl=TTL).acquire()
             start = time.clock_gettime_ns(CLOCK)
-            log.write(f"S {start} {os.getpid()} {lease.fencing_token} {who}\n".encode())
+            log.write(f"S {start} {os.getpid()} {lease.fencing_token} {name}\n".encode())
             number = int(counter.read_text())
             print("held", lease.fencing_token, flush=True)
 
             if sys.stdin.readline() != "write\n":
                 lease.release()
                 break
-            # However long the order took, or this whole process was stopped: ask the lease first.
+            # The process may have been paused while it waited for the command: check the lease.
             if lease.is_held():
                 counter.write_text(str(number + 1))
                 end = time.clock_gettime_ns(CLOCK)
-                log.write(f"E {start} {end} {os.getpid()} {lease.fencing_token} {who}\n".encode())
+                log.write(f"E {start} {end} {os.getpid()} {lease.fencing_token} {name}\n".encode())
                 print("wrote", lease.fencing_token, flush=True)
             else:
                 print("refused", lease.fencing_token, lease.lost_reason, flush=True)

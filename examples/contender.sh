@@ -1,14 +1,14 @@
 #!/bin/sh
-# The demo's contender in shell: contender.sh LOCK URL FOLDER WHO, with the commands `leasehold` and
-# `oracle-step` on PATH. Orders come in on stdin and what happens goes out on stdout, a line each;
-# contender.py and contender/main.rs do the same.
+# The demo's shell contender: contender.sh LOCK URL DIRECTORY ID, with `leasehold` and `oracle-step`
+# on PATH.
 #
-# What it does under the lock is deliberately unsafe without it: `oracle-step` reads a number and
-# writes the next one a little later, and nothing but the lock keeps another from doing so meanwhile.
-# It need not ask whether the lock is still held: `leasehold run` ends it before another can hold it.
+# It reads one command per line from stdin, and reports one event per line on stdout. `oracle-step`
+# reads a counter and writes the next value a little later, so it is correct only under the lock.
+# The script does not check its lease, because `leasehold run` terminates the command before another
+# client can acquire the lock.
 set -eu
 
-# Under the lock: this script again, called by `leasehold run` below.
+# The critical section. `leasehold run` below invokes this script again with --held.
 if [ "$1" = --held ]; then
   echo "held $LEASEHOLD_FENCING_TOKEN"
   read -r order || exit 0

@@ -1,28 +1,29 @@
 #!/bin/sh
-# A nightly job that must not run twice at once: on a slow night the next one begins before this one
-# has ended. The line in the crontab (cron's PATH is short, so name both programs in full):
+# A nightly backup that must not run concurrently, even if one run lasts until the next is due.
+# Add this line to the crontab. It uses absolute paths because cron's PATH is minimal.
 #
 #   30 2 * * *  /usr/local/bin/leasehold run nightly --wait 0 --ttl 1m -- /usr/local/bin/nightly.sh /srv /backup
 #
-# Cron knows none of your shell's variables. So that hosts never run it at the same time, put a line above that
-# one which names their store: LEASEHOLD_URL=redis://host. A host whose cron is late still runs it once more after
-# a short run: where once a night matters, have the job note the date where all hosts see it, and look there first.
+# Cron does not inherit your shell's variables. To share the lock between hosts, add the line
+# LEASEHOLD_URL=redis://host above it. A host whose cron fires late can still repeat a job that has
+# already finished. If the job must run only once per night, record the date of the last run in shared
+# storage and check it first.
 #
-# `--wait 0` ends with 75 where the last one still runs. `--ttl 1m` is about how long the next one has
-# to wait where leasehold itself was killed in the middle of it.
+# With `--wait 0`, leasehold exits with 75 if the previous run still holds the lock. `--ttl 1m` is
+# roughly how long the lock stays held if leasehold itself is killed during a run.
 set -eu
 
 from=${1:?usage: nightly.sh FROM TO}
 to=${2:?usage: nightly.sh FROM TO}
 mkdir -p "$to"
 
-# Fences only grow, so each backup is named by that of its run: one that was held up, wherever that was,
-# and overtaken by a later run, can't take the place of the newer backup.
+# Each backup is named after its fencing token. Tokens only increase, so a run that stalled and lost
+# the lock cannot overwrite a newer backup.
 part=$to/nightly.$LEASEHOLD_FENCING_TOKEN.part
 status=0
 tar -cf "$part" -C "$from" . || status=$?
-# With 1 GNU tar says that a file changed while it was read, and others say that anything went wrong: the
-# backup is kept then, beside the older ones.
+# GNU tar exits with 1 if a file changed while it was read, and other implementations use 1 for any
+# error. In that case, keep both this backup and the older ones.
 if [ "$status" -gt 1 ]; then
   rm -f "$part"
   exit 1
@@ -30,7 +31,7 @@ fi
 mv "$part" "$to/nightly.$LEASEHOLD_FENCING_TOKEN.tar"
 [ "$status" = 0 ] || exit 1
 
-# What earlier runs left, finished or not.
+# Remove the complete and partial backups of earlier runs.
 for old in "$to"/nightly.*; do
   fence=${old##*/nightly.}
   fence=${fence%.*}

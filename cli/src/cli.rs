@@ -1,8 +1,8 @@
-//! The command line, as clap sees it.
+//! Command-line parsing.
 //!
-//! Wrong usage ends with 64 (EX_USAGE) and not with clap's 2, which is a common code of programs
-//! that run under a lock. What clap echoes of the input is escaped first: a terminal must not obey
-//! an argument.
+//! Usage errors exit with 64 (EX_USAGE) instead of clap's 2, because programs that run under a lock
+//! often exit with 2. Arguments that clap echoes are escaped, so that they cannot inject terminal
+//! control sequences.
 
 use std::ffi::OsString;
 
@@ -16,18 +16,18 @@ use crate::output;
 
 /// Runs programs under distributed locks, and inspects and releases locks.
 #[derive(Debug, Parser)]
-#[command(name = "leasehold", version, propagate_version = true, after_long_help = STORES,
+#[command(name = "leasehold", version, propagate_version = true, after_long_help = AFTER_HELP,
     disable_help_subcommand = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) global: GlobalArgs,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// What every subcommand understands.
+/// Options that every subcommand accepts.
 #[derive(Debug, Args)]
-pub(crate) struct Common {
+pub(crate) struct GlobalArgs {
     /// The store's URL, such as sqlite:///var/lib/app/locks.db
     ///
     /// Default: $LEASEHOLD_URL, or else the effective user's ~/.local/state/leasehold/locks.db, which
@@ -52,7 +52,7 @@ pub(crate) enum Command {
     Man(man::ManArgs),
 }
 
-const STORES: &str = "\
+const AFTER_HELP: &str = "\
 Stores:
   sqlite:///path   a database file, shared by one user's processes on one host
   redis://host     a Redis or Valkey server; rediss:// for TLS
@@ -67,31 +67,32 @@ Exit status (run and elect return their program's):
   74  the store is unusable: permission denied, disk full, not a database
   75  request-release: the lock is still held";
 
-/// Parses the command line; the exit for help, version and wrong usage.
+/// Parses the command line. For `--help`, `--version` and usage errors, prints the message and
+/// returns the exit status as `Err`.
 pub(crate) fn parse() -> Result<Cli, Exit> {
     Cli::try_parse().map_err(|error| match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            // A reader that went away has seen enough.
+            // A closed stdout is not an error.
             let _ = error.print();
             Exit::Code(0)
         }
         _ => {
             let text = error.render().to_string();
-            let lines: Vec<String> = text.trim_end().split('\n').map(output::line).collect();
-            output::eprint(&lines.join("\n"));
+            let lines: Vec<String> = text.trim_end().split('\n').map(output::escape).collect();
+            output::write_stderr(&lines.join("\n"));
             Exit::Code(code::USAGE)
         }
     })
 }
 
-/// An argument that must be text, with an error that names the one that isn't.
+/// Parses a UTF-8 argument. The error message includes the invalid value.
 pub(crate) fn text() -> impl TypedValueParser<Value = String> {
     OsStringValueParser::new().try_map(|value| {
         value.into_string().map_err(|value| format!("{value:?} is not valid UTF-8"))
     })
 }
 
-/// An argument that must be so many of so many permits.
+/// Parses `COUNT/CAPACITY`, such as `2/10`.
 pub(crate) fn permits() -> impl TypedValueParser<Value = (u32, u32)> {
     text().try_map(|value| {
         let parts = value.split_once('/').map(|(count, capacity)| {
@@ -104,7 +105,7 @@ pub(crate) fn permits() -> impl TypedValueParser<Value = (u32, u32)> {
     })
 }
 
-/// An argument that must be a duration.
+/// Parses a duration, such as `30s` or `1h 5m`.
 pub(crate) fn duration() -> impl TypedValueParser<Value = std::time::Duration> {
     text().try_map(|value| leasehold::options::parse_duration("the duration", &value))
 }

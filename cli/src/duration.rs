@@ -1,12 +1,12 @@
-//! Durations as people read them.
+//! Human-readable durations.
 
 use std::time::Duration;
 
-/// `span` in the two largest units that matter, for tables.
-pub(crate) fn short(span: Duration) -> String {
-    let (seconds, millis) = (span.as_secs(), span.subsec_millis());
+/// Formats `duration` for a table, using at most two units.
+pub(crate) fn format_duration(duration: Duration) -> String {
+    let (seconds, millis) = (duration.as_secs(), duration.subsec_millis());
     match seconds {
-        // What a lock without an expiry has left.
+        // The remaining ttl of a lock that never expires.
         u64::MAX => "forever".to_owned(),
         0 => format!("{millis}ms"),
         1..60 => format!("{seconds}.{}s", millis / 100),
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_ones_have_two_units() {
+    fn formats_at_most_two_units() {
         for (millis, text) in [
             (0, "0ms"),
             (999, "999ms"),
@@ -30,8 +30,8 @@ mod tests {
             (3_661_000, "1h 1m"),
             (90_061_000, "1d 1h"),
         ] {
-            assert_eq!(short(Duration::from_millis(millis)), text);
+            assert_eq!(format_duration(Duration::from_millis(millis)), text);
         }
-        assert_eq!(short(Duration::MAX), "forever");
+        assert_eq!(format_duration(Duration::MAX), "forever");
     }
 }

@@ -1,7 +1,7 @@
-//! How the command ends: one list of exit codes, and what is said on stderr.
+//! Exit codes and error reporting.
 //!
-//! The codes are those of sysexits.h and of POSIX shells, so that a script can tell a lock that was
-//! taken (75, try again) from a program that failed.
+//! The codes follow sysexits.h and POSIX shells, so that a script can distinguish a lock that is
+//! held (75, try again) from a program that failed.
 
 use std::process::ExitCode;
 
@@ -10,67 +10,68 @@ use rustix::process::Signal;
 
 use crate::output;
 
-/// The exit codes besides 0 and those of the program that is run.
+/// The exit codes of `leasehold` itself, as opposed to those of the supervised program.
 pub(crate) mod code {
-    /// EX_USAGE: wrong usage or input.
+    /// EX_USAGE: invalid usage or input.
     pub(crate) const USAGE: u8 = 64;
-    /// EX_UNAVAILABLE: the store did not answer.
+    /// EX_UNAVAILABLE: the store did not respond.
     pub(crate) const UNAVAILABLE: u8 = 69;
-    /// EX_SOFTWARE: the lease was lost, and the program was ended for it.
+    /// EX_SOFTWARE: the lease was lost.
     pub(crate) const LOST: u8 = 70;
-    /// EX_OSERR: the operating system refused, or a bug.
-    pub(crate) const SYSTEM: u8 = 71;
-    /// EX_IOERR: the store is unusable.
-    pub(crate) const STORE: u8 = 74;
-    /// EX_TEMPFAIL: the wait ran out.
-    pub(crate) const TEMPORARY: u8 = 75;
-    /// The program can't be executed.
+    /// EX_OSERR: an operating system error or an internal error.
+    pub(crate) const OS_ERROR: u8 = 71;
+    /// EX_IOERR: the store is unusable, or output could not be written.
+    pub(crate) const IO_ERROR: u8 = 74;
+    /// EX_TEMPFAIL: the wait timed out, or the queue is full.
+    pub(crate) const TEMPORARY_FAILURE: u8 = 75;
+    /// The program cannot be executed.
     pub(crate) const CANNOT_EXECUTE: u8 = 126;
     /// The program was not found.
     pub(crate) const NOT_FOUND: u8 = 127;
-    /// Plus the signal's number.
-    pub(crate) const SIGNAL: u8 = 128;
+    /// Added to a signal number to form an exit code.
+    pub(crate) const SIGNAL_BASE: u8 = 128;
 }
 
-/// How the process ends.
+/// How the process exits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Exit {
-    /// With this code.
+    /// Exit with this code.
     Code(u8),
-    /// By Ctrl-C at the terminal: with its default action, so that a shell script around us ends
-    /// too instead of going on with its next line. A shell sees 130 either way. With `group`, the
-    /// rest of our own process group gets it as well: only the program's group had it so far.
+    /// Terminate by SIGINT after Ctrl-C, so that a calling shell script stops instead of running
+    /// its next line. The shell reports status 130.
     Interrupted {
-        /// Whether the rest of our process group has not had it.
+        /// Whether to signal this process's whole group. This is needed if the terminal sent SIGINT
+        /// only to the program's group.
         group: bool,
     },
 }
 
 impl Exit {
-    /// 128 + `signal`.
+    /// Returns the exit code 128 + `signal`.
     pub(crate) fn signal(signal: i32) -> Self {
-        Self::Code(code::SIGNAL.saturating_add(u8::try_from(signal).unwrap_or(u8::MAX)))
+        Self::Code(code::SIGNAL_BASE.saturating_add(u8::try_from(signal).unwrap_or(u8::MAX)))
     }
 
-    /// Ends the process so, or answers with what code `main` must.
+    /// Returns the exit code for `main`, or terminates the process by SIGINT.
     pub(crate) fn finish(self) -> ExitCode {
         match self {
             Self::Code(code) => ExitCode::from(code),
             Self::Interrupted { group } => {
                 leasehold::sys::child::restore_default(Signal::INT);
-                // Neither can fail for one's own process; if it did, the code below says the same.
+                // A process can always signal itself. The exit code below is an equivalent
+                // fallback.
                 let _ = if group {
                     rustix::process::kill_current_process_group(Signal::INT)
                 } else {
                     rustix::process::kill_process(rustix::process::getpid(), Signal::INT)
                 };
-                ExitCode::from(code::SIGNAL + 2)
+                ExitCode::from(code::SIGNAL_BASE + 2)
             }
         }
     }
 }
 
-/// What went wrong, and the code for it.
+/// An error message and its exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
     code: u8,
@@ -83,16 +84,16 @@ impl Failure {
         Self { code, message: message.into(), causes: Vec::new() }
     }
 
-    /// The operating system's refusal of `what`.
-    pub(crate) fn system(what: &str, cause: impl std::fmt::Display) -> Self {
-        Self { code: code::SYSTEM, message: what.to_owned(), causes: vec![cause.to_string()] }
+    /// Creates a failure for an operating system error.
+    pub(crate) fn system(message: &str, cause: impl std::fmt::Display) -> Self {
+        Self { code: code::OS_ERROR, message: message.to_owned(), causes: vec![cause.to_string()] }
     }
 
-    /// Says it on stderr.
+    /// Prints the message and its causes to stderr, and returns the exit status.
     pub(crate) fn report(&self) -> Exit {
-        output::complain(&self.message);
+        output::print_error(&self.message);
         for cause in &self.causes {
-            output::complain(&format!("  caused by: {cause}"));
+            output::print_error(&format!("  caused by: {cause}"));
         }
         Exit::Code(self.code)
     }
@@ -102,11 +103,13 @@ impl From<leasehold::Error> for Failure {
     fn from(error: leasehold::Error) -> Self {
         let code = match error.kind() {
             ErrorKind::InvalidInput | ErrorKind::Unsupported => code::USAGE,
-            ErrorKind::Timeout | ErrorKind::QueueFull | ErrorKind::Cancelled => code::TEMPORARY,
+            ErrorKind::Timeout | ErrorKind::QueueFull | ErrorKind::Cancelled => {
+                code::TEMPORARY_FAILURE
+            }
             ErrorKind::Lost => code::LOST,
             ErrorKind::StoreUnavailable => code::UNAVAILABLE,
-            ErrorKind::StoreFailed | ErrorKind::StateLost => code::STORE,
-            _ => code::SYSTEM,
+            ErrorKind::StoreFailed | ErrorKind::StateLost => code::IO_ERROR,
+            _ => code::OS_ERROR,
         };
         Self { code, message: error.message().to_owned(), causes: error.causes() }
     }

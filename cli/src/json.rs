@@ -1,7 +1,7 @@
-//! The JSON view of locks: one document, keys that stay.
+//! JSON output. The keys are a stable interface.
 //!
-//! Written with every character escaped that a terminal could obey; JSON itself asks for that only
-//! below U+0020, and U+009B starts an escape sequence too.
+//! All terminal control characters are escaped. JSON requires escaping only below U+0020, but
+//! U+009B also starts an escape sequence.
 
 use std::io::{self, Write};
 
@@ -13,13 +13,13 @@ use serde_json::ser::{CompactFormatter, Formatter, Serializer};
 use crate::exit::{Failure, code};
 use crate::output;
 
-/// What `ls` shows.
+/// The output of `ls --json`.
 #[derive(Serialize)]
 pub(crate) struct Locks<'a> {
     locks: Vec<Lock<'a>>,
 }
 
-/// What `show` shows.
+/// The output of `show --json`.
 #[derive(Serialize)]
 pub(crate) struct Lock<'a> {
     name: &'a str,
@@ -30,7 +30,7 @@ pub(crate) struct Lock<'a> {
     waiters: Vec<Waiter<'a>>,
 }
 
-/// What `elect --observe` shows.
+/// One line of output from `elect --observe`.
 #[derive(Serialize)]
 pub(crate) struct LeaderJson<'a> {
     name: &'a str,
@@ -65,38 +65,38 @@ struct ClientJson<'a> {
     host: &'a str,
     pid: u32,
     language: &'a str,
-    /// None of a holder that another library's lock names no more of.
+    /// `None` for another library's lock, which does not record a start time.
     since: Option<String>,
     note: &'a str,
 }
 
 impl<'a> Locks<'a> {
-    pub(crate) fn of(views: &'a [LockInfo]) -> Self {
-        Self { locks: views.iter().map(Lock::of).collect() }
+    pub(crate) fn new(infos: &'a [LockInfo]) -> Self {
+        Self { locks: infos.iter().map(Lock::new).collect() }
     }
 }
 
 impl<'a> Lock<'a> {
-    pub(crate) fn of(view: &'a LockInfo) -> Self {
+    pub(crate) fn new(info: &'a LockInfo) -> Self {
         Self {
-            name: view.name.as_str(),
-            held: view.holder.is_some(),
-            holder_count: view.holder_count,
-            holders: view.holder.iter().chain(&view.others).map(Holder::of).collect(),
-            waiter_count: view.waiter_count,
-            waiters: view.waiters.iter().map(Waiter::of).collect(),
+            name: info.name.as_str(),
+            held: info.holder.is_some(),
+            holder_count: info.holder_count,
+            holders: info.holder.iter().chain(&info.others).map(Holder::new).collect(),
+            waiter_count: info.waiter_count,
+            waiters: info.waiters.iter().map(Waiter::new).collect(),
         }
     }
 }
 
 impl<'a> LeaderJson<'a> {
-    pub(crate) fn of(name: &'a str, leader: Option<&'a leasehold::Leader>) -> Self {
+    pub(crate) fn new(name: &'a str, leader: Option<&'a leasehold::Leader>) -> Self {
         let leader = leader.map(|leader| {
             let value = std::str::from_utf8(&leader.value).ok();
             let hex = || leader.value.iter().map(|byte| format!("{byte:02x}")).collect();
             Leader {
                 fencing_token: leader.fencing_token,
-                client: ClientJson::of(&leader.client_info),
+                client: ClientJson::new(&leader.client_info),
                 value,
                 value_hex: if value.is_none() { Some(hex()) } else { None },
             }
@@ -106,46 +106,47 @@ impl<'a> LeaderJson<'a> {
 }
 
 impl<'a> Holder<'a> {
-    fn of(view: &'a HolderInfo) -> Self {
+    fn new(info: &'a HolderInfo) -> Self {
         Self {
-            fencing_token: view.fencing_token,
-            client: ClientJson::of(&view.client_info),
-            provisional: view.provisional,
-            remaining_ttl_ms: millis(view.remaining_ttl),
-            store_ttl_ms: millis(view.store_ttl),
+            fencing_token: info.fencing_token,
+            client: ClientJson::new(&info.client_info),
+            provisional: info.provisional,
+            remaining_ttl_ms: millis(info.remaining_ttl),
+            store_ttl_ms: millis(info.store_ttl),
         }
     }
 }
 
 impl<'a> Waiter<'a> {
-    fn of(view: &'a WaiterInfo) -> Self {
-        Self { client: ClientJson::of(&view.client_info), waiter_ttl_ms: millis(view.waiter_ttl) }
+    fn new(info: &'a WaiterInfo) -> Self {
+        Self { client: ClientJson::new(&info.client_info), waiter_ttl_ms: millis(info.waiter_ttl) }
     }
 }
 
 impl<'a> ClientJson<'a> {
-    fn of(client: &'a ClientInfo) -> Self {
+    fn new(client: &'a ClientInfo) -> Self {
         let ClientInfo { host, pid, language, note, .. } = client;
-        let since = crate::table::is_known(client).then(|| crate::table::wall(client.since_us));
+        let since = crate::table::has_details(client)
+            .then(|| crate::table::format_timestamp(client.since_us));
         Self { host, pid: *pid, language, since, note }
     }
 }
 
-fn millis(span: std::time::Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
+fn millis(duration: std::time::Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Writes `document` to stdout, on one line; whether anyone reads on.
-pub(crate) fn out(document: &impl Serialize) -> Result<bool, Failure> {
+/// Writes `document` to stdout as one line. Returns `false` if the reader has closed the pipe.
+pub(crate) fn print(document: &impl Serialize) -> Result<bool, Failure> {
     let mut bytes = Vec::new();
     document.serialize(&mut Serializer::with_formatter(&mut bytes, EscapingFormatter)).map_err(
-        |cause| Failure::new(code::SYSTEM, format!("failed to serialize JSON: {cause}")),
+        |cause| Failure::new(code::OS_ERROR, format!("failed to serialize JSON: {cause}")),
     )?;
     bytes.push(b'\n');
-    output::out(&bytes)
+    output::write_stdout(&bytes)
 }
 
-/// Compact, with what a terminal could obey as `\uXXXX`.
+/// A compact formatter that writes control and invisible characters as `\uXXXX`.
 struct EscapingFormatter;
 
 impl Formatter for EscapingFormatter {
@@ -155,12 +156,12 @@ impl Formatter for EscapingFormatter {
         fragment: &str,
     ) -> io::Result<()> {
         let mut rest = fragment;
-        while let Some((at, c)) = rest.char_indices().find(|(_, c)| output::unfit(*c)) {
-            CompactFormatter.write_string_fragment(writer, &rest[..at])?;
+        while let Some((index, c)) = rest.char_indices().find(|(_, c)| output::needs_escaping(*c)) {
+            CompactFormatter.write_string_fragment(writer, &rest[..index])?;
             for unit in c.encode_utf16(&mut [0; 2]) {
                 write!(writer, "\\u{unit:04x}")?;
             }
-            rest = &rest[at + c.len_utf8()..];
+            rest = &rest[index + c.len_utf8()..];
         }
         CompactFormatter.write_string_fragment(writer, rest)
     }
@@ -171,12 +172,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_in_it_moves_a_cursor_and_all_of_it_comes_back() {
+    fn control_characters_are_escaped_and_round_trip() {
         let text = "a\u{1b}[2J\u{9b}2J\u{202e}\u{e0041}\u{7f}\"\\\n\u{0}größe 🔒";
         let mut bytes = Vec::new();
         text.serialize(&mut Serializer::with_formatter(&mut bytes, EscapingFormatter)).unwrap();
         let written = String::from_utf8(bytes).unwrap();
-        assert!(!written.chars().any(output::unfit), "{written}");
+        assert!(!written.chars().any(output::needs_escaping), "{written}");
         assert_eq!(serde_json::from_str::<String>(&written).unwrap(), text);
     }
 }

@@ -1,9 +1,9 @@
-//! What `-v` tells: the library's own events, on stderr, without colours.
+//! Logging for `-v`: writes the library's events to stderr, without colours.
 
 use tracing::Level;
 
-/// Starts telling, from `verbose` 1 on.
-pub(crate) fn start(verbose: u8) {
+/// Installs the log subscriber, unless `verbose` is 0.
+pub(crate) fn init(verbose: u8) {
     let level = match verbose {
         0 => return,
         1 => Level::INFO,
@@ -14,7 +14,8 @@ pub(crate) fn start(verbose: u8) {
         .with_max_level(level)
         .with_ansi(false)
         .with_writer(std::io::stderr)
-        // They would go to stderr, too: where that can't be written, this ended the renewals by a panic.
+        // Internal errors also go to stderr. If stderr is not writable, reporting them panics and
+        // stops lease renewal.
         .log_internal_errors(false)
         .init();
 }

@@ -1,4 +1,4 @@
-//! The `leasehold` command: runs a program under a lock, and shows locks.
+//! The `leasehold` command: runs programs under locks, and inspects and releases locks.
 
 mod cli;
 mod commands;
@@ -14,17 +14,17 @@ mod table;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// What is still to be given back at the end has this long; after it the store's expiry does it.
-const LAST_RELEASE: Duration = Duration::from_secs(2);
+/// How long to wait for outstanding releases at exit. Any remaining leases expire in the store.
+const EXIT_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
-    if std::env::args_os().nth(1).is_some_and(|word| word == supervise::KILLER_ARG) {
+    if std::env::args_os().nth(1).is_some_and(|arg| arg == supervise::KILLER_ARG) {
         return supervise::killer_main();
     }
     let exit = match cli::parse() {
         Ok(cli) => commands::execute(cli).unwrap_or_else(|failure| failure.report()),
-        Err(early) => early,
+        Err(exit) => exit,
     };
-    leasehold::release_all(LAST_RELEASE);
+    leasehold::release_all(EXIT_RELEASE_TIMEOUT);
     exit.finish()
 }

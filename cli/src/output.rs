@@ -1,12 +1,14 @@
-//! What reaches a terminal. Names, notes and host names are other people's text: a control
-//! character in them must not move the cursor, and a direction mark must not reorder a table.
+//! Terminal output and escaping.
+//!
+//! Lock names, notes and host names are untrusted input. Control characters in them must not move
+//! the cursor, and direction marks must not reorder a table.
 
 use std::io::{self, Write};
 
 use crate::exit::{Failure, code};
 
-/// Whether a terminal could obey `c`, or hide it.
-pub(crate) fn unfit(c: char) -> bool {
+/// Returns whether `c` is a control character or an invisible formatting character.
+pub(crate) fn needs_escaping(c: char) -> bool {
     c.is_control()
         || matches!(c,
             '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
@@ -14,27 +16,30 @@ pub(crate) fn unfit(c: char) -> bool {
             | '\u{e0000}'..='\u{e007f}')
 }
 
-/// `text` with unfit characters escaped: for messages, which may hold escapes already.
-pub(crate) fn line(text: &str) -> String {
+/// Escapes control and invisible characters in a message. Backslashes are left unchanged, because
+/// the message may already contain escapes.
+pub(crate) fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
-        if unfit(c) { out.extend(c.escape_default()) } else { out.push(c) }
+        if needs_escaping(c) { out.extend(c.escape_default()) } else { out.push(c) }
     }
     out
 }
 
-/// A word of a table: as it is where that is plain, else in quotes and escaped, so that no two
-/// words look alike and none looks like two columns.
-pub(crate) fn word(text: &str) -> String {
-    let plain = |c: char| !unfit(c) && !c.is_whitespace() && c != '"' && c != '\\';
-    if !text.is_empty() && text != "-" && text.chars().all(plain) {
+/// Formats a table cell, quoting and escaping it if necessary. Distinct values never look
+/// identical, and one value never looks like two columns.
+pub(crate) fn quote(text: &str) -> String {
+    let is_safe = |c: char| !needs_escaping(c) && !c.is_whitespace() && c != '"' && c != '\\';
+    if !text.is_empty() && text != "-" && text.chars().all(is_safe) {
         return text.to_owned();
     }
     let mut out = String::from("\"");
     for c in text.chars() {
         match c {
             '"' | '\\' => out.extend(['\\', c]),
-            c if unfit(c) || (c.is_whitespace() && c != ' ') => out.extend(c.escape_default()),
+            c if needs_escaping(c) || (c.is_whitespace() && c != ' ') => {
+                out.extend(c.escape_default())
+            }
             c => out.push(c),
         }
     }
@@ -42,25 +47,25 @@ pub(crate) fn word(text: &str) -> String {
     out
 }
 
-/// Writes a result to stdout. A reader that went away has seen enough; whether there is one still.
-pub(crate) fn out(bytes: &[u8]) -> Result<bool, Failure> {
+/// Writes `bytes` to stdout. Returns `false`, not an error, if the reader has closed the pipe.
+pub(crate) fn write_stdout(bytes: &[u8]) -> Result<bool, Failure> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Failure::new(code::STORE, format!("failed to write to stdout: {error}")))
+            Err(Failure::new(code::IO_ERROR, format!("failed to write to stdout: {error}")))
         }
         written => Ok(written.is_ok()),
     }
 }
 
-/// Says `text`, which is fit for a terminal, on stderr; where there is none, nobody listens.
-pub(crate) fn eprint(text: &str) {
+/// Writes a line of already escaped text to stderr, ignoring write errors.
+pub(crate) fn write_stderr(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
-/// Says `message` on stderr, escaped and with the command's name.
-pub(crate) fn complain(message: &str) {
-    eprint(&format!("leasehold: {}", line(message)));
+/// Escapes `message` and writes it to stderr, prefixed with the command's name.
+pub(crate) fn print_error(message: &str) {
+    write_stderr(&format!("leasehold: {}", escape(message)));
 }
 
 #[cfg(test)]
@@ -68,8 +73,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_never_look_alike() {
-        for (text, shown) in [
+    fn quoting_is_unambiguous() {
+        for (text, expected) in [
             ("invoice:42", "invoice:42"),
             ("größe", "größe"),
             ("", "\"\""),
@@ -83,12 +88,12 @@ mod tests {
             ("a\u{3000}b", "\"a\\u{3000}b\""),
             ("say \"x\"", "\"say \\\"x\\\"\""),
         ] {
-            assert_eq!(word(text), shown);
+            assert_eq!(quote(text), expected);
         }
     }
 
     #[test]
-    fn messages_keep_their_escapes() {
-        assert_eq!(line("name \"a\\nb\"\u{7}"), "name \"a\\nb\"\\u{7}");
+    fn escape_preserves_existing_escapes() {
+        assert_eq!(escape("name \"a\\nb\"\u{7}"), "name \"a\\nb\"\\u{7}");
     }
 }

@@ -1,4 +1,4 @@
-//! From `--store` to a client.
+//! Creates a client from `--store` or the environment.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -8,38 +8,44 @@ use leasehold::{AuditFile, Client, ClientOptions, StoreUrl};
 
 use crate::exit::{Failure, code};
 
-/// A client of the store that the command line, or else the environment, names.
+/// Creates a client for the `--store` URL, or for the default URL if `store` is `None`.
 ///
 /// # Errors
-/// For what is no URL of a store, and for a memory store: it would end with this process and
-/// exclude nobody, which looks like a lock that works.
+/// Fails if the URL is invalid or specifies a memory store. A memory store is private to this
+/// process, so its locks would appear to work without excluding other processes.
 pub(crate) fn client(store: Option<&OsStr>) -> Result<Client, Failure> {
-    opened(store, None)
+    connect(store, None)
 }
 
-/// The same, with a file to which its interferences are appended: `audit`, or else what `LEASEHOLD_AUDIT` names.
-/// Read here, for an option's own variable may not be empty, as what a service file sets often is.
+/// Creates a client that appends administrative actions to the file `audit`, which defaults to
+/// `LEASEHOLD_AUDIT`.
+///
+/// The variable is read here because clap rejects an empty value, which service files often set.
 ///
 /// # Errors
-/// As [`client`], and for a file that can't be written.
-pub(crate) fn audited(store: Option<&OsStr>, audit: Option<PathBuf>) -> Result<Client, Failure> {
+/// Fails as [`client`] does, or if the audit file is not writable.
+pub(crate) fn client_with_audit(
+    store: Option<&OsStr>,
+    audit: Option<PathBuf>,
+) -> Result<Client, Failure> {
     let audit = audit.or_else(|| {
         std::env::var_os("LEASEHOLD_AUDIT").filter(|name| !name.is_empty()).map(PathBuf::from)
     });
-    opened(store, audit.as_deref())
+    connect(store, audit.as_deref())
 }
 
-/// Where `name` was looked for: that no one holds it there may be because it is the wrong store.
-pub(crate) fn not_held(client: &Client, name: &str) -> String {
-    let place = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
-    format!("lock {name:?} has no matching holder{place}")
+/// Returns the error message for a lock with no matching holder. It includes the store URL, because
+/// the user may have selected the wrong store.
+pub(crate) fn not_held_message(client: &Client, name: &str) -> String {
+    let location = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
+    format!("lock {name:?} has no matching holder{location}")
 }
 
-fn opened(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failure> {
+fn connect(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failure> {
     let url = match store {
         Some(url) => url
             .to_str()
-            // Not shown: it may hold a password.
+            // The message omits the URL, which may contain a password.
             .ok_or_else(|| {
                 Failure::new(code::USAGE, "the URL given with --store is not valid UTF-8")
             })?

@@ -1,4 +1,4 @@
-//! The text view of locks, for people: padded columns, no colours.
+//! Text output for `ls` and `show`: padded columns without colours.
 
 use std::fmt::Write;
 use std::time::{Duration, UNIX_EPOCH};
@@ -7,14 +7,14 @@ use leasehold::ClientInfo;
 use leasehold::store::LockInfo;
 use unicode_width::UnicodeWidthStr;
 
-use crate::duration::short;
-use crate::output::word;
+use crate::duration::format_duration;
+use crate::output::quote;
 
-/// One row per lock. `now_us` is the wall-clock time in microseconds since 1970.
-pub(crate) fn locks(views: &[LockInfo], now_us: u64) -> String {
-    let head = ["NAME", "HOLDER", "TOKEN", "HELD FOR", "TTL", "WAITERS", "NOTE"];
-    let mut rows = vec![head.map(str::to_owned)];
-    rows.extend(views.iter().map(|view| row(view, now_us)));
+/// Formats a table with one row per lock. `now_us` is the Unix time in microseconds.
+pub(crate) fn format_list(infos: &[LockInfo], now_us: u64) -> String {
+    let header = ["NAME", "HOLDER", "TOKEN", "HELD FOR", "TTL", "WAITERS", "NOTE"];
+    let mut rows = vec![header.map(str::to_owned)];
+    rows.extend(infos.iter().map(|info| row(info, now_us)));
     let width = |column: usize| rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
     let widths: [usize; 7] = std::array::from_fn(width);
     let mut out = String::new();
@@ -30,110 +30,113 @@ pub(crate) fn locks(views: &[LockInfo], now_us: u64) -> String {
     out
 }
 
-fn row(view: &LockInfo, now_us: u64) -> [String; 7] {
-    let none = || "-".to_owned();
-    let waiting = view.waiter_count.to_string();
-    let Some(holder) = &view.holder else {
-        return [word(view.name.as_str()), none(), none(), none(), none(), waiting, none()];
+fn row(info: &LockInfo, now_us: u64) -> [String; 7] {
+    let dash = || "-".to_owned();
+    let waiter_count = info.waiter_count.to_string();
+    let Some(holder) = &info.holder else {
+        return [quote(info.name.as_str()), dash(), dash(), dash(), dash(), waiter_count, dash()];
     };
     let client = &holder.client_info;
     [
-        word(view.name.as_str()),
-        match view.holder_count {
+        quote(info.name.as_str()),
+        match info.holder_count {
             0 | 1 => client_name(client),
-            many => format!("{} and {} more", client_name(client), many - 1),
+            count => format!("{} and {} more", client_name(client), count - 1),
         },
         holder.fencing_token.to_string(),
-        if is_known(client) { short(age(client, now_us)) } else { none() },
-        short(holder.remaining_ttl),
-        waiting,
-        if client.note.is_empty() { none() } else { word(&client.note) },
+        if has_details(client) { format_duration(age(client, now_us)) } else { dash() },
+        format_duration(holder.remaining_ttl),
+        waiter_count,
+        if client.note.is_empty() { dash() } else { quote(&client.note) },
     ]
 }
 
-/// One lock of `store`, in full: that it is free may be because that is the wrong one.
-pub(crate) fn lock(view: &LockInfo, store: &str, now_us: u64) -> String {
+/// Formats the details of one lock. The output includes `store`, because a lock may appear free
+/// only because the user selected the wrong store.
+pub(crate) fn format_details(info: &LockInfo, store: &str, now_us: u64) -> String {
     let mut out = String::new();
-    let mut say = |label: &str, value: &str| {
-        // Writing to a string can't fail.
+    let mut add_line = |label: &str, value: &str| {
+        // Writing to a `String` cannot fail.
         let _ = writeln!(out, "{label:<9}{value}");
     };
-    say("lock", &word(view.name.as_str()));
-    say("store", store);
-    match &view.holder {
-        None => say("held", "no"),
+    add_line("lock", &quote(info.name.as_str()));
+    add_line("store", store);
+    match &info.holder {
+        None => add_line("held", "no"),
         Some(holder) => {
             let client = &holder.client_info;
-            say("held by", &client_name(client));
-            if is_known(client) {
-                let age = short(age(client, now_us));
-                say("since", &format!("{} ({age} ago)", wall(client.since_us)));
+            add_line("held by", &client_name(client));
+            if has_details(client) {
+                let age = format_duration(age(client, now_us));
+                add_line("since", &format!("{} ({age} ago)", format_timestamp(client.since_us)));
             }
-            say("token", &holder.fencing_token.to_string());
+            add_line("token", &holder.fencing_token.to_string());
             let state = if holder.provisional { " (provisional)" } else { "" };
-            let (remaining, stored) = (short(holder.remaining_ttl), short(holder.store_ttl));
-            say(
+            let (remaining, store_ttl) =
+                (format_duration(holder.remaining_ttl), format_duration(holder.store_ttl));
+            add_line(
                 "lease",
-                &format!("{remaining} remaining, expires in the store in {stored}{state}"),
+                &format!("{remaining} remaining, expires in the store in {store_ttl}{state}"),
             );
             if !client.note.is_empty() {
-                say("note", &word(&client.note));
+                add_line("note", &quote(&client.note));
             }
         }
     }
-    for other in &view.others {
+    for other in &info.others {
         let client = &other.client_info;
-        let age = short(age(client, now_us));
-        say(
+        let age = format_duration(age(client, now_us));
+        add_line(
             "and by",
             &format!("{}, for {age}, token {}", client_name(client), other.fencing_token),
         );
     }
-    let hidden = view.holder_count.saturating_sub(view.others.len() as u64 + 1);
-    if hidden > 0 {
-        say("", &format!("and {hidden} more"));
+    let omitted = info.holder_count.saturating_sub(info.others.len() as u64 + 1);
+    if omitted > 0 {
+        add_line("", &format!("and {omitted} more"));
     }
-    say("waiters", &view.waiter_count.to_string());
-    for (index, waiter) in view.waiters.iter().enumerate() {
+    add_line("waiters", &info.waiter_count.to_string());
+    for (index, waiter) in info.waiters.iter().enumerate() {
         let client = &waiter.client_info;
         let note = if client.note.is_empty() {
             String::new()
         } else {
-            format!(", {}", word(&client.note))
+            format!(", {}", quote(&client.note))
         };
-        let age = short(age(client, now_us));
-        say("", &format!("{}. {}, for {age}{note}", index + 1, client_name(client)));
+        let age = format_duration(age(client, now_us));
+        add_line("", &format!("{}. {}, for {age}{note}", index + 1, client_name(client)));
     }
-    let hidden = view.waiter_count.saturating_sub(view.waiters.len() as u64);
-    if hidden > 0 {
-        say("", &format!("and {hidden} more"));
+    let omitted = info.waiter_count.saturating_sub(info.waiters.len() as u64);
+    if omitted > 0 {
+        add_line("", &format!("and {omitted} more"));
     }
     out
 }
 
-/// Of another library's holder nothing is written down.
-pub(crate) fn is_known(client: &ClientInfo) -> bool {
+/// Returns whether the store recorded the client's details. Other libraries' locks have none.
+pub(crate) fn has_details(client: &ClientInfo) -> bool {
     client.since_us > 0
 }
 
-/// Whose it is: "unknown" where another library's.
+/// Returns `language@host:pid`, or "unknown" for the holder of another library's lock.
 pub(crate) fn client_name(client: &ClientInfo) -> String {
-    if !is_known(client) {
+    if !has_details(client) {
         return "unknown".to_owned();
     }
-    format!("{}@{}:{}", word(&client.language), word(&client.host), client.pid)
+    format!("{}@{}:{}", quote(&client.language), quote(&client.host), client.pid)
 }
 
 fn age(client: &ClientInfo, now_us: u64) -> Duration {
     Duration::from_micros(now_us.saturating_sub(client.since_us))
 }
 
-/// A wall-clock time in RFC 3339, UTC. A holder's own text: it may be beyond any calendar.
-pub(crate) fn wall(since_us: u64) -> String {
-    /// The last second that RFC 3339 can write: the end of the year 9999.
-    const LAST: u64 = 253_402_300_799;
-    let span = Duration::from_micros(since_us).min(Duration::from_secs(LAST));
-    humantime::format_rfc3339_millis(UNIX_EPOCH + span).to_string()
+/// Formats a Unix time in microseconds as RFC 3339, in UTC. The value comes from another client, so
+/// it is clamped to the valid range.
+pub(crate) fn format_timestamp(since_us: u64) -> String {
+    /// The end of the year 9999.
+    const MAX_RFC3339_SECS: u64 = 253_402_300_799;
+    let duration = Duration::from_micros(since_us).min(Duration::from_secs(MAX_RFC3339_SECS));
+    humantime::format_rfc3339_millis(UNIX_EPOCH + duration).to_string()
 }
 
 #[cfg(test)]
@@ -144,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_holder_that_nothing_is_known_of_nothing_is_made_up() {
+    fn foreign_holder_is_shown_as_unknown() {
         let client =
             ClientInfo { note: "held by another library".to_owned(), ..ClientInfo::default() };
         let holder = HolderInfo {
@@ -156,7 +159,7 @@ mod tests {
             owner: None,
             client_info: client.into(),
         };
-        let view = LockInfo {
+        let info = LockInfo {
             name: Name::new("x").unwrap(),
             holder: Some(holder),
             others: Vec::new(),
@@ -165,15 +168,15 @@ mod tests {
             waiter_count: 0,
         };
         let row = "x     unknown  0      -         forever  0        \"held by another library\"\n";
-        let all = locks(std::slice::from_ref(&view), 1_800_000_000_000_000);
-        assert!(all.ends_with(row), "{all}");
-        let one = lock(&view, "redis://host", 1_800_000_000_000_000);
-        assert!(one.contains("held by  unknown\ntoken    0\n"), "{one}");
+        let list = format_list(std::slice::from_ref(&info), 1_800_000_000_000_000);
+        assert!(list.ends_with(row), "{list}");
+        let details = format_details(&info, "redis://host", 1_800_000_000_000_000);
+        assert!(details.contains("held by  unknown\ntoken    0\n"), "{details}");
     }
 
     #[test]
-    fn a_time_beyond_the_calendar_is_cut_not_a_panic() {
-        assert_eq!(wall(0), "1970-01-01T00:00:00.000Z");
-        assert_eq!(wall(u64::MAX), "9999-12-31T23:59:59.000Z");
+    fn out_of_range_timestamp_is_clamped() {
+        assert_eq!(format_timestamp(0), "1970-01-01T00:00:00.000Z");
+        assert_eq!(format_timestamp(u64::MAX), "9999-12-31T23:59:59.000Z");
     }
 }

@@ -1,17 +1,16 @@
-//! What the demo shows, checked against what was seen from outside the library.
+//! Checks the demo's results, using only observations made outside the library.
 
 use std::time::Duration;
 
 use leasehold_testkit::oracle::Verdict;
 
-use crate::contender::Said;
+use crate::contender::Event;
 use crate::scenario::{Observed, TTL};
 
-/// What the store keeps a lease beyond its ttl, and what noticing its end may take, with room for a
-/// machine that has other things to do.
-const SLACK: Duration = Duration::from_secs(2);
+/// Time allowed beyond the ttl for the lock-delay, for detecting the expiry, and for a busy machine.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
-/// One check: whether it passed, and what was found.
+/// The result of one check.
 pub(crate) struct Check {
     passed: bool,
     text: String,
@@ -23,11 +22,11 @@ impl Check {
     }
 }
 
-/// Checks everything. `verdict` is the oracle's on what the contenders did under the lock.
+/// Runs all checks. `verdict` is the oracle's analysis of the logged critical sections.
 pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
     let mut checks = vec![
         overlaps(observed, verdict),
-        // Neither the killed nor the paused one may have written.
+        // Neither the killed holder nor the paused holder may have written.
         Check::new(
             verdict.counter == verdict.ended && verdict.killed == 2,
             format!(
@@ -44,13 +43,13 @@ pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
             ),
         ),
         Check::new(
-            observed.after_kill <= TTL + SLACK,
+            observed.after_kill <= TTL + EXPIRY_MARGIN,
             format!(
                 "the lock was granted again {:.2} s after the kill",
                 observed.after_kill.as_secs_f64()
             ),
         ),
-        told(observed, verdict),
+        paused_holder_detected_loss(observed, verdict),
     ];
     checks.extend(observed.failed.iter().map(|failure| Check::new(false, failure.clone())));
     checks
@@ -59,24 +58,25 @@ pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
 fn overlaps(observed: &Observed, verdict: &Verdict) -> Check {
     let languages: Vec<String> =
         observed.held.iter().map(|(language, held)| format!("{language} {held}")).collect();
-    let each = observed.held.iter().all(|(_, held)| *held > 0);
-    let all: usize = observed.held.iter().map(|(_, held)| *held as usize).sum();
+    let all_languages_held = observed.held.iter().all(|(_, held)| *held > 0);
+    let total: usize = observed.held.iter().map(|(_, held)| *held as usize).sum();
     Check::new(
-        verdict.overlaps.is_empty() && each && verdict.sections.len() == all,
-        format!("{} overlaps in {all} leases ({})", verdict.overlaps.len(), languages.join(", ")),
+        verdict.overlaps.is_empty() && all_languages_held && verdict.sections.len() == total,
+        format!("{} overlaps in {total} leases ({})", verdict.overlaps.len(), languages.join(", ")),
     )
 }
 
-fn told(observed: &Observed, verdict: &Verdict) -> Check {
-    let Some((fence, Said::Refused(refused, reason))) = &observed.paused else {
+fn paused_holder_detected_loss(observed: &Observed, verdict: &Verdict) -> Check {
+    let Some((token, Event::LeaseLost(lost_token, reason))) = &observed.paused else {
         return Check::new(
             false,
             format!("the paused holder did not detect its loss: {:?}", observed.paused),
         );
     };
-    let wrote = verdict.sections.iter().any(|one| one.fence == *fence && one.end.is_some());
+    let wrote =
+        verdict.sections.iter().any(|section| section.fence == *token && section.end.is_some());
     Check::new(
-        fence == refused && !wrote && observed.paused_for > TTL,
+        token == lost_token && !wrote && observed.paused_for > TTL,
         format!(
             "after a pause of {:.2} s, the holder detected its loss ({reason}) and did not write; \
              the lock was granted again after {:.2} s",
@@ -86,7 +86,7 @@ fn told(observed: &Observed, verdict: &Verdict) -> Check {
     )
 }
 
-/// Prints the checks; whether all passed.
+/// Prints the results, and returns whether all checks passed.
 pub(crate) fn report(checks: &[Check]) -> bool {
     println!();
     for check in checks {

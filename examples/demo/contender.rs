@@ -1,9 +1,9 @@
-//! One contender: a process in one of the languages, its orders and its words.
+//! Starts and controls a contender process, and parses the events that it reports.
 //!
-//! The trap: a demo that ends must take every process with it, also those that its children
-//! started. So each contender leads a process group of its own, which is killed as a whole, and
-//! dies with the demo on Linux (PR_SET_PDEATHSIG). Where the demo itself is killed with -9, the end
-//! of the contender's stdin ends what the kernel did not.
+//! No process may outlive the demo, including the children of contenders. Each contender therefore
+//! leads its own process group, which is killed as a whole. On Linux, a contender also dies with the
+//! demo (PR_SET_PDEATHSIG). If the demo is killed with SIGKILL, any remaining process exits when its
+//! stdin closes.
 
 use std::ffi::OsString;
 use std::io;
@@ -16,17 +16,17 @@ use tokio::process::{Child, ChildStdin};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::JoinSet;
 
-/// How a language's contender is started.
+/// The command that starts one language's contender.
 pub(crate) struct Program {
     pub(crate) language: &'static str,
     path: PathBuf,
     arguments: Vec<OsString>,
-    search: Option<OsString>,
+    search_path: Option<OsString>,
 }
 
 impl Program {
     pub(crate) fn new(language: &'static str, path: impl Into<PathBuf>) -> Self {
-        Self { language, path: path.into(), arguments: Vec::new(), search: None }
+        Self { language, path: path.into(), arguments: Vec::new(), search_path: None }
     }
 
     pub(crate) fn argument(mut self, argument: impl Into<OsString>) -> Self {
@@ -34,56 +34,56 @@ impl Program {
         self
     }
 
-    /// With the folders of `programs` before the others in PATH.
+    /// Prepends the directories of `programs` to PATH.
     pub(crate) fn with_path_to(mut self, programs: &[&Path]) -> Self {
-        let folders = programs.iter().filter_map(|program| program.parent());
+        let dirs = programs.iter().filter_map(|program| program.parent());
         let rest = std::env::var_os("PATH").unwrap_or_default();
-        let all = folders.map(Path::to_owned).chain(std::env::split_paths(&rest));
-        self.search = std::env::join_paths(all).ok();
+        let all = dirs.map(Path::to_owned).chain(std::env::split_paths(&rest));
+        self.search_path = std::env::join_paths(all).ok();
         self
     }
 }
 
-/// What a contender says.
+/// An event that a contender reports on stdout.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Said {
-    /// It asked for the lock.
-    Waits,
-    /// It holds the lock.
-    Held(u64),
-    /// It did its work under the lock.
+pub(crate) enum Event {
+    /// The contender requested the lock.
+    Waiting,
+    /// The contender acquired the lock, with this fencing token.
+    Acquired(u64),
+    /// The contender incremented the counter.
     Wrote(u64),
-    /// It did not, for its lease was gone: the fence and the reason.
-    Refused(u64, String),
-    /// Something else, which no contender should say.
-    Other(String),
-    /// It ended.
-    Gone,
+    /// The contender did not write because it lost its lease. Has the fencing token and the reason.
+    LeaseLost(u64, String),
+    /// A line that is not part of the protocol.
+    Unknown(String),
+    /// The contender's stdout closed.
+    Exited,
 }
 
-impl Said {
+impl Event {
     pub(crate) fn parse(line: &str) -> Self {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let fence = words.get(1).and_then(|word| word.parse().ok());
-        match (words.as_slice(), fence) {
-            (["waits"], _) => Self::Waits,
-            (["held", _], Some(fence)) => Self::Held(fence),
-            (["wrote", _], Some(fence)) => Self::Wrote(fence),
-            (["refused", _, reason], Some(fence)) => Self::Refused(fence, (*reason).to_owned()),
-            _ => Self::Other(line.to_owned()),
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let token = fields.get(1).and_then(|field| field.parse().ok());
+        match (fields.as_slice(), token) {
+            (["waits"], _) => Self::Waiting,
+            (["held", _], Some(token)) => Self::Acquired(token),
+            (["wrote", _], Some(token)) => Self::Wrote(token),
+            (["refused", _, reason], Some(token)) => Self::LeaseLost(token, (*reason).to_owned()),
+            _ => Self::Unknown(line.to_owned()),
         }
     }
 }
 
-/// What a contender is doing, as far as is known.
+/// The last known state of a contender.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum State {
     Starting,
-    Waits,
-    Holds(u64),
+    Waiting,
+    Holding(u64),
     Paused(u64),
     Killed,
-    Ended,
+    Exited,
 }
 
 pub(crate) struct Contender {
@@ -94,39 +94,39 @@ pub(crate) struct Contender {
     child: Child,
     group: Option<Pid>,
     reaped: bool,
-    orders: Option<ChildStdin>,
+    stdin: Option<ChildStdin>,
 }
 
 impl Contender {
-    /// Starts one; what it says goes to `to` under `index`, read by a task of `readers`.
+    /// Starts a contender. A task in `readers` sends its events to `sender`, tagged with `index`.
     pub(crate) fn start(
         program: &Program,
         number: usize,
         arguments: &[OsString],
         index: usize,
-        to: UnboundedSender<(usize, Said)>,
+        sender: UnboundedSender<(usize, Event)>,
         readers: &mut JoinSet<()>,
     ) -> io::Result<Self> {
         let name = format!("{}-{number}", program.language);
         let mut command = std::process::Command::new(&program.path);
         command.args(&program.arguments).args(arguments).arg(&name);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit());
-        if let Some(search) = &program.search {
-            command.env("PATH", search);
+        if let Some(search_path) = &program.search_path {
+            command.env("PATH", search_path);
         }
         leasehold::sys::child::bind_to_parent(&mut command);
         let mut child = tokio::process::Command::from(command).spawn()?;
         let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        let orders = child.stdin.take();
-        let words = child.stdout.take();
+        let stdin = child.stdin.take();
+        let stdout = child.stdout.take();
         readers.spawn(async move {
-            if let Some(words) = words {
-                let mut lines = BufReader::new(words).lines();
+            if let Some(stdout) = stdout {
+                let mut lines = BufReader::new(stdout).lines();
                 while let Ok(Some(line)) = lines.next_line().await {
-                    let _ = to.send((index, Said::parse(&line)));
+                    let _ = sender.send((index, Event::parse(&line)));
                 }
             }
-            let _ = to.send((index, Said::Gone));
+            let _ = sender.send((index, Event::Exited));
         });
         Ok(Self {
             name,
@@ -136,23 +136,23 @@ impl Contender {
             child,
             group,
             reaped: false,
-            orders,
+            stdin,
         })
     }
 
-    /// Gives an order. One that has died can't take it, which its end tells anyway.
-    pub(crate) async fn order(&mut self, order: &str) {
-        if let Some(orders) = &mut self.orders {
-            let _ = orders.write_all(format!("{order}\n").as_bytes()).await;
+    /// Sends a command. Write errors are ignored, because [`Event::Exited`] reports a dead process.
+    pub(crate) async fn send(&mut self, command: &str) {
+        if let Some(stdin) = &mut self.stdin {
+            let _ = stdin.write_all(format!("{command}\n").as_bytes()).await;
         }
     }
 
-    /// There will be no more orders.
-    pub(crate) fn dismiss(&mut self) {
-        self.orders = None;
+    /// Closes stdin, which makes the contender exit.
+    pub(crate) fn close_stdin(&mut self) {
+        self.stdin = None;
     }
 
-    /// Sends `signal` to the contender and whatever it started.
+    /// Sends `signal` to the contender's process group.
     pub(crate) fn signal(&self, signal: Signal) -> io::Result<()> {
         match self.group {
             Some(group) => Ok(kill_process_group(group, signal)?),
@@ -161,11 +161,11 @@ impl Contender {
     }
 
     pub(crate) fn running(&self) -> bool {
-        !matches!(self.state, State::Killed | State::Ended)
+        !matches!(self.state, State::Killed | State::Exited)
     }
 
-    /// Waits for its end: whether it ended well.
-    pub(crate) async fn ended_well(&mut self) -> bool {
+    /// Waiting for the process to exit, and returns whether it succeeded.
+    pub(crate) async fn wait_success(&mut self) -> bool {
         let status = self.child.wait().await;
         self.reaped = true;
         status.is_ok_and(|status| status.success())
@@ -174,11 +174,11 @@ impl Contender {
 
 impl Drop for Contender {
     fn drop(&mut self) {
-        // Afterwards the group's number may be another's.
+        // Once the process is reaped, its group id may be reused.
         if self.reaped {
             return;
         }
-        // SIGKILL also ends what is stopped.
+        // SIGKILL also terminates stopped processes.
         let _ = self.signal(Signal::KILL);
         while matches!(self.child.try_wait(), Ok(None)) {
             std::thread::yield_now();
@@ -191,12 +191,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_understood_and_others_kept() {
-        assert_eq!(Said::parse("waits"), Said::Waits);
-        assert_eq!(Said::parse("held 7"), Said::Held(7));
-        assert_eq!(Said::parse("refused 7 expired"), Said::Refused(7, "expired".to_owned()));
-        for odd in ["", "held", "held x", "held 7 8", "Traceback (most recent call last):"] {
-            assert_eq!(Said::parse(odd), Said::Other(odd.to_owned()));
+    fn parses_events_and_preserves_unknown_lines() {
+        assert_eq!(Event::parse("waits"), Event::Waiting);
+        assert_eq!(Event::parse("held 7"), Event::Acquired(7));
+        assert_eq!(Event::parse("refused 7 expired"), Event::LeaseLost(7, "expired".to_owned()));
+        for line in ["", "held", "held x", "held 7 8", "Traceback (most recent call last):"] {
+            assert_eq!(Event::parse(line), Event::Unknown(line.to_owned()));
         }
     }
 }

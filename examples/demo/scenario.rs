@@ -1,8 +1,7 @@
-//! The course of events: all contend; the one in Rust is killed while it holds; the one in Python
-//! is paused while it holds, for longer than its lease, and goes on; all contend again.
+//! The demo's script. All contenders compete for the lock. A Rust holder is killed. A Python holder
+//! is paused for longer than its ttl and then resumed. Finally, the survivors compete again.
 //!
-//! Driven by what the contenders say, never by a guess of how long something takes; a limit ends
-//! each part in case nothing happens.
+//! The contenders' events drive each phase, and a timeout fails a phase that makes no progress.
 
 use std::ffi::OsString;
 use std::io;
@@ -14,65 +13,64 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::contender::{Contender, Program, Said, State};
+use crate::contender::{Contender, Event, Program, State};
 use crate::screen::Screen;
 
-/// The lock that is contended for.
+/// The name of the lock.
 pub(crate) const LOCK: &str = "demo";
-/// The lease of each contender.
+/// The ttl that every contender uses.
 pub(crate) const TTL: Duration = Duration::from_secs(2);
-/// Contenders in each language.
-const EACH: usize = 2;
-/// How long a holder works.
-const WORK: Duration = Duration::from_millis(100);
-/// How long a holder works before its mishap: by then its lease has its whole ttl. One that was
-/// handed the lock has only the time of its claim until its first renewal.
-const LONG_WORK: Duration = Duration::from_secs(1);
-/// How long the pause is, at least.
-const PAUSE: Duration = Duration::from_millis(2_500);
-/// How often each is to hold the lock before the first mishap.
-const ROUNDS: u32 = 2;
-/// What comes to nothing in this time has failed.
-const LIMIT: Duration = Duration::from_secs(30);
+const CONTENDERS_PER_LANGUAGE: usize = 2;
+/// How long a holder normally keeps the lock.
+const HOLD_TIME: Duration = Duration::from_millis(100);
+/// How long a holder keeps the lock before it is killed or paused. A hand-off grants only a short
+/// provisional lease, so this leaves time for the first renewal to extend it to the full ttl.
+const FAULT_DELAY: Duration = Duration::from_secs(1);
+/// The minimum duration of the pause.
+const MIN_PAUSE: Duration = Duration::from_millis(2_500);
+/// How many times each contender must hold the lock before the first fault.
+const INITIAL_ROUNDS: u32 = 2;
+/// The demo fails if a phase takes longer than this.
+const PHASE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why the demo can't go on.
+/// The reason why the demo stopped early.
 #[derive(Debug)]
-pub(crate) enum Halt {
+pub(crate) enum DemoError {
     Interrupted,
     Failed(String),
 }
 
-impl From<io::Error> for Halt {
+impl From<io::Error> for DemoError {
     fn from(cause: io::Error) -> Self {
         Self::Failed(cause.to_string())
     }
 }
 
-/// What was seen from outside, to be checked.
+/// Observations made outside the library, for the final checks.
 #[derive(Debug, Default)]
 pub(crate) struct Observed {
-    /// From the kill to the next holder.
+    /// The time from the kill to the next grant.
     pub(crate) after_kill: Duration,
-    /// From the pause to the next holder.
+    /// The time from the start of the pause to the next grant.
     pub(crate) after_pause: Duration,
-    /// How long the pause was.
+    /// The duration of the pause.
     pub(crate) paused_for: Duration,
-    /// The fence of the paused holder, and what it said when it was asked to write.
-    pub(crate) paused: Option<(u64, Said)>,
-    /// Contenders that ended otherwise than asked.
+    /// The paused holder's fencing token, and its response to the `write` command.
+    pub(crate) paused: Option<(u64, Event)>,
+    /// An error message for each contender that exited with a failure.
     pub(crate) failed: Vec<String>,
-    /// How often each language held the lock.
+    /// How many times each language held the lock.
     pub(crate) held: Vec<(&'static str, u32)>,
 }
 
 pub(crate) struct Scenario {
     contenders: Vec<Contender>,
-    said: UnboundedReceiver<(usize, Said)>,
-    /// Holders at work, and when they are done.
-    at_work: Vec<(Instant, usize)>,
+    events: UnboundedReceiver<(usize, Event)>,
+    /// When to send `write` to each current holder, and the holder's index.
+    pending_writes: Vec<(Instant, usize)>,
     screen: Screen,
     observed: Observed,
-    /// No more orders to take the lock.
+    /// Set during shutdown, when contenders no longer get `take` commands.
     closing: bool,
     _readers: JoinSet<()>,
 }
@@ -81,27 +79,36 @@ impl Scenario {
     pub(crate) fn start(
         programs: &[Program],
         url: &str,
-        folder: &Path,
+        dir: &Path,
         screen: Screen,
-    ) -> Result<Self, Halt> {
-        let (to, said) = unbounded_channel();
+    ) -> Result<Self, DemoError> {
+        let (sender, events) = unbounded_channel();
         let mut readers = JoinSet::new();
-        let arguments: Vec<OsString> = vec![LOCK.into(), url.into(), folder.into()];
+        let arguments: Vec<OsString> = vec![LOCK.into(), url.into(), dir.into()];
         let mut contenders = Vec::new();
-        for number in 1..=EACH {
+        for number in 1..=CONTENDERS_PER_LANGUAGE {
             for program in programs {
                 let index = contenders.len();
-                let started =
-                    Contender::start(program, number, &arguments, index, to.clone(), &mut readers);
+                let started = Contender::start(
+                    program,
+                    number,
+                    &arguments,
+                    index,
+                    sender.clone(),
+                    &mut readers,
+                );
                 contenders.push(started.map_err(|cause| {
-                    Halt::Failed(format!("the {} contender: {cause}", program.language))
+                    DemoError::Failed(format!(
+                        "cannot start the {} contender: {cause}",
+                        program.language
+                    ))
                 })?);
             }
         }
         Ok(Self {
             contenders,
-            said,
-            at_work: Vec::new(),
+            events,
+            pending_writes: Vec::new(),
             screen,
             observed: Observed::default(),
             closing: false,
@@ -109,17 +116,22 @@ impl Scenario {
         })
     }
 
-    /// Plays all parts.
-    pub(crate) async fn play(&mut self) -> Result<Observed, Halt> {
+    /// Runs all phases.
+    pub(crate) async fn run(&mut self) -> Result<Observed, DemoError> {
         for contender in &mut self.contenders {
-            contender.order("take").await;
+            contender.send("take").await;
         }
-        self.contend(ROUNDS).await?;
+        self.contend(INITIAL_ROUNDS).await?;
         self.kill("rust").await?;
         self.pause("python").await?;
-        let rounds = self.contenders.iter().filter(|one| one.running()).map(|one| one.held).min();
+        let rounds = self
+            .contenders
+            .iter()
+            .filter(|contender| contender.running())
+            .map(|contender| contender.held)
+            .min();
         self.contend(rounds.unwrap_or_default() + 1).await?;
-        self.end().await?;
+        self.shut_down().await?;
         for contender in &self.contenders {
             let languages = &mut self.observed.held;
             match languages.iter_mut().find(|(language, _)| *language == contender.language) {
@@ -130,195 +142,207 @@ impl Scenario {
         Ok(std::mem::take(&mut self.observed))
     }
 
-    /// Goes on until each running contender has held the lock `rounds` times.
-    async fn contend(&mut self, rounds: u32) -> Result<(), Halt> {
-        let limit = Instant::now() + LIMIT;
-        while self.contenders.iter().any(|one| one.running() && one.held < rounds) {
-            let (who, said) = self.next(limit, "the contenders to have their turns").await?;
-            self.go_on(who, said).await?;
+    /// Handles events until each running contender has held the lock `rounds` times.
+    async fn contend(&mut self, rounds: u32) -> Result<(), DemoError> {
+        let deadline = Instant::now() + PHASE_TIMEOUT;
+        while self.contenders.iter().any(|contender| contender.running() && contender.held < rounds)
+        {
+            let (index, event) =
+                self.next_event(deadline, "every contender to acquire the lock").await?;
+            self.handle(index, event).await?;
         }
         Ok(())
     }
 
-    /// Kills the next holder of `language` with -9 and waits for the one after it.
-    async fn kill(&mut self, language: &str) -> Result<(), Halt> {
-        let (who, _) = self.next_holder(|one| one.language == language).await?;
-        self.go_on_until(Instant::now() + LONG_WORK).await?;
-        self.contenders[who].signal(Signal::KILL)?;
+    /// Kills the next holder in `language` with SIGKILL, and waits for the following grant.
+    async fn kill(&mut self, language: &str) -> Result<(), DemoError> {
+        let (index, _) = self.next_holder(|contender| contender.language == language).await?;
+        self.handle_until(Instant::now() + FAULT_DELAY).await?;
+        self.contenders[index].signal(Signal::KILL)?;
         let killed = Instant::now();
-        self.contenders[who].state = State::Killed;
-        let text = format!("{} is killed while holding the lock", self.contenders[who].name);
-        self.screen.tell(&text, &self.contenders);
+        self.contenders[index].state = State::Killed;
+        let text = format!("{} is killed while holding the lock", self.contenders[index].name);
+        self.screen.log(&text, &self.contenders);
 
         let (next, _) = self.next_holder(|_| true).await?;
         self.observed.after_kill = killed.elapsed();
-        self.work(next);
+        self.schedule_write(next);
         Ok(())
     }
 
-    /// Stops the next holder of `language`, lets others have the lock, has it go on and asks it to
-    /// write.
-    async fn pause(&mut self, language: &str) -> Result<(), Halt> {
-        let (who, fence) = self.next_holder(|one| one.language == language).await?;
-        self.go_on_until(Instant::now() + LONG_WORK).await?;
-        self.contenders[who].signal(Signal::STOP)?;
+    /// Pauses the next holder in `language` until others have acquired the lock, then resumes it and
+    /// sends it `write`.
+    async fn pause(&mut self, language: &str) -> Result<(), DemoError> {
+        let (index, token) = self.next_holder(|contender| contender.language == language).await?;
+        self.handle_until(Instant::now() + FAULT_DELAY).await?;
+        self.contenders[index].signal(Signal::STOP)?;
         let paused = Instant::now();
-        self.contenders[who].state = State::Paused(fence);
-        let name = self.contenders[who].name.clone();
-        self.screen.tell(&format!("{name} is paused while holding the lock"), &self.contenders);
+        self.contenders[index].state = State::Paused(token);
+        let name = self.contenders[index].name.clone();
+        self.screen.log(&format!("{name} is paused while holding the lock"), &self.contenders);
 
         let (next, _) = self.next_holder(|_| true).await?;
         self.observed.after_pause = paused.elapsed();
-        self.work(next);
-        // Others are in the middle of their tenures when the paused one goes on.
-        self.go_on_until(paused + PAUSE).await?;
+        self.schedule_write(next);
+        // The others keep using the lock, so the paused holder resumes during another lease.
+        self.handle_until(paused + MIN_PAUSE).await?;
 
-        self.contenders[who].signal(Signal::CONT)?;
+        self.contenders[index].signal(Signal::CONT)?;
         self.observed.paused_for = paused.elapsed();
-        self.screen.tell(&format!("{name} resumes and is asked to write"), &self.contenders);
-        self.contenders[who].order("write").await;
-        let limit = Instant::now() + LIMIT;
+        self.screen.log(&format!("{name} resumes and is asked to write"), &self.contenders);
+        self.contenders[index].send("write").await;
+        let deadline = Instant::now() + PHASE_TIMEOUT;
         loop {
-            let (speaker, said) = self.next(limit, "the paused contender to answer").await?;
-            if speaker == who && said != Said::Gone {
-                let text = match &said {
-                    Said::Refused(fence, reason) => {
-                        format!("{name} refuses to write: its lease {fence} is lost ({reason})")
+            let (source, event) =
+                self.next_event(deadline, "the paused contender to respond").await?;
+            if source == index && event != Event::Exited {
+                let text = match &event {
+                    Event::LeaseLost(token, reason) => {
+                        format!("{name} refuses to write: its lease {token} is lost ({reason})")
                     }
                     other => format!("{name} answers {other:?}"),
                 };
-                self.screen.tell(&text, &self.contenders);
-                self.observed.paused = Some((fence, said));
-                self.take_again(who).await;
+                self.screen.log(&text, &self.contenders);
+                self.observed.paused = Some((token, event));
+                self.reacquire_or_exit(index).await;
                 return Ok(());
             }
-            self.go_on(speaker, said).await?;
+            self.handle(source, event).await?;
         }
     }
 
-    /// Has all finish what they do and end.
-    async fn end(&mut self) -> Result<(), Halt> {
+    /// Lets every contender finish its current lease and exit.
+    async fn shut_down(&mut self) -> Result<(), DemoError> {
         self.closing = true;
-        let limit = Instant::now() + LIMIT;
+        let deadline = Instant::now() + PHASE_TIMEOUT;
         while self.contenders.iter().any(Contender::running) {
-            let (who, said) = self.next(limit, "the contenders to end").await?;
-            self.go_on(who, said).await?;
+            let (index, event) = self.next_event(deadline, "the contenders to exit").await?;
+            self.handle(index, event).await?;
         }
-        for one in &mut self.contenders {
-            let well = one.ended_well().await;
-            if !well && one.state == State::Ended {
-                self.observed.failed.push(format!("{} ended with an error", one.name));
+        for contender in &mut self.contenders {
+            let succeeded = contender.wait_success().await;
+            if !succeeded && contender.state == State::Exited {
+                self.observed.failed.push(format!("{} ended with an error", contender.name));
             }
         }
         Ok(())
     }
 
-    /// Goes on until one that `wanted` picks holds the lock; it is left holding.
+    /// Handles events until a contender that matches `predicate` acquires the lock. That contender
+    /// keeps the lock until the caller schedules its write.
     async fn next_holder(
         &mut self,
-        wanted: impl Fn(&Contender) -> bool,
-    ) -> Result<(usize, u64), Halt> {
-        let limit = Instant::now() + LIMIT;
+        predicate: impl Fn(&Contender) -> bool,
+    ) -> Result<(usize, u64), DemoError> {
+        let deadline = Instant::now() + PHASE_TIMEOUT;
         loop {
-            let (who, said) = self.next(limit, "a holder").await?;
-            if let Said::Held(fence) = said
-                && wanted(&self.contenders[who])
+            let (index, event) = self.next_event(deadline, "a holder").await?;
+            if let Event::Acquired(token) = event
+                && predicate(&self.contenders[index])
             {
-                self.holds(who, fence);
-                return Ok((who, fence));
+                self.record_grant(index, token);
+                return Ok((index, token));
             }
-            self.go_on(who, said).await?;
+            self.handle(index, event).await?;
         }
     }
 
-    /// Goes on until `end`, whoever holds.
-    async fn go_on_until(&mut self, end: Instant) -> Result<(), Halt> {
-        while let Some((who, said)) = self.said_until(end).await? {
-            self.go_on(who, said).await?;
+    /// Handles events until `end`.
+    async fn handle_until(&mut self, end: Instant) -> Result<(), DemoError> {
+        while let Some((index, event)) = self.recv_until(end).await? {
+            self.handle(index, event).await?;
         }
         Ok(())
     }
 
-    /// What is said next, which must be before `limit`.
-    async fn next(&mut self, limit: Instant, what: &str) -> Result<(usize, Said), Halt> {
-        let said = self.said_until(limit).await?;
-        said.ok_or_else(|| Halt::Failed(format!("waited {LIMIT:?} for {what}")))
+    /// Returns the next event, or fails at `deadline` with a message that names `what`.
+    async fn next_event(
+        &mut self,
+        deadline: Instant,
+        what: &str,
+    ) -> Result<(usize, Event), DemoError> {
+        let event = self.recv_until(deadline).await?;
+        event.ok_or_else(|| {
+            DemoError::Failed(format!("timed out after {PHASE_TIMEOUT:?} waiting for {what}"))
+        })
     }
 
-    /// What is said next, if it is before `end`. Holders whose work is done are told to write
-    /// meanwhile.
-    async fn said_until(&mut self, end: Instant) -> Result<Option<(usize, Said)>, Halt> {
+    /// Returns the next event, or `None` at `end`. While waiting, it sends the `write` commands that
+    /// become due.
+    async fn recv_until(&mut self, end: Instant) -> Result<Option<(usize, Event)>, DemoError> {
         loop {
-            let done = self.at_work.iter().map(|(at, _)| *at).min();
+            let done = self.pending_writes.iter().map(|(at, _)| *at).min();
             tokio::select! {
-                said = timeout_at(end, self.said.recv()) => {
-                    return match said {
-                        Ok(Some(said)) => Ok(Some(said)),
-                        Ok(None) => Err(Halt::Failed("all contenders are gone".to_owned())),
+                event = timeout_at(end, self.events.recv()) => {
+                    return match event {
+                        Ok(Some(event)) => Ok(Some(event)),
+                        Ok(None) => Err(DemoError::Failed("all contenders have exited".to_owned())),
                         Err(_) => Ok(None),
                     };
                 }
                 () = sleep_until(done.unwrap_or(end)), if done.is_some() => {
                     let now = Instant::now();
-                    let due = self.at_work.extract_if(.., |(at, _)| *at <= now);
-                    let due: Vec<usize> = due.map(|(_, who)| who).collect();
-                    for who in due {
-                        self.contenders[who].order("write").await;
+                    let due = self.pending_writes.extract_if(.., |(at, _)| *at <= now);
+                    let due: Vec<usize> = due.map(|(_, index)| index).collect();
+                    for index in due {
+                        self.contenders[index].send("write").await;
                     }
                 }
             }
         }
     }
 
-    /// What ordinarily follows on what is said.
-    async fn go_on(&mut self, who: usize, said: Said) -> Result<(), Halt> {
-        let name = self.contenders[who].name.clone();
-        match said {
-            Said::Waits => {
-                self.contenders[who].state = State::Waits;
+    /// The default handling of an event.
+    async fn handle(&mut self, index: usize, event: Event) -> Result<(), DemoError> {
+        let name = self.contenders[index].name.clone();
+        match event {
+            Event::Waiting => {
+                self.contenders[index].state = State::Waiting;
                 Ok(())
             }
-            Said::Held(fence) => {
-                self.holds(who, fence);
-                self.work(who);
+            Event::Acquired(token) => {
+                self.record_grant(index, token);
+                self.schedule_write(index);
                 Ok(())
             }
-            Said::Wrote(_) => {
-                self.take_again(who).await;
+            Event::Wrote(_) => {
+                self.reacquire_or_exit(index).await;
                 Ok(())
             }
-            Said::Gone if self.contenders[who].state == State::Killed => Ok(()),
-            Said::Gone if self.closing => {
-                self.contenders[who].state = State::Ended;
+            Event::Exited if self.contenders[index].state == State::Killed => Ok(()),
+            Event::Exited if self.closing => {
+                self.contenders[index].state = State::Exited;
                 Ok(())
             }
-            Said::Gone => Err(Halt::Failed(format!("{name} ended by itself"))),
-            // Only a paused one may find its lease gone.
-            Said::Refused(fence, reason) => {
-                Err(Halt::Failed(format!("{name} lost lease {fence}: {reason}")))
+            Event::Exited => Err(DemoError::Failed(format!("{name} exited unexpectedly"))),
+            // Only the paused holder is expected to lose its lease.
+            Event::LeaseLost(token, reason) => {
+                Err(DemoError::Failed(format!("{name} lost lease {token}: {reason}")))
             }
-            Said::Other(line) => Err(Halt::Failed(format!("{name} said {line:?}"))),
+            Event::Unknown(line) => {
+                Err(DemoError::Failed(format!("unexpected output from {name}: {line:?}")))
+            }
         }
     }
 
-    fn holds(&mut self, who: usize, fence: u64) {
-        self.contenders[who].state = State::Holds(fence);
-        self.contenders[who].held += 1;
+    fn record_grant(&mut self, index: usize, token: u64) {
+        self.contenders[index].state = State::Holding(token);
+        self.contenders[index].held += 1;
         let text =
-            format!("{} holds the lock with fencing token {fence}", self.contenders[who].name);
-        self.screen.tell(&text, &self.contenders);
+            format!("{} holds the lock with fencing token {token}", self.contenders[index].name);
+        self.screen.log(&text, &self.contenders);
     }
 
-    fn work(&mut self, who: usize) {
-        self.at_work.push((Instant::now() + WORK, who));
+    fn schedule_write(&mut self, index: usize) {
+        self.pending_writes.push((Instant::now() + HOLD_TIME, index));
     }
 
-    async fn take_again(&mut self, who: usize) {
-        self.contenders[who].state = State::Waits;
+    async fn reacquire_or_exit(&mut self, index: usize) {
+        self.contenders[index].state = State::Waiting;
         if self.closing {
-            self.contenders[who].dismiss();
+            self.contenders[index].close_stdin();
         } else {
-            self.contenders[who].order("take").await;
+            self.contenders[index].send("take").await;
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Shows what happens: a table that is redrawn in place on a terminal, plain lines elsewhere.
+//! Displays the demo: a live table on a terminal, and plain log lines otherwise.
 
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};
@@ -9,14 +9,14 @@ use tokio::time::Instant;
 
 use crate::contender::{Contender, State};
 
-/// The last happenings that stay under the table.
-const NEWS: usize = 6;
+/// The number of recent log lines shown below the table.
+const LOG_LINES: usize = 6;
 
 pub(crate) struct Screen {
     live: bool,
     started: Instant,
     title: String,
-    news: VecDeque<String>,
+    recent_lines: VecDeque<String>,
     drawn: u16,
 }
 
@@ -28,26 +28,26 @@ impl Screen {
             println!("{title}");
         }
         let (started, title) = (Instant::now(), title.to_owned());
-        Self { live, started, title, news: VecDeque::new(), drawn: 0 }
+        Self { live, started, title, recent_lines: VecDeque::new(), drawn: 0 }
     }
 
-    /// Tells one happening.
-    pub(crate) fn tell(&mut self, text: &str, contenders: &[Contender]) {
+    /// Logs one line and, on a terminal, redraws the table.
+    pub(crate) fn log(&mut self, text: &str, contenders: &[Contender]) {
         let line = format!("{:6.2} s  {text}", self.started.elapsed().as_secs_f64());
         if !self.live {
             println!("{line}");
             return;
         }
-        self.news.push_back(line);
-        if self.news.len() > NEWS {
-            self.news.pop_front();
+        self.recent_lines.push_back(line);
+        if self.recent_lines.len() > LOG_LINES {
+            self.recent_lines.pop_front();
         }
-        // A terminal that went away is told by SIGHUP; nothing to do about it here.
+        // Ignore write errors, because a closed terminal raises SIGHUP, which stops the demo.
         let _ = self.draw(contenders);
     }
 
     fn draw(&mut self, contenders: &[Contender]) -> io::Result<()> {
-        let wide = terminal::size().map_or(80, |(columns, _)| usize::from(columns)).max(20) - 1;
+        let width = terminal::size().map_or(80, |(columns, _)| usize::from(columns)).max(20) - 1;
         let mut rows = vec![
             self.title.clone().attribute(Attribute::Bold),
             format!(
@@ -57,8 +57,8 @@ impl Screen {
             .dim(),
         ];
         rows.extend(contenders.iter().map(row));
-        rows.extend(self.news.iter().map(|line| line.clone().stylize()));
-        rows.resize(3 + contenders.len() + NEWS, String::new().stylize());
+        rows.extend(self.recent_lines.iter().map(|line| line.clone().stylize()));
+        rows.resize(3 + contenders.len() + LOG_LINES, String::new().stylize());
 
         let mut out = io::stdout().lock();
         queue!(out, cursor::Hide)?;
@@ -66,8 +66,8 @@ impl Screen {
             queue!(out, cursor::MoveToPreviousLine(self.drawn))?;
         }
         for styled in &rows {
-            // A row that the terminal wraps would be two, and the next table would miss the first.
-            let short: String = styled.content().chars().take(wide).collect();
+            // Truncate the row, because a wrapped line would break the cursor movement of the next redraw.
+            let short: String = styled.content().chars().take(width).collect();
             let line = crossterm::style::StyledContent::new(*styled.style(), short);
             queue!(out, terminal::Clear(terminal::ClearType::CurrentLine))?;
             writeln!(out, "{line}")?;
@@ -79,15 +79,15 @@ impl Screen {
 }
 
 fn row(contender: &Contender) -> crossterm::style::StyledContent<String> {
-    let (mark, what, fence, color) = match contender.state {
+    let (mark, what, token, color) = match contender.state {
         State::Starting => (" ", "starts", None, Color::DarkGrey),
-        State::Waits => (" ", "waits", None, Color::Reset),
-        State::Holds(fence) => (">", "HOLDS", Some(fence), Color::Green),
-        State::Paused(fence) => (" ", "paused (SIGSTOP)", Some(fence), Color::Yellow),
+        State::Waiting => (" ", "waits", None, Color::Reset),
+        State::Holding(token) => (">", "HOLDS", Some(token), Color::Green),
+        State::Paused(token) => (" ", "paused (SIGSTOP)", Some(token), Color::Yellow),
         State::Killed => (" ", "killed (-9)", None, Color::Red),
-        State::Ended => (" ", "done", None, Color::DarkGrey),
+        State::Exited => (" ", "done", None, Color::DarkGrey),
     };
-    let fence = fence.map_or(String::new(), |fence| fence.to_string());
-    format!("{mark} {:<10} {what:<16} {fence:>18} {:>6}", contender.name, contender.held)
+    let token = token.map_or(String::new(), |token| token.to_string());
+    format!("{mark} {:<10} {what:<16} {token:>18} {:>6}", contender.name, contender.held)
         .with(color)
 }

@@ -1,9 +1,11 @@
 /**
- * Puts the native half that cargo built where the package looks for it: `place.mjs FOLDER`. And the licences
- * beside package.json: npm packs nothing from outside the folder, and no links.
+ * Usage: `place.mjs BUILD_DIR`
  *
- * Under another name first, then renamed: a process that runs the old one must keep it whole. That name is
- * beside the folder, not in it: what is left there by an interrupted run would be packed.
+ * Copies the native module that cargo built into the package. It also copies the licences next to
+ * package.json, because npm packs neither symbolic links nor files outside the package directory.
+ *
+ * The module is copied and then renamed, because a running process may have the old one loaded. The
+ * temporary file is outside `binaries`, so that an interrupted run leaves nothing that npm would pack.
  */
 
 import { copyFileSync, mkdirSync, renameSync } from "node:fs";
@@ -12,7 +14,7 @@ import { join } from "node:path";
 const { platform, arch, pid } = process;
 const folder = process.argv[2];
 if (folder === undefined) {
-  console.error("usage: place.mjs FOLDER");
+  console.error("usage: place.mjs BUILD_DIR");
   process.exit(64);
 }
 process.report.excludeNetwork = true;

@@ -1,4 +1,4 @@
-//! `leasehold completions`: the shell's side of the command line.
+//! `leasehold completions`: generates shell completion scripts.
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
@@ -18,6 +18,6 @@ pub(crate) struct CompletionsArgs {
 pub(crate) fn execute(args: &CompletionsArgs) -> Result<Exit, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "leasehold", &mut script);
-    crate::output::out(&script)?;
+    crate::output::write_stdout(&script)?;
     Ok(Exit::Code(0))
 }

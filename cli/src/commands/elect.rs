@@ -1,4 +1,4 @@
-//! `leasehold elect`: a program that runs where the leader is, and who that is.
+//! `leasehold elect`: runs a program on the leader, or observes an election.
 
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
@@ -9,7 +9,9 @@ use leasehold::options::{DEFAULT_TTL, LockOptions, WaitTimeout};
 
 use super::run::kill_after;
 use crate::exit::{Exit, Failure};
-use crate::supervise::{LockTarget, RETRY_DELAY, RunConfig, Signals, ended_wait, event_loop, run};
+use crate::supervise::{
+    LockTarget, RETRY_DELAY, RunConfig, Signals, event_loop, exit_for_cancelled_wait, run,
+};
 use crate::{cli, json};
 
 /// Campaigns in an election, and runs a program while it is the leader
@@ -18,7 +20,7 @@ use crate::{cli, json};
 /// environment. When it exits, leasehold resigns and returns its exit status. If leadership is lost,
 /// leasehold terminates the program, campaigns again, and restarts the program once it is re-elected.
 #[derive(Debug, Args)]
-#[command(after_long_help = MORE)]
+#[command(after_long_help = AFTER_HELP)]
 pub(crate) struct ElectArgs {
     /// The election name: 1 to 1,024 bytes of UTF-8
     #[arg(value_parser = cli::text())]
@@ -50,7 +52,7 @@ pub(crate) struct ElectArgs {
     command: Vec<OsString>,
 }
 
-const MORE: &str = "\
+const AFTER_HELP: &str = "\
 JSON output of --observe:
   name    the election name
   leader  null if there is no leader, or:
@@ -72,12 +74,12 @@ pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Fa
     let election = client.election(&args.name);
     if args.observe {
         return event_loop()?.block_on(async {
-            // A container's first process ends by no signal that it does not take.
+            // PID 1 in a container ignores signals for which it has no handler.
             let mut signals = Signals::listen()?;
             tokio::select! {
                 biased;
-                signal = signals.next_to_end() => Ok(ended_wait(signal)),
-                over = observe(&args.name, election.observe()) => over,
+                signal = signals.next_cancellation() => Ok(exit_for_cancelled_wait(signal)),
+                result = observe(&args.name, election.observe()) => result,
             }
         });
     }
@@ -90,23 +92,23 @@ pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Fa
     };
     let options = LockOptions { ttl, wait, note: args.note, ..LockOptions::default() };
     let campaign = election.campaign().value(args.value).options(options.clone());
-    // A store that is away later is waited for.
-    let first = args.wait.is_none().then_some(election);
+    // Without `--wait`, store outages are retried forever, so check the store once at startup.
+    let startup_check = args.wait.is_none().then_some(election);
     let target = LockTarget::Election(Box::new(campaign));
-    run(RunConfig { target, options, kill_after, command: args.command, first })
+    run(RunConfig { target, options, kill_after, command: args.command, startup_check })
 }
 
 async fn observe(name: &str, mut observer: LeaderObserver) -> Result<Exit, Failure> {
-    let mut told = false;
+    let mut has_reported = false;
     loop {
         match observer.next().await {
             Ok(leader) => {
-                told = true;
-                if !json::out(&json::LeaderJson::of(name, leader.as_ref()))? {
+                has_reported = true;
+                if !json::print(&json::LeaderJson::new(name, leader.as_ref()))? {
                     return Ok(Exit::Code(0));
                 }
             }
-            Err(error) if told && error.kind().is_retryable() => {
+            Err(error) if has_reported && error.kind().is_retryable() => {
                 tracing::warn!(%error, "failed to observe the election; retrying");
                 tokio::time::sleep(RETRY_DELAY).await;
             }

@@ -34,7 +34,7 @@ pub(crate) struct ForceReleaseArgs {
 }
 
 pub(crate) fn execute(args: ForceReleaseArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
-    let client = crate::store::audited(store, args.audit)?;
+    let client = crate::store::client_with_audit(store, args.audit)?;
     let options = ForceReleaseOptions {
         reason: args.reason,
         fencing_token: args.fencing_token,
@@ -42,15 +42,15 @@ pub(crate) fn execute(args: ForceReleaseArgs, store: Option<&OsStr>) -> Result<E
     };
     match leasehold::block_on(client.force_release(&args.name, &options))? {
         ForceReleaseResult::Released { fencing_token, client_info } => {
-            let line = output::line(&format!(
+            let line = output::escape(&format!(
                 "force-released the lease of {} (fencing token {fencing_token})",
                 table::client_name(&client_info)
             ));
-            output::out(format!("{line}\n").as_bytes())?;
+            output::write_stdout(format!("{line}\n").as_bytes())?;
             Ok(Exit::Code(0))
         }
         ForceReleaseResult::NotHeld => {
-            output::complain(&crate::store::not_held(&client, &args.name));
+            output::print_error(&crate::store::not_held_message(&client, &args.name));
             Ok(Exit::Code(1))
         }
     }

@@ -1,4 +1,4 @@
-//! `leasehold ls`: the locks that are held or waited for.
+//! `leasehold ls`: lists the locks that have holders or waiters.
 
 use std::ffi::OsStr;
 
@@ -8,8 +8,8 @@ use leasehold::store::LockInfo;
 use crate::exit::{Exit, Failure};
 use crate::{cli, json, output, table};
 
-/// Locks asked for in one request.
-const PAGE: u32 = 500;
+/// The number of locks fetched per request.
+const PAGE_SIZE: u32 = 500;
 
 /// Lists the locks that have holders or waiters
 #[derive(Debug, Args)]
@@ -27,24 +27,24 @@ pub(crate) struct LsArgs {
 
 pub(crate) fn execute(args: &LsArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client(store)?;
-    let mut views: Vec<LockInfo> = Vec::new();
+    let mut infos: Vec<LockInfo> = Vec::new();
     loop {
-        let after = views.last().map(|view| &view.name);
-        let page = leasehold::block_on(client.list(&args.prefix, after, PAGE))?;
-        let last = page.len() < PAGE as usize;
-        views.extend(page);
-        if last {
+        let after = infos.last().map(|info| &info.name);
+        let page = leasehold::block_on(client.list(&args.prefix, after, PAGE_SIZE))?;
+        let is_last_page = page.len() < PAGE_SIZE as usize;
+        infos.extend(page);
+        if is_last_page {
             break;
         }
     }
     if args.json {
-        json::out(&json::Locks::of(&views))?;
-    } else if views.is_empty() {
-        // Which store that is may be the news.
-        let place = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
-        output::complain(&format!("no locks have holders or waiters{place}"));
+        json::print(&json::Locks::new(&infos))?;
+    } else if infos.is_empty() {
+        // Include the URL, because the user may have selected the wrong store.
+        let location = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
+        output::print_error(&format!("no locks have holders or waiters{location}"));
     } else {
-        output::out(table::locks(&views, super::show::wall_us()?).as_bytes())?;
+        output::write_stdout(table::format_list(&infos, super::show::now_us()?).as_bytes())?;
     }
     Ok(Exit::Code(0))
 }

@@ -1,4 +1,4 @@
-//! `leasehold man`: the manual, made from the same definitions as `--help`.
+//! `leasehold man`: generates manual pages from the same definitions as `--help`.
 
 use clap::{Args, CommandFactory};
 use clap_mangen::Man;
@@ -17,12 +17,12 @@ pub(crate) struct ManArgs {
 }
 
 pub(crate) fn execute(args: &ManArgs) -> Result<Exit, Failure> {
-    let mut all = Cli::command();
+    let mut root = Cli::command();
     // Gives the subcommands their full names and the global options.
-    all.build();
+    root.build();
     let page = match &args.command {
-        None => all,
-        Some(name) => all
+        None => root,
+        Some(name) => root
             .find_subcommand(name)
             .cloned()
             .ok_or_else(|| Failure::new(code::USAGE, format!("unknown command {name:?}")))?,
@@ -33,8 +33,8 @@ pub(crate) fn execute(args: &ManArgs) -> Result<Exit, Failure> {
         .manual("Leasehold Manual")
         .render(&mut text)
         .map_err(|cause| Failure::system("failed to render the manual page", cause))?;
-    // The generator's heading for what --help says at its end.
+    // clap_mangen puts the `after_long_help` text under the heading EXTRA.
     let text = String::from_utf8_lossy(&text).replace("\n.SH EXTRA\n", "\n.SH NOTES\n");
-    crate::output::out(text.as_bytes())?;
+    crate::output::write_stdout(text.as_bytes())?;
     Ok(Exit::Code(0))
 }

@@ -12,10 +12,10 @@ pub(crate) mod show;
 use crate::cli::{Cli, Command};
 use crate::exit::{Exit, Failure};
 
-/// Does what the command line says.
+/// Runs the selected subcommand.
 pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
-    crate::logging::start(cli.common.verbose);
-    let store = cli.common.store.as_deref();
+    crate::logging::init(cli.global.verbose);
+    let store = cli.global.store.as_deref();
     match cli.command {
         Command::Run(args) => run::execute(args, store),
         Command::Elect(args) => elect::execute(args, store),

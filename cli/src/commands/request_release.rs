@@ -1,4 +1,4 @@
-//! `leasehold request-release`: asks the holder of a lock to release it.
+//! `leasehold request-release`: sends a release request to a lock's holder.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ pub(crate) struct RequestReleaseArgs {
 }
 
 pub(crate) fn execute(args: RequestReleaseArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
-    let client = crate::store::audited(store, args.audit)?;
+    let client = crate::store::client_with_audit(store, args.audit)?;
     let options = RequestReleaseOptions {
         reason: args.reason,
         grace_period: args.grace_period,
@@ -45,15 +45,15 @@ pub(crate) fn execute(args: RequestReleaseArgs, store: Option<&OsStr>) -> Result
     };
     match leasehold::block_on(client.request_release(&args.name, &options))? {
         RequestReleaseResult::Released { fencing_token, client_info } => {
-            let line = output::line(&format!(
+            let line = output::escape(&format!(
                 "released by {} (fencing token {fencing_token})",
                 table::client_name(&client_info)
             ));
-            output::out(format!("{line}\n").as_bytes())?;
+            output::write_stdout(format!("{line}\n").as_bytes())?;
             Ok(Exit::Code(0))
         }
         RequestReleaseResult::NotHeld => {
-            output::complain(&crate::store::not_held(&client, &args.name));
+            output::print_error(&crate::store::not_held_message(&client, &args.name));
             Ok(Exit::Code(1))
         }
         RequestReleaseResult::StillHeld { fencing_token, client_info, .. } => {
@@ -62,8 +62,8 @@ pub(crate) fn execute(args: RequestReleaseArgs, store: Option<&OsStr>) -> Result
                 args.name,
                 table::client_name(&client_info)
             );
-            output::complain(&message);
-            Ok(Exit::Code(code::TEMPORARY))
+            output::print_error(&message);
+            Ok(Exit::Code(code::TEMPORARY_FAILURE))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `leasehold run`: a program under a lock.
+//! `leasehold run`: runs a program under a lock.
 
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::supervise::{LockTarget, RunConfig, run};
 /// if leasehold itself is stopped or killed with SIGKILL. Processes that remain after the program
 /// exits normally are not protected by the lock.
 #[derive(Debug, Args)]
-#[command(after_long_help = MORE)]
+#[command(after_long_help = AFTER_HELP)]
 pub(crate) struct RunArgs {
     /// The lock name: 1 to 1,024 bytes of UTF-8
     #[arg(value_parser = cli::text())]
@@ -62,7 +62,7 @@ pub(crate) struct RunArgs {
     command: Vec<OsString>,
 }
 
-const MORE: &str = "\
+const AFTER_HELP: &str = "\
 Durations:
   30s, 500ms, 1h 5m; a bare number means seconds.
 
@@ -125,25 +125,27 @@ pub(crate) fn execute(args: RunArgs, store: Option<&OsStr>) -> Result<Exit, Fail
         None => client.lock(&args.name),
     };
     let target = LockTarget::Lock(lock.options(options.clone()));
-    run(RunConfig { target, options, kill_after, command: args.command, first: None })
+    run(RunConfig { target, options, kill_after, command: args.command, startup_check: None })
 }
 
-/// How long before the end of the lease the program gets SIGTERM. A renewal is due at a third of the
-/// ttl, so with more than half of it, a sound lease would already look like a lost one.
+/// Returns how long before the lease deadline the program receives SIGTERM.
+///
+/// The limit is half of the lease duration. Renewal is due after a third of the ttl, so a larger
+/// value could terminate a program whose lease is healthy.
 pub(super) fn kill_after(
     ttl: Duration,
     max_hold: Option<Duration>,
-    given: Option<Duration>,
+    requested: Option<Duration>,
 ) -> Result<Duration, Failure> {
-    let term = max_hold.map_or(ttl, |limit| limit.min(ttl));
-    match given {
-        None => Ok(term / 6),
-        Some(kill_after) if kill_after <= term / 2 => Ok(kill_after),
+    let lease_duration = max_hold.map_or(ttl, |limit| limit.min(ttl));
+    match requested {
+        None => Ok(lease_duration / 6),
+        Some(kill_after) if kill_after <= lease_duration / 2 => Ok(kill_after),
         Some(kill_after) => Err(Failure::new(
             code::USAGE,
             format!(
                 "--kill-after is {kill_after:?}, but may not exceed {:?} (half of --ttl and --max-hold)",
-                term / 2
+                lease_duration / 2
             ),
         )),
     }

@@ -1,4 +1,4 @@
-//! `leasehold show`: one lock, with its holder and its queue.
+//! `leasehold show`: prints one lock's holders and waiters.
 
 use std::ffi::OsStr;
 
@@ -11,7 +11,7 @@ use crate::{cli, json, output, table};
 ///
 /// A name that has never been used is shown as not held.
 #[derive(Debug, Args)]
-#[command(after_long_help = KEYS)]
+#[command(after_long_help = AFTER_HELP)]
 pub(crate) struct ShowArgs {
     /// The lock name
     #[arg(value_parser = cli::text())]
@@ -21,7 +21,7 @@ pub(crate) struct ShowArgs {
     json: bool,
 }
 
-const KEYS: &str = "\
+const AFTER_HELP: &str = "\
 JSON output:
   name          the lock name
   held          whether the lock is held
@@ -40,17 +40,19 @@ JSON output:
 
 pub(crate) fn execute(args: &ShowArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client(store)?;
-    let view = leasehold::block_on(client.inspect(&args.name))?;
+    let info = leasehold::block_on(client.inspect(&args.name))?;
     if args.json {
-        json::out(&json::Lock::of(&view))?;
+        json::print(&json::Lock::new(&info))?;
     } else {
         let store = client.url().map(ToString::to_string).unwrap_or_default();
-        output::out(table::lock(&view, &output::line(&store), wall_us()?).as_bytes())?;
+        output::write_stdout(
+            table::format_details(&info, &output::escape(&store), now_us()?).as_bytes(),
+        )?;
     }
     Ok(Exit::Code(0))
 }
 
-/// The wall-clock time in microseconds since 1970.
-pub(super) fn wall_us() -> Result<u64, Failure> {
+/// Returns the Unix time in microseconds.
+pub(super) fn now_us() -> Result<u64, Failure> {
     Ok(leasehold::runtime::default_env()?.timestamp().wall_us)
 }

@@ -1,9 +1,10 @@
-//! A second process that ends the program when this one can't: it was killed with SIGKILL, or is
-//! stopped or starved at the deadline.
+//! A helper process that kills the program if the supervisor cannot, because the supervisor was
+//! killed with SIGKILL, or is stopped or starved of CPU at the lease deadline.
 //!
-//! The kernel's parent-death signal reaches the program itself but none of its children, and
-//! nothing of it when we are merely stopped. The killer reads deadlines from a pipe: the pipe's end
-//! is our end, and then, or at the last deadline that it was told, it kills the program's group.
+//! The kernel's parent-death signal is not enough: it does not reach the program's children, and it
+//! is not sent if the supervisor is only stopped. The killer reads deadlines from a pipe. It kills
+//! the program's process group when the latest deadline passes, or when the pipe closes because the
+//! supervisor has died.
 
 use std::io::{self, Write};
 use std::os::fd::AsFd;
@@ -17,12 +18,12 @@ use rustix::process::{Pid, Signal};
 
 use crate::exit::{Failure, code};
 
-/// The argument that makes this program a killer. No subcommand: people have no use for it.
+/// The internal argument that starts this executable as the killer. It is not a subcommand.
 pub(crate) const KILLER_ARG: &str = "__killer";
 
-/// What is sent to all of a service, a session or a job must not end or stop the killer: we may
-/// survive it, and the program needs a killer most where we don't.
-const UNHEEDED: [Signal; 12] = [
+/// Signals that may be sent to a whole service, session or job. The killer ignores them, because it
+/// is needed whether or not the supervisor survives them.
+const IGNORED_SIGNALS: [Signal; 12] = [
     Signal::HUP,
     Signal::INT,
     Signal::QUIT,
@@ -37,26 +38,26 @@ const UNHEEDED: [Signal; 12] = [
     Signal::TTOU,
 ];
 
-/// poll(2) counts on a clock that stops while the machine is suspended: never sleep longer.
+/// The longest poll(2) timeout. It is short because poll's clock stops during system suspend.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 
-/// One message: the group to watch and its deadline in boot time, eight bytes each. Shorter than
-/// PIPE_BUF, so it arrives whole.
-const MESSAGE: usize = 16;
+/// The length of a message: a process group id and a deadline in boot time, eight bytes each.
+/// Writes are atomic because this is less than PIPE_BUF.
+const MESSAGE_LEN: usize = 16;
 
-/// The killer, as its principal sees it.
+/// The supervisor's handle to the killer process.
 pub(super) struct Killer {
     child: Child,
     pipe: Option<ChildStdin>,
 }
 
 impl Killer {
-    /// Starts a killer that watches nothing yet.
+    /// Starts the killer process, with no process group to watch yet.
     pub(super) fn start() -> Result<Self, Failure> {
-        let failed =
+        let start_error =
             |cause: io::Error| Failure::system("failed to start the killer process", cause);
-        let mut command = Command::new(own_program().map_err(failed)?);
-        child::start_ignoring(&mut command, &UNHEEDED);
+        let mut command = Command::new(executable_path().map_err(start_error)?);
+        child::start_ignoring(&mut command, &IGNORED_SIGNALS);
         let mut child = command
             .arg0("leasehold")
             .arg(KILLER_ARG)
@@ -65,26 +66,30 @@ impl Killer {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            // Out of reach of the terminal's Ctrl-C and Ctrl-Z.
+            // A separate group does not receive the terminal's Ctrl-C and Ctrl-Z.
             .process_group(0)
             .spawn()
-            .map_err(failed)?;
+            .map_err(start_error)?;
         let pipe = child.stdin.take();
         if let Some(pipe) = &pipe {
-            // A killer that someone stopped must not make us wait.
-            rustix::io::ioctl_fionbio(pipe, true).map_err(|cause| failed(cause.into()))?;
+            // Writes must not block the supervisor if the killer is stopped.
+            rustix::io::ioctl_fionbio(pipe, true).map_err(|cause| start_error(cause.into()))?;
         }
         Ok(Self { child, pipe })
     }
 
-    /// Its process, unless somebody has ended it.
-    pub(super) fn running(&mut self) -> Option<Pid> {
-        let runs = matches!(self.child.try_wait(), Ok(None));
-        i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).filter(|_| runs)
+    /// Returns the killer's pid, or `None` if it has exited.
+    pub(super) fn pid_if_running(&mut self) -> Option<Pid> {
+        let is_running = matches!(self.child.try_wait(), Ok(None));
+        i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).filter(|_| is_running)
     }
 
-    /// Has `command` put itself under the killer's watch before it starts, until `deadline`.
-    pub(super) fn await_start(&self, command: &mut Command, deadline: BootTime) -> io::Result<()> {
+    /// Makes the child of `command` register itself and `deadline` with the killer before exec.
+    pub(super) fn register_on_spawn(
+        &self,
+        command: &mut Command,
+        deadline: BootTime,
+    ) -> io::Result<()> {
         if let Some(pipe) = &self.pipe {
             let pipe = pipe.as_fd().try_clone_to_owned()?;
             child::announce(command, pipe, deadline.as_nanos().to_le_bytes());
@@ -92,11 +97,11 @@ impl Killer {
         Ok(())
     }
 
-    /// From now on `group` ends at `deadline`.
+    /// Instructs the killer to kill `group` at `deadline`, replacing any earlier deadline.
     pub(super) fn watch(&mut self, group: Pid, deadline: BootTime) {
         let Some(pipe) = &mut self.pipe else { return };
         let group = u64::from(group.as_raw_pid().unsigned_abs());
-        let mut message = [0; MESSAGE];
+        let mut message = [0; MESSAGE_LEN];
         message[..8].copy_from_slice(&group.to_le_bytes());
         message[8..].copy_from_slice(&deadline.as_nanos().to_le_bytes());
         match pipe.write(&message) {
@@ -109,42 +114,44 @@ impl Killer {
         }
     }
 
-    /// Sends the killer away. It does nothing more after this returned: the group's number may then
-    /// become another's.
-    pub(super) fn dismiss(mut self) {
-        // Before the pipe closes, which would be its sign to kill. Both fail only if it is gone.
+    /// Terminates the killer. It sends no signals after this returns, so the group id can safely be
+    /// reused.
+    pub(super) fn stop(mut self) {
+        // Kill it before the pipe closes, because EOF would make it kill the group. Both calls fail
+        // only if it has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// This very program, even if its file was replaced by another version meanwhile.
-fn own_program() -> io::Result<std::path::PathBuf> {
+/// Returns the path of the running executable. On Linux, the path remains valid even if an upgrade
+/// has replaced the file.
+fn executable_path() -> io::Result<std::path::PathBuf> {
     if cfg!(target_os = "linux") { Ok("/proc/self/exe".into()) } else { std::env::current_exe() }
 }
 
-/// The killer's own life.
+/// The entry point of the killer process.
 pub(crate) fn main() -> ExitCode {
     let stdin = rustix::stdio::stdin();
     let mut watched: Option<(Pid, BootTime)> = None;
     loop {
-        let left = watched
+        let remaining = watched
             .map_or(MAX_SLEEP, |(_, deadline)| deadline.since(BootClock.now()).min(MAX_SLEEP));
         let timeout = Timespec {
-            tv_sec: i64::try_from(left.as_secs()).unwrap_or(0),
-            tv_nsec: i64::from(left.subsec_nanos()),
+            tv_sec: i64::try_from(remaining.as_secs()).unwrap_or(0),
+            tv_nsec: i64::from(remaining.subsec_nanos()),
         };
         let mut fds = [PollFd::new(&stdin, PollFlags::IN)];
-        // Messages first: a newer deadline may lie in the pipe when the old one passes.
+        // Read first, because a newer deadline may be in the pipe when the old one passes.
         if poll(&mut fds, Some(&timeout)).is_ok_and(|ready| ready > 0) {
-            let mut message = [0; MESSAGE];
+            let mut message = [0; MESSAGE_LEN];
             match rustix::io::read(stdin, &mut message) {
-                Ok(MESSAGE) => match parse(&message) {
+                Ok(MESSAGE_LEN) => match parse(&message) {
                     Some(next) => watched = Some(next),
                     None => return ExitCode::from(code::USAGE),
                 },
                 Err(rustix::io::Errno::INTR | rustix::io::Errno::AGAIN) => {}
-                // The other end is gone, or nobody's: it ended without sending us away.
+                // EOF or a read error: the supervisor exited without stopping the killer.
                 _ => {
                     kill(watched);
                     return ExitCode::SUCCESS;
@@ -158,15 +165,16 @@ pub(crate) fn main() -> ExitCode {
     }
 }
 
-fn parse(message: &[u8; MESSAGE]) -> Option<(Pid, BootTime)> {
-    let half = |at: usize| message[at..at + 8].try_into().ok().map(u64::from_le_bytes);
-    let group = i32::try_from(half(0)?).ok().filter(|group| *group > 1)?;
-    Some((Pid::from_raw(group)?, BootTime::from_nanos(half(8)?)))
+fn parse(message: &[u8; MESSAGE_LEN]) -> Option<(Pid, BootTime)> {
+    let read_u64 =
+        |offset: usize| message[offset..offset + 8].try_into().ok().map(u64::from_le_bytes);
+    let group = i32::try_from(read_u64(0)?).ok().filter(|group| *group > 1)?;
+    Some((Pid::from_raw(group)?, BootTime::from_nanos(read_u64(8)?)))
 }
 
 fn kill(watched: Option<(Pid, BootTime)>) {
     if let Some((group, _)) = watched {
-        // Nothing can be done about a refusal, and a group that is gone is what was wanted.
+        // Errors are ignored: the group has already exited, or cannot be signalled.
         let _ = rustix::process::kill_process_group(group, Signal::KILL);
     }
 }

@@ -1,4 +1,4 @@
-//! The life of a program under a lock.
+//! Supervises a program that runs under a lease.
 
 mod killer;
 mod process;
@@ -8,4 +8,6 @@ mod terminal;
 
 pub(crate) use killer::{KILLER_ARG, main as killer_main};
 pub(crate) use signals::Signals;
-pub(crate) use supervisor::{LockTarget, RETRY_DELAY, RunConfig, ended_wait, event_loop, run};
+pub(crate) use supervisor::{
+    LockTarget, RETRY_DELAY, RunConfig, event_loop, exit_for_cancelled_wait, run,
+};

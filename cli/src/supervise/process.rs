@@ -1,4 +1,5 @@
-//! The program: one process group, whose number stays its own until it is reaped.
+//! The supervised program. It runs in its own process group, whose id cannot be reused until the
+//! program is reaped.
 
 use std::ffi::OsString;
 use std::io;
@@ -13,40 +14,43 @@ use super::killer::Killer;
 use super::terminal::Terminal;
 use crate::exit::{Exit, Failure, code};
 
-/// What became of the program.
+/// A change in the program's state.
 pub(super) enum ChildEvent {
-    /// It ended, and is not reaped.
-    Ended {
-        /// By a signal.
-        struck: bool,
+    /// The program exited and has not been reaped.
+    Exited {
+        /// Whether a signal terminated it.
+        signaled: bool,
     },
-    /// This signal stopped it.
+    /// The program was stopped by this signal.
     Stopped(Signal),
 }
 
-/// A running program.
 pub(super) struct Process {
     child: Child,
     group: Pid,
 }
 
 impl Process {
-    /// Starts `words` under `lease` and the killer's watch, in the foreground of `terminal` where that is lent. To be
-    /// called from the main thread: the program ends with the thread that started it.
+    /// Starts `argv` under `lease` and registers it with `killer`. If `terminal` can be delegated,
+    /// the program starts in the foreground.
+    ///
+    /// Call this from the main thread, because the program is killed when the spawning thread
+    /// exits.
     pub(super) fn start(
-        words: &[OsString],
+        argv: &[OsString],
         lease: &Lease,
         killer: &Killer,
         terminal: Option<&mut Terminal>,
     ) -> Result<Self, Failure> {
-        let Some((program, arguments)) = words.split_first() else {
+        let Some((program, arguments)) = argv.split_first() else {
             return Err(Failure::new(code::USAGE, "no program was specified"));
         };
         let mut command = Command::new(program);
         command
             .args(arguments)
             .env("LEASEHOLD_NAME", lease.name().as_str())
-            // systemd's for this process: the program would take it that nobody waits for its signs of life.
+            // systemd sets this to the supervisor's pid. If the program inherited it, the program
+            // would assume that it need not send watchdog keep-alives.
             .env_remove("WATCHDOG_PID");
         match lease.fencing_token() {
             // The lease has no fencing token. Do not pass on the token of an enclosing `run` either.
@@ -54,16 +58,17 @@ impl Process {
             token => command.env("LEASEHOLD_FENCING_TOKEN", token.to_string()),
         };
         child::bind_to_parent(&mut command);
-        // The clock first: the other order would make the deadline later than it is.
+        // Read the clock before the remaining time. The opposite order would overestimate the
+        // deadline.
         let now = BootClock.now();
         killer
-            .await_start(&mut command, now + lease.remaining())
+            .register_on_spawn(&mut command, now + lease.remaining())
             .map_err(|cause| Failure::system("failed to notify the killer process", cause))?;
         if let Some(terminal) = terminal {
-            terminal.lend_to(&mut command);
+            terminal.delegate_on_spawn(&mut command);
         }
-        let failed = |cause: io::Error| refused(program, &cause);
-        let child = command.spawn().map_err(failed)?;
+        let spawn_error = |cause: io::Error| spawn_failure(program, &cause);
+        let child = command.spawn().map_err(spawn_error)?;
         let group = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
         let group = group.ok_or_else(|| Failure::system("invalid process id", child.id()))?;
         Ok(Self { child, group })
@@ -73,18 +78,19 @@ impl Process {
         self.group
     }
 
-    /// What happened since the last look. An end is seen again by every look.
-    pub(super) fn change(&self) -> io::Result<Option<ChildEvent>> {
+    /// Returns the program's state change, if any. A stop is reported once, and an exit on every
+    /// call.
+    pub(super) fn poll_event(&self) -> io::Result<Option<ChildEvent>> {
         let id = WaitId::Pid(self.group);
-        let (stopped, once) = (WaitIdOptions::STOPPED, WaitIdOptions::NOHANG);
-        let look = WaitIdOptions::EXITED | stopped | once | WaitIdOptions::NOWAIT;
-        let Some(seen) = waitid(id.clone(), look)? else { return Ok(None) };
-        if !seen.stopped() {
-            return Ok(Some(ChildEvent::Ended { struck: !seen.exited() }));
+        let (stopped, no_hang) = (WaitIdOptions::STOPPED, WaitIdOptions::NOHANG);
+        let peek_options = WaitIdOptions::EXITED | stopped | no_hang | WaitIdOptions::NOWAIT;
+        let Some(status) = waitid(id.clone(), peek_options)? else { return Ok(None) };
+        if !status.stopped() {
+            return Ok(Some(ChildEvent::Exited { signaled: !status.exited() }));
         }
-        // A stop must be taken, or it would be seen for ever. Where the program was killed since,
-        // the kernel says that there is no such child: SIGCHLD is then on its way.
-        let signal = match waitid(id, stopped | once) {
+        // Consume the stop event, so that it is not reported again. If the program has been killed
+        // in the meantime, waitid returns ECHILD and SIGCHLD follows.
+        let signal = match waitid(id, stopped | no_hang) {
             Ok(status) => status.and_then(|status| status.stopping_signal()),
             Err(rustix::io::Errno::CHILD) => None,
             Err(error) => return Err(error.into()),
@@ -93,49 +99,49 @@ impl Process {
     }
 
     /// Sends `signal` to the program's whole group.
-    pub(super) fn send(&self, which: Signal) {
-        signal(self.group, which);
+    pub(super) fn send_to_group(&self, signal: Signal) {
+        signal_group(self.group, signal);
     }
 
-    /// Sends `signal` to the program alone.
-    pub(super) fn send_alone(&self, which: Signal) {
-        // It is not reaped, so the number is its own.
-        report(rustix::process::kill_process(self.group, which), which);
+    /// Sends `signal` to the program only, not to its children.
+    pub(super) fn send_to_process(&self, signal: Signal) {
+        // The program has not been reaped, so its pid cannot have been reused.
+        log_signal_error(rustix::process::kill_process(self.group, signal), signal);
     }
 
-    /// Takes the exit status of a program that ended.
+    /// Reaps the exited program and returns its status.
     pub(super) fn reap(mut self) -> io::Result<ExitStatus> {
         self.child.wait()
     }
 }
 
-/// Sends `which` to the whole of a program's `group`.
-pub(super) fn signal(group: Pid, which: Signal) {
-    report(rustix::process::kill_process_group(group, which), which);
+/// Sends `signal` to every process in `group`.
+pub(super) fn signal_group(group: Pid, signal: Signal) {
+    log_signal_error(rustix::process::kill_process_group(group, signal), signal);
 }
 
-fn report(sent: rustix::io::Result<()>, which: Signal) {
-    match sent {
-        // ESRCH: all of it has ended. macOS says EPERM for a group of zombies.
+fn log_signal_error(result: rustix::io::Result<()>, signal: Signal) {
+    match result {
+        // ESRCH means that every process has exited. macOS returns EPERM for a group of zombies.
         Ok(()) | Err(rustix::io::Errno::SRCH) => {}
-        Err(error) => tracing::warn!(%error, ?which, "failed to signal the program"),
+        Err(error) => tracing::warn!(%error, which = ?signal, "failed to signal the program"),
     }
 }
 
-/// The exit that passes `status` on.
-pub(super) fn passed_on(status: ExitStatus) -> Exit {
+/// Converts the program's exit status to the exit status of `leasehold`.
+pub(super) fn exit_from_status(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::Code(u8::try_from(code & 0xff).unwrap_or(u8::MAX)),
         (None, Some(signal)) => Exit::signal(signal),
-        (None, None) => Exit::Code(code::SYSTEM),
+        (None, None) => Exit::Code(code::OS_ERROR),
     }
 }
 
-/// Why `program` did not start, with the codes of POSIX shells.
-fn refused(program: &OsString, cause: &io::Error) -> Failure {
+/// Converts a spawn error to a failure with the exit code that a POSIX shell would use.
+fn spawn_failure(program: &OsString, cause: &io::Error) -> Failure {
     let code = match cause.kind() {
         io::ErrorKind::NotFound => code::NOT_FOUND,
-        io::ErrorKind::OutOfMemory | io::ErrorKind::WouldBlock => code::SYSTEM,
+        io::ErrorKind::OutOfMemory | io::ErrorKind::WouldBlock => code::OS_ERROR,
         _ => code::CANNOT_EXECUTE,
     };
     Failure::new(code, format!("failed to run {program:?}: {cause}"))

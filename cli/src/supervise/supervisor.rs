@@ -1,8 +1,8 @@
-//! From the wait for the lock to its release: what happens to the program, to us and to the lease,
-//! one event at a time, in the main thread.
+//! The supervisor: acquires the lock, runs the program and releases the lock. It handles signals,
+//! child events and lease changes one at a time on the main thread.
 //!
-//! The trap is time. The lease's deadline moves with every renewal, so it is read anew at each
-//! look; and the program is ended *before* the deadline, for at the deadline another may hold.
+//! The program must exit *before* the lease deadline, because another client may hold the lock
+//! after it. Every renewal moves the deadline, so each check reads it again.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -16,24 +16,25 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use tokio::runtime::{Builder, Runtime};
 
 use super::killer::Killer;
-use super::process::{ChildEvent, Process, passed_on, signal};
-use super::signals::{ENDING, Signals};
+use super::process::{ChildEvent, Process, exit_from_status, signal_group};
+use super::signals::{Signals, TERMINATING};
 use super::terminal::Terminal;
 use crate::exit::{Exit, Failure, code};
 use crate::output;
 
-/// SIGKILL is sent this much before the deadline, or a twentieth of the ttl if that is less: to
-/// end a process takes time too.
-const KILL_AHEAD: Duration = Duration::from_millis(50);
+/// How long before the deadline SIGKILL is sent, because killing a process takes time. The margin
+/// is capped at a twentieth of the ttl.
+const KILL_MARGIN: Duration = Duration::from_millis(50);
 
-/// What was killed has this long to be gone before the lock is given back. A process that nobody
-/// reaps never is.
-const LAST_BREATH: Duration = Duration::from_millis(500);
+/// How long to wait for killed processes to disappear before releasing the lock. The wait is
+/// bounded because a zombie may never be reaped.
+const GROUP_EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Between two looks, however long the lease: timers stand still while the machine is suspended.
+/// The longest interval between lease checks. It is short because timers stop during system
+/// suspend.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 
-/// What is to be run, and how.
+/// The program to run and the lock to run it under.
 pub(crate) struct RunConfig {
     pub(crate) target: LockTarget,
     /// The options of `target`.
@@ -41,14 +42,14 @@ pub(crate) struct RunConfig {
     /// How long before the deadline the program gets SIGTERM.
     pub(crate) kill_after: Duration,
     pub(crate) command: Vec<OsString>,
-    /// Looked at before all else: a store that can't be used at all is told of then.
-    pub(crate) first: Option<Election>,
+    /// An election to query before campaigning, so that an unusable store is reported at startup.
+    pub(crate) startup_check: Option<Election>,
 }
 
-/// What the program runs under.
+/// The lock or election that the program runs under.
 pub(crate) enum LockTarget {
     Lock(Lock),
-    /// The lead, for which a new campaign begins when it is lost.
+    /// If leadership is lost, the supervisor campaigns again.
     Election(Box<Campaign>),
 }
 
@@ -73,59 +74,61 @@ impl Drop for Unstarted<'_> {
     }
 }
 
-/// What became of the program.
+/// The result of one run of the program.
 enum RunOutcome {
-    Ended(Exit),
-    /// It was ended for the lease, or had no lease any more when it ended.
+    Exited(Exit),
+    /// The program was terminated because the lease was ending, or it exited after the lease was
+    /// lost.
     Lost {
-        /// A signal had told us to end, too, or the program had ended by itself.
-        for_good: bool,
+        /// Whether a restart is ruled out, because shutdown was requested or the program exited by
+        /// itself.
+        is_final: bool,
     },
 }
 
-/// Between two campaigns while the store does not answer.
+/// The delay between retries while the store is unavailable.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Waits for the lock or the lead and runs the program under it.
+/// Acquires the lock or leadership, and runs the program while holding it.
 pub(crate) fn run(config: RunConfig) -> Result<Exit, Failure> {
     event_loop()?.block_on(async {
         let mut signals = Signals::listen()?;
-        // Who stands by for ever does so also while the store is away.
-        let stands_by = matches!(config.target, LockTarget::Election(_));
-        let persists = stands_by && config.options.wait == WaitTimeout::Unbounded;
-        if let Some(election) = &config.first {
+        // A candidate with no wait timeout also waits through store outages.
+        let is_election = matches!(config.target, LockTarget::Election(_));
+        let retry_forever = is_election && config.options.wait == WaitTimeout::Unbounded;
+        if let Some(election) = &config.startup_check {
             tokio::select! {
                 biased;
-                signal = signals.next_to_end() => return Ok(ended_wait(signal)),
-                looked = election.leader() => drop(looked?),
+                signal = signals.next_cancellation() => return Ok(exit_for_cancelled_wait(signal)),
+                result = election.leader() => drop(result?),
             }
         }
         loop {
             let (acquired, acquired_at) = tokio::select! {
                 biased;
-                // Dropping the attempt has it taken back in the store, which `main` waits for.
-                signal = signals.next_to_end() => return Ok(ended_wait(signal)),
-                acquired = acquire(&config, persists) => acquired?,
+                // Dropping the attempt queues its removal from the store. `main` waits for that.
+                signal = signals.next_cancellation() => return Ok(exit_for_cancelled_wait(signal)),
+                acquired = acquire(&config, retry_forever) => acquired?,
             };
-            let done = under(&config, acquired.lease(), acquired_at, &mut signals).await;
-            if done.is_err() {
+            let outcome = run_program(&config, acquired.lease(), acquired_at, &mut signals).await;
+            if outcome.is_err() {
                 acquired.lease().release().await;
             }
-            let led = acquired.end().await;
-            match done? {
-                RunOutcome::Ended(exit) => return Ok(exit),
-                RunOutcome::Lost { for_good: false } if led => {}
+            let was_leader = acquired.resign_if_leader().await;
+            match outcome? {
+                RunOutcome::Exited(exit) => return Ok(exit),
+                RunOutcome::Lost { is_final: false } if was_leader => {}
                 RunOutcome::Lost { .. } => return Ok(Exit::Code(code::LOST)),
             }
         }
     })
 }
 
-/// Not the library's threads: the program ends with the thread that started it, and this one lasts as long as the
-/// process.
+/// Creates a runtime on the calling thread. The program is killed when the thread that spawned it
+/// exits, so it must be spawned from the main thread and not from a library thread.
 pub(crate) fn event_loop() -> Result<Runtime, Failure> {
-    let made = Builder::new_current_thread().enable_all().build();
-    made.map_err(|cause| Failure::system("failed to start the event loop", cause))
+    let runtime = Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|cause| Failure::system("failed to start the event loop", cause))
 }
 
 impl Acquired {
@@ -136,8 +139,8 @@ impl Acquired {
         }
     }
 
-    /// Ends it, and tells those who observe; whether it was the lead.
-    async fn end(self) -> bool {
+    /// Resigns leadership, which notifies observers. Returns `false` for an ordinary lock.
+    async fn resign_if_leader(self) -> bool {
         match self {
             Self::Lock(_) => false,
             Self::Leadership(leadership) => {
@@ -148,19 +151,22 @@ impl Acquired {
     }
 }
 
-/// Takes the lock, with nearly all of the lease before us: a hand-off lasts only for its claim until
-/// the holder has confirmed it, which is less than many a grace.
-async fn acquire(config: &RunConfig, persists: bool) -> leasehold::Result<(Acquired, BootTime)> {
+/// Acquires the lock and ensures that nearly the full lease duration remains. A hand-off grants
+/// only a provisional lease, which may be shorter than `kill_after`, so it is extended first.
+async fn acquire(
+    config: &RunConfig,
+    retry_forever: bool,
+) -> leasehold::Result<(Acquired, BootTime)> {
     let (ttl, limit) = (config.options.ttl, config.options.max_hold.unwrap_or(config.options.ttl));
-    let until = match config.options.wait {
+    let deadline = match config.options.wait {
         WaitTimeout::Unbounded => BootTime::NEVER,
         WaitTimeout::After(limit) => BootClock.now() + limit,
         WaitTimeout::NoWait => BootTime::default(),
     };
     loop {
         let mut options = config.options.clone();
-        if let WaitTimeout::After(left) = &mut options.wait {
-            *left = until.since(BootClock.now());
+        if let WaitTimeout::After(remaining) = &mut options.wait {
+            *remaining = deadline.since(BootClock.now());
         }
         let acquired = match &config.target {
             LockTarget::Lock(lock) => {
@@ -183,8 +189,9 @@ async fn acquire(config: &RunConfig, persists: bool) -> leasehold::Result<(Acqui
                         unstarted.disarm();
                         return Ok((acquired, acquired_at));
                     }
-                    // A hand-off that was not confirmed in time. Nothing has run: who has waited so long waits on.
-                    Err(error) if BootClock.now() < until && worth_another(error.kind()) => {
+                    // The hand-off was not confirmed in time. The program has not started, so it is
+                    // safe to wait again.
+                    Err(error) if BootClock.now() < deadline && is_transient(error.kind()) => {
                         tracing::warn!(%error, "failed to confirm the hand-off; waiting again");
                         continue;
                     }
@@ -193,7 +200,7 @@ async fn acquire(config: &RunConfig, persists: bool) -> leasehold::Result<(Acqui
             }
             Err(error) => error,
         };
-        if !persists || !worth_another(error.kind()) {
+        if !retry_forever || !is_transient(error.kind()) {
             return Err(error);
         }
         tracing::warn!(%error, "campaign failed; campaigning again");
@@ -201,18 +208,19 @@ async fn acquire(config: &RunConfig, persists: bool) -> leasehold::Result<(Acqui
     }
 }
 
-/// Whether a campaign that failed so may succeed a little later.
-fn worth_another(kind: ErrorKind) -> bool {
+/// Returns whether an acquire that failed with `kind` may succeed on a retry.
+fn is_transient(kind: ErrorKind) -> bool {
     matches!(kind, ErrorKind::StoreUnavailable | ErrorKind::Lost)
 }
 
-/// The exit for a signal that came during the wait.
-pub(crate) fn ended_wait(signal: Signal) -> Exit {
-    let at_terminal = signal == Signal::INT && Terminal::open().is_some_and(|tty| tty.is_ours());
+/// Returns the exit status for a signal that cancelled the wait.
+pub(crate) fn exit_for_cancelled_wait(signal: Signal) -> Exit {
+    let at_terminal =
+        signal == Signal::INT && Terminal::open().is_some_and(|tty| tty.is_foreground());
     if at_terminal { Exit::Interrupted { group: false } } else { Exit::signal(signal.as_raw()) }
 }
 
-async fn under(
+async fn run_program(
     config: &RunConfig,
     lease: &Lease,
     acquired_at: BootTime,
@@ -224,20 +232,20 @@ async fn under(
     let mut terminal = Terminal::open();
     let killer = Killer::start()?;
     if !lease.is_held() {
-        // As where the machine was suspended in between.
-        killer.dismiss();
-        output::complain(&format!(
+        // This can happen if the system was suspended after the acquire.
+        killer.stop();
+        output::print_error(&format!(
             "lock {}: the lease was lost before the program started",
             lease.name()
         ));
-        return Ok(RunOutcome::Lost { for_good: false });
+        return Ok(RunOutcome::Lost { is_final: false });
     }
     let process = match Process::start(&config.command, lease, &killer, terminal.as_mut()) {
         Ok(process) => process,
         Err(failure) => {
-            killer.dismiss();
+            killer.stop();
             if let Some(terminal) = &mut terminal {
-                terminal.take_back(None);
+                terminal.reclaim(None);
             }
             return Err(failure);
         }
@@ -252,13 +260,13 @@ async fn under(
         terminal,
         acquired_at,
         killer_deadline: BootTime::default(),
-        due: BootTime::NEVER,
-        turn: BootTime::default(),
+        next_check: BootTime::NEVER,
+        renewal_deadline: BootTime::default(),
         interrupted: false,
         stop_requested: false,
-        lost: None,
-        notified_at: BootTime::default(),
-        ending: false,
+        loss: None,
+        sigterm_sent_at: BootTime::default(),
+        terminating: false,
         killed: false,
     };
     supervisor.supervise(signals).await
@@ -273,295 +281,321 @@ struct Supervisor<'a> {
     acquired_at: BootTime,
     /// The deadline that was last sent to the killer.
     killer_deadline: BootTime,
-    /// When we were to look again.
-    due: BootTime,
-    /// Until when a renewal that we slept through may come.
-    turn: BootTime,
-    /// SIGINT came to us.
+    /// When the next lease check is scheduled.
+    next_check: BootTime,
+    /// After a process stall, SIGTERM is deferred until this time to allow an overdue renewal.
+    renewal_deadline: BootTime,
+    /// Whether the supervisor received SIGINT.
     interrupted: bool,
-    /// So did one that means the end of it all.
+    /// Whether the supervisor received SIGTERM or SIGINT.
     stop_requested: bool,
-    /// Why the program was told to end on the lease's account.
-    lost: Option<String>,
-    /// When it was told so.
-    notified_at: BootTime,
-    /// Whether that is still so: the lease may be renewed in time after all.
-    ending: bool,
+    /// The message to report, if the program was signalled because the lease was ending.
+    loss: Option<String>,
+    /// When SIGTERM was sent because the lease was ending.
+    sigterm_sent_at: BootTime,
+    /// Whether that termination is still in progress. A late renewal cancels it.
+    terminating: bool,
     killed: bool,
 }
 
 impl Supervisor<'_> {
     async fn supervise(mut self, signals: &mut Signals) -> Result<RunOutcome, Failure> {
         loop {
-            match self.process.change() {
-                Ok(Some(ChildEvent::Ended { struck })) => return self.ended(struck, signals).await,
-                Ok(Some(ChildEvent::Stopped(signal))) => self.stopped(signal),
+            match self.process.poll_event() {
+                Ok(Some(ChildEvent::Exited { signaled })) => {
+                    return self.on_exit(signaled, signals).await;
+                }
+                Ok(Some(ChildEvent::Stopped(signal))) => self.on_stop(signal),
                 Ok(None) => {}
                 Err(cause) => {
-                    // The lock is given back next.
-                    self.process.send(Signal::KILL);
+                    // The caller releases the lock next, so the program must not keep running.
+                    self.process.send_to_group(Signal::KILL);
                     return Err(Failure::system("failed to wait for the program", cause));
                 }
             }
-            let delay = self.look();
+            let delay = self.check_lease();
             tokio::select! {
-                signal = signals.next() => self.signal(signal),
-                reason = self.lease.lost(), if !self.killed => self.kill(why(reason).to_owned()),
+                signal = signals.next() => self.on_signal(signal),
+                reason = self.lease.lost(), if !self.killed => self.kill(describe_loss(reason).to_owned()),
                 () = tokio::time::sleep(delay) => {}
             }
         }
     }
 
-    /// Looks at the lease and does what is due; answers when to look again at the latest.
-    fn look(&mut self) -> Duration {
+    /// Signals the program if the lease is about to expire. Returns the delay until the next check.
+    fn check_lease(&mut self) -> Duration {
         let ttl = self.config.options.ttl;
         let now = BootClock.now();
-        let left = self.lease.remaining();
+        let remaining = self.lease.remaining();
         if self.killed {
             return ttl;
         }
-        let ahead = KILL_AHEAD.min(ttl / 20);
-        if left <= ahead {
-            let reason = self.reason(left);
+        let margin = KILL_MARGIN.min(ttl / 20);
+        if remaining <= margin {
+            let reason = self.loss_message(remaining);
             self.kill(reason);
             return ttl;
         }
-        self.ending &= left <= self.config.kill_after;
-        if left <= self.config.kill_after && !self.ending {
-            if now.since(std::mem::replace(&mut self.due, BootTime::NEVER)) > left / 4 {
-                // We stood still, and with us the thread that renews: it has its turn first.
-                self.turn = now + left / 4;
+        self.terminating &= remaining <= self.config.kill_after;
+        if remaining <= self.config.kill_after && !self.terminating {
+            if now.since(std::mem::replace(&mut self.next_check, BootTime::NEVER)) > remaining / 4 {
+                // The whole process stalled, including the watchdog. Give it time to renew.
+                self.renewal_deadline = now + remaining / 4;
             }
-            if now < self.turn {
-                return self.turn.since(now);
+            if now < self.renewal_deadline {
+                return self.renewal_deadline.since(now);
             }
-            (self.lost, self.notified_at, self.ending) = (Some(self.reason(left)), now, true);
-            self.process.send(Signal::TERM);
-            // A stopped program can't heed it.
-            self.process.send(Signal::CONT);
+            (self.loss, self.sigterm_sent_at, self.terminating) =
+                (Some(self.loss_message(remaining)), now, true);
+            self.process.send_to_group(Signal::TERM);
+            // A stopped program cannot handle the signal.
+            self.process.send_to_group(Signal::CONT);
         }
-        let deadline = now + left;
+        let deadline = now + remaining;
         if deadline > self.killer_deadline {
             self.killer_deadline = deadline;
             self.killer.watch(self.process.group(), deadline);
         }
-        // Often enough for the killer not to act on an old deadline when we are held up.
-        let due = if self.ending { left - ahead } else { left - self.config.kill_after };
-        let delay = due.min(ttl / 6).min(MAX_SLEEP).max(Duration::from_millis(1));
-        self.due = now + delay;
+        // Check often, so that a short delay here does not leave the killer with a stale deadline.
+        let until_next_action =
+            if self.terminating { remaining - margin } else { remaining - self.config.kill_after };
+        let delay = until_next_action.min(ttl / 6).min(MAX_SLEEP).max(Duration::from_millis(1));
+        self.next_check = now + delay;
         delay
     }
 
-    /// Why a lease ends that has `left` left. The library tells only when it is over.
-    fn reason(&self, left: Duration) -> String {
+    /// Describes why the lease is ending. The library reports a reason only after the loss, so
+    /// until then the reason is inferred.
+    fn loss_message(&self, remaining: Duration) -> String {
         let held_for = BootClock.now().since(self.acquired_at);
         let reason = self.lease.lost_reason().unwrap_or(match self.config.options.max_hold {
-            // The library's count began a little earlier.
-            Some(limit) if held_for + left + limit / 10 >= limit => LostReason::MaxHold,
+            // The library started counting `max_hold` slightly earlier, so allow a 10% margin.
+            Some(limit) if held_for + remaining + limit / 10 >= limit => LostReason::MaxHold,
             _ => LostReason::StoreUnreachable,
         });
-        why(reason).to_owned()
+        describe_loss(reason).to_owned()
     }
 
     fn kill(&mut self, reason: String) {
-        if !self.ending {
-            self.lost = Some(reason);
+        if !self.terminating {
+            self.loss = Some(reason);
         }
         self.killed = true;
-        self.process.send(Signal::KILL);
+        self.process.send_to_group(Signal::KILL);
     }
 
-    fn signal(&mut self, signal: Signal) {
+    fn on_signal(&mut self, signal: Signal) {
         match signal {
-            // The loop looks at the program next.
+            // The main loop polls the program next.
             Signal::CHILD => {
-                let own = [self.killer.running(), Some(self.process.group())];
-                child::reap_orphans(&own.into_iter().flatten().collect::<Vec<_>>());
+                let supervised = [self.killer.pid_if_running(), Some(self.process.group())];
+                child::reap_orphans(&supervised.into_iter().flatten().collect::<Vec<_>>());
             }
-            Signal::CONT => self.continued(),
-            Signal::TSTP => self.process.send(signal),
+            Signal::CONT => self.on_continue(),
+            Signal::TSTP => self.process.send_to_group(signal),
             signal => {
                 self.interrupted |= signal == Signal::INT;
-                if ENDING.contains(&signal) {
+                if TERMINATING.contains(&signal) {
                     self.stop_requested = true;
-                    self.process.send(signal);
-                    // A stopped program can't heed it.
-                    self.process.send(Signal::CONT);
+                    self.process.send_to_group(signal);
+                    // A stopped program cannot handle the signal.
+                    self.process.send_to_group(Signal::CONT);
                 } else {
-                    // What has many a server read its settings anew ends the workers of some.
-                    self.process.send_alone(signal);
+                    // A signal that makes a server reload its configuration may kill its workers.
+                    self.process.send_to_process(signal);
                 }
             }
         }
     }
 
-    /// The program was stopped. Where a shell waits for us, we stop too, so that it notices; the
-    /// program goes on only when we do, and only if the lease is still there.
-    fn stopped(&mut self, by: Signal) {
+    /// Handles a stop of the program. Under a shell, the supervisor stops too, so that the shell
+    /// sees a stopped job. The program then resumes with the supervisor, if the lease is still
+    /// held.
+    fn on_stop(&mut self, stop_signal: Signal) {
         let Some(terminal) = &mut self.terminal else { return };
         let group = self.process.group();
-        let wants = by == Signal::TTIN || by == Signal::TTOU;
-        if wants {
-            terminal.lend(group, true);
-            if terminal.is_with(group) {
-                self.process.send(Signal::CONT);
+        let needs_terminal = stop_signal == Signal::TTIN || stop_signal == Signal::TTOU;
+        if needs_terminal {
+            terminal.delegate(group, true);
+            if terminal.is_foreground_group(group) {
+                self.process.send_to_group(Signal::CONT);
                 return;
             }
         }
-        if !wants && by != Signal::TSTP && !terminal.is_with(group) {
-            return; // Someone stopped the program, not the job.
+        if !needs_terminal && stop_signal != Signal::TSTP && !terminal.is_foreground_group(group) {
+            return; // Only the program was stopped, not the whole job.
         }
-        if !terminal.under_a_shell() {
-            self.process.send(Signal::CONT);
+        if !terminal.has_parent_shell() {
+            self.process.send_to_group(Signal::CONT);
             return;
         }
-        // What ignored the polite stop would run on without its lease.
-        self.process.send(Signal::STOP);
-        let lent = terminal.lent();
-        terminal.take_back(Some(group));
-        let us = rustix::process::getpid();
-        // Neither can fail for one's own process.
-        let _ = if wants && !lent && terminal.await_foreground() {
-            // With the script or pipeline around us: a shell continues only what is stopped as a whole.
-            rustix::process::kill_process(us, Signal::CONT)
-        } else if wants && !lent {
-            // Where no shell looks after us only this stops us, and what can't have the terminal
-            // would ask for it again and again.
-            rustix::process::kill_process(us, Signal::STOP)
+        // A process that ignored SIGTSTP would otherwise keep running without lease renewal.
+        self.process.send_to_group(Signal::STOP);
+        let delegated = terminal.delegated();
+        terminal.reclaim(Some(group));
+        let own_pid = rustix::process::getpid();
+        // A process can always signal itself.
+        let _ = if needs_terminal && !delegated && terminal.await_foreground() {
+            // `await_foreground` stopped the enclosing script or pipeline too, because a shell
+            // resumes only a job that is fully stopped.
+            rustix::process::kill_process(own_pid, Signal::CONT)
+        } else if needs_terminal && !delegated {
+            // Only SIGSTOP stops an orphaned group. If the program were resumed, it would keep
+            // retrying its terminal access.
+            rustix::process::kill_process(own_pid, Signal::STOP)
         } else {
-            // A terminal that was lent has told only the program's group; a script or pipeline
-            // around us is part of ours.
-            child::stop_as_job(lent);
-            // Where no shell looks after us we were not stopped, and the program must go on, too.
-            rustix::process::kill_process(us, Signal::CONT)
+            // A delegated terminal signalled only the program's group. An enclosing script or
+            // pipeline is in the supervisor's group, and must be stopped too.
+            child::stop_as_job(delegated);
+            // An orphaned group is not stopped by SIGTSTP, so the program must be resumed.
+            rustix::process::kill_process(own_pid, Signal::CONT)
         };
     }
 
-    /// We were continued, or put into the foreground.
-    fn continued(&mut self) {
+    /// Handles SIGCONT: the supervisor was resumed or moved to the foreground.
+    fn on_continue(&mut self) {
         if !self.lease.is_held() {
-            let reason = self.reason(Duration::ZERO);
+            let reason = self.loss_message(Duration::ZERO);
             return self.kill(reason);
         }
         let group = self.process.group();
         if let Some(terminal) = &mut self.terminal {
-            terminal.lend(group, false);
+            terminal.delegate(group, false);
         }
-        self.process.send(Signal::CONT);
+        self.process.send_to_group(Signal::CONT);
     }
 
-    /// The program ended, perhaps `struck` by a signal, and is not reaped: its group's number is still its own.
-    async fn ended(mut self, struck: bool, signals: &mut Signals) -> Result<RunOutcome, Failure> {
-        // Where the lease was renewed in time, one that was told to end may have heeded it all the same: whoever stands by
-        // starts it anew. One that has gone on for a while since has ended by itself.
-        self.ending &= self.lease.remaining() <= self.config.kill_after;
-        let stands_by = matches!(self.config.target, LockTarget::Election(_));
-        let heeds = BootClock.now().since(self.notified_at) < self.config.options.ttl
+    /// Handles the program's exit and releases the lock. `signaled` is true if a signal terminated
+    /// the program. The program has not been reaped yet, so its group id cannot have been reused.
+    async fn on_exit(
+        mut self,
+        signaled: bool,
+        signals: &mut Signals,
+    ) -> Result<RunOutcome, Failure> {
+        // The program may exit on SIGTERM even though a late renewal saved the lease. That counts
+        // as a loss, so that `elect` restarts the program. An exit more than one ttl after SIGTERM
+        // counts as a normal exit.
+        self.terminating &= self.lease.remaining() <= self.config.kill_after;
+        let is_election = matches!(self.config.target, LockTarget::Election(_));
+        let exited_on_sigterm = BootClock.now().since(self.sigterm_sent_at)
+            < self.config.options.ttl
             && !self.stop_requested
-            && (struck || stands_by);
-        let mut lost = self.lost.take().filter(|_| self.killed || self.ending || heeds);
-        lost = lost.or_else(|| self.lease.lost_reason().map(|reason| why(reason).into()));
+            && (signaled || is_election);
+        let mut loss =
+            self.loss.take().filter(|_| self.killed || self.terminating || exited_on_sigterm);
+        loss = loss.or_else(|| self.lease.lost_reason().map(|reason| describe_loss(reason).into()));
         let (group, killed) = (self.process.group(), self.killed || !self.lease.is_held());
-        let status = if (struck || lost.is_some()) && !killed {
+        let status = if (signaled || loss.is_some()) && !killed {
             let status = self.process.reap();
-            if self.ending {
-                // They were told with the program, and have what it had.
-                let ahead = KILL_AHEAD.min(self.config.options.ttl / 20);
-                let left = self.lease.remaining().saturating_sub(ahead);
-                if !gone(group, left, || self.lease.is_held()).await {
-                    signal(group, Signal::KILL);
+            if self.terminating {
+                // The rest of the group already received SIGTERM, and has the same deadline.
+                let margin = KILL_MARGIN.min(self.config.options.ttl / 20);
+                let remaining = self.lease.remaining().saturating_sub(margin);
+                if !wait_for_group_exit(group, remaining, || self.lease.is_held()).await {
+                    signal_group(group, Signal::KILL);
                 }
             } else {
-                see_off(group, self.lease, &mut self.killer, self.config.kill_after, signals).await;
+                drain_group(group, self.lease, &mut self.killer, self.config.kill_after, signals)
+                    .await;
             }
-            self.killer.dismiss();
+            self.killer.stop();
             status
         } else {
             if killed {
-                // Its children too.
-                self.process.send(Signal::KILL);
+                // Kill the program's children too.
+                self.process.send_to_group(Signal::KILL);
             }
-            self.killer.dismiss();
+            self.killer.stop();
             self.process.reap()
         };
-        if struck || lost.is_some() {
-            gone(group, self.lease.remaining().min(LAST_BREATH), || true).await;
+        if signaled || loss.is_some() {
+            wait_for_group_exit(group, self.lease.remaining().min(GROUP_EXIT_TIMEOUT), || true)
+                .await;
         }
-        let (mut known, mut for_good) = ("the program was terminated", self.stop_requested);
-        if let (ReleaseStatus::Lost(reason), None) = (self.lease.release().await, &lost) {
-            lost = Some(why(reason).to_owned());
-            known = "the program exited before the loss was detected";
-            for_good = true;
+        let (mut detail, mut is_final) = ("the program was terminated", self.stop_requested);
+        if let (ReleaseStatus::Lost(reason), None) = (self.lease.release().await, &loss) {
+            loss = Some(describe_loss(reason).to_owned());
+            detail = "the program exited before the loss was detected";
+            is_final = true;
         }
-        let lent = self.terminal.as_ref().is_some_and(Terminal::lent);
+        let delegated = self.terminal.as_ref().is_some_and(Terminal::delegated);
         if let Some(terminal) = &mut self.terminal {
-            terminal.take_back(Some(group));
+            terminal.reclaim(Some(group));
         }
         let status = status
             .map_err(|cause| Failure::system("failed to read the program's exit status", cause))?;
-        let exit = passed_on(status);
+        let exit = exit_from_status(status);
         if let Some(terminal) = &self.terminal {
             if status.code().is_none() {
-                terminal.restore();
+                terminal.restore_modes();
             }
-            // A JVM says so by its exit status, and a script must not go on after it. One that says it by itself ends the
-            // script, too: nobody can tell.
-            let by_ctrl_c = exit == Exit::signal(Signal::INT.as_raw()) && terminal.is_ours();
-            if by_ctrl_c && lost.is_none() && (lent || self.interrupted) {
-                return Ok(RunOutcome::Ended(Exit::Interrupted { group: lent }));
+            // A JVM reports Ctrl-C by exiting with 130, and a calling script must then stop. A
+            // program that exits with 130 for another reason is indistinguishable, and also stops
+            // the script.
+            let by_ctrl_c = exit == Exit::signal(Signal::INT.as_raw()) && terminal.is_foreground();
+            if by_ctrl_c && loss.is_none() && (delegated || self.interrupted) {
+                return Ok(RunOutcome::Exited(Exit::Interrupted { group: delegated }));
             }
         }
-        let Some(reason) = lost else { return Ok(RunOutcome::Ended(exit)) };
-        output::complain(&format!("lock {}: {reason}; {known}", self.lease.name()));
-        Ok(RunOutcome::Lost { for_good })
+        let Some(reason) = loss else { return Ok(RunOutcome::Exited(exit)) };
+        output::print_error(&format!("lock {}: {reason}; {detail}", self.lease.name()));
+        Ok(RunOutcome::Lost { is_final })
     }
 }
 
-/// What ended a program may still be ending the rest of its `group`, which works under the lock: that has half the
-/// grace for it, gets SIGTERM, and after the other half, or when the lease is lost, SIGKILL. What is another user's, as
-/// of `sudo`, can't be ended, and is waited for.
-async fn see_off(
+/// Waits for the rest of `group` to exit, because those processes still work under the lock and may
+/// still be handling the signal that terminated the program.
+///
+/// The group receives SIGTERM after half of `kill_after`, and SIGKILL after the other half or when
+/// the lease is lost. Another user's processes, such as those started by `sudo`, cannot be killed,
+/// so this function waits for them.
+async fn drain_group(
     group: Pid,
     lease: &Lease,
     killer: &mut Killer,
     kill_after: Duration,
     signals: &mut Signals,
 ) {
-    let half = lease.remaining().min(kill_after) / 2;
-    for last in [Signal::TERM, Signal::KILL] {
-        let (until, mut pause) = (BootClock.now() + half, Duration::from_millis(1));
-        while lease.is_held() && BootClock.now() < until {
-            if is_gone(group) {
+    let phase_timeout = lease.remaining().min(kill_after) / 2;
+    for escalation in [Signal::TERM, Signal::KILL] {
+        let (deadline, mut poll_delay) =
+            (BootClock.now() + phase_timeout, Duration::from_millis(1));
+        while lease.is_held() && BootClock.now() < deadline {
+            if group_has_exited(group) {
                 return;
             }
             tokio::select! {
                 next = signals.next() => match next {
                     Signal::CHILD | Signal::CONT => {}
-                    next => signal(group, next),
+                    next => signal_group(group, next),
                 },
-                () = tokio::time::sleep(pause) => pause = (pause * 2).min(Duration::from_millis(50)),
+                () = tokio::time::sleep(poll_delay) => poll_delay = (poll_delay * 2).min(Duration::from_millis(50)),
             }
         }
         if !lease.is_held() {
-            return signal(group, Signal::KILL);
+            return signal_group(group, Signal::KILL);
         }
-        signal(group, last);
+        signal_group(group, escalation);
     }
-    // Another user's is waited for until all has ended: it may do a part of its work as our user.
-    let (until, mut anothers) = (BootClock.now() + LAST_BREATH, false);
-    while lease.is_held() && !is_gone(group) && (anothers || BootClock.now() < until) {
-        anothers |= is_anothers(group);
+    // After seeing another user's process, wait for the whole group. That process may start
+    // children that run as the current user.
+    let (deadline, mut other_user) = (BootClock.now() + GROUP_EXIT_TIMEOUT, false);
+    while lease.is_held() && !group_has_exited(group) && (other_user || BootClock.now() < deadline)
+    {
+        other_user |= belongs_to_other_user(group);
         killer.watch(group, BootClock.now() + lease.remaining());
-        tokio::time::sleep(Duration::from_millis(if anothers { 50 } else { 1 })).await;
+        tokio::time::sleep(Duration::from_millis(if other_user { 50 } else { 1 })).await;
     }
 }
 
-/// Waits at most `limit`, and as long as it `may`, until nothing of the `group` is left: also what was killed may still
-/// have to be scheduled to die, and the next holder starts when the lock is given back. Whether nothing is.
-async fn gone(group: Pid, limit: Duration, may: impl Fn() -> bool) -> bool {
-    let until = BootClock.now() + limit;
-    while !is_gone(group) {
-        if BootClock.now() >= until || !may() {
+/// Waits for every process in `group` to exit, for at most `limit` and while `keep_waiting` returns
+/// true. Returns whether the group has exited.
+///
+/// A killed process exits only once it is scheduled, and must not overlap with the next holder.
+async fn wait_for_group_exit(group: Pid, limit: Duration, keep_waiting: impl Fn() -> bool) -> bool {
+    let deadline = BootClock.now() + limit;
+    while !group_has_exited(group) {
+        if BootClock.now() >= deadline || !keep_waiting() {
             return false;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -569,24 +603,24 @@ async fn gone(group: Pid, limit: Duration, may: impl Fn() -> bool) -> bool {
     true
 }
 
-/// Whether nothing of a program's `group` is left, which was reaped. Nobody is told of the end of processes that aren't
-/// one's children, hence bounded polls.
-fn is_gone(group: Pid) -> bool {
-    // In a container we may be the first process, whose children all are that have lost their parent.
-    let ended = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;
-    while let Ok(Some(_)) = waitid(WaitId::Pgid(Some(group)), ended) {}
-    rustix::process::test_kill_process_group(group).is_err() && !is_anothers(group)
+/// Returns whether every process in `group` has exited. The program itself must already be reaped.
+/// Callers poll, because a process is notified only when its own children exit.
+fn group_has_exited(group: Pid) -> bool {
+    // Reap orphans first. The supervisor inherits them, for example as PID 1 in a container.
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG;
+    while let Ok(Some(_)) = waitid(WaitId::Pgid(Some(group)), options) {}
+    rustix::process::test_kill_process_group(group).is_err() && !belongs_to_other_user(group)
 }
 
-/// Whether all that is left of a `group` belongs to another user.
-fn is_anothers(group: Pid) -> bool {
-    // macOS says the same of processes that have ended and were not reaped.
+/// Returns whether all remaining processes in `group` belong to another user.
+fn belongs_to_other_user(group: Pid) -> bool {
+    // macOS also returns EPERM for zombies.
     cfg!(target_os = "linux")
         && rustix::process::test_kill_process_group(group) == Err(rustix::io::Errno::PERM)
 }
 
-/// One line on a lost lease.
-fn why(reason: LostReason) -> &'static str {
+/// Returns the message for a lost lease.
+fn describe_loss(reason: LostReason) -> &'static str {
     match reason {
         LostReason::MaxHold => "--max-hold was reached (max_hold)",
         LostReason::Revoked => "the lease was force-released (revoked)",

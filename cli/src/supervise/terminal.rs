@@ -1,9 +1,10 @@
-//! Job control: the program's group becomes the terminal's foreground group, and we are one before
-//! and after. Without it a program that reads the terminal would be stopped for ever.
+//! Terminal job control. The supervisor delegates the terminal by making the program's group the
+//! foreground group, and reclaims it afterwards. Otherwise, a program that reads from the terminal
+//! would be stopped forever.
 //!
-//! In a pipeline (stdin or stdout is no terminal) the others of the pipeline share our group, and
-//! lending the terminal at once would take it from them: there it is lent when the program is
-//! stopped for want of it. It is never taken from a group that isn't the program's.
+//! In a pipeline (stdin or stdout is not a terminal), the other commands share the supervisor's
+//! group and would lose the terminal. Delegation is therefore deferred until the program is stopped
+//! for accessing the terminal. The terminal is never reclaimed from an unrelated live group.
 
 use std::fs::File;
 use std::io::IsTerminal;
@@ -14,90 +15,91 @@ use leasehold::sys::child;
 use rustix::process::{Pid, getpgrp, getpid, getsid};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 
-/// The controlling terminal.
 pub(super) struct Terminal {
     file: File,
-    /// Lend it without being asked.
+    /// Whether to delegate the terminal before the program tries to access it.
     eager: bool,
-    lent: bool,
-    /// How it was set when it was lent.
+    delegated: bool,
+    /// The terminal modes at the time of delegation.
     modes: Option<Termios>,
 }
 
 impl Terminal {
-    /// The terminal of this process, if it has one.
+    /// Opens the controlling terminal, if there is one.
     pub(super) fn open() -> Option<Self> {
         let file = File::options().read(true).write(true).open("/dev/tty").ok()?;
         let eager = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-        Some(Self { file, eager, lent: false, modes: None })
+        Some(Self { file, eager, delegated: false, modes: None })
     }
 
-    /// Whether our own group is in the foreground.
-    pub(super) fn is_ours(&self) -> bool {
+    /// Returns whether the supervisor's group is in the foreground.
+    pub(super) fn is_foreground(&self) -> bool {
         tcgetpgrp(&self.file).is_ok_and(|group| group == getpgrp())
     }
 
-    /// Whether the terminal is lent to the program.
-    pub(super) fn lent(&self) -> bool {
-        self.lent
+    /// Returns whether the terminal is delegated to the program.
+    pub(super) fn delegated(&self) -> bool {
+        self.delegated
     }
 
-    /// Whether someone would continue us after a stop: a shell, of which a session's first process
-    /// is none's child.
-    pub(super) fn under_a_shell(&self) -> bool {
+    /// Returns whether a shell could resume this process after a stop. A session leader has no such
+    /// shell.
+    pub(super) fn has_parent_shell(&self) -> bool {
         getsid(None).is_ok_and(|leader| leader != getpid())
     }
 
-    /// Asks for it as a program does that wants it: from the background the kernel stops all of our job for that. True
-    /// as soon as the job was brought to the foreground, false where no shell is there to do that.
+    /// Blocks until this job is in the foreground. While the job is in the background, the kernel
+    /// stops it. Returns `false` if there is no shell to bring it to the foreground.
     pub(super) fn await_foreground(&self) -> bool {
         child::ask_for_terminal(&self.file)
     }
 
-    /// Has `command` start in the foreground, if we are there.
-    pub(super) fn lend_to(&mut self, command: &mut Command) {
-        if !self.eager || !self.is_ours() {
+    /// Makes `command` start in the foreground, if the supervisor is in the foreground and not in a
+    /// pipeline.
+    pub(super) fn delegate_on_spawn(&mut self, command: &mut Command) {
+        if !self.eager || !self.is_foreground() {
             return;
         }
         let Ok(copy) = self.file.try_clone() else { return };
         child::start_in_foreground(command, OwnedFd::from(copy));
         self.modes = tcgetattr(&self.file).ok();
-        self.lent = true;
+        self.delegated = true;
     }
 
-    /// Lends it to the running `group`, if we are in the foreground. With `wanted`, also in a
-    /// pipeline, from now on.
-    pub(super) fn lend(&mut self, group: Pid, wanted: bool) {
-        self.eager |= wanted;
-        if !self.eager || !self.is_ours() {
+    /// Delegates the terminal to the running `group`, if the supervisor is in the foreground. In a
+    /// pipeline, this happens only once the program has `requested` the terminal.
+    pub(super) fn delegate(&mut self, group: Pid, requested: bool) {
+        self.eager |= requested;
+        if !self.eager || !self.is_foreground() {
             return;
         }
         self.modes = tcgetattr(&self.file).ok();
-        self.lent = child::set_foreground(&self.file, group).is_ok();
+        self.delegated = child::set_foreground(&self.file, group).is_ok();
     }
 
-    /// Whether `group` has it now.
-    pub(super) fn is_with(&self, group: Pid) -> bool {
-        tcgetpgrp(&self.file).is_ok_and(|now| now == group)
+    /// Returns whether `group` is in the foreground.
+    pub(super) fn is_foreground_group(&self, group: Pid) -> bool {
+        tcgetpgrp(&self.file).is_ok_and(|current| current == group)
     }
 
-    /// Takes it back from the program's group, or from one that is gone.
-    pub(super) fn take_back(&mut self, group: Option<Pid>) {
-        if !std::mem::take(&mut self.lent) {
+    /// Reclaims the terminal from the program's group, or from a group that has exited.
+    pub(super) fn reclaim(&mut self, group: Option<Pid>) {
+        if !std::mem::take(&mut self.delegated) {
             return;
         }
-        let Ok(now) = tcgetpgrp(&self.file) else { return };
-        let gone = || rustix::process::test_kill_process_group(now) == Err(rustix::io::Errno::SRCH);
-        if Some(now) == group || gone() {
-            // Fails only where the terminal is gone.
+        let Ok(current) = tcgetpgrp(&self.file) else { return };
+        let has_exited =
+            || rustix::process::test_kill_process_group(current) == Err(rustix::io::Errno::SRCH);
+        if Some(current) == group || has_exited() {
+            // This fails only if the terminal has been closed.
             let _ = child::set_foreground(&self.file, getpgrp());
         }
     }
 
-    /// Sets it as it was when it was lent: for a program that was killed and couldn't.
-    pub(super) fn restore(&self) {
+    /// Restores the saved terminal modes, because a program that was killed could not do so.
+    pub(super) fn restore_modes(&self) {
         if let Some(modes) = &self.modes
-            && self.is_ours()
+            && self.is_foreground()
         {
             let _ = tcsetattr(&self.file, OptionalActions::Drain, modes);
         }

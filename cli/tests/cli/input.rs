@@ -1,25 +1,26 @@
-//! Input that is wrong: a documented code, and an error that names it and shows no password.
+//! Invalid input produces a documented exit code, and an error that identifies the input without
+//! revealing passwords.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 
-use crate::support::{Ended, Place};
+use crate::support::{Fixture, ProcessOutput};
 
-const CANARY: &str = "hunter2canary";
+const PASSWORD: &str = "hunter2canary";
 
-fn refused(ended: &Ended, code: i32, named: &str) {
-    assert_eq!(ended.code(), Some(code), "{ended:?}");
-    assert!(ended.err.contains(named), "{named:?} is not in {ended:?}");
-    assert_eq!(ended.text(), "", "{ended:?}");
-    assert!(!ended.err.contains(CANARY), "{ended:?}");
-    assert!(!ended.err.contains(|c: char| c.is_control() && c != '\n'), "{ended:?}");
+fn assert_rejected(output: &ProcessOutput, code: i32, expected: &str) {
+    assert_eq!(output.code(), Some(code), "{output:?}");
+    assert!(output.stderr.contains(expected), "{expected:?} is not in {output:?}");
+    assert_eq!(output.stdout_text(), "", "{output:?}");
+    assert!(!output.stderr.contains(PASSWORD), "{output:?}");
+    assert!(!output.stderr.contains(|c: char| c.is_control() && c != '\n'), "{output:?}");
 }
 
 #[test]
-fn wrong_store_urls() {
-    let place = Place::new();
-    for (url, named) in [
+fn invalid_store_urls_are_rejected() {
+    let fixture = Fixture::new();
+    for (url, expected) in [
         ("nonsense", "nonsense"),
         ("", "URL"),
         ("redsi://host", "redsi"),
@@ -39,22 +40,22 @@ fn wrong_store_urls() {
     ] {
         for command in [&["ls"][..], &["show", "x"], &["run", "x", "--", "echo", "ran"]] {
             let (name, rest) = command.split_first().unwrap();
-            let ended = place.run([&[*name, "--store", url], rest].concat());
-            refused(&ended, 64, named);
+            let output = fixture.run([&[*name, "--store", url], rest].concat());
+            assert_rejected(&output, 64, expected);
         }
-        let mut command = place.command(["ls"]);
+        let mut command = fixture.command(["ls"]);
         command.env("LEASEHOLD_URL", url);
         if !url.is_empty() {
-            refused(&crate::support::Running::start(command).finish(), 64, named);
+            assert_rejected(&crate::support::TestProcess::start(command).finish(), 64, expected);
         }
     }
     let url = OsStr::from_bytes(b"redis://:hunter2canary\xff@host");
-    refused(&place.run([OsStr::new("ls"), OsStr::new("--store"), url]), 64, "--store");
+    assert_rejected(&fixture.run([OsStr::new("ls"), OsStr::new("--store"), url]), 64, "--store");
 }
 
 #[test]
-fn wrong_durations() {
-    let place = Place::new();
+fn invalid_durations_are_rejected() {
+    let fixture = Fixture::new();
     for (option, value) in [
         ("--ttl", "0"),
         ("--ttl", "-5"),
@@ -81,52 +82,54 @@ fn wrong_durations() {
         ("--max-hold", "1ms"),
         ("--max-hold", "9223372036854775808"),
     ] {
-        let ended = place.run(["run", "x", option, value, "--", "echo", "ran"]);
-        // The library speaks of `max_hold`, the command line of `--max-hold`.
-        let named = option.trim_start_matches('-').replace('-', "_");
-        let text = ended.err.replace('-', "_");
-        assert!(text.contains(&named), "{option} {value}: {ended:?}");
-        refused(&ended, 64, "");
+        let output = fixture.run(["run", "x", option, value, "--", "echo", "ran"]);
+        // Library errors use `max_hold`, and command-line errors use `--max-hold`.
+        let expected = option.trim_start_matches('-').replace('-', "_");
+        let text = output.stderr.replace('-', "_");
+        assert!(text.contains(&expected), "{option} {value}: {output:?}");
+        assert_rejected(&output, 64, "");
     }
-    let both =
-        place.run(["run", "x", "--max-hold", "1s", "--kill-after", "600ms", "--", "echo", "ran"]);
-    refused(&both, 64, "600ms");
-    let both = place.run(["run", "x", "--ttl", "1s", "--min-hold", "2s", "--", "echo", "ran"]);
-    refused(&both, 64, "min_hold");
+    let conflicting =
+        fixture.run(["run", "x", "--max-hold", "1s", "--kill-after", "600ms", "--", "echo", "ran"]);
+    assert_rejected(&conflicting, 64, "600ms");
+    let conflicting =
+        fixture.run(["run", "x", "--ttl", "1s", "--min-hold", "2s", "--", "echo", "ran"]);
+    assert_rejected(&conflicting, 64, "min_hold");
 }
 
 #[test]
-fn wrong_names_and_notes() {
-    let place = Place::new();
+fn invalid_names_and_notes_are_rejected() {
+    let fixture = Fixture::new();
     let long = "n".repeat(65_536);
-    for (name, named) in [("", "empty"), (long.as_str(), "65536 bytes"), (&long[..1025], "1025")] {
-        refused(&place.run(["run", name, "--", "echo", "ran"]), 64, named);
-        refused(&place.run(["show", name]), 64, named);
-    }
-    assert_eq!(place.run(["show", &long[..1024]]).code(), Some(0));
-    let note = "n".repeat(257);
-    refused(&place.run(["run", "x", "--note", &note, "--", "echo", "ran"]), 64, "note");
-
-    let odd = OsStr::from_bytes(b"a\xffb");
-    for words in [&["show"][..], &["ls"], &["run"], &["run", "x", "--note"], &["run", "x", "--ttl"]]
+    for (name, expected) in [("", "empty"), (long.as_str(), "65536 bytes"), (&long[..1025], "1025")]
     {
-        let mut words: Vec<OsString> = words.iter().map(OsString::from).collect();
-        words.push(odd.to_owned());
-        words.extend(
-            ["--", "echo", "ran"].map(OsString::from).into_iter().take(if words[0] == "run" {
+        assert_rejected(&fixture.run(["run", name, "--", "echo", "ran"]), 64, expected);
+        assert_rejected(&fixture.run(["show", name]), 64, expected);
+    }
+    assert_eq!(fixture.run(["show", &long[..1024]]).code(), Some(0));
+    let note = "n".repeat(257);
+    assert_rejected(&fixture.run(["run", "x", "--note", &note, "--", "echo", "ran"]), 64, "note");
+
+    let non_utf8 = OsStr::from_bytes(b"a\xffb");
+    for args in [&["show"][..], &["ls"], &["run"], &["run", "x", "--note"], &["run", "x", "--ttl"]]
+    {
+        let mut args: Vec<OsString> = args.iter().map(OsString::from).collect();
+        args.push(non_utf8.to_owned());
+        args.extend(
+            ["--", "echo", "ran"].map(OsString::from).into_iter().take(if args[0] == "run" {
                 3
             } else {
                 0
             }),
         );
-        refused(&place.run(words), 64, "a\\xFFb");
+        assert_rejected(&fixture.run(args), 64, "a\\xFFb");
     }
 }
 
 #[test]
-fn wrong_usage() {
-    let place = Place::new();
-    for (words, named) in [
+fn invalid_usage_is_rejected() {
+    let fixture = Fixture::new();
+    for (args, expected) in [
         (&["run"][..], "NAME"),
         (&["run", "x"], "CMD"),
         (&["run", "x", "--"], "CMD"),
@@ -138,51 +141,55 @@ fn wrong_usage() {
         (&["completions", "cmd.exe"], "cmd.exe"),
         (&["man", "nonsense"], "nonsense"),
     ] {
-        refused(&place.run(words), 64, named);
+        assert_rejected(&fixture.run(args), 64, expected);
     }
-    assert_eq!(place.run([] as [&str; 0]).code(), Some(64));
+    assert_eq!(fixture.run([] as [&str; 0]).code(), Some(64));
     for flag in ["--help", "--version"] {
-        let ended = place.run([flag]);
-        assert_eq!(ended.code(), Some(0));
-        assert!(ended.text().contains("leasehold"));
+        let output = fixture.run([flag]);
+        assert_eq!(output.code(), Some(0));
+        assert!(output.stdout_text().contains("leasehold"));
     }
 }
 
 #[test]
-fn databases_that_are_none() {
-    let place = Place::new();
-    fs::create_dir(place.path("folder")).unwrap();
-    fs::write(place.path("text"), "This is no database. ".repeat(1000)).unwrap();
-    fs::write(place.path("file"), "").unwrap();
-    for (path, named) in [
-        ("folder", "folder"),
+fn non_database_paths_are_rejected() {
+    let fixture = Fixture::new();
+    fs::create_dir(fixture.path("directory")).unwrap();
+    fs::write(fixture.path("text"), "This is a text file. ".repeat(1000)).unwrap();
+    fs::write(fixture.path("file"), "").unwrap();
+    for (path, expected) in [
+        ("directory", "directory"),
         ("text", "text"),
         ("file/below.db", "below.db"),
         ("/dev/null", "null"),
     ] {
-        let url = format!("sqlite://{}", place.path(path).display());
+        let url = format!("sqlite://{}", fixture.path(path).display());
         for command in [&["ls"][..], &["show", "x"], &["run", "x", "--", "echo", "ran"]] {
             let (name, rest) = command.split_first().unwrap();
-            let ended = place.run([&[*name, "--store", &url], rest].concat());
-            refused(&ended, 74, named);
+            let output = fixture.run([&[*name, "--store", &url], rest].concat());
+            assert_rejected(&output, 74, expected);
         }
     }
-    assert_eq!(fs::read(place.path("text")).unwrap().len(), 21_000, "and is left alone");
+    assert_eq!(
+        fs::read(fixture.path("text")).unwrap().len(),
+        21_000,
+        "the file should not be modified"
+    );
 }
 
-/// Root may write anything, so that for root the file must be one that nobody may write.
+/// Root bypasses file permissions, so as root the test uses a read-only file in /proc.
 #[test]
-fn a_database_that_may_not_be_written() {
-    let place = Place::new();
-    assert!(place.free("x"));
+fn read_only_database_is_rejected() {
+    let fixture = Fixture::new();
+    assert!(fixture.is_free("x"));
     let url = if rustix::process::geteuid().is_root() {
         "sqlite:///proc/version".to_owned()
     } else {
-        let mut rights = fs::metadata(place.path("locks.db")).unwrap().permissions();
-        rights.set_readonly(true);
-        fs::set_permissions(place.path("locks.db"), rights).unwrap();
-        place.url()
+        let mut permissions = fs::metadata(fixture.path("locks.db")).unwrap().permissions();
+        permissions.set_readonly(true);
+        fs::set_permissions(fixture.path("locks.db"), permissions).unwrap();
+        fixture.url()
     };
-    let ended = place.run(["run", "x", "--store", &url, "--", "echo", "ran"]);
-    refused(&ended, 74, url.trim_start_matches("sqlite://"));
+    let output = fixture.run(["run", "x", "--store", &url, "--", "echo", "ran"]);
+    assert_rejected(&output, 74, url.trim_start_matches("sqlite://"));
 }

@@ -1,7 +1,8 @@
-//! What `run` promises when the lease is lost, or we are.
+//! The guarantees of `run` when the lease is lost, or the supervisor is killed or stopped.
 //!
-//! "Has it ended?" is asked outside the library: every process of a program's group has a named
-//! pipe open for writing, so the pipe's end is theirs; and has a `flock`, so another can't have it.
+//! The tests detect process exit independently of the library. Every process in the program's group
+//! holds a named pipe open for writing, so EOF means that all have exited. The processes also share
+//! a `flock`, which the next holder cannot acquire while any of them is alive.
 
 use std::io::{BufRead, Read};
 use std::path::Path;
@@ -11,11 +12,11 @@ use leasehold::store::ForceReleaseOptions;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-use crate::support::{Fifo, Place, limit};
+use crate::support::{Fifo, Fixture, start_timeout};
 
-/// A program that heeds no SIGTERM, and a child of it; both hold the pipe and the flock. dash and
-/// bash both start the next `read` when a trap has run.
-const STUBBORN: &str = r#"
+/// A program and a child that both survive SIGTERM and hold the pipe and the flock. In both dash
+/// and bash, a trap interrupts `read`, so the script retries it.
+const IGNORE_SIGTERM: &str = r#"
     echo $$ >"$HERE/group"
     exec 3>"$HERE/alive" 9>"$HERE/flock" 8<"$HERE/block"
     flock 9
@@ -24,230 +25,249 @@ const STUBBORN: &str = r#"
     echo ready >&3
     while :; do read x <&8; done"#;
 
-/// What the next holder runs: it finds the flock free, or not.
-const NEXT: &str = r#"flock -n "$HERE/flock" true && echo alone || echo overlap"#;
+/// The next holder's script, which reports whether the flock is free.
+const CHECK_OVERLAP: &str = r#"flock -n "$HERE/flock" true && echo exclusive || echo overlap"#;
 
-/// The longest tenure counts from the grant, while the program still starts.
-const LIMITED: &[&str] = &["--ttl", "1h", "--max-hold", "6s", "--kill-after", "3s"];
+/// `--max-hold` counts from the grant, so it must allow for the program's startup time.
+const MAX_HOLD_OPTIONS: &[&str] = &["--ttl", "1h", "--max-hold", "6s", "--kill-after", "3s"];
 
-struct Stubborn {
-    place: Place,
+struct LossFixture {
+    fixture: Fixture,
     alive: Fifo,
-    /// Nobody writes to it: who reads it, waits.
+    /// A pipe that is never written to, so that reads block.
     _block: std::fs::File,
-    /// Ends the program where the command did not.
-    _limit: Sender<()>,
+    /// Kills the program on timeout, if `leasehold` failed to.
+    _timeout: Sender<()>,
 }
 
-impl Stubborn {
+impl LossFixture {
     fn new() -> Self {
-        let place = Place::new();
-        let alive = Fifo::new(place.path("alive"));
-        let block = Fifo::new(place.path("block"));
-        let both = std::fs::File::options().read(true).write(true).open(block.path()).unwrap();
-        let group = place.path("group");
-        let end = move || {
+        let fixture = Fixture::new();
+        let alive = Fifo::new(fixture.path("alive"));
+        let block = Fifo::new(fixture.path("block"));
+        let block_file =
+            std::fs::File::options().read(true).write(true).open(block.path()).unwrap();
+        let group = fixture.path("group");
+        let kill_group = move || {
             let group = std::fs::read_to_string(group).ok();
             if let Some(group) = group.and_then(|text| Pid::from_raw(text.trim().parse().ok()?)) {
                 let _ = kill_process_group(group, Signal::KILL);
             }
         };
-        Self { place, alive, _block: both, _limit: limit(end) }
+        Self { fixture, alive, _block: block_file, _timeout: start_timeout(kill_group) }
     }
 }
 
 #[test]
-fn max_hold_ends_a_program_that_heeds_nothing() {
-    let test = Stubborn::new();
-    let running = test.place.under("x", LIMITED, STUBBORN);
-    let mut alive = test.alive.reader();
-    let next = test.place.under("x", &["--wait", "1m"], NEXT);
-    let mut told = String::new();
-    alive.read_to_string(&mut told).unwrap();
-    assert_eq!(told, "ready\nterm\n");
-    let ended = running.finish();
-    assert_eq!(ended.code(), Some(70), "{ended:?}");
-    assert!(ended.err.contains("\"x\"") && ended.err.contains("max_hold"), "{ended:?}");
-    assert_eq!(next.finish().text(), "alone");
+fn max_hold_kills_program_that_ignores_sigterm() {
+    let setup = LossFixture::new();
+    let process = setup.fixture.start_locked("x", MAX_HOLD_OPTIONS, IGNORE_SIGTERM);
+    let mut alive = setup.alive.reader();
+    let next = setup.fixture.start_locked("x", &["--wait", "1m"], CHECK_OVERLAP);
+    let mut events = String::new();
+    alive.read_to_string(&mut events).unwrap();
+    assert_eq!(events, "ready\nterm\n");
+    let output = process.finish();
+    assert_eq!(output.code(), Some(70), "{output:?}");
+    assert!(output.stderr.contains("\"x\"") && output.stderr.contains("max_hold"), "{output:?}");
+    assert_eq!(next.finish().stdout_text(), "exclusive");
 }
 
 #[test]
-fn a_program_may_end_itself_within_the_grace() {
-    let place = Place::new();
+fn program_can_exit_during_grace_period() {
+    let fixture = Fixture::new();
     let script = "trap 'echo term; exit 0' TERM; echo ready; while :; do read x; done";
-    let mut running = place.under("x", LIMITED, script);
-    assert_eq!(running.line(), "ready");
-    assert_eq!(running.line(), "term");
-    assert_eq!(running.finish().code(), Some(70));
-    assert!(place.free("x"));
+    let mut process = fixture.start_locked("x", MAX_HOLD_OPTIONS, script);
+    assert_eq!(process.read_line(), "ready");
+    assert_eq!(process.read_line(), "term");
+    assert_eq!(process.finish().code(), Some(70));
+    assert!(fixture.is_free("x"));
 }
 
 #[test]
-fn what_the_program_leaves_running_at_a_loss_ends_too() {
-    let test = Stubborn::new();
-    let script = STUBBORN.replace("echo term >&3", "echo end >&3; exit 0");
-    let running = test.place.under("x", LIMITED, &script);
-    let mut alive = test.alive.reader();
-    let next = test.place.under("x", &["--wait", "1m"], NEXT);
-    assert_eq!(next.finish().text(), "alone");
-    let mut told = String::new();
-    alive.read_to_string(&mut told).unwrap();
-    assert_eq!(told, "ready\nend\n");
-    assert_eq!(running.finish().code(), Some(70));
+fn remaining_children_are_killed_on_lease_loss() {
+    let setup = LossFixture::new();
+    let script = IGNORE_SIGTERM.replace("echo term >&3", "echo end >&3; exit 0");
+    let process = setup.fixture.start_locked("x", MAX_HOLD_OPTIONS, &script);
+    let mut alive = setup.alive.reader();
+    let next = setup.fixture.start_locked("x", &["--wait", "1m"], CHECK_OVERLAP);
+    assert_eq!(next.finish().stdout_text(), "exclusive");
+    let mut events = String::new();
+    alive.read_to_string(&mut events).unwrap();
+    assert_eq!(events, "ready\nend\n");
+    assert_eq!(process.finish().code(), Some(70));
 }
 
-/// The shell dies of the SIGTERM at once; what it started has the grace.
+/// SIGTERM terminates the shell immediately, but its children still get the grace period.
 #[test]
-fn what_the_program_started_has_the_grace_too() {
-    let place = Place::new();
+fn children_also_get_grace_period() {
+    let fixture = Fixture::new();
     let script = r#"
         exec 3<&0
         sh -c 'trap "echo ending; read x <&3; echo cleaned; exit 0" TERM; echo ready; read x <&3; read x <&3' &
         wait"#;
-    let mut running = place.under("x", LIMITED, script);
-    assert_eq!(running.line(), "ready");
-    assert_eq!(running.line(), "ending");
-    running.say("");
-    assert_eq!(running.line(), "cleaned");
-    assert_eq!(running.finish().code(), Some(70));
+    let mut process = fixture.start_locked("x", MAX_HOLD_OPTIONS, script);
+    assert_eq!(process.read_line(), "ready");
+    assert_eq!(process.read_line(), "ending");
+    process.write_line("");
+    assert_eq!(process.read_line(), "cleaned");
+    assert_eq!(process.finish().code(), Some(70));
 }
 
 #[test]
-fn a_program_that_outlasts_the_silence_has_lost_nothing() {
-    let place = Place::new();
+fn program_that_survives_short_outage_succeeds() {
+    let fixture = Fixture::new();
     let script = "trap 'echo term' TERM; echo ready; read x; read x; exit 0";
-    let mut running = place.under("x", &["--ttl", "6s", "--kill-after", "3s"], script);
-    assert_eq!(running.line(), "ready");
-    let side = std::fs::File::open(place.path("locks.db-flock")).unwrap();
-    flock(&side, FlockOperation::LockExclusive).unwrap();
-    assert_eq!(running.line(), "term");
-    flock(&side, FlockOperation::Unlock).unwrap();
-    let client = place.client();
-    let left = || leasehold::block_on(client.inspect("x")).unwrap().holder.unwrap().remaining_ttl;
-    while left() < std::time::Duration::from_secs(4) {
+    let mut process = fixture.start_locked("x", &["--ttl", "6s", "--kill-after", "3s"], script);
+    assert_eq!(process.read_line(), "ready");
+    let writer_lock = std::fs::File::open(fixture.path("locks.db-flock")).unwrap();
+    flock(&writer_lock, FlockOperation::LockExclusive).unwrap();
+    assert_eq!(process.read_line(), "term");
+    flock(&writer_lock, FlockOperation::Unlock).unwrap();
+    let client = fixture.client();
+    let remaining =
+        || leasehold::block_on(client.inspect("x")).unwrap().holder.unwrap().remaining_ttl;
+    while remaining() < std::time::Duration::from_secs(4) {
         std::thread::yield_now();
     }
-    running.say("");
-    running.say("");
-    let ended = running.finish();
-    assert_eq!(ended.code(), Some(0), "{ended:?}");
+    process.write_line("");
+    process.write_line("");
+    let output = process.finish();
+    assert_eq!(output.code(), Some(0), "{output:?}");
 }
 
 #[test]
-fn a_tenure_ended_from_outside_ends_the_program() {
-    let place = Place::new();
-    let mut running = place.under("x", &["--ttl", "3s"], "echo ready; read x; read x");
-    assert_eq!(running.line(), "ready");
-    let why = ForceReleaseOptions::because("a test");
-    leasehold::block_on(place.client().force_release("x", &why)).unwrap();
-    assert_eq!(running.line(), "", "its stdin is open: it ends by being killed");
-    let ended = running.finish();
-    assert_eq!(ended.code(), Some(70), "{ended:?}");
-    assert!(ended.err.contains("revoked"), "{ended:?}");
+fn force_release_kills_program() {
+    let fixture = Fixture::new();
+    let mut process = fixture.start_locked("x", &["--ttl", "3s"], "echo ready; read x; read x");
+    assert_eq!(process.read_line(), "ready");
+    let options = ForceReleaseOptions::because("a test");
+    leasehold::block_on(fixture.client().force_release("x", &options)).unwrap();
+    assert_eq!(
+        process.read_line(),
+        "",
+        "the program should be killed while its stdin is still open"
+    );
+    let output = process.finish();
+    assert_eq!(output.code(), Some(70), "{output:?}");
+    assert!(output.stderr.contains("revoked"), "{output:?}");
 }
 
-/// No renewal has told of it: what the program did may have been done beside another's.
+/// No renewal has detected the loss, but the program may have overlapped with another holder.
 #[test]
-fn a_program_that_ended_without_the_lock_is_no_success() {
-    let place = Place::new();
-    let mut running = place.under("x", &[], "echo ready; read x");
-    assert_eq!(running.line(), "ready");
-    let why = ForceReleaseOptions::because("a test");
-    leasehold::block_on(place.client().force_release("x", &why)).unwrap();
-    running.say("");
-    let ended = running.finish();
-    assert_eq!(ended.code(), Some(70), "{ended:?}");
-    assert!(ended.err.contains("revoked") && ended.err.contains("exited before"), "{ended:?}");
+fn exit_after_undetected_loss_is_a_failure() {
+    let fixture = Fixture::new();
+    let mut process = fixture.start_locked("x", &[], "echo ready; read x");
+    assert_eq!(process.read_line(), "ready");
+    let options = ForceReleaseOptions::because("a test");
+    leasehold::block_on(fixture.client().force_release("x", &options)).unwrap();
+    process.write_line("");
+    let output = process.finish();
+    assert_eq!(output.code(), Some(70), "{output:?}");
+    assert!(
+        output.stderr.contains("revoked") && output.stderr.contains("exited before"),
+        "{output:?}"
+    );
 }
 
 #[test]
-fn a_store_that_falls_silent_ends_the_program() {
-    let test = Stubborn::new();
-    let running = test.place.under("x", &["--ttl", "1500ms"], STUBBORN);
-    let mut alive = test.alive.reader();
+fn store_outage_kills_program() {
+    let setup = LossFixture::new();
+    let process = setup.fixture.start_locked("x", &["--ttl", "1500ms"], IGNORE_SIGTERM);
+    let mut alive = setup.alive.reader();
     let mut line = String::new();
     alive.read_line(&mut line).unwrap();
-    let side = std::fs::File::open(test.place.path("locks.db-flock")).unwrap();
-    flock(&side, FlockOperation::LockExclusive).unwrap();
+    let writer_lock = std::fs::File::open(setup.fixture.path("locks.db-flock")).unwrap();
+    flock(&writer_lock, FlockOperation::LockExclusive).unwrap();
     alive.read_to_string(&mut line).unwrap();
     assert_eq!(line, "ready\nterm\n");
-    flock(&side, FlockOperation::Unlock).unwrap();
-    let ended = running.finish();
-    assert_eq!(ended.code(), Some(70), "{ended:?}");
-    assert!(ended.err.contains("store_unreachable"), "{ended:?}");
-    assert_eq!(test.place.under("x", &[], NEXT).finish().text(), "alone");
+    flock(&writer_lock, FlockOperation::Unlock).unwrap();
+    let output = process.finish();
+    assert_eq!(output.code(), Some(70), "{output:?}");
+    assert!(output.stderr.contains("store_unreachable"), "{output:?}");
+    assert_eq!(
+        setup.fixture.start_locked("x", &[], CHECK_OVERLAP).finish().stdout_text(),
+        "exclusive"
+    );
 }
 
 #[test]
-fn the_program_ends_with_a_run_that_is_killed() {
-    let test = Stubborn::new();
-    let running = test.place.under("x", &["--ttl", "2s"], STUBBORN);
-    let mut alive = test.alive.reader();
+fn program_is_killed_if_supervisor_is_killed() {
+    let setup = LossFixture::new();
+    let process = setup.fixture.start_locked("x", &["--ttl", "2s"], IGNORE_SIGTERM);
+    let mut alive = setup.alive.reader();
     let mut line = String::new();
     alive.read_line(&mut line).unwrap();
-    let next = test.place.under("x", &["--wait", "1m"], NEXT);
-    running.send(Signal::KILL);
+    let next = setup.fixture.start_locked("x", &["--wait", "1m"], CHECK_OVERLAP);
+    process.send(Signal::KILL);
     alive.read_to_string(&mut line).unwrap();
     assert_eq!(line, "ready\n");
-    assert_eq!(running.finish().signal(), Some(9));
-    assert_eq!(next.finish().text(), "alone");
+    assert_eq!(process.finish().signal(), Some(9));
+    assert_eq!(next.finish().stdout_text(), "exclusive");
 }
 
 #[test]
-fn the_program_ends_by_the_deadline_of_a_run_that_is_stopped() {
-    ends_while_its_run_is_stopped(&[]);
+fn program_is_killed_by_deadline_if_supervisor_is_stopped() {
+    assert_program_killed_while_supervisor_stopped(&[]);
 }
 
-/// As when a service manager tells all of a service to end.
+/// A service manager may signal every process in a service.
 #[test]
-fn a_killer_goes_on_after_signals_that_its_run_survives() {
-    ends_while_its_run_is_stopped(&[Signal::TERM, Signal::HUP, Signal::USR1, Signal::TSTP]);
+fn killer_survives_service_wide_signals() {
+    assert_program_killed_while_supervisor_stopped(&[
+        Signal::TERM,
+        Signal::HUP,
+        Signal::USR1,
+        Signal::TSTP,
+    ]);
 }
 
-/// The killer of `run`: its child that is a `leasehold` too.
-fn killer_of(run: Pid) -> Pid {
+/// Returns the pid of the killer process that `run` started.
+fn find_killer(run: Pid) -> Pid {
     let parent = format!("\nPPid:\t{}\n", run.as_raw_pid());
-    let has = |process: &Path, file: &str, what: &str| {
-        std::fs::read_to_string(process.join(file)).is_ok_and(|text| text.contains(what))
+    let file_contains = |process: &Path, file: &str, expected: &str| {
+        std::fs::read_to_string(process.join(file)).is_ok_and(|text| text.contains(expected))
     };
     let mut processes = std::fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().path());
     let killer = processes
-        .find(|it| has(it, "cmdline", "\0__killer\0") && has(it, "status", &parent))
-        .expect("a run has a killer");
+        .find(|path| {
+            file_contains(path, "cmdline", "\0__killer\0") && file_contains(path, "status", &parent)
+        })
+        .expect("the supervisor should have a killer process");
     Pid::from_raw(killer.file_name().unwrap().to_str().unwrap().parse().unwrap()).unwrap()
 }
 
-/// The killer gets `signals` before the run is stopped.
-fn ends_while_its_run_is_stopped(signals: &[Signal]) {
-    let test = Stubborn::new();
-    let running = test.place.under("x", &["--ttl", "2s"], STUBBORN);
-    let mut alive = test.alive.reader();
+/// Sends `signals` to the killer, stops the supervisor, and checks that the program is killed.
+fn assert_program_killed_while_supervisor_stopped(signals: &[Signal]) {
+    let setup = LossFixture::new();
+    let process = setup.fixture.start_locked("x", &["--ttl", "2s"], IGNORE_SIGTERM);
+    let mut alive = setup.alive.reader();
     let mut line = String::new();
     alive.read_line(&mut line).unwrap();
-    let next = test.place.under("x", &["--wait", "1m"], NEXT);
-    let killer = killer_of(running.pid());
+    let next = setup.fixture.start_locked("x", &["--wait", "1m"], CHECK_OVERLAP);
+    let killer = find_killer(process.pid());
     for signal in signals {
         kill_process(killer, *signal).unwrap();
     }
-    running.send(Signal::STOP);
-    // Both happen while it is stopped.
-    assert_eq!(next.finish().text(), "alone");
+    process.send(Signal::STOP);
+    // The program is killed and the next holder runs while the supervisor is stopped.
+    assert_eq!(next.finish().stdout_text(), "exclusive");
     alive.read_to_string(&mut line).unwrap();
-    running.send(Signal::CONT);
-    let ended = running.finish();
-    assert_eq!(ended.code(), Some(70), "{ended:?}");
-    assert!(ended.err.contains("expired"), "{ended:?}");
+    process.send(Signal::CONT);
+    let output = process.finish();
+    assert_eq!(output.code(), Some(70), "{output:?}");
+    assert!(output.stderr.contains("expired"), "{output:?}");
 }
 
 #[test]
-fn a_short_stop_loses_nothing() {
-    let place = Place::new();
-    let mut running = place.under("x", &["--ttl", "1h"], "echo ready; read x; exit 3");
-    assert_eq!(running.line(), "ready");
-    running.send(Signal::STOP);
-    assert!(!place.free("x"));
-    running.send(Signal::CONT);
-    running.say("");
-    assert_eq!(running.finish().code(), Some(3));
-    assert!(place.free("x"));
+fn lease_survives_short_stop() {
+    let fixture = Fixture::new();
+    let mut process = fixture.start_locked("x", &["--ttl", "1h"], "echo ready; read x; exit 3");
+    assert_eq!(process.read_line(), "ready");
+    process.send(Signal::STOP);
+    assert!(!fixture.is_free("x"));
+    process.send(Signal::CONT);
+    process.write_line("");
+    assert_eq!(process.finish().code(), Some(3));
+    assert!(fixture.is_free("x"));
 }

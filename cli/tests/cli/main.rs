@@ -1,15 +1,15 @@
-//! The command as users run it: real processes on a real database file.
+//! End-to-end tests of the command, with real processes and a real database file.
 
+mod completions_and_man;
 mod elect;
 mod input;
-mod kinds;
+mod inspect;
+mod lock_modes;
 mod loss;
 mod min_hold;
-mod pages;
 mod request_release;
 mod run;
 mod signals;
 mod support;
 #[cfg(target_os = "linux")]
 mod terminal;
-mod views;

@@ -1,41 +1,41 @@
-//! `request-release`: the holder is asked, and what came of it is said and kept.
+//! `request-release`: delivery to the holder, the reported outcome, and the audit log.
 
 use std::time::Duration;
 
 use leasehold::block_on;
 use serde_json::Value;
 
-use crate::support::Place;
+use crate::support::Fixture;
 
 #[test]
-fn a_holder_that_listens_gives_back() {
-    let place = Place::new();
-    let client = place.client();
-    let lease = block_on(client.lock("asked").acquire()).unwrap();
-    let log = place.path("audit.jsonl");
-    let asking = place.start([
+fn listening_holder_releases_and_request_is_audited() {
+    let fixture = Fixture::new();
+    let client = fixture.client();
+    let lease = block_on(client.lock("report").acquire()).unwrap();
+    let log = fixture.path("audit.jsonl");
+    let requester = fixture.start([
         "request-release",
-        "asked",
+        "report",
         "--grace-period",
         "1m",
         "--reason",
-        "a newer one",
+        "a newer report",
         "--audit",
         log.to_str().unwrap(),
     ]);
     let request = block_on(lease.release_requests()).unwrap().unwrap();
     assert_eq!(
         (request.reason.as_str(), request.requester.language.as_str()),
-        ("a newer one", "cli")
+        ("a newer report", "cli")
     );
-    assert_eq!(request.requester.pid, asking.pid().as_raw_pid().cast_unsigned());
+    assert_eq!(request.requester.pid, requester.pid().as_raw_pid().cast_unsigned());
     assert!(request.grace_period <= Duration::from_secs(60));
     block_on(lease.release());
-    let ended = asking.finish();
-    assert_eq!(ended.code(), Some(0), "{ended:?}");
+    let output = requester.finish();
+    assert_eq!(output.code(), Some(0), "{output:?}");
     assert!(
-        ended.text().ends_with(&format!("(fencing token {})", lease.fencing_token())),
-        "{ended:?}"
+        output.stdout_text().ends_with(&format!("(fencing token {})", lease.fencing_token())),
+        "{output:?}"
     );
 
     let events: Vec<Value> = std::fs::read_to_string(&log)
@@ -48,69 +48,76 @@ fn a_holder_that_listens_gives_back() {
     for event in &events {
         assert_eq!(
             (&event["action"], &event["lock"]),
-            (&"request_release".into(), &"asked".into())
+            (&"request_release".into(), &"report".into())
         );
         assert_eq!(
             (&event["reason"], &event["store"]),
-            (&"a newer one".into(), &place.url().into())
+            (&"a newer report".into(), &fixture.url().into())
         );
     }
     assert_eq!(events[1]["fencing_token"], lease.fencing_token());
 }
 
 #[test]
-fn who_does_not_listen_holds_on() {
-    let place = Place::new();
-    let mut holder = place.under("deaf", &[], "echo held; read x");
-    assert_eq!(holder.line(), "held");
-    let ended =
-        place.run(["request-release", "deaf", "--grace-period", "100ms", "--reason", "a test"]);
-    assert_eq!(ended.code(), Some(75), "{ended:?}");
+fn holder_without_listener_keeps_the_lock() {
+    let fixture = Fixture::new();
+    let mut holder = fixture.start_locked("job", &[], "echo held; read x");
+    assert_eq!(holder.read_line(), "held");
+    let output =
+        fixture.run(["request-release", "job", "--grace-period", "100ms", "--reason", "a test"]);
+    assert_eq!(output.code(), Some(75), "{output:?}");
     let pid = holder.pid().as_raw_pid();
-    assert!(ended.err.contains("still held") && ended.err.contains(&pid.to_string()), "{ended:?}");
-    assert!(!place.free("deaf"));
-    holder.say("done");
+    assert!(
+        output.stderr.contains("still held") && output.stderr.contains(&pid.to_string()),
+        "{output:?}"
+    );
+    assert!(!fixture.is_free("job"));
+    holder.write_line("done");
     assert_eq!(holder.finish().code(), Some(0));
     for command in ["request-release", "force-release"] {
-        let nobody = place.run([command, "deaf", "--reason", "a test"]);
-        assert_eq!(nobody.code(), Some(1), "{nobody:?}");
-        // It may be the wrong store.
-        assert!(nobody.err.contains("\"deaf\"") && nobody.err.contains(&place.url()), "{nobody:?}");
+        let not_held = fixture.run([command, "job", "--reason", "a test"]);
+        assert_eq!(not_held.code(), Some(1), "{not_held:?}");
+        // The message includes the URL, because the user may have selected the wrong store.
+        assert!(
+            not_held.stderr.contains("\"job\"") && not_held.stderr.contains(&fixture.url()),
+            "{not_held:?}"
+        );
     }
-    assert_eq!(place.run(["request-release", "deaf"]).code(), Some(64), "a reason is needed");
-    let never = place.run(["request-release", "deaf", "--grace-period", "0", "--reason", "a test"]);
-    assert_eq!(never.code(), Some(64), "{never:?}");
+    assert_eq!(fixture.run(["request-release", "job"]).code(), Some(64), "--reason is required");
+    let zero_grace_period =
+        fixture.run(["request-release", "job", "--grace-period", "0", "--reason", "a test"]);
+    assert_eq!(zero_grace_period.code(), Some(64), "{zero_grace_period:?}");
 }
 
 #[test]
-fn the_audit_file_may_come_from_the_environment_and_be_none() {
-    let place = Place::new();
-    let log = place.path("audit.jsonl");
+fn audit_file_is_read_from_environment_unless_empty() {
+    let fixture = Fixture::new();
+    let log = fixture.path("audit.jsonl");
     for (file, lines) in [("", 0), (log.to_str().unwrap(), 2)] {
-        let mut command = place.command(["force-release", "free", "--reason", "a test"]);
-        let ended = command.env("LEASEHOLD_AUDIT", file).output().unwrap();
-        assert_eq!(ended.status.code(), Some(1), "{ended:?}");
+        let mut command = fixture.command(["force-release", "free", "--reason", "a test"]);
+        let output = command.env("LEASEHOLD_AUDIT", file).output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
         assert_eq!(std::fs::read_to_string(&log).map_or(0, |text| text.lines().count()), lines);
     }
 }
 
 #[test]
-fn what_cant_be_audited_is_not_done() {
-    let place = Place::new();
-    let mut holder = place.under("kept", &[], "echo held; read x");
-    assert_eq!(holder.line(), "held");
-    let folder = place.path("");
-    let ended = place.run([
+fn force_release_fails_if_audit_file_is_unwritable() {
+    let fixture = Fixture::new();
+    let mut holder = fixture.start_locked("kept", &[], "echo held; read x");
+    assert_eq!(holder.read_line(), "held");
+    let directory = fixture.path("");
+    let output = fixture.run([
         "force-release",
         "kept",
         "--reason",
         "a test",
         "--audit",
-        folder.to_str().unwrap(),
+        directory.to_str().unwrap(),
     ]);
-    assert_eq!(ended.code(), Some(74), "{ended:?}");
-    assert!(ended.err.contains("audit file"), "{ended:?}");
-    assert!(!place.free("kept"));
-    holder.say("done");
+    assert_eq!(output.code(), Some(74), "{output:?}");
+    assert!(output.stderr.contains("audit file"), "{output:?}");
+    assert!(!fixture.is_free("kept"));
+    holder.write_line("done");
     assert_eq!(holder.finish().code(), Some(0));
 }

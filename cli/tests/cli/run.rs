@@ -1,53 +1,53 @@
-//! What `run` promises while nothing goes wrong.
+//! The behaviour of `run` while the lease stays valid.
 
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 
-use crate::support::{Fifo, Place};
+use crate::support::{Fifo, Fixture};
 
 #[test]
-fn the_programs_exit_code_is_passed_on() {
-    let place = Place::new();
+fn returns_program_exit_code() {
+    let fixture = Fixture::new();
     for code in [0, 1, 2, 64, 70, 75, 127, 128, 255] {
-        let ended = place.under("x", &[], &format!("exit {code}")).finish();
-        assert_eq!(ended.code(), Some(code), "{ended:?}");
-        assert_eq!(ended.err, "");
+        let output = fixture.start_locked("x", &[], &format!("exit {code}")).finish();
+        assert_eq!(output.code(), Some(code), "{output:?}");
+        assert_eq!(output.stderr, "");
     }
 }
 
 #[test]
-fn a_program_that_a_signal_ended_is_told_as_128_and_the_signal() {
-    let place = Place::new();
+fn returns_128_plus_signal_number() {
+    let fixture = Fixture::new();
     for (signal, code) in [("TERM", 143), ("KILL", 137), ("INT", 130), ("USR1", 138)] {
-        let ended = place.under("x", &[], &format!("kill -{signal} $$")).finish();
-        assert_eq!((ended.code(), ended.signal()), (Some(code), None), "{ended:?}");
+        let output = fixture.start_locked("x", &[], &format!("kill -{signal} $$")).finish();
+        assert_eq!((output.code(), output.signal()), (Some(code), None), "{output:?}");
     }
 }
 
 #[test]
-fn the_program_learns_the_lock_and_its_fence() {
-    let place = Place::new();
+fn program_receives_lock_name_and_fencing_token() {
+    let fixture = Fixture::new();
     let name = "a\nb \u{1b}[2J \u{202e}ü";
     let script = r#"printf '%s\n%s\n' "$LEASEHOLD_FENCING_TOKEN" "$LEASEHOLD_NAME"; read x"#;
-    let mut holder = place.under(name, &["--note", "n"], script);
-    let fence: u64 = holder.line().parse().unwrap();
-    let view = place.show(name);
-    assert_eq!(view["holders"][0]["fencing_token"], fence);
-    assert_eq!(view["name"], name);
-    holder.say("");
-    let ended = holder.finish();
-    assert_eq!((ended.code(), ended.text()), (Some(0), name));
+    let mut holder = fixture.start_locked(name, &["--note", "n"], script);
+    let token: u64 = holder.read_line().parse().unwrap();
+    let info = fixture.show(name);
+    assert_eq!(info["holders"][0]["fencing_token"], token);
+    assert_eq!(info["name"], name);
+    holder.write_line("");
+    let output = holder.finish();
+    assert_eq!((output.code(), output.stdout_text()), (Some(0), name));
 
-    let again = place.under(name, &[], "echo $LEASEHOLD_FENCING_TOKEN").finish();
-    assert!(again.text().parse::<u64>().unwrap() > fence);
+    let again = fixture.start_locked(name, &[], "echo $LEASEHOLD_FENCING_TOKEN").finish();
+    assert!(again.stdout_text().parse::<u64>().unwrap() > token);
 }
 
 #[test]
-fn the_programs_arguments_and_streams_are_its_own() {
-    let place = Place::new();
-    let odd = OsStr::from_bytes(b"\xff\xfe -- --ttl \n\x1b");
-    let mut running = place.start([
+fn arguments_and_streams_are_passed_unchanged() {
+    let fixture = Fixture::new();
+    let non_utf8 = OsStr::from_bytes(b"\xff\xfe -- --ttl \n\x1b");
+    let mut process = fixture.start([
         OsStr::new("run"),
         OsStr::new("x"),
         OsStr::new("--"),
@@ -55,109 +55,113 @@ fn the_programs_arguments_and_streams_are_its_own() {
         OsStr::new("-c"),
         OsStr::new(r#"printf %s "$1"; printf err >&2; cat"#),
         OsStr::new("sh"),
-        odd,
+        non_utf8,
     ]);
-    running.say("from stdin");
-    let ended = running.finish();
-    assert_eq!(ended.out, [odd.as_bytes(), b"from stdin\n"].concat());
-    assert_eq!(ended.err, "err");
+    process.write_line("from stdin");
+    let output = process.finish();
+    assert_eq!(output.stdout, [non_utf8.as_bytes(), b"from stdin\n"].concat());
+    assert_eq!(output.stderr, "err");
 }
 
 #[test]
-fn a_program_that_cant_be_run_gives_the_lock_back_at_once() {
-    let place = Place::new();
-    fs::write(place.path("plain"), "no program").unwrap();
-    let plain = place.path("plain").display().to_string();
-    for (program, code) in [("/no/such/program", 127), (plain.as_str(), 126), ("/", 126)] {
-        let ended = place.run(["run", "x", "--ttl", "1h", "--", program]);
-        assert_eq!(ended.code(), Some(code), "{ended:?}");
-        assert!(ended.err.contains(program), "{ended:?}");
-        assert!(place.free("x"));
+fn spawn_failure_releases_lock_immediately() {
+    let fixture = Fixture::new();
+    fs::write(fixture.path("data"), "not a program").unwrap();
+    let not_executable = fixture.path("data").display().to_string();
+    for (program, code) in [("/no/such/program", 127), (not_executable.as_str(), 126), ("/", 126)] {
+        let output = fixture.run(["run", "x", "--ttl", "1h", "--", program]);
+        assert_eq!(output.code(), Some(code), "{output:?}");
+        assert!(output.stderr.contains(program), "{output:?}");
+        assert!(fixture.is_free("x"));
     }
 }
 
 #[test]
 fn two_runs_exclude_each_other() {
-    let place = Place::new();
-    let mut holder = place.under("x", &[], "echo held; read x");
-    assert_eq!(holder.line(), "held");
+    let fixture = Fixture::new();
+    let mut holder = fixture.start_locked("x", &[], "echo held; read x");
+    assert_eq!(holder.read_line(), "held");
     for wait in ["0", "0s", "150ms"] {
-        let ended = place.under("x", &["--wait", wait], "echo ran").finish();
-        assert_eq!((ended.code(), ended.text()), (Some(75), ""), "{ended:?}");
-        assert!(ended.err.contains("\"x\""), "{ended:?}");
+        let output = fixture.start_locked("x", &["--wait", wait], "echo ran").finish();
+        assert_eq!((output.code(), output.stdout_text()), (Some(75), ""), "{output:?}");
+        assert!(output.stderr.contains("\"x\""), "{output:?}");
     }
-    assert_eq!(place.under("y", &["--wait", "0"], "exit 0").finish().code(), Some(0));
+    assert_eq!(fixture.start_locked("y", &["--wait", "0"], "exit 0").finish().code(), Some(0));
 
-    let mut waiter = place.under("x", &["--wait", "1h"], "echo mine");
-    place.until_waiting("x", 1);
-    holder.say("");
+    let mut waiter = fixture.start_locked("x", &["--wait", "1h"], "echo acquired");
+    fixture.wait_for_waiters("x", 1);
+    holder.write_line("");
     assert_eq!(holder.finish().code(), Some(0));
-    assert_eq!(waiter.line(), "mine");
+    assert_eq!(waiter.read_line(), "acquired");
     assert_eq!(waiter.finish().code(), Some(0));
-    assert!(place.free("x"));
+    assert!(fixture.is_free("x"));
 }
 
-/// The oracle is outside the library: an unlocked read-modify-write on a file, and the fences in
-/// the order in which the holders wrote them.
+/// Checks mutual exclusion independently of the library, with an unsynchronized read-modify-write
+/// on a file. Also checks that the holders' fencing tokens increase.
 #[test]
 fn many_runs_have_one_holder_at_a_time() {
-    let place = Place::new();
-    fs::write(place.path("count"), "0").unwrap();
+    let fixture = Fixture::new();
+    fs::write(fixture.path("count"), "0").unwrap();
     let script = r#"
         for i in 1 2 3 4; do
             "$LEASEHOLD" run x --ttl 30s -- sh -c '
                 n=$(cat "$HERE/count")
-                echo "$LEASEHOLD_FENCING_TOKEN" >>"$HERE/fences"
+                echo "$LEASEHOLD_FENCING_TOKEN" >>"$HERE/tokens"
                 echo $((n + 1)) >"$HERE/count"' || exit 1
         done"#;
-    let racers: Vec<_> =
-        (0..6).map(|racer| place.under(&format!("racer {racer}"), &[], script)).collect();
-    for racer in racers {
-        let ended = racer.finish();
-        assert_eq!(ended.code(), Some(0), "{ended:?}");
+    let workers: Vec<_> = (0..6)
+        .map(|worker| fixture.start_locked(&format!("worker {worker}"), &[], script))
+        .collect();
+    for worker in workers {
+        let output = worker.finish();
+        assert_eq!(output.code(), Some(0), "{output:?}");
     }
-    assert_eq!(fs::read_to_string(place.path("count")).unwrap().trim(), "24");
-    let fences = fs::read_to_string(place.path("fences")).unwrap();
-    let fences: Vec<u64> = fences.lines().map(|line| line.parse().unwrap()).collect();
-    assert_eq!(fences.len(), 24);
-    assert!(fences.is_sorted_by(|a, b| a < b), "{fences:?}");
+    assert_eq!(fs::read_to_string(fixture.path("count")).unwrap().trim(), "24");
+    let tokens = fs::read_to_string(fixture.path("tokens")).unwrap();
+    let tokens: Vec<u64> = tokens.lines().map(|line| line.parse().unwrap()).collect();
+    assert_eq!(tokens.len(), 24);
+    assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
 }
 
 #[test]
 fn a_lease_is_renewed_for_as_long_as_the_program_runs() {
-    let place = Place::new();
-    let mut holder = place.under("x", &["--ttl", "4s"], "echo held; read x");
-    assert_eq!(holder.line(), "held");
-    // The waiter's own limit is the time that passes: twice what the store keeps.
-    let ended = place.under("x", &["--wait", "9s"], "echo ran").finish();
-    assert_eq!((ended.code(), ended.text()), (Some(75), ""));
-    holder.say("");
+    let fixture = Fixture::new();
+    let mut holder = fixture.start_locked("x", &["--ttl", "4s"], "echo held; read x");
+    assert_eq!(holder.read_line(), "held");
+    // The wait lasts twice as long as the store would keep the lease without renewal.
+    let output = fixture.start_locked("x", &["--wait", "9s"], "echo ran").finish();
+    assert_eq!((output.code(), output.stdout_text()), (Some(75), ""));
+    holder.write_line("");
     assert_eq!(holder.finish().code(), Some(0));
 }
 
 #[test]
-fn what_the_program_leaves_running_is_not_under_the_lock() {
-    let place = Place::new();
-    let fifo = Fifo::new(place.path("fifo"));
-    // The one left behind has none of the pipes, or `finish` would wait for it too.
-    let script = r#"(echo left; read x; echo "$x") <"$HERE/in" >"$HERE/fifo" 2>&1 & exit 4"#;
-    Fifo::new(place.path("in"));
-    let running = place.under("x", &[], script);
-    let mut writer = fs::File::options().write(true).open(place.path("in")).unwrap();
-    let mut left = fifo.reader();
-    assert_eq!(running.finish().code(), Some(4));
-    assert!(place.free("x"));
+fn background_process_does_not_keep_the_lock() {
+    let fixture = Fixture::new();
+    let fifo = Fifo::new(fixture.path("fifo"));
+    // The background process must not inherit the test's pipes, or `finish` would wait for it.
+    let script = r#"(echo started; read x; echo "$x") <"$HERE/in" >"$HERE/fifo" 2>&1 & exit 4"#;
+    Fifo::new(fixture.path("in"));
+    let process = fixture.start_locked("x", &[], script);
+    let mut writer = fs::File::options().write(true).open(fixture.path("in")).unwrap();
+    let mut background_output = fifo.reader();
+    assert_eq!(process.finish().code(), Some(4));
+    assert!(fixture.is_free("x"));
     std::io::Write::write_all(&mut writer, b"alive\n").unwrap();
     let mut text = String::new();
-    std::io::Read::read_to_string(&mut left, &mut text).unwrap();
-    assert_eq!(text, "left\nalive\n");
+    std::io::Read::read_to_string(&mut background_output, &mut text).unwrap();
+    assert_eq!(text, "started\nalive\n");
 }
 
 #[test]
-fn it_tells_what_happens_when_asked_to() {
-    let place = Place::new();
-    let ended = place.run(["run", "-v", "a\u{1b}b", "--", "echo", "ran"]);
-    assert_eq!((ended.code(), ended.text()), (Some(0), "ran"));
-    assert!(ended.err.contains("running") && ended.err.contains("fencing_token="), "{ended:?}");
-    assert!(!ended.err.contains('\u{1b}'), "{ended:?}");
+fn verbose_logs_escaped_events() {
+    let fixture = Fixture::new();
+    let output = fixture.run(["run", "-v", "a\u{1b}b", "--", "echo", "ran"]);
+    assert_eq!((output.code(), output.stdout_text()), (Some(0), "ran"));
+    assert!(
+        output.stderr.contains("running") && output.stderr.contains("fencing_token="),
+        "{output:?}"
+    );
+    assert!(!output.stderr.contains('\u{1b}'), "{output:?}");
 }

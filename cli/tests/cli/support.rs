@@ -1,7 +1,7 @@
-//! Processes of the command under test, each with a limit to its life, and a store of their own.
+//! Test helpers: a temporary store, and child processes with a timeout.
 //!
-//! A test waits for what a process writes or for its end, never for time to pass. A process that
-//! does neither within [`LIMIT`] is killed, so that the test fails instead of hanging.
+//! Tests wait for a process's output or exit, never for a fixed time. A process that runs longer
+//! than [`TIMEOUT`] is killed, so that the test fails instead of hanging.
 
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -17,17 +17,17 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Far more than any test takes on a loaded machine.
-const LIMIT: Duration = Duration::from_secs(90);
+/// Much longer than any test takes on a loaded machine.
+const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// A store and a folder for one test.
-pub(crate) struct Place {
+/// A temporary directory and a store for one test.
+pub(crate) struct Fixture {
     dir: TempDir,
 }
 
-impl Place {
+impl Fixture {
     pub(crate) fn new() -> Self {
-        pass_on_no_ignoring();
+        reset_ignored_signals();
         Self { dir: tempfile::Builder::new().prefix("leasehold-cli-").tempdir().unwrap() }
     }
 
@@ -39,25 +39,25 @@ impl Place {
         format!("sqlite://{}", self.path("locks.db").display())
     }
 
-    /// The same store through the library.
+    /// Returns a library client for this fixture's store.
     pub(crate) fn client(&self) -> Client {
         Client::connect(&self.url()).unwrap()
     }
 
-    /// The command with `arguments`, on this store, in a process group of its own: in that of a
-    /// developer's terminal it would take the terminal.
+    /// Builds a `leasehold` command for this store. The command gets its own process group, so that
+    /// it does not take over the developer's terminal.
     pub(crate) fn command<A: AsRef<OsStr>>(
         &self,
         arguments: impl IntoIterator<Item = A>,
     ) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_leasehold"));
         command.args(arguments).process_group(0);
-        self.settle(&mut command);
+        self.configure(&mut command);
         command
     }
 
-    /// Gives `command` this store and pipes.
-    pub(crate) fn settle(&self, command: &mut Command) {
+    /// Sets the test environment variables on `command`, and pipes its standard streams.
+    pub(crate) fn configure(&self, command: &mut Command) {
         command
             .env("LEASEHOLD_URL", self.url())
             .env("LEASEHOLD", env!("CARGO_BIN_EXE_leasehold"))
@@ -67,102 +67,116 @@ impl Place {
             .stderr(Stdio::piped());
     }
 
-    /// Starts the command.
-    pub(crate) fn start<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Running {
-        Running::start(self.command(arguments))
+    /// Starts `leasehold` with `arguments`.
+    pub(crate) fn start<A: AsRef<OsStr>>(
+        &self,
+        arguments: impl IntoIterator<Item = A>,
+    ) -> TestProcess {
+        TestProcess::start(self.command(arguments))
     }
 
     /// Starts `script` under lock `name`, with `options` for `run`.
-    pub(crate) fn under(&self, name: &str, options: &[&str], script: &str) -> Running {
+    pub(crate) fn start_locked(&self, name: &str, options: &[&str], script: &str) -> TestProcess {
         let tail = ["--", "sh", "-c", script];
         self.start(["run", name].iter().chain(options).chain(&tail))
     }
 
-    /// Runs the command to its end, with nothing on its stdin.
-    pub(crate) fn run<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Ended {
+    /// Runs `leasehold` to completion with an empty stdin.
+    pub(crate) fn run<A: AsRef<OsStr>>(
+        &self,
+        arguments: impl IntoIterator<Item = A>,
+    ) -> ProcessOutput {
         self.start(arguments).finish()
     }
 
-    /// What `show --json` says of lock `name`.
+    /// Returns the output of `show --json` for lock `name`.
     pub(crate) fn show(&self, name: &str) -> serde_json::Value {
-        let ended = self.run(["show", name, "--json"]);
-        assert_eq!(ended.code(), Some(0), "{ended:?}");
-        serde_json::from_slice(&ended.out).unwrap()
+        let output = self.run(["show", name, "--json"]);
+        assert_eq!(output.code(), Some(0), "{output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
     }
 
-    /// Whether lock `name` can be had at once.
-    pub(crate) fn free(&self, name: &str) -> bool {
-        let ended = self.run(["run", name, "--wait", "0", "--", "true"]);
-        match ended.code() {
+    /// Returns whether lock `name` can be acquired without waiting.
+    pub(crate) fn is_free(&self, name: &str) -> bool {
+        let output = self.run(["run", name, "--wait", "0", "--", "true"]);
+        match output.code() {
             Some(0) => true,
             Some(75) => false,
-            _ => panic!("{ended:?}"),
+            _ => panic!("{output:?}"),
         }
     }
 
-    /// Returns when `count` wait for lock `name`. The store is the only one to know, and tells
-    /// nobody: hence a bounded poll.
-    pub(crate) fn until_waiting(&self, name: &str, count: u64) {
+    /// Polls until lock `name` has `count` waiters. The store sends no notification for this.
+    pub(crate) fn wait_for_waiters(&self, name: &str, count: u64) {
         let client = self.client();
-        for _ in 0..LIMIT.as_millis() / 10 {
-            let view = leasehold::block_on(client.inspect(name)).unwrap();
-            if view.waiter_count == count {
+        for _ in 0..TIMEOUT.as_millis() / 10 {
+            let info = leasehold::block_on(client.inspect(name)).unwrap();
+            if info.waiter_count == count {
                 return;
             }
             pause(Duration::from_millis(10));
         }
-        panic!("{count} never waited for lock {name:?}");
+        panic!("timed out waiting for lock {name:?} to have {count} waiters");
     }
 }
 
-/// Under `nohup`, or after a script's `&`, all children would ignore these signals, too. A handler that nobody listens to
-/// does the same for us, and is not inherited.
-fn pass_on_no_ignoring() {
-    for ignored in [Signal::HUP, Signal::INT, Signal::QUIT].into_iter().filter(|it| ignores(*it)) {
+/// Prevents child processes from inheriting signals that are ignored under `nohup` or a script's
+/// `&`. An unused handler has the same effect in this process, but is not inherited.
+fn reset_ignored_signals() {
+    for ignored in
+        [Signal::HUP, Signal::INT, Signal::QUIT].into_iter().filter(|signal| ignores(*signal))
+    {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
-        let _within = runtime.enter();
+        let _guard = runtime.enter();
         drop(signal(SignalKind::from_raw(ignored.as_raw())).unwrap());
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "the step of a bounded poll")]
-fn pause(span: Duration) {
-    std::thread::sleep(span);
+#[allow(clippy::disallowed_methods, reason = "the interval of a bounded poll")]
+fn pause(duration: Duration) {
+    std::thread::sleep(duration);
 }
 
-/// A process under way.
-pub(crate) struct Running {
+/// A running child process with piped standard streams.
+pub(crate) struct TestProcess {
     child: Child,
     pub(crate) stdin: Option<ChildStdin>,
-    out: BufReader<ChildStdout>,
-    err: ChildStderr,
-    /// Dropped: the limit is off.
-    _limit: Sender<()>,
+    stdout: BufReader<ChildStdout>,
+    stderr: ChildStderr,
+    /// Dropping this cancels the timeout.
+    _timeout: Sender<()>,
 }
 
-impl Running {
+impl TestProcess {
     pub(crate) fn start(mut command: Command) -> Self {
         let mut child = command.spawn().unwrap();
-        let (stdin, out, err) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let (stdin, stdout, stderr) =
+            (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let pid = pid_of(&child);
-        // Its killer ends what runs under it.
-        let limit = limit(move || kill_process(pid, Signal::KILL).unwrap_or_default());
-        Self { child, stdin, out: BufReader::new(out.unwrap()), err: err.unwrap(), _limit: limit }
+        // The killer process then terminates the supervised program.
+        let timeout = start_timeout(move || kill_process(pid, Signal::KILL).unwrap_or_default());
+        Self {
+            child,
+            stdin,
+            stdout: BufReader::new(stdout.unwrap()),
+            stderr: stderr.unwrap(),
+            _timeout: timeout,
+        }
     }
 
     pub(crate) fn pid(&self) -> Pid {
         pid_of(&self.child)
     }
 
-    /// The next line that it or its program writes; empty at the end.
-    pub(crate) fn line(&mut self) -> String {
+    /// Reads the next line of stdout. Returns an empty string at EOF.
+    pub(crate) fn read_line(&mut self) -> String {
         let mut line = String::new();
-        self.out.read_line(&mut line).unwrap();
+        self.stdout.read_line(&mut line).unwrap();
         line.trim_end().to_owned()
     }
 
-    /// Writes a line to its stdin.
-    pub(crate) fn say(&mut self, line: &str) {
+    /// Writes a line to the process's stdin.
+    pub(crate) fn write_line(&mut self, line: &str) {
         writeln!(self.stdin.as_mut().unwrap(), "{line}").unwrap();
     }
 
@@ -170,17 +184,17 @@ impl Running {
         kill_process(self.pid(), signal).unwrap();
     }
 
-    /// Closes its stdin and waits for its end, and for that of all who share its stdout.
-    pub(crate) fn finish(mut self) -> Ended {
+    /// Closes stdin, then waits for the process and for every process that shares its stdout.
+    pub(crate) fn finish(mut self) -> ProcessOutput {
         drop(self.stdin.take());
-        let (mut out, mut err) = (Vec::new(), String::new());
-        self.out.read_to_end(&mut out).unwrap();
-        self.err.read_to_string(&mut err).unwrap();
-        Ended { status: self.child.wait().unwrap(), out, err }
+        let (mut stdout, mut stderr) = (Vec::new(), String::new());
+        self.stdout.read_to_end(&mut stdout).unwrap();
+        self.stderr.read_to_string(&mut stderr).unwrap();
+        ProcessOutput { status: self.child.wait().unwrap(), stdout, stderr }
     }
 }
 
-impl Drop for Running {
+impl Drop for TestProcess {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let _ = self.child.kill();
@@ -189,32 +203,32 @@ impl Drop for Running {
     }
 }
 
-/// Calls `end` if the answer isn't dropped within the limit.
-#[allow(clippy::disallowed_methods, reason = "a test's own watchman")]
-pub(crate) fn limit(end: impl FnOnce() + Send + 'static) -> Sender<()> {
-    let (limit, over) = channel();
+/// Calls `on_timeout` unless the returned guard is dropped within [`TIMEOUT`].
+#[allow(clippy::disallowed_methods, reason = "the test timeout needs its own thread")]
+pub(crate) fn start_timeout(on_timeout: impl FnOnce() + Send + 'static) -> Sender<()> {
+    let (guard, receiver) = channel();
     std::thread::spawn(move || {
-        if over.recv_timeout(LIMIT) == Err(RecvTimeoutError::Timeout) {
-            end();
+        if receiver.recv_timeout(TIMEOUT) == Err(RecvTimeoutError::Timeout) {
+            on_timeout();
         }
     });
-    limit
+    guard
 }
 
 pub(crate) fn pid_of(child: &Child) -> Pid {
     Pid::from_raw(i32::try_from(child.id()).unwrap()).unwrap()
 }
 
-/// A process that ended.
+/// The exit status and output of a finished process.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct ProcessOutput {
     pub(crate) status: ExitStatus,
-    pub(crate) out: Vec<u8>,
-    pub(crate) err: String,
+    pub(crate) stdout: Vec<u8>,
+    pub(crate) stderr: String,
 }
 
-impl Ended {
-    /// Its exit code; none where a signal ended it.
+impl ProcessOutput {
+    /// Returns the exit code, or `None` if a signal terminated the process.
     pub(crate) fn code(&self) -> Option<i32> {
         self.status.code()
     }
@@ -223,18 +237,18 @@ impl Ended {
         self.status.signal()
     }
 
-    pub(crate) fn text(&self) -> &str {
-        std::str::from_utf8(&self.out).unwrap().trim_end()
+    pub(crate) fn stdout_text(&self) -> &str {
+        std::str::from_utf8(&self.stdout).unwrap().trim_end()
     }
 }
 
-/// A named pipe. All who have it open for writing share one event: its end.
+/// A named pipe. Its reader sees EOF once every writer has closed it or exited.
 pub(crate) struct Fifo(PathBuf);
 
 impl Fifo {
     pub(crate) fn new(path: PathBuf) -> Self {
-        let made = Command::new("mkfifo").arg(&path).status().unwrap();
-        assert!(made.success());
+        let status = Command::new("mkfifo").arg(&path).status().unwrap();
+        assert!(status.success());
         Self(path)
     }
 
@@ -242,7 +256,7 @@ impl Fifo {
         &self.0
     }
 
-    /// Opens it for reading, once there is a writer.
+    /// Opens the pipe for reading. Blocks until there is a writer.
     pub(crate) fn reader(&self) -> BufReader<std::fs::File> {
         BufReader::new(std::fs::File::open(&self.0).unwrap())
     }

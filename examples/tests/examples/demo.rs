@@ -1,5 +1,4 @@
-//! What the demo leaves behind when it is ended: nothing. (That it succeeds is shown by running it,
-//! which `make test` does.)
+//! Checks that an interrupted demo leaves nothing behind. `make test` runs the full demo separately.
 
 #![cfg(target_os = "linux")]
 
@@ -10,19 +9,19 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// The demo with a mark in its environment, which all its descendants inherit.
-struct Marked {
-    mark: String,
+/// A running demo with a marker in its environment, which all of its descendants inherit.
+struct MarkedDemo {
+    marker: String,
     demo: Child,
     temporary: tempfile::TempDir,
 }
 
-impl Marked {
-    /// Starts the demo and waits until someone holds the lock.
-    fn start(mark: &str) -> Self {
-        let mark = format!("LEASEHOLD_DEMO_TEST={mark}-{}", std::process::id());
-        let (name, value) = mark.split_once('=').expect("a name and a value");
-        let temporary = tempfile::tempdir().expect("a temporary folder");
+impl MarkedDemo {
+    /// Starts the demo and waits until a contender holds the lock.
+    fn start(marker: &str) -> Self {
+        let marker = format!("LEASEHOLD_DEMO_TEST={marker}-{}", std::process::id());
+        let (name, value) = marker.split_once('=').expect("a name and a value");
+        let temporary = tempfile::tempdir().expect("a temporary directory");
         let mut demo = Command::new(env!("CARGO_BIN_EXE_demo"))
             .env(name, value)
             .env("TMPDIR", temporary.path())
@@ -35,10 +34,10 @@ impl Marked {
             .expect("the demo");
         let mut lines = BufReader::new(demo.stdout.take().expect("a pipe")).lines();
         let holds = lines.any(|line| line.is_ok_and(|line| line.contains(" holds ")));
-        let marked = Self { mark, demo, temporary };
-        assert!(holds, "nobody ever held the lock");
-        assert!(marked.left().len() > 3, "the demo and its contenders: {:?}", marked.left());
-        // Read on, so that the demo does not end for want of a reader.
+        let marked = Self { marker, demo, temporary };
+        assert!(holds, "no contender acquired the lock");
+        assert!(marked.processes().len() > 3, "too few processes: {:?}", marked.processes());
+        // Keep draining stdout, so that the demo does not fail on a closed pipe.
         leasehold::sys::thread("demo-output", move || lines.for_each(drop)).expect("a thread");
         marked
     }
@@ -48,13 +47,13 @@ impl Marked {
         kill_process(demo, signal).expect("the demo is running");
     }
 
-    /// Its processes that live, by their command lines.
-    fn left(&self) -> Vec<String> {
+    /// Returns the command lines of the live processes that have the marker.
+    fn processes(&self) -> Vec<String> {
         let processes = fs::read_dir("/proc").expect("/proc");
         let marked = processes.flatten().filter_map(|process| {
             let environment = fs::read(process.path().join("environ")).ok()?;
             let mut variables = environment.split(|byte| *byte == 0);
-            variables.any(|variable| variable == self.mark.as_bytes()).then(|| {
+            variables.any(|variable| variable == self.marker.as_bytes()).then(|| {
                 let command = fs::read(process.path().join("cmdline")).unwrap_or_default();
                 String::from_utf8_lossy(&command).replace('\0', " ")
             })
@@ -62,19 +61,19 @@ impl Marked {
         marked.collect()
     }
 
-    /// Waits until none is left; a process that was killed takes its time to go, and there is no
-    /// event for the end of another's child.
-    fn wait_for_none(&self) {
+    /// Waits until all marked processes have exited. It polls because they are not children of the
+    /// test, so it cannot wait on them.
+    fn wait_for_all_to_exit(&self) {
         let sys = leasehold::runtime::default_env().expect("threads");
-        let limit = sys.now() + Duration::from_secs(20);
-        while !self.left().is_empty() {
-            assert!(sys.now() < limit, "still there: {:?}", self.left());
+        let deadline = sys.now() + Duration::from_secs(20);
+        while !self.processes().is_empty() {
+            assert!(sys.now() < deadline, "processes still running: {:?}", self.processes());
             leasehold::block_on(sys.sleep_until(sys.now() + Duration::from_millis(20)));
         }
     }
 }
 
-impl Drop for Marked {
+impl Drop for MarkedDemo {
     fn drop(&mut self) {
         let _ = self.demo.kill();
         let _ = self.demo.wait();
@@ -83,19 +82,19 @@ impl Drop for Marked {
 
 #[test]
 fn ctrl_c_leaves_no_process_and_no_file() {
-    let mut marked = Marked::start("interrupt");
+    let mut marked = MarkedDemo::start("interrupt");
     marked.signal(Signal::INT);
     let status = marked.demo.wait().expect("the demo ends");
     assert_eq!(status.code(), Some(130));
-    marked.wait_for_none();
-    let left: Vec<_> = fs::read_dir(marked.temporary.path()).expect("a folder").collect();
-    assert!(left.is_empty(), "{left:?}");
+    marked.wait_for_all_to_exit();
+    let remaining: Vec<_> = fs::read_dir(marked.temporary.path()).expect("a directory").collect();
+    assert!(remaining.is_empty(), "{remaining:?}");
 }
 
 #[test]
-fn its_own_death_leaves_no_process() {
-    let mut marked = Marked::start("kill");
+fn sigkill_leaves_no_process() {
+    let mut marked = MarkedDemo::start("kill");
     marked.signal(Signal::KILL);
     marked.demo.wait().expect("the demo ends");
-    marked.wait_for_none();
+    marked.wait_for_all_to_exit();
 }

@@ -1,5 +1,5 @@
-//! The documentation against the project: a page that names what is not there sends its reader
-//! astray, and nobody notices a row that a new error code should have had.
+//! Checks the documentation against the project: links and paths must exist, and the tables of error
+//! codes and features must be complete.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -38,26 +38,26 @@ fn page(name: &str) -> String {
     fs::read_to_string(root().join(name)).unwrap_or_else(|cause| panic!("{name}: {cause}"))
 }
 
-/// What stands between each `open` and the next `close`.
+/// Returns the text between each `open` and the next `close`.
 fn between<'a>(text: &'a str, open: &'static str, close: char) -> impl Iterator<Item = &'a str> {
     text.split(open).skip(1).filter_map(move |rest| rest.split_once(close).map(|(inner, _)| inner))
 }
 
 #[test]
-fn links_lead_somewhere() {
+fn relative_links_resolve() {
     for name in PAGES {
         let text = page(name);
-        let folder = root().join(name).parent().expect("a page is in a folder").to_owned();
+        let dir = root().join(name).parent().expect("a page has a parent directory").to_owned();
         for link in between(&text, "](", ')').filter(|link| !link.contains("://")) {
             let file = link.split('#').next().unwrap_or_default();
-            assert!(folder.join(file).exists(), "{name} links to {link}, which is not there");
+            assert!(dir.join(file).exists(), "{name} links to {link}, which does not exist");
         }
     }
 }
 
 #[test]
-fn paths_that_are_named_exist() {
-    let tops = [
+fn mentioned_paths_exist() {
+    let top_dirs = [
         "core/",
         "bindings/",
         "python/",
@@ -71,22 +71,22 @@ fn paths_that_are_named_exist() {
         "scripts/",
         ".ci/",
     ];
-    let mut named = 0;
+    let mut mentioned = 0;
     for name in PAGES {
         for path in page(name).split('`').skip(1).step_by(2) {
             let template = path.contains(['<', ' ', '*']);
-            if !template && tops.iter().any(|top| path.starts_with(top)) {
-                named += 1;
-                assert!(root().join(path).exists(), "{name} names {path}, which is not there");
+            if !template && top_dirs.iter().any(|top| path.starts_with(top)) {
+                mentioned += 1;
+                assert!(root().join(path).exists(), "{name} mentions {path}, which does not exist");
             }
         }
     }
-    assert!(named > 20, "only {named} paths were found in the pages");
+    assert!(mentioned > 20, "only {mentioned} paths were found in the pages");
 }
 
-/// Maven compiles these files with the tests; a page shows them as they are.
+/// Maven compiles these files with the tests, so the READMEs must quote them verbatim.
 #[test]
-fn the_programs_of_kotlin_and_java_are_compiled() {
+fn kotlin_and_java_snippets_match_compiled_sources() {
     let files = [
         ("README.md", "kotlin", "bindings/kotlin/src/test/kotlin/First.kt"),
         ("bindings/kotlin/README.md", "kotlin", "bindings/kotlin/src/test/kotlin/First.kt"),
@@ -98,7 +98,7 @@ fn the_programs_of_kotlin_and_java_are_compiled() {
     }
 }
 
-/// The cells of the row of a table that begins with `first` as code.
+/// Returns the cells of the table row whose first cell is `first` in backticks.
 fn row(text: &str, first: &str) -> Option<Vec<String>> {
     let start = format!("| `{first}` |");
     let line = text.lines().find(|line| line.starts_with(&start))?;
@@ -106,7 +106,7 @@ fn row(text: &str, first: &str) -> Option<Vec<String>> {
 }
 
 #[test]
-fn every_code_and_reason_has_its_row() {
+fn every_error_code_and_lost_reason_is_documented() {
     let text = page("docs/errors.md");
     for kind in ErrorKind::ALL {
         let cells = row(&text, kind.code()).unwrap_or_else(|| panic!("no row for {kind:?}"));
@@ -117,7 +117,7 @@ fn every_code_and_reason_has_its_row() {
         assert!(row(&text, reason.code()).is_some(), "no row for {reason:?}");
     }
     let rows = text.lines().filter(|line| line.starts_with("| `")).count();
-    assert_eq!(rows, ErrorKind::ALL.len() + LostReason::ALL.len(), "a row for what there is not");
+    assert_eq!(rows, ErrorKind::ALL.len() + LostReason::ALL.len(), "unexpected extra rows");
 }
 
 #[test]
@@ -133,6 +133,10 @@ fn every_feature_has_one_row_with_a_state() {
         let (shown, state) = (cells[3], cells[4]);
         let known = state == "yes" || state == "not yet" || state.starts_with("part: ");
         assert!(known, "{name} has the state {state:?}");
-        assert_eq!(shown.is_empty(), state == "not yet", "{name}: shown by {shown:?}, {state}");
+        assert_eq!(
+            shown.is_empty(),
+            state == "not yet",
+            "{name}: test {shown:?} does not fit state {state}"
+        );
     }
 }

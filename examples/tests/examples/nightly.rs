@@ -1,23 +1,26 @@
-//! The job of nightly.sh, run by the very line that it offers for the crontab.
+//! Tests nightly.sh, using the crontab line from its header comment.
 
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::common::{here, leasehold, search, url};
+use crate::common::{examples_dir, leasehold, search_path, url};
 
-/// The crontab line of nightly.sh with this test's paths in place of its own.
+/// Returns the command from the crontab line in nightly.sh, with this test's paths substituted.
 fn cron(from: &Path, to: &Path) -> String {
-    let script = fs::read_to_string(here().join("nightly.sh")).expect("the script");
+    let script = fs::read_to_string(examples_dir().join("nightly.sh")).expect("the script");
     let line = script.lines().find(|line| line.contains("30 2 * * *")).expect("a crontab line");
     let command = line.split_once("* * *").expect("three stars").1.trim();
     command
         .replace("/usr/local/bin/leasehold", &leasehold().display().to_string())
-        .replace("/usr/local/bin/nightly.sh", &here().join("nightly.sh").display().to_string())
+        .replace(
+            "/usr/local/bin/nightly.sh",
+            &examples_dir().join("nightly.sh").display().to_string(),
+        )
         .replace("/srv /backup", &format!("{} {}", from.display(), to.display()))
 }
 
-/// As cron would: by a shell, with a short PATH.
+/// Runs `line` as cron would: in a shell, with a minimal PATH.
 fn run(line: &str, url: &str) -> Output {
     let mut shell = Command::new("/bin/sh");
     shell.args(["-c", line]).env("PATH", "/usr/bin:/bin").env("LEASEHOLD_URL", url);
@@ -26,19 +29,19 @@ fn run(line: &str, url: &str) -> Output {
 
 #[test]
 fn the_job_runs_under_the_lock_and_leaves_one_backup() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let (from, to) = (folder.path().join("from"), folder.path().join("to"));
-    fs::create_dir(&from).expect("a folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+    fs::create_dir(&from).expect("a directory");
     fs::write(from.join("row"), "1").expect("a file");
     let line = cron(&from, &to);
     let mut last = 0;
     for _ in 0..2 {
-        let output = run(&line, &url(folder.path()));
+        let output = run(&line, &url(dir.path()));
         assert!(output.status.success(), "{output:?}");
-        let left = backups(&to);
-        let [fence] = left[..] else { panic!("one backup, not {left:?}") };
-        assert!(fence > last, "fence {fence} after {last}");
-        last = fence;
+        let remaining = backups(&to);
+        let [token] = remaining[..] else { panic!("expected one backup, found {remaining:?}") };
+        assert!(token > last, "token {token} after {last}");
+        last = token;
     }
     let listed = Command::new("tar")
         .arg("-tf")
@@ -49,43 +52,44 @@ fn the_job_runs_under_the_lock_and_leaves_one_backup() {
 }
 
 #[test]
-fn a_second_run_ends_at_once_while_the_first_is_at_it() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let url = url(folder.path());
-    let client = leasehold::Client::connect(&url).expect("a sound URL");
+fn a_second_run_exits_immediately_while_the_lock_is_held() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let url = url(dir.path());
+    let client = leasehold::Client::connect(&url).expect("a valid URL");
     let lease = client.lock("nightly").acquire_blocking().expect("a free lock");
-    let to = folder.path().join("to");
-    let output = run(&cron(folder.path(), &to), &url);
+    let to = dir.path().join("to");
+    let output = run(&cron(dir.path(), &to), &url);
     assert_eq!(output.status.code(), Some(75), "{output:?}");
-    assert!(!to.exists(), "it ran");
+    assert!(!to.exists(), "the job ran without the lock");
     leasehold::block_on(lease.release());
 }
 
 #[test]
-fn a_run_that_was_overtaken_replaces_nothing_newer() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    fs::write(folder.path().join("nightly.6.part"), "of a run that was killed").expect("a file");
-    for (fence, left) in [("8", &[8][..]), ("7", &[7, 8]), ("10", &[10])] {
+fn a_stale_run_does_not_replace_a_newer_backup() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    fs::write(dir.path().join("nightly.6.part"), "partial backup").expect("a file");
+    for (token, remaining) in [("8", &[8][..]), ("7", &[7, 8]), ("10", &[10])] {
         let output = Command::new("sh")
-            .arg(here().join("nightly.sh"))
-            .arg(here().join("tests"))
-            .arg(folder.path())
-            .env("PATH", search())
-            .env("LEASEHOLD_FENCING_TOKEN", fence)
+            .arg(examples_dir().join("nightly.sh"))
+            .arg(examples_dir().join("tests"))
+            .arg(dir.path())
+            .env("PATH", search_path())
+            .env("LEASEHOLD_FENCING_TOKEN", token)
             .output()
             .expect("a shell");
-        assert!(output.status.success(), "fence {fence}: {output:?}");
-        assert_eq!(backups(folder.path()), left, "fence {fence}");
+        assert!(output.status.success(), "token {token}: {output:?}");
+        assert_eq!(backups(dir.path()), remaining, "token {token}");
     }
 }
 
-/// The fences of all that lies there, in order.
+/// Returns the fencing tokens of the backups in `to`, in ascending order.
 fn backups(to: &Path) -> Vec<u64> {
-    let names = fs::read_dir(to).expect("a folder").map(|file| file.expect("a file").file_name());
-    let fence = |name: std::ffi::OsString| {
+    let names =
+        fs::read_dir(to).expect("a directory").map(|file| file.expect("a file").file_name());
+    let parse_token = |name: std::ffi::OsString| {
         name.to_str()?.strip_prefix("nightly.")?.strip_suffix(".tar")?.parse().ok()
     };
-    let mut fences: Vec<u64> = names.map(|name| fence(name).expect("a backup")).collect();
-    fences.sort_unstable();
-    fences
+    let mut tokens: Vec<u64> = names.map(|name| parse_token(name).expect("a backup")).collect();
+    tokens.sort_unstable();
+    tokens
 }
