@@ -22,5 +22,6 @@ fi
 lock=$1 url=$2 folder=$3 who=$4
 while read -r order && [ "$order" = take ]; do
   echo waits
-  leasehold run "$lock" --ttl 2s --store "$url" -- sh "$0" --held "$folder" "$who"
+  # If the demo is killed, its Redis server dies too, and an unlimited wait would never end.
+  leasehold run "$lock" --ttl 2s --wait 25s --store "$url" -- sh "$0" --held "$folder" "$who"
 done

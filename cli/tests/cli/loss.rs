@@ -127,8 +127,12 @@ fn program_that_survives_short_outage_succeeds() {
     let client = fixture.client();
     let remaining =
         || leasehold::block_on(client.inspect("x")).unwrap().holder.unwrap().remaining_ttl;
-    while remaining() < std::time::Duration::from_secs(4) {
-        std::thread::yield_now();
+    // The store shows a renewal before the holder has seen the response. A second one proves that it has.
+    let env = leasehold::runtime::default_env().unwrap();
+    for renewed in [true, false, true] {
+        while (remaining() > std::time::Duration::from_secs(5)) != renewed {
+            leasehold::block_on(env.sleep_until(env.now() + std::time::Duration::from_millis(10)));
+        }
     }
     process.write_line("");
     process.write_line("");

@@ -65,7 +65,7 @@ impl MarkedDemo {
     /// test, so it cannot wait on them.
     fn wait_for_all_to_exit(&self) {
         let sys = leasehold::runtime::default_env().expect("threads");
-        let deadline = sys.now() + Duration::from_secs(20);
+        let deadline = sys.now() + Duration::from_secs(90);
         while !self.processes().is_empty() {
             assert!(sys.now() < deadline, "processes still running: {:?}", self.processes());
             leasehold::block_on(sys.sleep_until(sys.now() + Duration::from_millis(20)));
