@@ -6,7 +6,7 @@ import { describe, test } from "node:test";
 
 import { LockLostError, UnsupportedError, connect } from "leasehold";
 
-import { PATIENCE, SHARED, collected } from "./helpers.mjs";
+import { TEST_TIMEOUT, SHARED, collected } from "./helpers.mjs";
 
 const PYTHON = process.env["LEASEHOLD_PYTHON"];
 
@@ -69,7 +69,7 @@ for (const store of SHARED) {
         "lease = leasehold.connect(sys.argv[1]).lock('job').acquire()",
         "print(lease.fencing_token, lease.detach())",
       ].join("\n");
-      const output = execFileSync(PYTHON ?? "", ["-c", program, url], { timeout: PATIENCE });
+      const output = execFileSync(PYTHON ?? "", ["-c", program, url], { timeout: TEST_TIMEOUT });
       const [token, ticket = ""] = String(output).trim().split(" ");
       await using client = connect(url);
       assert.equal(await client.tryAcquire("job"), null);

@@ -16,8 +16,8 @@ import { runInNewContext } from "node:vm";
 
 import type { Client, Leader } from "leasehold";
 
-/** Beyond it something hangs. Never a measure: the machine may be slow and busy. */
-export const PATIENCE = 60_000;
+/** The limit for any wait, in milliseconds. It only detects hangs, because the machine may be slow. */
+export const TEST_TIMEOUT = 60_000;
 
 /** The package's directory. */
 export const HERE = join(import.meta.dirname, "..");
@@ -144,7 +144,7 @@ export async function eventually(
   condition: () => boolean | Promise<boolean>,
   what: string,
 ): Promise<void> {
-  const limit = performance.now() + PATIENCE;
+  const limit = performance.now() + TEST_TIMEOUT;
   while (!(await condition())) {
     assert.ok(performance.now() < limit, `never came true: ${what}`);
     await sleep(2);
@@ -226,7 +226,7 @@ export async function run(
     cwd: HERE,
     env: { ...process.env, NODE_OPTIONS: "", ...env },
     stdio: ["ignore", "pipe", "pipe"],
-    timeout: PATIENCE,
+    timeout: TEST_TIMEOUT,
     killSignal: "SIGKILL",
   });
   let [out, err] = ["", ""];

@@ -10,7 +10,7 @@ import { LockLostError, LockTimeoutError, ShutDownError, connect } from "leaseho
 import type { Client, Lease } from "leasehold";
 
 import {
-  PATIENCE,
+  TEST_TIMEOUT,
   STORES,
   collect,
   collected,
@@ -233,7 +233,7 @@ for (const store of STORES) {
       const lease = await client.acquire("a", { ttl: "30s", maxHold: 150 });
       const request = new AsyncLocalStorage<string>();
       const told = await new Promise((resolve) => {
-        const alive = setTimeout(resolve, PATIENCE, "never");
+        const alive = setTimeout(resolve, TEST_TIMEOUT, "never");
         request.run("whose it is", () =>
           lease.onLost((reason) => {
             clearTimeout(alive);
@@ -284,7 +284,7 @@ for (const store of STORES) {
       assert.ok(holder.remainingTtl <= 30_000 && holder.storeTtl > holder.remainingTtl);
       const who = holder.client;
       assert.deepEqual([who.pid, who.language, who.note], [process.pid, "node", "for people"]);
-      assert.ok(Math.abs(Date.now() - who.since.getTime()) < PATIENCE);
+      assert.ok(Math.abs(Date.now() - who.since.getTime()) < TEST_TIMEOUT);
       assert.equal(info.waiters.length, 1);
       await client.acquire("a:2");
       await client.acquire("b");

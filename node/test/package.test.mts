@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { promisify } from "node:util";
 
-import { HERE, PATIENCE, folder, run } from "./helpers.mjs";
+import { HERE, TEST_TIMEOUT, folder, run } from "./helpers.mjs";
 
 const call = promisify(execFile);
 
@@ -17,7 +17,7 @@ describe("the packed package", () => {
   const take = `await connect(process.argv[1]).withLock("a", ({ fencingToken: fence }) => console.log(fence > 0));`;
 
   before(async () => {
-    const options = { cwd: project, timeout: 2 * PATIENCE };
+    const options = { cwd: project, timeout: 2 * TEST_TIMEOUT };
     await call("npm", ["pack", "--silent", "--pack-destination", project, HERE], options);
     const packed = readdirSync(project).find((name) => name.endsWith(".tgz")) ?? "";
     writeFileSync(join(project, "package.json"), '{ "private": true }');
@@ -27,7 +27,7 @@ describe("the packed package", () => {
   const start = async (file: string, program: string): Promise<string> => {
     writeFileSync(join(project, file), program);
     const { stdout, stderr } = await call(process.execPath, [join(project, file), url], {
-      timeout: PATIENCE,
+      timeout: TEST_TIMEOUT,
     });
     assert.equal(stderr, "");
     return stdout;
@@ -56,7 +56,7 @@ describe("the packed package", () => {
       writeFileSync(join(project, "runtime.mjs"), program);
       // The second run acquires the lock only if the first has released it.
       for (let round = 0; round < 2; round += 1) {
-        const options = { cwd: project, timeout: PATIENCE };
+        const options = { cwd: project, timeout: TEST_TIMEOUT };
         const { stdout } = await call(runtime, [...args, "runtime.mjs"], options);
         assert.equal(stdout, "true\n");
       }

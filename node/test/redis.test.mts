@@ -18,7 +18,16 @@ import { inspect } from "node:util";
 import { LockLostError, StoreUnavailableError, connect } from "leasehold";
 import type { Client, Lease } from "leasehold";
 
-import { HERE, PATIENCE, block, eventually, folder, noRedis, queued, redis } from "./helpers.mjs";
+import {
+  HERE,
+  TEST_TIMEOUT,
+  block,
+  eventually,
+  folder,
+  noRedis,
+  queued,
+  redis,
+} from "./helpers.mjs";
 
 /** Short enough to be waited out. */
 const TTL = 1000;
@@ -29,7 +38,7 @@ const SLACK = 2000;
 
 /** Waits for the loss, with the process kept alive meanwhile. */
 async function lost(lease: Lease): Promise<LockLostError> {
-  await sleep(PATIENCE, null, { signal: lease.signal }).catch(() => null);
+  await sleep(TEST_TIMEOUT, null, { signal: lease.signal }).catch(() => null);
   assert.ok(lease.signal.aborted, "the loss was told");
   assert.ok(lease.signal.reason instanceof LockLostError);
   return lease.signal.reason;
@@ -60,7 +69,7 @@ describe("redis", { skip: noRedis }, () => {
     const lease = await client.acquire("a", { ttl: TTL });
     const told: string[] = [];
     lease.onLost((reason) => told.push(reason));
-    const rival = other.acquire("a", { wait: PATIENCE }).then((theirs) => {
+    const rival = other.acquire("a", { wait: TEST_TIMEOUT }).then((theirs) => {
       // The one thing that must never be: at this moment both believe.
       assert.ok(!lease.isHeld);
       return theirs;
@@ -90,7 +99,7 @@ describe("redis", { skip: noRedis }, () => {
     const body = async (lease: Lease): Promise<void> => {
       await tell("black-hole");
       [cut, remaining] = [performance.now(), lease.remaining];
-      await sleep(PATIENCE, null, { signal: lease.signal });
+      await sleep(TEST_TIMEOUT, null, { signal: lease.signal });
     };
     await assert.rejects(client.withLock("a", { ttl: TTL }, body), (error: unknown) => {
       // The body's own error is what sleep() made of the reason.
@@ -168,7 +177,7 @@ describe("redis", { skip: noRedis }, () => {
     await tell("heal");
     await first.release();
     await queued(other, "a", 0);
-    await other.withLock("a", { wait: PATIENCE }, (lease) => assert.ok(lease.isHeld));
+    await other.withLock("a", { wait: TEST_TIMEOUT }, (lease) => assert.ok(lease.isHeld));
   });
 
   on("a release that is cut off goes on in the background", async (client, other) => {
@@ -179,7 +188,7 @@ describe("redis", { skip: noRedis }, () => {
     assert.ok(performance.now() - started < 1000 + SLACK);
     assert.ok(!lease.isHeld);
     await tell("heal");
-    await other.withLock("a", { wait: PATIENCE }, (next) =>
+    await other.withLock("a", { wait: TEST_TIMEOUT }, (next) =>
       assert.ok(next.fencingToken > lease.fencingToken),
     );
   });
@@ -192,7 +201,7 @@ describe("redis", { skip: noRedis }, () => {
     await tell("wake");
     assert.ok(long.isHeld);
     assert.equal(await short.release(), "lost");
-    await client.withLock("short", { wait: PATIENCE }, ({ fencingToken: fence }) =>
+    await client.withLock("short", { wait: TEST_TIMEOUT }, ({ fencingToken: fence }) =>
       assert.ok(fence > short.fencingToken),
     );
   });
@@ -228,7 +237,7 @@ describe("redis", { skip: noRedis }, () => {
     const lease = await client.acquire("a", { ttl: 3 * TTL });
     await tell("restart");
     assert.match((await lost(lease)).reason ?? "", /^(expired|superseded)$/);
-    await client.withLock("a", { wait: PATIENCE }, ({ fencingToken: fence }) =>
+    await client.withLock("a", { wait: TEST_TIMEOUT }, ({ fencingToken: fence }) =>
       assert.ok(fence > lease.fencingToken),
     );
   });

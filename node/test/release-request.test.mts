@@ -10,7 +10,7 @@ import { test } from "node:test";
 
 import { type ReleaseRequest, type Client, InvalidInputError, connect } from "leasehold";
 
-import { PATIENCE, STORES, collected, eventually, folder, run } from "./helpers.mjs";
+import { TEST_TIMEOUT, STORES, collected, eventually, folder, run } from "./helpers.mjs";
 
 /** A test of its own on each store. */
 function onEachStore(what: string, body: (client: Client) => Promise<void>): void {
@@ -25,12 +25,12 @@ function onEachStore(what: string, body: (client: Client) => Promise<void>): voi
 
 onEachStore("a holder hears and gives back", async (client) => {
   const lease = await client.acquire("a", { note: "mine" });
-  const asking = client.requestRelease("a", { reason: "a newer one", gracePeriod: PATIENCE });
+  const asking = client.requestRelease("a", { reason: "a newer one", gracePeriod: TEST_TIMEOUT });
   for await (const asked of lease.releaseRequests()) {
     assert.equal(asked.reason, "a newer one");
     assert.equal(asked.requester.language, "node");
     assert.equal(asked.requester.pid, process.pid);
-    assert.ok(asked.gracePeriod > 0 && asked.gracePeriod <= PATIENCE);
+    assert.ok(asked.gracePeriod > 0 && asked.gracePeriod <= TEST_TIMEOUT);
     assert.ok(lease.isHeld);
     await lease.release();
   }
@@ -47,7 +47,7 @@ onEachStore("one of several that were tried is asked for by its own name", async
   assert.ok(none?.status === "fulfilled" && none.value === null);
   assert.ok(found?.status === "fulfilled" && found.value !== null);
   const next = found.value.releaseRequests().next();
-  const asking = client.requestRelease("b", { reason: "its own", gracePeriod: PATIENCE });
+  const asking = client.requestRelease("b", { reason: "its own", gracePeriod: TEST_TIMEOUT });
   assert.equal((await next).value?.reason, "its own");
   await found.value.release();
   assert.equal((await asking).status, "released");
@@ -106,7 +106,7 @@ onEachStore("what an aborted wait was told is told again", async (client) => {
     const asking = new AbortController();
     const returned = client.requestRelease("a", {
       reason: String(turns),
-      gracePeriod: PATIENCE,
+      gracePeriod: TEST_TIMEOUT,
       signal: asking.signal,
     });
     const waiting = new AbortController();
@@ -226,7 +226,10 @@ test("a listener in another process; it keeps none alive", async () => {
   `;
   const holder = run(program, [url]);
   await eventually(() => client.isLocked("a"), "it is held there");
-  const returned = await client.requestRelease("a", { reason: "please", gracePeriod: PATIENCE });
+  const returned = await client.requestRelease("a", {
+    reason: "please",
+    gracePeriod: TEST_TIMEOUT,
+  });
   assert.equal(returned.status, "released");
   const { code, out, err } = await holder;
   assert.deepEqual([code, out, err], [0, `${process.pid} please released\n`, ""]);

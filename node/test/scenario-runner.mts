@@ -24,7 +24,7 @@ import type {
   LeaderObserver,
 } from "leasehold";
 
-import { PATIENCE, ROOT, TARGET, nothingLeft, queued, redis, valueOf } from "./helpers.mjs";
+import { TEST_TIMEOUT, ROOT, TARGET, nothingLeft, queued, redis, valueOf } from "./helpers.mjs";
 import type { Store } from "./helpers.mjs";
 
 const FOLDER = join(ROOT, "scenarios");
@@ -163,7 +163,7 @@ class Runner {
         return assert.equal(this.#lease(who).isHeld, expect);
       case "lost": {
         const { signal } = this.#lease(who);
-        await sleep(PATIENCE, null, { signal }).catch(() => null);
+        await sleep(TEST_TIMEOUT, null, { signal }).catch(() => null);
         return assert.equal(this.#lease(who).lostReason, expect);
       }
       case "queued":

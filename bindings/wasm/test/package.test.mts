@@ -13,7 +13,7 @@ import { connect } from "leasehold-wasm";
 import { Miniflare } from "miniflare";
 import { type Page, chromium } from "playwright-core";
 
-import { HERE, PATIENCE, ROOT, folder, noRedis, queued, redis } from "./helpers.mjs";
+import { HERE, TEST_TIMEOUT, ROOT, folder, noRedis, queued, redis } from "./helpers.mjs";
 import { TOKEN, TRANSPORTS, bridgeOf } from "./stores.mjs";
 
 const direct = redis?.direct ?? "redis://localhost";
@@ -21,7 +21,7 @@ const env = { REDIS_REST_URL: bridgeOf(direct), REDIS_REST_TOKEN: TOKEN };
 const project = folder();
 
 async function exec(program: string, ...args: string[]): Promise<string> {
-  const options = { cwd: project, env: { ...process.env, ...env }, timeout: 2 * PATIENCE };
+  const options = { cwd: project, env: { ...process.env, ...env }, timeout: 2 * TEST_TIMEOUT };
   return (await promisify(execFile)(program, args, options)).stdout.trim();
 }
 
@@ -156,11 +156,11 @@ test(
     const browser = await chromium.launch({
       executablePath,
       env: { HOME: folder() },
-      timeout: 3 * PATIENCE,
+      timeout: 3 * TEST_TIMEOUT,
     });
     context.after(() => browser.close());
     const tabs = await browser.newContext();
-    tabs.setDefaultTimeout(2 * PATIENCE);
+    tabs.setDefaultTimeout(2 * TEST_TIMEOUT);
     const token = async (tab: Page): Promise<number> =>
       Number((await tab.locator("[data-state=holding] #status").innerText()).match(/\d+/)?.[0]);
 

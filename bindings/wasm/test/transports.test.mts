@@ -137,7 +137,7 @@ for (const name of ["ioredis", "node-redis"] as const) {
     });
 
     test("a wrong password fails without being shown", async () => {
-      await using client = connect(TRANSPORTS[name](direct.replace("://", "://nobody:hunter2@")));
+      await using client = connect(TRANSPORTS[name](direct.replace("://", "://unknown:hunter2@")));
       await assert.rejects(client.acquire("x"), (error: Error & { code: string }) => {
         assert.equal(error.code, "STORE_FAILED");
         assert.match(error.message, /WRONGPASS/);

@@ -75,7 +75,7 @@ fn refusal(case: &Case, rig: &mut dyn Rig) -> Option<String> {
         // What is built on these asks for them first, and is refused where there are none.
         "cell" if !cells => return Some("it keeps no cells".to_owned()),
         "wants" if !waits_for => {
-            return Some("it has no queue, so it knows of nobody who waits".to_owned());
+            return Some("it has no queue, so it cannot list the waiters".to_owned());
         }
         _ => return None,
     };
