@@ -243,7 +243,7 @@ impl Watchdog {
                     let ttl = request.ttl.min(granted_ttl.saturating_sub(request.lock_delay));
                     lease.renewed(lease_deadline(sent, ttl));
                     if next_renewal.0 != request.ttl {
-                        next_renewal = (request.ttl, self.next_renewal(now, request.ttl));
+                        next_renewal = (request.ttl, self.next_renewal(sent, request.ttl));
                     }
                     next_renewal.1.min(now + lease.ttl_deadline().since(now) / 2)
                 }
@@ -271,8 +271,8 @@ impl Watchdog {
         }
     }
 
-    fn next_renewal(&self, now: BootTime, ttl: Duration) -> BootTime {
-        let at = now + self.env.jitter(ttl / 3);
+    fn next_renewal(&self, from: BootTime, ttl: Duration) -> BootTime {
+        let at = from + self.env.jitter(ttl / 3);
         let alignment = u64::try_from((ttl / ALIGNMENT_DIVISOR).as_nanos()).unwrap_or(1).max(1);
         BootTime::from_nanos(at.as_nanos() / alignment * alignment)
     }

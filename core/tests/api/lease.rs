@@ -403,3 +403,13 @@ fn extend_never_shortens_the_deadline() {
     stage.world.advance(seconds(59));
     assert!(lease.is_held() && stage.holder("a").is_some());
 }
+
+/// The deadline counts from the send time, so the next renewal must too.
+#[test]
+fn slow_renewal_does_not_delay_the_next_one() {
+    let (world, store, client) = crate::common::counting::counted();
+    let lease = world.block_on(client.lock("slow").ttl(TTL).acquire()).unwrap();
+    *store.late.lock().unwrap() = seconds(4);
+    world.advance(millis(21_500));
+    assert!(lease.remaining() > seconds(24), "{:?}", lease.remaining());
+}
