@@ -1,4 +1,4 @@
-/** The kinds of lock in JavaScript's own terms. What each does is in scenarios/. */
+/** The kinds of lock in JavaScript's own terms. What each does is in testkit/scenarios/. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";

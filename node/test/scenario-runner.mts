@@ -1,4 +1,4 @@
-/** Runs scenarios/*.json. The WebAssembly package shares this file. */
+/** Runs testkit/scenarios/*.json. The WebAssembly package shares this file. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -27,7 +27,7 @@ import type {
 import { TEST_TIMEOUT, ROOT, TARGET, nothingLeft, queued, redis, valueOf } from "./helpers.mjs";
 import type { Store } from "./helpers.mjs";
 
-const FOLDER = join(ROOT, "scenarios");
+const FOLDER = join(ROOT, "testkit", "scenarios");
 
 interface Step {
   readonly do: string;

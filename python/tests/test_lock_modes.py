@@ -1,5 +1,5 @@
 """Readers, writers, permits and owners in the idioms of `threading` and `asyncio`. What each does
-in every language is in scenarios/.
+in every language is in testkit/scenarios/.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What every language must do alike: the scenarios of scenarios/*.json, on every store."""
+"""What every language must do alike: the scenarios of testkit/scenarios/*.json, on every store."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from leasehold import _protocol
 from leasehold._acquirable import _Acquirable
 from leasehold.lease import _LeaseBase, _NamedLease
 
-FOLDER = Path(__file__).parents[2] / "scenarios"
+FOLDER = Path(__file__).parents[2] / "testkit" / "scenarios"
 SCHEMA = json.loads((FOLDER / "schema.json").read_text())["$defs"]["step"]["properties"]
 ALL = ["memory", "sqlite", "redis"]
 SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [

@@ -1,4 +1,4 @@
-//! Runs `scenarios/*.json` on every store, through the messages that every binding sends. An unknown
+//! Runs `testkit/scenarios/*.json` on every store, through the messages that every binding sends. An unknown
 //! key fails, which also checks the files' format.
 
 mod common;
@@ -86,7 +86,7 @@ struct Runner {
 }
 
 fn main() -> ExitCode {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../testkit/scenarios");
     let mut trials = Vec::new();
     let played = played();
     for path in fs::read_dir(folder).expect("the scenarios").map(|entry| entry.expect("one").path())

@@ -67,7 +67,6 @@ fn mentioned_paths_exist() {
         "bench/",
         "examples/",
         "docs/",
-        "scenarios/",
         "scripts/",
         ".ci/",
     ];

@@ -23,7 +23,7 @@ private final class OrderedExecutor: TaskExecutor {
     }
 }
 
-/// Runs the steps of one scenario through the public API. scenarios/README.md describes them.
+/// Runs the steps of one scenario through the public API. testkit/scenarios/README.md describes them.
 @available(macOS 15, iOS 18, *)
 actor Runner {
     private static let executor = OrderedExecutor()

@@ -3,7 +3,7 @@ import XCTest
 
 @testable import Leasehold
 
-/// Runs scenarios/*.json, which every language shares, on each store.
+/// Runs testkit/scenarios/*.json, which every language shares, on each store.
 @available(macOS 15, iOS 18, *)
 final class ScenariosTests: XCTestCase {
     private static let concurrency = 4
@@ -55,7 +55,7 @@ struct Scenario: Decodable {
 
     static func all() throws -> [Scenario] {
         struct File: Decodable { let scenarios: [Scenario] }
-        let directory = repository.appendingPathComponent("scenarios")
+        let directory = repository.appendingPathComponent("testkit/scenarios")
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
         let names = try FileManager.default.contentsOfDirectory(atPath: directory.path).sorted()
@@ -69,7 +69,7 @@ struct Scenario: Decodable {
     }
 }
 
-/// One step, as defined in scenarios/schema.json.
+/// One step, as defined in testkit/scenarios/schema.json.
 struct Step: Decodable {
     /// The expected result as text. The items of a list are separated by commas.
     struct Expectation: Decodable {

@@ -40,11 +40,11 @@ import org.junit.jupiter.api.DynamicContainer.dynamicContainer
 import org.junit.jupiter.api.DynamicTest.dynamicTest
 import org.junit.jupiter.api.TestFactory
 
-/** What every language must do alike: the scenarios of scenarios/`*`.json, on every store. */
+/** What every language must do alike: the scenarios of testkit/scenarios/`*`.json, on every store. */
 internal class ScenariosTest {
     @TestFactory
     fun scenarios(): List<DynamicContainer> {
-        val files = checkNotNull(File("$REPOSITORY/scenarios").listFiles { file -> file.name !in setOf("schema.json", "README.md") }).sorted()
+        val files = checkNotNull(File("$REPOSITORY/testkit/scenarios").listFiles { file -> file.name !in setOf("schema.json", "README.md") }).sorted()
         check(files.isNotEmpty())
         played.parentFile.mkdirs()
         played.writeText("")
