@@ -3,9 +3,9 @@
 
 # Reject a checkout path that make or the shell would split or expand, because `rm -rf` in a recipe
 # could then delete the wrong directory.
-UNFIT := & ; | < > ( ) [ ] { } ' " ` \ : * ? ! ^ $$ \#
-ifneq ($(words $(CURDIR))$(strip $(foreach c,$(UNFIT),$(findstring $c,$(CURDIR)))),1)
-$(error make can't handle "$(CURDIR)": move the checkout to a path without spaces and without $(UNFIT))
+UNSAFE_CHARS := & ; | < > ( ) [ ] { } ' " ` \ : * ? ! ^ $$ \#
+ifneq ($(words $(CURDIR))$(strip $(foreach c,$(UNSAFE_CHARS),$(findstring $c,$(CURDIR)))),1)
+$(error make can't handle "$(CURDIR)": move the checkout to a path without spaces and without $(UNSAFE_CHARS))
 endif
 
 SHELL := bash
@@ -66,7 +66,7 @@ CARGO_TEST := LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/debug cargo test --workspac
 export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the scenario runners record their results.
-PLAYED := $(CARGO_TARGET_DIR)/scenarios
+SCENARIO_RESULTS := $(CARGO_TARGET_DIR)/scenarios
 SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
 ##@ Main targets
@@ -91,9 +91,9 @@ test-quick: preflight $(VENV)/ready ## Run the unit, model and contract tests on
 QUICK_SKIPS := $(addprefix --skip ,redis- redis6 redis8 valkey nolua etcd universal)
 
 .PHONY: test
-test: export LEDGER := test
+test: export SUITE_SUMMARY := test
 test: preflight ## Build, test every store and language, run the demo, and print a summary of each suite
-	@rm -rf $(PLAYED)
+	@rm -rf $(SCENARIO_RESULTS)
 	@$(SUITE) begin
 	@code=0; $(MAKE) --no-print-directory -k servers peers test-build test-rust test-simulate test-porcupine test-bindings test-scenarios test-demo || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
@@ -102,7 +102,7 @@ test: preflight ## Build, test every store and language, run the demo, and print
 soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Run the long tests: full matrices, simulations and mutants (each part is also a target)
 
 .PHONY: check
-check: export LEDGER := check
+check: export SUITE_SUMMARY := check
 check: preflight-check ## Check formatting, lints, types, documentation, each cargo feature, WebAssembly and macOS
 	@$(SUITE) begin
 	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs \
@@ -135,10 +135,10 @@ simulate: preflight ## Simulate 112,500 Redis fault schedules, to get 100,000 th
 soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
 soak-rust: servers peers test-build ## Run the Rust tests, except the model tests, with full matrices and iteration counts
 	cargo build --release --workspace $(FEATURES) --bins
-	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace $(FEATURES) --no-fail-fast --test '*' -- --skip rules:: $(ARGS)
+	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace $(FEATURES) --no-fail-fast --test '*' -- --skip model:: $(ARGS)
 
 soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
-	cargo test --release --workspace $(FEATURES) --test api -- --show-output rules:: $(ARGS)
+	cargo test --release --workspace $(FEATURES) --test api -- --show-output model:: $(ARGS)
 
 soak-bindings: test-bindings ## Test the bindings on every store, and test the Python wheel
 
@@ -237,7 +237,7 @@ SKIPPED := $(CARGO_TARGET_DIR)/skipped
 build-wasm: preflight $(VENV)/ready bindings/wasm/node_modules/ready ## Build the WebAssembly package
 	@mkdir -p $(SKIPPED); rm -f $(SKIPPED)/wasm; \
 	if [ ! -e bindings/wasm/node_modules/ready ]; then echo "Node or the npm dependencies are missing" >$(SKIPPED)/wasm; \
-	elif ! why=$$(scripts/wasm32 --fetch); then echo "$$why" >$(SKIPPED)/wasm; \
+	elif ! reason=$$(scripts/wasm32 --fetch); then echo "$$reason" >$(SKIPPED)/wasm; \
 	else \
 	  scripts/wasm32 build --profile wasm -p leasehold-wasm; \
 	  $(CARGO_BUILD) -p leasehold-wasm-bindgen; \
@@ -249,7 +249,7 @@ build-wasm: preflight $(VENV)/ready bindings/wasm/node_modules/ready ## Build th
 build-swift: preflight $(VENV)/ready ## Build the Swift package
 	@mkdir -p $(SKIPPED); rm -f $(SKIPPED)/swift; \
 	if ! swift --version 2>&1 | grep -qE 'Swift version ([6-9]|[1-9][0-9])\.' && \
-	  ! why=$$(scripts/servers $(TOOLS) swift 2>&1); then echo "$${why##*$$'\n'}" >$(SKIPPED)/swift; \
+	  ! reason=$$(scripts/servers $(TOOLS) swift 2>&1); then echo "$${reason##*$$'\n'}" >$(SKIPPED)/swift; \
 	else \
 	  $(CARGO_BUILD) -p leasehold-uniffi -p leasehold-bindgen; \
 	  bindings/swift/scripts/swift build $(NATIVE) $(notdir $(NATIVE)); \
@@ -291,25 +291,25 @@ test-porcupine: test-rust
 
 .PHONY: test-python
 test-python: servers test-build ## Test the Python package
-	@rm -f $(PLAYED)/python.tsv
+	@rm -f $(SCENARIO_RESULTS)/python.tsv
 	@$(SUITE) run python -- $(PYTEST) python
 
 .PHONY: test-node
 test-node: servers test-build ## Test the Node package
-	@rm -f $(PLAYED)/node.tsv
-	@if why=$$($(NODE_BUILT)); then \
+	@rm -f $(SCENARIO_RESULTS)/node.tsv
+	@if reason=$$($(NODE_BUILT)); then \
 	  $(SUITE) run node -- npm test --silent --prefix node; \
-	else $(SUITE) absent node "$$why"; fi
+	else $(SUITE) absent node "$$reason"; fi
 
 .PHONY: test-kotlin
 test-kotlin: servers test-build ## Test the Kotlin package
-	@if why=$$(scripts/preflight --kotlin); then \
+	@if reason=$$(scripts/preflight --kotlin); then \
 	  $(SUITE) run kotlin --absent 2 -- $(MAVEN) surefire:test; \
-	else $(SUITE) absent kotlin "$$why"; fi
+	else $(SUITE) absent kotlin "$$reason"; fi
 
 .PHONY: test-wasm
 test-wasm: servers test-build ## Test the WebAssembly package in Node, workerd and Chromium
-	@rm -f $(PLAYED)/wasm*.tsv
+	@rm -f $(SCENARIO_RESULTS)/wasm*.tsv
 	@if [ -e $(SKIPPED)/wasm ]; then $(SUITE) absent wasm "$$(cat $(SKIPPED)/wasm)"; else \
 	  command -v chromium >/dev/null || $(SUITE) run chromium --absent 2 -- scripts/servers $(TOOLS) chromium; \
 	  PATH=$$PATH:$(TOOLS)/chromium/bin $(SUITE) run wasm -- npm test --silent --prefix bindings/wasm; \
@@ -326,26 +326,26 @@ test-swift: servers test-build ## Test the Swift package
 BINDINGS := python node kotlin wasm swift
 .PHONY: test-bindings
 test-bindings: servers test-build
-	@echo "== in parallel: $(BINDINGS)"; said=$(CARGO_TARGET_DIR)/suites code=0; \
+	@echo "== in parallel: $(BINDINGS)"; logs=$(CARGO_TARGET_DIR)/suites code=0; \
 	printf '%s\n' $(BINDINGS) | xargs -P 3 -I BINDING $(SHELL) -c \
-	  "$(MAKE) --no-print-directory -o servers -o test-build test-BINDING >$$said/BINDING.said 2>&1" || code=1; \
-	cat $(patsubst %,$$said/%.said,$(BINDINGS)); exit $$code
+	  "$(MAKE) --no-print-directory -o servers -o test-build test-BINDING >$$logs/BINDING.out 2>&1" || code=1; \
+	cat $(patsubst %,$$logs/%.out,$(BINDINGS)); exit $$code
 
 # Compares FEATURES.md with the results of the other suites, so it must run after them.
 .PHONY: test-scenarios
 test-scenarios:
-	@$(SUITE) run scenarios --absent 2 -- $(PYTHON) scripts/scenarios check $(PLAYED)
+	@$(SUITE) run scenarios --absent 2 -- $(PYTHON) scripts/scenarios check $(SCENARIO_RESULTS)
 
 .PHONY: scenarios
 scenarios: servers test-build ## Run the scenarios in all languages, and update the tables in FEATURES.md
-	rm -rf $(PLAYED)
+	rm -rf $(SCENARIO_RESULTS)
 	$(CARGO_TEST) --test contract --test scenarios
 	$(PYTEST) --quiet python/tests/test_scenarios.py
 	npm test --silent --prefix node scenarios
 	npm test --silent --prefix bindings/wasm scenarios
 	bindings/swift/scripts/swift test Scenario
 	$(MAVEN) surefire:test -Dtest=ScenariosTest
-	$(PYTHON) scripts/scenarios write $(PLAYED)
+	$(PYTHON) scripts/scenarios write $(SCENARIO_RESULTS)
 
 .PHONY: test-demo
 test-demo: test-build
@@ -397,9 +397,9 @@ check-types: preflight-check python
 
 .PHONY: check-node
 check-node: preflight-check build-node
-	@if why=$$($(NODE_BUILT)); then \
+	@if reason=$$($(NODE_BUILT)); then \
 	  $(SUITE) run node-types -- npm run --silent --prefix node check; \
-	else $(SUITE) absent node-types "$$why"; fi
+	else $(SUITE) absent node-types "$$reason"; fi
 
 .PHONY: check-scripts
 check-scripts:

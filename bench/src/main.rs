@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use leasehold_testkit::proxy::{Fault, Proxy};
-use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup};
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
 
 use worker::Worker;
 
@@ -60,7 +60,7 @@ impl Target {
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    let server = RedisServer::start(&RedisSetup::new(Flavour::Redis))?;
+    let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis))?;
     let delay = calibrate(server.address())?;
     let redis = Target::new("redis", server.address(), delay);
     println!("Round trip through the proxy: {:.2?}\n", rust::round_trip(redis.proxy.address())?);

@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use leasehold_testkit::{Face, swift_program};
+use leasehold_testkit::{Language, swift_program};
 
 use crate::{Job, Result, Runner};
 
@@ -32,7 +32,7 @@ impl Worker {
     }
 
     pub(crate) fn wasm() -> Result<Runner> {
-        let runner = Face::Wasm.runner()?;
+        let runner = Language::Wasm.runner()?;
         Self::start(runner.command("bench/workers/worker.mjs").arg("--wasm"))
     }
 

@@ -1,8 +1,8 @@
-//! The store contract on the embedded stores, on Redis (also a simulated one) and on Valkey: one
-//! test per store and case. A server without scripts (`lua=no`) has the cases of what it declares.
+//! Runs the contract suite on every store, with one test per store and case. Redis without scripts
+//! (`lua=no`) runs only the cases that need no queue, tombstones or fencing tokens.
 //!
-//! `sqlite-real` runs the cases that need no time to pass on the machine's own clock and threads:
-//! what the virtual clock could hide.
+//! `sqlite-real` runs the cases that do not advance the clock on the real clock and threads, to
+//! catch bugs that virtual time could hide.
 
 use std::fs;
 use std::path::Path;
@@ -10,40 +10,62 @@ use std::path::Path;
 use leasehold::store::redis::Dialect;
 use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
 use leasehold_testkit::contract::{
-    Make, MemoryRig, RedisRig, Rig, Seat, SimRedisRig, SqliteRig, UNIVERSAL_CASES, UniversalCase,
-    Way, all, of_a_bare_lock, passed, trials,
+    ClientId, HarnessFactory, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness,
+    SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase, all_cases, basic_cases,
+    results_tsv, trials,
 };
-use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use libtest_mimic::{Arguments, Failed, Trial};
 
 fn main() {
-    let (cases, bare) = (all(), of_a_bare_lock());
-    let instant: Vec<_> = cases.iter().copied().filter(|case| !case.waits).collect();
-    let memory: Make = || Ok(Box::new(MemoryRig::new(1)));
-    let sqlite: Make = || SqliteRig::new(1).map(|rig| Box::new(rig) as _);
-    let real: Make = || SqliteRig::real().map(|rig| Box::new(rig) as _);
+    let (cases, basic) = (all_cases(), basic_cases());
+    let real_time_cases: Vec<_> =
+        cases.iter().copied().filter(|case| !case.advances_clock).collect();
+    let memory: HarnessFactory = || Ok(Box::new(MemoryHarness::new(1)));
+    let sqlite: HarnessFactory = || SqliteHarness::new(1).map(|harness| Box::new(harness) as _);
+    let real: HarnessFactory = || SqliteHarness::real().map(|harness| Box::new(harness) as _);
     let mut all = trials("memory", memory, &cases);
     all.extend(trials("sqlite", sqlite, &cases));
-    all.extend(trials("sqlite-real", real, &instant));
-    let simulated: Make = || Ok(Box::new(SimRedisRig::new(1)));
-    // The simulated server searches its hashes linearly, so its speed says nothing about the scripts.
+    all.extend(trials("sqlite-real", real, &real_time_cases));
+    let simulated: HarnessFactory = || Ok(Box::new(SimRedisHarness::new(1)));
+    // The simulated server searches hashes linearly, so timing it would not measure the scripts.
     let untimed = trials("redis-simulated", simulated, &cases).into_iter();
-    all.extend(untimed.filter(|trial| !trial.name().ends_with("costs_a_request_no_more")));
-    let redis: Make = || RedisRig::new(Flavour::Redis, Way::Plain).map(|rig| Box::new(rig) as _);
-    let valkey: Make = || RedisRig::new(Flavour::Valkey, Way::Plain).map(|rig| Box::new(rig) as _);
-    let redis6: Make = || RedisRig::new(Flavour::Redis6, Way::Plain).map(|rig| Box::new(rig) as _);
-    let acl: Make = || RedisRig::new(Flavour::Redis, Way::MinimalAcl).map(|rig| Box::new(rig) as _);
-    let tls: Make = || RedisRig::new(Flavour::Redis, Way::Tls).map(|rig| Box::new(rig) as _);
-    let signal: Make = || dialect(Way::Dialect(Dialect::PythonRedisLock));
-    let redisson: Make = || dialect(Way::Dialect(Dialect::Redisson));
-    let dual_signal: Make = || dialect(Way::Dual(Dialect::PythonRedisLock));
-    let dual_redisson: Make = || dialect(Way::Dual(Dialect::Redisson));
-    let no_lua: Make = || Ok(Box::new(SimRedisRig::without_lua(1)));
-    let redis8: Make = || RedisRig::new(Flavour::Redis8, Way::NoLua).map(|rig| Box::new(rig) as _);
-    let valkey9: Make =
-        || RedisRig::new(Flavour::Valkey9, Way::NoLua).map(|rig| Box::new(rig) as _);
+    all.extend(untimed.filter(|trial| !trial.name().ends_with("independent_of_queue_length")));
+    let redis: HarnessFactory = || {
+        RedisHarness::new(ServerKind::Redis, RedisVariant::Plain)
+            .map(|harness| Box::new(harness) as _)
+    };
+    let valkey: HarnessFactory = || {
+        RedisHarness::new(ServerKind::Valkey, RedisVariant::Plain)
+            .map(|harness| Box::new(harness) as _)
+    };
+    let redis6: HarnessFactory = || {
+        RedisHarness::new(ServerKind::Redis6, RedisVariant::Plain)
+            .map(|harness| Box::new(harness) as _)
+    };
+    let acl: HarnessFactory = || {
+        RedisHarness::new(ServerKind::Redis, RedisVariant::MinimalAcl)
+            .map(|harness| Box::new(harness) as _)
+    };
+    let tls: HarnessFactory = || {
+        RedisHarness::new(ServerKind::Redis, RedisVariant::Tls)
+            .map(|harness| Box::new(harness) as _)
+    };
+    let signal: HarnessFactory = || dialect(RedisVariant::Dialect(Dialect::PythonRedisLock));
+    let redisson: HarnessFactory = || dialect(RedisVariant::Dialect(Dialect::Redisson));
+    let dual_signal: HarnessFactory = || dialect(RedisVariant::Dual(Dialect::PythonRedisLock));
+    let dual_redisson: HarnessFactory = || dialect(RedisVariant::Dual(Dialect::Redisson));
+    let no_lua: HarnessFactory = || Ok(Box::new(SimRedisHarness::without_lua(1)));
+    let redis8: HarnessFactory = || {
+        RedisHarness::new(ServerKind::Redis8, RedisVariant::NoLua)
+            .map(|harness| Box::new(harness) as _)
+    };
+    let valkey9: HarnessFactory = || {
+        RedisHarness::new(ServerKind::Valkey9, RedisVariant::NoLua)
+            .map(|harness| Box::new(harness) as _)
+    };
     for (store, make) in [("nolua-simulated", no_lua), ("redis8", redis8), ("valkey9", valkey9)] {
-        all.extend(trials(store, make, &bare));
+        all.extend(trials(store, make, &basic));
     }
     for (store, make) in [
         ("redis", redis),
@@ -62,13 +84,13 @@ fn main() {
     let mut universal: Vec<_> = UNIVERSAL_CASES.iter().flat_map(universal).collect();
     universal.sort_by(|a, b| a.name().cmp(b.name()));
     all.extend(universal);
-    all.push(Trial::test("each_store_declares_what_it_can_do", declared));
+    all.push(Trial::test("stores_declare_expected_capabilities", check_capabilities));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
-        // For the table in FEATURES.md, which scripts/scenarios holds to it.
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../scenarios");
-        fs::create_dir_all(&folder).expect("a folder");
-        fs::write(folder.join("contract.tsv"), passed()).expect("a file");
+        // scripts/scenarios generates a table in FEATURES.md from this file.
+        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../scenarios");
+        fs::create_dir_all(&dir).expect("the results directory is created");
+        fs::write(dir.join("contract.tsv"), results_tsv()).expect("the results are written");
     }
     conclusion.exit();
 }
@@ -76,9 +98,9 @@ fn main() {
 /// Returns the trials of one universal case, one for each store.
 fn universal(&(name, case): &UniversalCase) -> Vec<Trial> {
     let title = |store: &str| format!("{store}::universal::{name}");
-    let server = |flavour: Flavour| {
-        let run = move || on_redis(&RedisSetup::new(flavour), |server| case(&server.url()));
-        Trial::ignorable_test(title(flavour.name()), run)
+    let server = |kind: ServerKind| {
+        let run = move || on_redis(&RedisSetup::new(kind), |server| case(&server.url()));
+        Trial::ignorable_test(title(kind.name()), run)
     };
     vec![
         Trial::test(title("memory"), move || {
@@ -86,20 +108,20 @@ fn universal(&(name, case): &UniversalCase) -> Vec<Trial> {
             Ok(())
         }),
         Trial::test(title("sqlite"), move || {
-            let folder = leasehold_testkit::folder("contract")?;
-            case(&format!("sqlite://{}/locks.db", folder.path().display()));
+            let dir = leasehold_testkit::tempdir("contract")?;
+            case(&format!("sqlite://{}/locks.db", dir.path().display()));
             Ok(())
         }),
-        server(Flavour::Redis),
-        server(Flavour::Valkey),
+        server(ServerKind::Redis),
+        server(ServerKind::Valkey),
         #[cfg(feature = "etcd")]
         Trial::ignorable_test(title("etcd"), move || leasehold_testkit::server::on_etcd(case)),
     ]
 }
 
-/// A case about what its store does not declare has nothing to play, and passes. So a store that declares less
-/// than it did would pass them all: what each declares is written down here once more.
-fn declared() -> Result<(), Failed> {
+/// Checks each store's capabilities. Cases for unsupported features pass trivially, so the rest of
+/// the suite would not notice if a store dropped a capability.
+fn check_capabilities() -> Result<(), Failed> {
     let memory = Capabilities {
         store: "memory",
         modes: SupportedModes { exclusive: true, shared: true, permits: true },
@@ -119,14 +141,13 @@ fn declared() -> Result<(), Failed> {
             clock_step: true,
         },
     };
-    let survives = FaultTolerance { store_restart: true, ..memory.fault_tolerance };
-    let sqlite = Capabilities { store: "sqlite", fault_tolerance: survives, ..memory };
-    let survives = FaultTolerance { clock_step: false, ..memory.fault_tolerance };
-    let redis =
-        Capabilities { store: "redis", local_clock: false, fault_tolerance: survives, ..memory };
-    let kinds = SupportedModes { exclusive: true, shared: false, permits: false };
-    let dual = Capabilities { modes: kinds, ..redis };
-    let bare = Capabilities {
+    let fault_tolerance = FaultTolerance { store_restart: true, ..memory.fault_tolerance };
+    let sqlite = Capabilities { store: "sqlite", fault_tolerance, ..memory };
+    let fault_tolerance = FaultTolerance { clock_step: false, ..memory.fault_tolerance };
+    let redis = Capabilities { store: "redis", local_clock: false, fault_tolerance, ..memory };
+    let modes = SupportedModes { exclusive: true, shared: false, permits: false };
+    let dual = Capabilities { modes, ..redis };
+    let basic = Capabilities {
         store: "redis-without-lua",
         token_source: TokenSource::None,
         push: false,
@@ -138,19 +159,19 @@ fn declared() -> Result<(), Failed> {
         max_atomic_batch: 1,
         ..dual
     };
-    let rigs: [(Box<dyn Rig>, Capabilities); 5] = [
-        (Box::new(MemoryRig::new(1)), memory),
-        (Box::new(SqliteRig::new(1)?), sqlite),
-        (Box::new(SimRedisRig::new(1)), redis),
-        (Box::new(SimRedisRig::with(1, Some(Dialect::Redisson))), dual),
-        (Box::new(SimRedisRig::without_lua(1)), bare),
+    let harnesses: [(Box<dyn StoreHarness>, Capabilities); 5] = [
+        (Box::new(MemoryHarness::new(1)), memory),
+        (Box::new(SqliteHarness::new(1)?), sqlite),
+        (Box::new(SimRedisHarness::new(1)), redis),
+        (Box::new(SimRedisHarness::with_dual(1, Some(Dialect::Redisson))), dual),
+        (Box::new(SimRedisHarness::without_lua(1)), basic),
     ];
-    for (rig, expected) in rigs {
-        assert_eq!(*rig.store(Seat::First).capabilities(), expected);
+    for (harness, expected) in harnesses {
+        assert_eq!(*harness.store(ClientId::First).capabilities(), expected);
     }
     Ok(())
 }
 
-fn dialect(way: Way) -> Result<Box<dyn Rig>, String> {
-    RedisRig::new(Flavour::Redis, way).map(|rig| Box::new(rig) as _)
+fn dialect(variant: RedisVariant) -> Result<Box<dyn StoreHarness>, String> {
+    RedisHarness::new(ServerKind::Redis, variant).map(|harness| Box::new(harness) as _)
 }

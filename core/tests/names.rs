@@ -10,8 +10,8 @@ use std::time::Instant;
 use common::{eventually, seconds, seed};
 use leasehold::store::redis::{Dialect, LockKeys};
 use leasehold::{Client, Lease, Name, ReleaseStatus, Result, block_on};
-use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup, Reply, on_redis};
-use leasehold_testkit::{SeededRandom, folder, size};
+use leasehold_testkit::server::{RedisServer, RedisSetup, Reply, ServerKind, on_redis};
+use leasehold_testkit::{SeededRandom, scaled, tempdir};
 use libtest_mimic::{Arguments, Completion, Trial};
 use rusqlite::Connection;
 
@@ -27,7 +27,7 @@ fn main() {
             Ok(on_sqlite(|url| used_once(url, |_| assert_no_row(url))))
         }),
         Trial::ignorable_test("redis::used_once_leave_nothing", || {
-            on_redis(&RedisSetup::new(Flavour::Redis), |server| {
+            on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
                 // What the process keeps is looked at; where that can't be, what the server keeps.
                 used_once(&server.url(), |names| assert_forgotten(server, names));
             })
@@ -41,20 +41,20 @@ fn main() {
             Ok(())
         }),
         Trial::ignorable_test("redis::held_at_once_are_apart", || {
-            on_redis(&RedisSetup::new(Flavour::Redis), |server| held_at_once(&server.url()))
+            on_redis(&RedisSetup::new(ServerKind::Redis), |server| held_at_once(&server.url()))
         }),
         Trial::ignorable_test("redis::a_fence_ahead_of_the_clock_is_kept", || {
-            on_redis(&RedisSetup::new(Flavour::Redis), ahead_of_the_clock)
+            on_redis(&RedisSetup::new(ServerKind::Redis), ahead_of_the_clock)
         }),
         Trial::ignorable_test("redis::waited_for_share_two_connections", || {
-            on_redis(&RedisSetup::new(Flavour::Redis), waited_for)
+            on_redis(&RedisSetup::new(ServerKind::Redis), waited_for)
         }),
     ];
     libtest_mimic::run(&arguments, trials).exit();
 }
 
 fn on_sqlite<T>(test: impl FnOnce(&str) -> T) -> T {
-    let folder = folder("names").expect("a folder");
+    let folder = tempdir("names").expect("a folder");
     test(&format!("sqlite://{}", folder.path().join("locks.db").display()))
 }
 
@@ -87,7 +87,7 @@ fn used_once(url: &str, left: impl FnOnce(usize)) -> Completion {
         })
         .expect("granted");
     };
-    let (warm, all) = (size(3_000, 50_000), size(12_000, 1_000_000));
+    let (warm, all) = (scaled(3_000, 50_000), scaled(12_000, 1_000_000));
     (0..warm).for_each(use_once);
     let (before, begun) = (resident(), Instant::now());
     (warm..warm + all).for_each(use_once);
@@ -286,7 +286,7 @@ fn held_at_once(url: &str) {
 /// Hazard 42: each of so many locks is waited for by one client, which is told of each grant. Each wait asks
 /// once a second, and twice as many take all of a slow server's time.
 fn waited_for(server: &RedisServer) {
-    let names: Vec<String> = (0..size(1_000, 10_000)).map(|it| format!("name {it}")).collect();
+    let names: Vec<String> = (0..scaled(1_000, 10_000)).map(|it| format!("name {it}")).collect();
     let [client, other] = [0; 2].map(|_| Client::connect(&server.url()).expect("a client"));
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
     runtime.block_on(async {

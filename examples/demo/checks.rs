@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold_testkit::oracle::Verdict;
+use leasehold_testkit::oracle::CheckResult;
 
 use crate::contender::Event;
 use crate::scenario::{Observed, TTL};
@@ -23,7 +23,7 @@ impl Check {
 }
 
 /// Runs all checks. `verdict` is the oracle's analysis of the logged critical sections.
-pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
+pub(crate) fn check(observed: &Observed, verdict: &CheckResult) -> Vec<Check> {
     let mut checks = vec![
         overlaps(observed, verdict),
         // Neither the killed holder nor the paused holder may have written.
@@ -35,11 +35,11 @@ pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
             ),
         ),
         Check::new(
-            verdict.disorder.is_empty() && !verdict.sections.is_empty(),
+            verdict.token_regressions.is_empty() && !verdict.sections.is_empty(),
             format!(
                 "{} fencing tokens, {} out of order",
                 verdict.sections.len(),
-                verdict.disorder.len()
+                verdict.token_regressions.len()
             ),
         ),
         Check::new(
@@ -55,7 +55,7 @@ pub(crate) fn check(observed: &Observed, verdict: &Verdict) -> Vec<Check> {
     checks
 }
 
-fn overlaps(observed: &Observed, verdict: &Verdict) -> Check {
+fn overlaps(observed: &Observed, verdict: &CheckResult) -> Check {
     let languages: Vec<String> =
         observed.held.iter().map(|(language, held)| format!("{language} {held}")).collect();
     let all_languages_held = observed.held.iter().all(|(_, held)| *held > 0);
@@ -66,7 +66,7 @@ fn overlaps(observed: &Observed, verdict: &Verdict) -> Check {
     )
 }
 
-fn paused_holder_detected_loss(observed: &Observed, verdict: &Verdict) -> Check {
+fn paused_holder_detected_loss(observed: &Observed, verdict: &CheckResult) -> Check {
     let Some((token, Event::LeaseLost(lost_token, reason))) = &observed.paused else {
         return Check::new(
             false,
@@ -74,7 +74,7 @@ fn paused_holder_detected_loss(observed: &Observed, verdict: &Verdict) -> Check 
         );
     };
     let wrote =
-        verdict.sections.iter().any(|section| section.fence == *token && section.end.is_some());
+        verdict.sections.iter().any(|section| section.token == *token && section.end.is_some());
     Check::new(
         token == lost_token && !wrote && observed.paused_for > TTL,
         format!(

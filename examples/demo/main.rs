@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use contender::Program;
-use leasehold_testkit::{Face, swift_program};
+use leasehold_testkit::{Language, swift_program};
 use redis::Redis;
 use scenario::{DemoError, Scenario};
 use screen::Screen;
@@ -50,7 +50,7 @@ async fn demo() -> Result<bool, DemoError> {
     let mut redis = None;
     for language in OPTIONAL_LANGUAGES {
         let program = optional_program(language).and_then(|program| {
-            if language == Face::Wasm {
+            if language == Language::Wasm {
                 redis = Some(Redis::start().map_err(|cause| format!("no redis-server: {cause}"))?);
             }
             Ok(program)
@@ -76,7 +76,7 @@ async fn demo() -> Result<bool, DemoError> {
         observed = scenario.run() => observed?,
         () = signals.any() => return Err(DemoError::Interrupted),
     };
-    let verdict = leasehold_testkit::oracle::judge(dir.path())?;
+    let verdict = leasehold_testkit::oracle::check_logs(dir.path())?;
     Ok(checks::report(&checks::check(&observed, &verdict)))
 }
 
@@ -108,14 +108,15 @@ fn programs() -> Result<Vec<Program>, String> {
 
 /// The languages that take part if they are built. `make demo` builds only Node's package, because
 /// the others need large downloads.
-const OPTIONAL_LANGUAGES: [Face; 4] = [Face::Node, Face::Kotlin, Face::Swift, Face::Wasm];
+const OPTIONAL_LANGUAGES: [Language; 4] =
+    [Language::Node, Language::Kotlin, Language::Swift, Language::Wasm];
 
 /// Returns the contender of an optional language, or the reason why it is unavailable.
-fn optional_program(language: Face) -> Result<Program, String> {
+fn optional_program(language: Language) -> Result<Program, String> {
     let runner = language.runner()?;
     let contender = match language {
-        Face::Kotlin => "demo.ContenderKt".into(),
-        Face::Swift => swift_program("demo-contender").into_os_string(),
+        Language::Kotlin => "demo.ContenderKt".into(),
+        Language::Swift => swift_program("demo-contender").into_os_string(),
         _ => Path::new(env!("CARGO_MANIFEST_DIR")).join("contender.mjs").into_os_string(),
     };
     let built = std::env::current_exe().map_err(|cause| cause.to_string())?;

@@ -1,7 +1,7 @@
 /**
- * Whoever gives up a campaign, a barrier, a latch or several locks at any moment leaves nothing behind.
+ * Aborting a campaign, barrier, latch or multi-lock at any point leaves no holder or waiter.
  *
- * The ttl of everything here is an hour: what is free at the end was given back.
+ * Every ttl is one hour, so a lock that becomes free was released and did not expire.
  */
 
 import assert from "node:assert/strict";
@@ -13,221 +13,240 @@ import { connect } from "leasehold";
 import type { Client, Leader, Lease, MultiLease } from "leasehold";
 
 import {
-  HERE,
+  PACKAGE_DIR,
   STORES,
-  block,
+  blockEventLoop,
   eventually,
-  nothingLeft,
-  queued,
-  randomness,
-  run,
-  valueOf,
+  waitUntilFree,
+  waitForWaiters,
+  seededRandom,
+  runScript,
+  leaderValue,
 } from "./helpers.mjs";
 
-const TRIES = 200;
+const ITERATIONS = 200;
 const ttl = "1h";
-const reason = new Error("enough");
+const reason = new Error("aborted by the test");
 
-/** What can be taken, and given up meanwhile: of the lock "a", and of others. */
-const TAKEN: readonly [
+/** Abortable operations that all need the lock "a". */
+const OPERATIONS: readonly [
   string,
   (client: Client, signal: AbortSignal) => Promise<Lease | MultiLease>,
 ][] = [
   ["a campaign", (client, signal) => client.election("a").campaign({ value: "v", ttl, signal })],
-  ["several locks", (client, signal) => client.acquireAll(["b", "a", "c"], { ttl, signal })],
+  ["a multi-lock", (client, signal) => client.acquireAll(["b", "a", "c"], { ttl, signal })],
 ];
 
-/** The result, or the error that it came to. */
-const outcome = (taken: Promise<unknown>): Promise<unknown> =>
-  taken.catch((error: unknown) => error);
+/** Resolves to the promise's value or to its error. */
+const outcome = (attempt: Promise<unknown>): Promise<unknown> =>
+  attempt.catch((error: unknown) => error);
 
-/** So many turns of the loop, and steps of promises. */
-async function turns(count: number): Promise<void> {
-  for (let turn = 0; turn < count; turn += 1) {
-    await (turn % 2 ? new Promise((resolve) => setImmediate(resolve)) : null);
+/** Yields `count` times, alternating between a microtask and an event loop iteration. */
+async function yieldTimes(count: number): Promise<void> {
+  for (let i = 0; i < count; i += 1) {
+    await (i % 2 ? new Promise((resolve) => setImmediate(resolve)) : null);
   }
 }
 
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
-    const on = (what: string, body: (client: Client, other: Client) => Promise<void>): void => {
-      test(what, async () => {
+    const storeTest = (
+      name: string,
+      body: (client: Client, other: Client) => Promise<void>,
+    ): void => {
+      test(name, async () => {
         const url = store.name === "memory" ? `memory://${crypto.randomUUID()}` : store.url();
         const [client, other] = [connect(url), connect(url)];
         await body(client, other);
         await Promise.all([client.close(5000), other.close(5000)]);
       });
     };
-    const nothing = (client: Client): Promise<void> =>
-      eventually(async () => (await client.list()).length === 0, "nothing is left");
+    const waitUntilEmpty = (client: Client): Promise<void> =>
+      eventually(async () => (await client.list()).length === 0, "all locks are free");
 
-    on("a signal that is aborted already", async (client) => {
+    storeTest("an already aborted signal rejects every call", async (client) => {
       const signal = AbortSignal.abort(reason);
-      const inside = await client.doubleBarrier("in", 1).enter({ ttl });
-      const given = [
-        ...TAKEN.map(([, take]) => take(client, signal)),
+      const guard = await client.doubleBarrier("in", 1).enter({ ttl });
+      const calls = [
+        ...OPERATIONS.map(([, acquire]) => acquire(client, signal)),
         client.election("a").tryCampaign({ signal }),
-        client.election("a").withLeadership({ signal }, () => assert.fail("it leads")),
+        client
+          .election("a")
+          .withLeadership({ signal }, () => assert.fail("the leader callback must not run")),
         client.election("a").leader({ signal }),
         client.election("a").observe({ signal }).next(),
         client.countDownLatch("l", 1).wait({ signal }),
         client.doubleBarrier("a", 1).enter({ signal }),
-        client.doubleBarrier("a", 1).withBarrier({ signal }, () => assert.fail("it is inside")),
+        client
+          .doubleBarrier("a", 1)
+          .withBarrier({ signal }, () => assert.fail("the barrier callback must not run")),
         client.tryAcquireEach(["a"], { signal }),
         client.tryAcquireAll(["a"], { signal }),
       ];
-      for (const one of given) {
-        assert.equal(await outcome(one), reason);
+      for (const call of calls) {
+        assert.equal(await outcome(call), reason);
       }
-      assert.equal(await outcome(inside.leave({ signal })), reason);
-      await nothing(client);
+      assert.equal(await outcome(guard.leave({ signal })), reason);
+      await waitUntilEmpty(client);
       assert.equal(await client.election("a").leader(), null);
     });
 
-    for (const [what, take] of TAKEN) {
-      on(`${what}, aborted while it waits`, async (client) => {
+    for (const [name, acquire] of OPERATIONS) {
+      storeTest(`aborting ${name} while it waits leaves the queue`, async (client) => {
         const first = await client.acquire("a", { ttl });
-        for (let tries = 0; tries < TRIES; tries += 20) {
-          const aborts = Array.from({ length: 20 }, () => new AbortController());
-          const taken = aborts.map(({ signal }) => outcome(take(client, signal)));
-          if (tries % 40 === 0) {
-            await queued(client, "a", 20);
+        for (let iteration = 0; iteration < ITERATIONS; iteration += 20) {
+          const controllers = Array.from({ length: 20 }, () => new AbortController());
+          const attempt = controllers.map(({ signal }) => outcome(acquire(client, signal)));
+          if (iteration % 40 === 0) {
+            await waitForWaiters(client, "a", 20);
           }
-          aborts.forEach((one) => one.abort(reason));
-          assert.ok((await Promise.all(taken)).every((error) => error === reason));
-          await queued(client, "a", 0);
+          controllers.forEach((controller) => controller.abort(reason));
+          assert.ok((await Promise.all(attempt)).every((error) => error === reason));
+          await waitForWaiters(client, "a", 0);
         }
         assert.ok(first.isHeld);
         await first.release();
-        await nothing(client);
+        await waitUntilEmpty(client);
       });
 
-      on(`${what}, aborted after the grant, before its delivery`, async (client, other) => {
-        let late = 0;
-        for (let tries = 0; tries < TRIES; tries += 1) {
+      storeTest(`aborting ${name} releases an undelivered grant`, async (client, other) => {
+        let stillHeld = 0;
+        for (let iteration = 0; iteration < ITERATIONS; iteration += 1) {
           const first = await client.acquire("a", { ttl });
-          const abort = new AbortController();
-          const taken = outcome(take(client, abort.signal));
-          await queued(client, "a");
-          const given = first.release();
-          // The grant is made and told by other threads. This one takes no turn of its loop meanwhile, so
-          // that the news lies in the mailbox when the signal is aborted.
-          block(2);
-          abort.abort(reason);
-          assert.equal(await taken, reason);
-          await given;
-          late += (await client.isLocked("a")) ? 1 : 0;
-          await nothing(client);
+          const controller = new AbortController();
+          const attempt = outcome(acquire(client, controller.signal));
+          await waitForWaiters(client, "a");
+          const releasing = first.release();
+          // Other threads deliver the grant. Blocking the event loop keeps it in the completion
+          // queue until the signal aborts.
+          blockEventLoop(2);
+          controller.abort(reason);
+          assert.equal(await attempt, reason);
+          await releasing;
+          stillHeld += (await client.isLocked("a")) ? 1 : 0;
+          await waitUntilEmpty(client);
         }
         assert.equal(await other.election("a").leader(), null);
-        console.log(`${store.name}: ${what} seen held in ${late} of ${TRIES} after the abort`);
+        console.log(
+          `${store.name}: ${name} was briefly held after ${stillHeld} of ${ITERATIONS} aborts`,
+        );
       });
 
-      on(`${what}, aborted at any time around the grant`, async (client, other) => {
-        const random = randomness();
-        const came = { granted: 0, aborted: 0 };
-        for (let tries = 0; tries < TRIES; tries += 1) {
+      storeTest(`aborting ${name} at a random time leaks no lock`, async (client, other) => {
+        const random = seededRandom();
+        const counts = { granted: 0, aborted: 0 };
+        for (let iteration = 0; iteration < ITERATIONS; iteration += 1) {
           const first = random() < 0.5 ? await other.acquire("a", { ttl }) : null;
-          const abort = new AbortController();
-          const taken = outcome(take(client, abort.signal));
-          await turns(Math.floor(random() * 8));
-          const given = first?.release();
-          await turns(Math.floor(random() * 8));
-          abort.abort(reason);
-          const result = await taken;
-          await given;
+          const controller = new AbortController();
+          const attempt = outcome(acquire(client, controller.signal));
+          await yieldTimes(Math.floor(random() * 8));
+          const releasing = first?.release();
+          await yieldTimes(Math.floor(random() * 8));
+          controller.abort(reason);
+          const result = await attempt;
+          await releasing;
           if (result === reason) {
-            came.aborted += 1;
+            counts.aborted += 1;
           } else {
-            came.granted += 1;
+            counts.granted += 1;
             assert.equal(await (result as Lease).release(), "released");
           }
-          if (tries % 10 === 0) {
-            await nothing(client);
+          if (iteration % 10 === 0) {
+            await waitUntilEmpty(client);
           }
         }
-        await nothing(client);
+        await waitUntilEmpty(client);
         assert.equal(await other.election("a").leader(), null);
-        assert.equal(came.granted + came.aborted, TRIES);
-        console.log(`${store.name}: ${what}: ${came.granted} granted, ${came.aborted} aborted`);
+        assert.equal(counts.granted + counts.aborted, ITERATIONS);
+        console.log(`${store.name}: ${name}: ${counts.granted} granted, ${counts.aborted} aborted`);
       });
     }
 
-    on("each alone, aborted at any time", async (client) => {
-      const random = randomness();
-      for (let tries = 0; tries < TRIES; tries += 1) {
-        const abort = new AbortController();
-        const taken = outcome(client.tryAcquireEach(["a", "b"], { ttl, signal: abort.signal }));
-        await turns(Math.floor(random() * 8));
-        abort.abort(reason);
-        const result = await taken;
+    storeTest("aborting tryAcquireEach at a random time leaks no lock", async (client) => {
+      const random = seededRandom();
+      for (let iteration = 0; iteration < ITERATIONS; iteration += 1) {
+        const controller = new AbortController();
+        const attempt = outcome(
+          client.tryAcquireEach(["a", "b"], { ttl, signal: controller.signal }),
+        );
+        await yieldTimes(Math.floor(random() * 8));
+        controller.abort(reason);
+        const result = await attempt;
         if (result !== reason) {
-          for (const one of result as PromiseFulfilledResult<Lease | null>[]) {
-            assert.equal(await one.value?.release(), "released");
+          for (const entry of result as PromiseFulfilledResult<Lease | null>[]) {
+            assert.equal(await entry.value?.release(), "released");
           }
         }
-        await nothing(client);
+        await waitUntilEmpty(client);
       }
     });
 
-    on("a barrier, aborted at any time while its members come", async (client, other) => {
-      const random = randomness();
-      const came = { inside: 0, aborted: 0 };
-      for (let tries = 0; tries < TRIES; tries += 1) {
-        const abort = new AbortController();
-        const one = outcome(client.doubleBarrier("b", 2).enter({ ttl, signal: abort.signal }));
-        const stay = new AbortController();
-        const two = outcome(other.doubleBarrier("b", 2).enter({ ttl, signal: stay.signal }));
-        await turns(Math.floor(random() * 40));
-        abort.abort(reason);
-        const result = await one;
-        came[result === reason ? "aborted" : "inside"] += 1;
-        // The other is in, if this one was in for a moment; else it waits, and is not in by mistake.
-        stay.abort(reason);
-        for (const inside of [result, await two]) {
-          await (inside === reason ? undefined : (inside as Lease).release());
-        }
-        await nothing(client);
-      }
-      console.log(`${store.name}: ${came.inside} inside, ${came.aborted} aborted`);
-    });
-
-    on("a barrier, aborted on the way out: the others go on", async (client, other) => {
-      for (let tries = 0; tries < TRIES / 10; tries += 1) {
-        const enter = (which: Client) => which.doubleBarrier("b", 2).enter({ ttl });
-        const [one, two] = await Promise.all([enter(client), enter(other)]);
-        const abort = new AbortController();
-        const leaving = outcome(one.leave({ signal: abort.signal }));
-        await turns(tries);
-        abort.abort(reason);
-        assert.equal(await leaving, reason);
-        await two.leave({ wait: "60s" });
-        await nothing(client);
-      }
-    });
-
-    on(
-      "a latch, aborted while it is waited for, and at any time around its end",
+    storeTest(
+      "aborting a barrier entry at a random time leaks no permit",
       async (client, other) => {
-        const random = randomness();
-        const never = client.countDownLatch("never", 1);
-        const aborts = Array.from({ length: 50 }, () => new AbortController());
-        const waiting = aborts.map(({ signal }) => outcome(never.wait({ signal })));
-        await turns(4);
-        aborts.forEach((one) => one.abort(reason));
+        const random = seededRandom();
+        const counts = { entered: 0, aborted: 0 };
+        for (let iteration = 0; iteration < ITERATIONS; iteration += 1) {
+          const controller = new AbortController();
+          const first = outcome(
+            client.doubleBarrier("b", 2).enter({ ttl, signal: controller.signal }),
+          );
+          const secondController = new AbortController();
+          const second = outcome(
+            other.doubleBarrier("b", 2).enter({ ttl, signal: secondController.signal }),
+          );
+          await yieldTimes(Math.floor(random() * 40));
+          controller.abort(reason);
+          const result = await first;
+          counts[result === reason ? "aborted" : "entered"] += 1;
+          // The second party has entered if the first one did, even briefly. Otherwise it is still
+          // waiting.
+          secondController.abort(reason);
+          for (const guard of [result, await second]) {
+            await (guard === reason ? undefined : (guard as Lease).release());
+          }
+          await waitUntilEmpty(client);
+        }
+        console.log(`${store.name}: ${counts.entered} entered, ${counts.aborted} aborted`);
+      },
+    );
+
+    storeTest("aborting leave does not block the other parties", async (client, other) => {
+      for (let iteration = 0; iteration < ITERATIONS / 10; iteration += 1) {
+        const enter = (member: Client) => member.doubleBarrier("b", 2).enter({ ttl });
+        const [first, second] = await Promise.all([enter(client), enter(other)]);
+        const controller = new AbortController();
+        const leaving = outcome(first.leave({ signal: controller.signal }));
+        await yieldTimes(iteration);
+        controller.abort(reason);
+        assert.equal(await leaving, reason);
+        await second.leave({ wait: "60s" });
+        await waitUntilEmpty(client);
+      }
+    });
+
+    storeTest(
+      "a latch wait can be aborted before or while the latch opens",
+      async (client, other) => {
+        const random = seededRandom();
+        const closedLatch = client.countDownLatch("never", 1);
+        const controllers = Array.from({ length: 50 }, () => new AbortController());
+        const waiting = controllers.map(({ signal }) => outcome(closedLatch.wait({ signal })));
+        await yieldTimes(4);
+        controllers.forEach((controller) => controller.abort(reason));
         assert.ok((await Promise.all(waiting)).every((error) => error === reason));
-        for (let tries = 0; tries < TRIES / 4; tries += 1) {
-          const latch = client.countDownLatch(`l${tries}`, 1);
-          const abort = new AbortController();
-          const wait = outcome(latch.wait({ signal: abort.signal }));
-          const counted = other.countDownLatch(`l${tries}`, 1).countDown();
-          await turns(Math.floor(random() * 12));
-          abort.abort(reason);
+        for (let iteration = 0; iteration < ITERATIONS / 4; iteration += 1) {
+          const latch = client.countDownLatch(`l${iteration}`, 1);
+          const controller = new AbortController();
+          const wait = outcome(latch.wait({ signal: controller.signal }));
+          const countingDown = other.countDownLatch(`l${iteration}`, 1).countDown();
+          await yieldTimes(Math.floor(random() * 12));
+          controller.abort(reason);
           assert.ok([undefined, reason].includes((await wait) as undefined));
-          assert.equal(await counted, 0);
+          assert.equal(await countingDown, 0);
           await latch.wait();
         }
-        const timeout = never.wait({ signal: AbortSignal.timeout(20) });
+        const timeout = closedLatch.wait({ signal: AbortSignal.timeout(20) });
         await assert.rejects(timeout, { name: "TimeoutError" });
         const watch = async (): Promise<void> => {
           for await (const _ of client.election("a").observe({ signal: AbortSignal.timeout(20) }));
@@ -236,29 +255,29 @@ for (const store of STORES) {
       },
     );
 
-    on("an observer, aborted at any time around a change", async (client, other) => {
-      const random = randomness();
+    storeTest("an observer can be aborted during a change", async (client, other) => {
+      const random = seededRandom();
       const leadership = await client.election("e").campaign({ value: "0", ttl });
-      for (let tries = 1; tries < TRIES / 2; tries += 1) {
-        const abort = new AbortController();
-        const observer = other.election("e").observe({ signal: abort.signal });
-        assert.equal(valueOf((await observer.next()).value), String(tries - 1));
+      for (let iteration = 1; iteration < ITERATIONS / 2; iteration += 1) {
+        const controller = new AbortController();
+        const observer = other.election("e").observe({ signal: controller.signal });
+        assert.equal(leaderValue((await observer.next()).value), String(iteration - 1));
         const next = outcome(observer.next());
-        const proclaimed = leadership.proclaim(String(tries));
-        await turns(Math.floor(random() * 12));
-        abort.abort(reason);
+        const proclaimed = leadership.proclaim(String(iteration));
+        await yieldTimes(Math.floor(random() * 12));
+        controller.abort(reason);
         const result = await next;
         if (result !== reason) {
           const { value } = result as IteratorResult<Leader>;
-          assert.equal(valueOf(value), String(tries));
+          assert.equal(leaderValue(value), String(iteration));
         }
         await proclaimed;
       }
       await leadership.resign();
-      await nothingLeft(client, "e");
+      await waitUntilFree(client, "e");
     });
 
-    on("listeners don't pile up on a long-lived signal", async (client, other) => {
+    storeTest("listeners do not accumulate on a long-lived signal", async (client, other) => {
       const { signal } = new AbortController();
       let [added, removed] = [0, 0];
       const { addEventListener, removeEventListener } = signal;
@@ -273,56 +292,56 @@ for (const store of STORES) {
       const leadership = await other.election("e").campaign({ value: "0", ttl });
       const observer = client.election("e").observe({ signal });
       await observer.next();
-      for (let tries = 1; tries < 20; tries += 1) {
+      for (let iteration = 1; iteration < 20; iteration += 1) {
         const change = observer.next();
-        const latch = client.countDownLatch(`l${tries}`, 1);
+        const latch = client.countDownLatch(`l${iteration}`, 1);
         const wait = latch.wait({ signal });
-        await leadership.proclaim(String(tries));
+        await leadership.proclaim(String(iteration));
         await latch.countDown();
         await Promise.all([change, wait]);
       }
       await leadership.resign();
-      // One for both waits of each round.
+      // The two waits of each round share one listener.
       assert.ok(added >= 19, `${added}`);
       assert.equal(added, removed);
     });
 
-    on("waits that share a signal share its listener", async (client) => {
+    storeTest("waits that share a signal share its listener", async (client) => {
       const warnings: string[] = [];
-      const warned = ({ name }: Error): unknown => warnings.push(name);
-      process.on("warning", warned);
+      const onWarning = ({ name }: Error): unknown => warnings.push(name);
+      process.on("warning", onWarning);
       const first = await client.acquire("a", { ttl });
-      const abort = new AbortController();
-      const { signal } = abort;
-      // Node warns of more than ten.
+      const controller = new AbortController();
+      const { signal } = controller;
+      // Node warns if a signal has more than ten listeners.
       const waits = Array.from({ length: 11 }, () => outcome(client.acquire("a", { ttl, signal })));
-      await queued(client, "a", 11);
+      await waitForWaiters(client, "a", 11);
       assert.equal(getEventListeners(signal, "abort").length, 1);
-      abort.abort(reason);
+      controller.abort(reason);
       assert.ok((await Promise.all(waits)).every((error) => error === reason));
       assert.equal(getEventListeners(signal, "abort").length, 0);
-      process.off("warning", warned);
+      process.off("warning", onWarning);
       assert.ok(!warnings.includes("MaxListenersExceededWarning"));
       await first.release();
-      await nothing(client);
+      await waitUntilEmpty(client);
     });
   });
 }
 
-test("an error in what an abort ends keeps no other from its end", async () => {
-  // No work of the native half throws, so these are made up.
+test("a cancel that throws does not prevent other cancellations", async () => {
+  // Native operations never throw from cancel(), so the test uses fake ones.
   const program = `
     import { once } from "node:events";
     import { createRequire } from "node:module";
     const { awaitDone } = createRequire("/")(process.argv[1]);
     const abort = new AbortController();
     const wait = (cancel) => awaitDone({ notify: () => true, cancel }, [abort.signal]);
-    wait(() => { throw new Error("mine"); });
+    wait(() => { throw new Error("cancel failed"); });
     const other = wait(() => {});
     const thrown = once(process, "uncaughtException");
     abort.abort();
     console.log(await other, (await thrown)[0].message);
   `;
-  const end = await run(program, [join(HERE, "dist", "dispatcher.js")]);
-  assert.deepEqual(end, { code: 0, out: "undefined mine\n", err: "" });
+  const result = await runScript(program, [join(PACKAGE_DIR, "dist", "dispatcher.js")]);
+  assert.deepEqual(result, { code: 0, out: "undefined cancel failed\n", err: "" });
 });

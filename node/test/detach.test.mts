@@ -6,7 +6,7 @@ import { describe, test } from "node:test";
 
 import { LockLostError, UnsupportedError, connect } from "leasehold";
 
-import { TEST_TIMEOUT, SHARED, collected } from "./helpers.mjs";
+import { TEST_TIMEOUT, SHARED_STORES, collectGarbage } from "./helpers.mjs";
 
 const PYTHON = process.env["LEASEHOLD_PYTHON"];
 
@@ -20,7 +20,7 @@ test("withLock can detach, and withResumed releases", async () => {
   assert.deepEqual(resumed, ["a", token]);
   assert.ok(!(await client.isLocked("a")) && !signal.aborted);
   await assert.rejects(
-    client.withResumed(ticket, () => assert.fail("it ran")),
+    client.withResumed(ticket, () => assert.fail("the callback must not run")),
     LockLostError,
   );
 });
@@ -51,15 +51,15 @@ test("a detached lease causes no warning when it is collected", async () => {
   await (async () => void (await (await client.acquire("detached")).detach()))();
   await (async () => void (await client.acquire("leaked")))();
   while (warnings.length === 0) {
-    await collected();
+    await collectGarbage();
   }
-  await collected();
+  await collectGarbage();
   process.off("warning", listener);
   assert.equal(warnings.length, 1);
   assert.match(warnings.join(), /"leaked"/);
 });
 
-for (const store of SHARED) {
+for (const store of SHARED_STORES) {
   describe(store.name, { skip: store.skip }, () => {
     const skip = PYTHON === undefined && "LEASEHOLD_PYTHON is not set";
     test("a ticket from Python is resumed", { skip }, async () => {

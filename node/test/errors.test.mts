@@ -1,4 +1,4 @@
-/** Every code of the library has a class, and each says what it should. */
+/** Error classes, their fields, causes and stack traces. */
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -9,11 +9,11 @@ import { test } from "node:test";
 import * as leasehold from "leasehold";
 import { LockError, LockLostError, LockTimeoutError, StoreFailedError, connect } from "leasehold";
 
-import { HERE, folder } from "./helpers.mjs";
+import { PACKAGE_DIR, tempDir } from "./helpers.mjs";
 
 const require = createRequire(import.meta.url);
 const internal = (name: string): Record<string, unknown> =>
-  require(join(HERE, "dist", `${name}.js`)) as Record<string, unknown>;
+  require(join(PACKAGE_DIR, "dist", `${name}.js`)) as Record<string, unknown>;
 const { BY_CODE, fromFailure } = internal("errors") as unknown as {
   BY_CODE: Record<string, new (message: string) => LockError>;
   fromFailure: (failure: object, lock?: string) => LockError;
@@ -25,43 +25,47 @@ const { ROOT, callSync } = internal("messages") as {
 const { errorCodes } = internal("protocol") as { errorCodes(): object };
 const CODES = callSync(ROOT, errorCodes());
 
-test("every code of the core has a class of its own, which is exported", () => {
+test("every error code has its own exported class", () => {
   assert.deepEqual(Object.keys(BY_CODE).sort(), CODES.toSorted());
-  for (const [code, kind] of Object.entries(BY_CODE)) {
-    const error = new kind("what was wrong");
+  for (const [code, errorClass] of Object.entries(BY_CODE)) {
+    const error = new errorClass("test message");
     assert.equal(error.code, code);
-    assert.equal(error.name, kind.name);
-    assert.equal((leasehold as Record<string, unknown>)[kind.name], kind, `${kind.name} exported`);
+    assert.equal(error.name, errorClass.name);
+    assert.equal(
+      (leasehold as Record<string, unknown>)[errorClass.name],
+      errorClass,
+      `${errorClass.name} exported`,
+    );
     assert.ok(error instanceof LockError && error instanceof Error);
-    assert.match(String(error.stack), new RegExp(`^${kind.name}: what was wrong`));
+    assert.match(String(error.stack), new RegExp(`^${errorClass.name}: test message`));
   }
   assert.equal(new Set(Object.values(BY_CODE)).size, CODES.length);
 });
 
-test("an error of each code carries the core's message, causes and word on a retry", () => {
+test("errors carry the core's message, causes and retryable flag", () => {
   for (const code of CODES) {
     const retryable = ["LOCK_TIMEOUT", "QUEUE_FULL", "CANCELLED", "STORE_UNAVAILABLE"].includes(
       code,
     );
-    const causes = ["the near one", "the far one"];
+    const causes = ["direct cause", "root cause"];
     const error = fromFailure({ code, message: "m", retryable, causes, reason: "expired" }, "a");
     assert.equal(error.constructor, BY_CODE[code]);
     assert.deepEqual(
       [error.message, error.retryable, error.reason, error.lock],
       ["m", retryable, "expired", "a"],
     );
-    const near = error.cause as Error;
-    assert.equal(near.message, "the near one");
-    assert.equal((near.cause as Error).message, "the far one");
-    assert.equal((near.cause as Error).cause, undefined);
+    const directCause = error.cause as Error;
+    assert.equal(directCause.message, "direct cause");
+    assert.equal((directCause.cause as Error).message, "root cause");
+    assert.equal((directCause.cause as Error).cause, undefined);
   }
 });
 
-test("a forked lease is a lost one", () => {
+test("ForkedError is a LockLostError", () => {
   assert.ok(new leasehold.ForkedError("m") instanceof LockLostError);
 });
 
-test("import and require give the same classes", () => {
+test("import and require return the same classes", () => {
   const required = require("leasehold") as typeof leasehold;
   for (const name of Object.keys(leasehold).filter((name) => name !== "default")) {
     const both = [leasehold, required] as unknown as Record<string, unknown>[];
@@ -70,14 +74,14 @@ test("import and require give the same classes", () => {
 });
 
 test("causes are chained, and the caller is in the stack", async () => {
-  const blocked = join(folder(), "file");
-  writeFileSync(blocked, "not a folder");
+  const regularFile = join(tempDir(), "file");
+  writeFileSync(regularFile, "not a directory");
   async function caller(): Promise<void> {
-    await connect(`sqlite://${blocked}/locks.db`).ping();
+    await connect(`sqlite://${regularFile}/locks.db`).ping();
   }
   await assert.rejects(caller, (error: unknown) => {
     assert.ok(error instanceof StoreFailedError);
-    assert.ok(error.message.includes(blocked), error.message);
+    assert.ok(error.message.includes(regularFile), error.message);
     assert.equal(error.retryable, false);
     assert.ok(error.cause instanceof Error);
     assert.match(String(error.stack), /at caller/);
@@ -85,7 +89,7 @@ test("causes are chained, and the caller is in the stack", async () => {
   });
 });
 
-test("an error that comes later has its caller in the stack, too", async () => {
+test("an asynchronous error has the caller in its stack", async () => {
   const client = connect("memory://");
   await client.acquire("a");
   async function caller(): Promise<void> {

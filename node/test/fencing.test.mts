@@ -1,6 +1,6 @@
 /**
- * Guards refuse what a holder writes after its time, on real databases and a real Redis. Their rules are
- * shown in core/tests; here it is what JavaScript makes of them.
+ * The JavaScript fencing helpers reject stale writes on real databases and a real Redis. The core's
+ * tests cover the rules in detail.
  */
 
 import assert from "node:assert/strict";
@@ -12,69 +12,69 @@ import { InvalidInputError, LockLostError, connect, fencing } from "leasehold";
 import mysql from "mysql2/promise";
 import pg from "pg";
 
-import { database, noRedis, redis } from "./helpers.mjs";
+import { startDatabase, noRedis, redis } from "./helpers.mjs";
 
-const NEWEST = Number.MAX_SAFE_INTEGER;
+const MAX_TOKEN = Number.MAX_SAFE_INTEGER;
 
-/** A connection, whatever its driver. */
+/** A database connection, independent of the driver. */
 interface Connection {
   query(sql: string, values?: unknown[]): Promise<fencing.ExecuteResult>;
   rows(sql: string): Promise<number[]>;
   end(): Promise<unknown>;
 }
 
-/** The numbers of the first column. */
-function numbers(rows: unknown): number[] {
+/** Returns the first column as numbers. */
+function firstColumn(rows: unknown): number[] {
   return (rows as object[]).map((row) => Number(Object.values(row)[0]));
 }
 
-async function ofPg(url: URL): Promise<Connection> {
+async function connectPg(url: URL): Promise<Connection> {
   const client = new pg.Client(url.href);
   await client.connect();
   return {
     query: (sql, values) => client.query(sql, values),
-    rows: async (sql) => numbers((await client.query(sql)).rows),
+    rows: async (sql) => firstColumn((await client.query(sql)).rows),
     end: () => client.end(),
   };
 }
 
-async function ofMysql2(url: URL): Promise<Connection> {
+async function connectMysql(url: URL): Promise<Connection> {
   const connection = await mysql.createConnection(url.href);
   return {
     query: (sql, values) =>
       values === undefined
         ? connection.query<mysql.ResultSetHeader>(sql)
         : connection.execute<mysql.ResultSetHeader>(sql, values as string[]),
-    rows: async (sql) => numbers((await connection.query(sql))[0]),
+    rows: async (sql) => firstColumn((await connection.query(sql))[0]),
     end: () => connection.end(),
   };
 }
 
-const superseded = (fence: number) => (error: unknown) =>
+const superseded = (token: number) => (error: unknown) =>
   error instanceof LockLostError &&
   error.reason === "superseded" &&
-  error.message.includes(` ${fence} `);
+  error.message.includes(` ${token} `);
 
-for (const [name, dialect, open, marker] of [
-  ["postgresql", "postgresql", ofPg, ["$1", "$1"]],
-  ["mariadb", "mysql", ofMysql2, ["?", "?"]],
+for (const [name, dialect, open, placeholders] of [
+  ["postgresql", "postgresql", connectPg, ["$1", "$1"]],
+  ["mariadb", "mysql", connectMysql, ["?", "?"]],
 ] as const) {
   describe(`on ${name}`, async () => {
-    const url = await database(name);
+    const url = await startDatabase(name);
     const skip = typeof url === "string" ? url : false;
 
-    test("an older holder is kept out, and then refused", { skip }, async () => {
+    test("FencingTable blocks a stale holder, then rejects it", { skip }, async () => {
       const [first, second] = await Promise.all([open(url as URL), open(url as URL)]);
-      const fences = new fencing.FencingTable("fences", dialect);
+      const table = new fencing.FencingTable("fences", dialect);
       for (let round = 0; round < 2; round++) {
-        await first.query(fences.createSql);
+        await first.query(table.createSql);
       }
       await first.query("CREATE TABLE log (fence BIGINT)");
-      const append = async (connection: Connection, fence: number): Promise<void> => {
+      const append = async (connection: Connection, token: number): Promise<void> => {
         await connection.query("BEGIN");
         try {
-          await fences.validate((sql, values) => connection.query(sql, values), "the log", fence);
-          await connection.query(`INSERT INTO log VALUES (${fence})`);
+          await table.validate((sql, values) => connection.query(sql, values), "the log", token);
+          await connection.query(`INSERT INTO log VALUES (${token})`);
           await connection.query("COMMIT");
         } catch (error) {
           await connection.query("ROLLBACK");
@@ -86,29 +86,34 @@ for (const [name, dialect, open, marker] of [
       await append(second, 9);
       await append(second, 9);
       await assert.rejects(append(first, 8), superseded(8));
-      // The newer one has the row; the older one asks while it does.
+      // The stale holder validates while the new holder's transaction has the row locked.
       await second.query("BEGIN");
-      await fences.validate((sql, values) => second.query(sql, values), "the log", NEWEST);
-      const late = assert.rejects(append(first, NEWEST - 1), superseded(NEWEST - 1));
+      await table.validate((sql, values) => second.query(sql, values), "the log", MAX_TOKEN);
+      const staleWrite = assert.rejects(append(first, MAX_TOKEN - 1), superseded(MAX_TOKEN - 1));
       await second.query("INSERT INTO log VALUES (11)");
       await second.query("COMMIT");
-      await late;
+      await staleWrite;
       assert.deepEqual(await first.rows("SELECT fence FROM log ORDER BY fence"), [7, 7, 9, 9, 11]);
-      await first.query(fences.removeSql, ["the log"]);
+      await first.query(table.removeSql, ["the log"]);
       await append(first, 1);
       await Promise.all([first.end(), second.end()]);
     });
 
-    test("a row with a column of its own", { skip }, async () => {
+    test("FencingColumn skips an update with a stale token", { skip }, async () => {
       const connection = await open(url as URL);
-      const fence = new fencing.FencingColumn("fence", dialect, marker[0]);
-      await connection.query(`CREATE TABLE account (balance INT, ${fence.definitionSql})`);
+      const column = new fencing.FencingColumn("fence", dialect, placeholders[0]);
+      await connection.query(`CREATE TABLE account (balance INT, ${column.definitionSql})`);
       await connection.query("INSERT INTO account (balance) VALUES (100)");
       const changed = [];
       for (const value of [7, 7, 6, 8]) {
-        const sql = `UPDATE account SET balance = 70, ${fence.setSql} WHERE ${fence.whereSql}`;
-        const answer = await connection.query(sql, dialect === "mysql" ? [value, value] : [value]);
-        changed.push(Array.isArray(answer) ? answer[0].affectedRows : Object(answer).rowCount);
+        const sql = `UPDATE account SET balance = 70, ${column.setSql} WHERE ${column.whereSql}`;
+        const response = await connection.query(
+          sql,
+          dialect === "mysql" ? [value, value] : [value],
+        );
+        changed.push(
+          Array.isArray(response) ? response[0].affectedRows : Object(response).rowCount,
+        );
       }
       assert.deepEqual(changed, [1, 1, 0, 1]);
       await connection.end();
@@ -116,14 +121,14 @@ for (const [name, dialect, open, marker] of [
   });
 }
 
-test("a driver that blocks, by the shapes of its answers", () => {
-  const fences = new fencing.FencingTable("fences", "sqlite");
-  const said: unknown[] = [];
-  const answering = (answer: fencing.ExecuteResult) => (sql: string, values: unknown[]) => {
-    said.push([sql, values]);
-    return answer;
+test("validateSync accepts the result formats of common drivers", () => {
+  const table = new fencing.FencingTable("fences", "sqlite");
+  const calls: unknown[] = [];
+  const driverReturning = (response: fencing.ExecuteResult) => (sql: string, values: unknown[]) => {
+    calls.push([sql, values]);
+    return response;
   };
-  for (const one of [
+  for (const changed of [
     1,
     1n,
     { changes: 1 },
@@ -131,28 +136,28 @@ test("a driver that blocks, by the shapes of its answers", () => {
     { rowCount: 1 },
     { affectedRows: 2 },
   ]) {
-    fences.validateSync(answering(one), "a", 7);
+    table.validateSync(driverReturning(changed), "a", 7);
   }
-  fences.validateSync(answering([{ affectedRows: 1 }, undefined]), "a", 7);
-  assert.deepEqual(said[0], [fences.validateSql[0], ["a", 7]]);
-  for (const none of [0, 0n, { changes: 0 }, { rowCount: 0 }, { affectedRows: 0 }]) {
-    assert.throws(() => fences.validateSync(answering(none), "a", 7), superseded(7));
+  table.validateSync(driverReturning([{ affectedRows: 1 }, undefined]), "a", 7);
+  assert.deepEqual(calls[0], [table.validateSql[0], ["a", 7]]);
+  for (const unchanged of [0, 0n, { changes: 0 }, { rowCount: 0 }, { affectedRows: 0 }]) {
+    assert.throws(() => table.validateSync(driverReturning(unchanged), "a", 7), superseded(7));
   }
-  for (const nothing of [undefined, null, {}, [], "1", { rowCount: null }, Promise.resolve(1)]) {
-    const run = answering(nothing as fencing.ExecuteResult);
-    assert.throws(() => fences.validateSync(run, "a", 7), TypeError);
+  for (const invalid of [undefined, null, {}, [], "1", { rowCount: null }, Promise.resolve(1)]) {
+    const execute = driverReturning(invalid as fencing.ExecuteResult);
+    assert.throws(() => table.validateSync(execute, "a", 7), TypeError);
   }
 });
 
-test("a dialect and each driver's parameters", () => {
-  for (const [style, resource, fence] of [
+test("the SQL follows the dialect and the parameter style", () => {
+  for (const [style, resource, token] of [
     ["qmark", "?", "?"],
     ["dollar", "$1", "$2"],
     ["numeric", ":1", ":2"],
     ["named", ":resource", ":fence"],
   ] as const) {
     const table = new fencing.FencingTable("f", "postgresql", style);
-    assert.ok(table.validateSql[0]?.includes(`VALUES (${resource}, ${fence})`));
+    assert.ok(table.validateSql[0]?.includes(`VALUES (${resource}, ${token})`));
     assert.equal(table.removeSql, `DELETE FROM f WHERE resource = ${resource}`);
   }
   assert.equal(new fencing.FencingTable("f", "mariadb").validateSql.length, 2);
@@ -163,18 +168,18 @@ test("a dialect and each driver's parameters", () => {
   assert.equal(new fencing.FencingColumn("fence", "sqlite").whereSql, "fence <= ?");
 });
 
-test("a gate in this process", () => {
-  const gate = new fencing.FencingValidator();
-  for (const fence of [7, 7, 9, NEWEST]) {
-    gate.validate("a", fence);
+test("FencingValidator rejects a stale token", () => {
+  const validator = new fencing.FencingValidator();
+  for (const token of [7, 7, 9, MAX_TOKEN]) {
+    validator.validate("a", token);
   }
-  gate.validate("b", 1);
-  assert.throws(() => gate.validate("a", NEWEST - 1), LockLostError);
-  gate.remove("a");
-  gate.validate("a", 1);
+  validator.validate("b", 1);
+  assert.throws(() => validator.validate("a", MAX_TOKEN - 1), LockLostError);
+  validator.remove("a");
+  validator.validate("a", 1);
 });
 
-test("the header", async () => {
+test("the HTTP header round-trips", async () => {
   assert.deepEqual([fencing.HTTP_HEADER, fencing.HTTP_STALE], ["Leasehold-Fence", 412]);
   const client = connect("memory://");
   await client.withLock("größe 1;2", (lease) => {
@@ -188,13 +193,13 @@ test("the header", async () => {
   await client.close();
 });
 
-test("what is wrong is said", () => {
-  // What TypeScript would refuse, and JavaScript doesn't.
-  const wrong = (value: unknown): never => value as never;
+test("invalid arguments are rejected", () => {
+  // Bypasses the type checker, as a JavaScript caller can.
+  const untyped = (value: unknown): never => value as never;
   for (const call of [
     () => new fencing.FencingTable("a; DROP TABLE b", "sqlite"),
-    () => new fencing.FencingTable("a", wrong("oracle")),
-    () => new fencing.FencingTable("a", "sqlite", wrong("QMARK")),
+    () => new fencing.FencingTable("a", untyped("oracle")),
+    () => new fencing.FencingTable("a", "sqlite", untyped("QMARK")),
     () => new fencing.FencingColumn("a b", "mysql"),
     () => fencing.parseHeader("7"),
     () => fencing.parseHeader("9007199254740992; lock=a"),
@@ -211,10 +216,10 @@ test("what is wrong is said", () => {
     assert.throws(call, InvalidInputError, call.toString());
   }
   for (const call of [
-    () => new fencing.FencingTable(wrong(7), "sqlite"),
-    () => new fencing.FencingValidator().validate("a", wrong("7")),
+    () => new fencing.FencingTable(untyped(7), "sqlite"),
+    () => new fencing.FencingValidator().validate("a", untyped("7")),
     () => new fencing.FencingValidator().validate("a", 0.5),
-    () => new fencing.FencingValidator().validate(wrong(null), 7),
+    () => new fencing.FencingValidator().validate(untyped(null), 7),
   ]) {
     assert.throws(
       call,
@@ -223,49 +228,49 @@ test("what is wrong is said", () => {
   }
 });
 
-/** Sends a command as a client library does, and yields its answer or its error. */
-async function ask(words: readonly (string | Buffer)[]): Promise<string> {
+/** Sends one command to Redis. Returns the reply, or throws if the reply is an error. */
+async function sendCommand(args: readonly (string | Buffer)[]): Promise<string> {
   const { hostname, port } = new URL(redis?.direct ?? "");
   const socket = createConnection(Number(port), hostname);
-  socket.write(`*${words.length}\r\n`);
-  for (const word of words) {
-    socket.write(`$${Buffer.byteLength(word)}\r\n`);
-    socket.write(word);
+  socket.write(`*${args.length}\r\n`);
+  for (const arg of args) {
+    socket.write(`$${Buffer.byteLength(arg)}\r\n`);
+    socket.write(arg);
     socket.write("\r\n");
   }
-  let answer = "";
-  for await (const part of socket) {
-    answer += String(part);
-    if (answer.endsWith("\r\n") && !/^\$\d+\r\n$/.test(answer)) {
+  let response = "";
+  for await (const chunk of socket) {
+    response += String(chunk);
+    if (response.endsWith("\r\n") && !/^\$\d+\r\n$/.test(response)) {
       break;
     }
   }
-  if (answer.startsWith("-")) {
-    throw new Error(answer.slice(1).trim());
+  if (response.startsWith("-")) {
+    throw new Error(response.slice(1).trim());
   }
-  return answer.replace(/^\$\d+\r\n|^[:+]/, "").trim();
+  return response.replace(/^\$\d+\r\n|^[:+]/, "").trim();
 }
 
-test("a Redis command with a fence", { skip: noRedis }, async () => {
-  const sell = (fence: number, count: number): Promise<string> =>
-    ask(
+test("redisCommand rejects a stale token", { skip: noRedis }, async () => {
+  const sell = (token: number, count: number): Promise<string> =>
+    sendCommand(
       fencing.redisCommand(
         "{stock}:fence",
         ["{stock}:left"],
-        fence,
+        token,
         "DECRBY",
         "{stock}:left",
         count,
       ),
     );
-  await ask(["SET", "{stock}:left", "10"]);
-  assert.deepEqual([await sell(7, 1), await sell(7, 1), await sell(NEWEST, 1)], ["9", "8", "7"]);
-  await assert.rejects(sell(NEWEST - 1, 1), fencing.isStaleTokenError);
-  assert.equal(await ask(["GET", "{stock}:left"]), "7");
-  assert.equal(await ask(["GET", "{stock}:fence"]), String(NEWEST));
-  // Another error is none of the fence's.
+  await sendCommand(["SET", "{stock}:left", "10"]);
+  assert.deepEqual([await sell(7, 1), await sell(7, 1), await sell(MAX_TOKEN, 1)], ["9", "8", "7"]);
+  await assert.rejects(sell(MAX_TOKEN - 1, 1), fencing.isStaleTokenError);
+  assert.equal(await sendCommand(["GET", "{stock}:left"]), "7");
+  assert.equal(await sendCommand(["GET", "{stock}:fence"]), String(MAX_TOKEN));
+  // Other Redis errors are not stale-token errors.
   await assert.rejects(
-    ask(fencing.redisCommand("{stock}:fence", [], NEWEST, Buffer.from("NOSUCH"))),
+    sendCommand(fencing.redisCommand("{stock}:fence", [], MAX_TOKEN, Buffer.from("NOSUCH"))),
     (error) => !fencing.isStaleTokenError(error),
   );
 });

@@ -1,6 +1,5 @@
 /**
- * What the tests share: a place of its own on each store, a real Redis behind a network that fails on
- * command, child processes, and the one bounded wait.
+ * Shared test helpers: isolated stores, a Redis behind a fault proxy, child processes and polling.
  */
 
 import assert from "node:assert/strict";
@@ -20,70 +19,77 @@ import type { Client, Leader } from "leasehold";
 export const TEST_TIMEOUT = 60_000;
 
 /** The package's directory. */
-export const HERE = join(import.meta.dirname, "..");
+export const PACKAGE_DIR = join(import.meta.dirname, "..");
 
 /** The repository's directory. The WebAssembly package, which shares this file, is one level deeper. */
-export const ROOT = join(HERE, existsSync(join(HERE, "..", "Cargo.toml")) ? ".." : "../..");
+export const REPO_ROOT = join(
+  PACKAGE_DIR,
+  existsSync(join(PACKAGE_DIR, "..", "Cargo.toml")) ? ".." : "../..",
+);
 
-/** What cargo has built. */
-export const TARGET = process.env["CARGO_TARGET_DIR"] ?? join(ROOT, "target");
+/** Cargo's target directory. */
+export const TARGET_DIR = process.env["CARGO_TARGET_DIR"] ?? join(REPO_ROOT, "target");
 
-/** A Redis of our own, and the testkit's fault proxy before it (testkit/src/bin/redis.rs). */
+/** A private Redis server behind the testkit's fault proxy (testkit/src/bin/redis.rs). */
 export class Redis {
-  /** Through the proxy. */
+  /** The URL that goes through the proxy. */
   readonly url: string;
-  /** Not through the proxy. */
+  /** The URL that bypasses the proxy. */
   readonly direct: string;
-  readonly #say: (command: string) => Promise<string>;
+  readonly #send: (command: string) => Promise<string>;
 
-  private constructor(urls: string, say: (command: string) => Promise<string>) {
+  private constructor(urls: string, send: (command: string) => Promise<string>) {
     [this.url = "", this.direct = ""] = urls.split(" ");
-    this.#say = say;
+    this.#send = send;
   }
 
-  /** Starts one, or says why there is none. */
+  /** Starts a server, or returns the reason why it is unavailable. */
   static async start(): Promise<Redis | string> {
-    const program = join(TARGET, "debug", "redis");
+    const program = join(TARGET_DIR, "debug", "redis");
     if (!existsSync(program)) {
       return `${program} is missing: cargo build -p leasehold-testkit --bins`;
     }
     const child = spawn(program, { stdio: ["pipe", "pipe", "inherit"] });
     const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-    const line = async (): Promise<string> => (await lines.next()).value ?? "error it has ended";
+    const readLine = async (): Promise<string> =>
+      (await lines.next()).value ?? "error the process exited";
     after(() => child.stdin.end());
-    const [word, ...rest] = (await line()).split(" ");
-    if (word !== "ready") {
+    const [status, ...rest] = (await readLine()).split(" ");
+    if (status !== "ready") {
       return rest.join(" ");
     }
     return new Redis(rest.join(" "), (command) => {
       child.stdin.write(`${command}\n`);
-      return line();
+      return readLine();
     });
   }
 
-  /** Tells it something and waits until that is done. */
-  async do(command: string): Promise<string> {
-    const answer = await this.#say(command);
-    assert.ok(!answer.startsWith("error "), answer);
-    return answer;
+  /** Sends a control command, such as `black-hole` or `heal`, and returns the response. */
+  async command(command: string): Promise<string> {
+    const response = await this.#send(command);
+    assert.ok(!response.startsWith("error "), response);
+    return response;
   }
 }
 
-const found = await Redis.start();
+const started = await Redis.start();
 const required = (process.env["REQUIRE"] ?? "").replaceAll(",", " ").split(" ");
-if (typeof found === "string" && required.includes("redis")) {
-  throw new Error(`REQUIRE names redis, which can't be had: ${found}`);
+if (typeof started === "string" && required.includes("redis")) {
+  throw new Error(`REQUIRE lists redis, which is unavailable: ${started}`);
 }
 
-/** The server, where there is one. */
-export const redis = typeof found === "string" ? undefined : found;
+/** The Redis server, if it is available. */
+export const redis = typeof started === "string" ? undefined : started;
 
-/** Why tests that need it are skipped. */
-export const noRedis = typeof found === "string" ? found : false;
+/** The reason to skip tests that need Redis, or false if it is available. */
+export const noRedis = typeof started === "string" ? started : false;
 
-/** A PostgreSQL or a MariaDB of our own (testkit/src/bin/database.rs): its URL, or why there is none. */
-export async function database(name: "postgresql" | "mariadb"): Promise<URL | string> {
-  const program = join(TARGET, "debug", "database");
+/**
+ * Starts a private database server (testkit/src/bin/database.rs). Returns its URL, or the reason
+ * why it is unavailable.
+ */
+export async function startDatabase(name: "postgresql" | "mariadb"): Promise<URL | string> {
+  const program = join(TARGET_DIR, "debug", "database");
   const start = async (): Promise<URL | string> => {
     if (!existsSync(program)) {
       return `${program} is missing: cargo build -p leasehold-testkit --bins`;
@@ -91,28 +97,30 @@ export async function database(name: "postgresql" | "mariadb"): Promise<URL | st
     const child = spawn(program, [name], { stdio: ["pipe", "pipe", "inherit"] });
     after(() => child.stdin.end());
     const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-    const [word, ...rest] = ((await lines.next()).value ?? "absent it has ended").split(" ");
-    return word === "ready" ? new URL(rest.join(" ")) : rest.join(" ");
+    const [status, ...rest] = ((await lines.next()).value ?? "absent the process exited").split(
+      " ",
+    );
+    return status === "ready" ? new URL(rest.join(" ")) : rest.join(" ");
   };
-  const found = await start();
-  if (typeof found === "string" && required.includes(name)) {
-    throw new Error(`REQUIRE names ${name}, which can't be had: ${found}`);
+  const started = await start();
+  if (typeof started === "string" && required.includes(name)) {
+    throw new Error(`REQUIRE lists ${name}, which is unavailable: ${started}`);
   }
-  return found;
+  return started;
 }
 
 /** A store that tests run on. */
 export interface Store {
   readonly name: string;
-  /** Why its tests are skipped. */
+  /** The reason to skip this store's tests, or false to run them. */
   readonly skip: string | false;
-  /** A place of its own, on each call. */
+  /** Returns the URL of a new, empty namespace. */
   url(): string;
 }
 
 /** Stores that other threads and processes can reach. */
-export const SHARED: readonly Store[] = [
-  { name: "sqlite", skip: false, url: () => `sqlite://${folder()}/locks.db` },
+export const SHARED_STORES: readonly Store[] = [
+  { name: "sqlite", skip: false, url: () => `sqlite://${tempDir()}/locks.db` },
   {
     name: "redis",
     skip: noRedis,
@@ -123,81 +131,84 @@ export const SHARED: readonly Store[] = [
 /** Every store. */
 export const STORES: readonly Store[] = [
   { name: "memory", skip: false, url: () => "memory://" },
-  ...SHARED,
+  ...SHARED_STORES,
 ];
 
-/** A folder of the test's own, removed at the end. */
-export function folder(): string {
+/** Creates a temporary directory that is removed after the tests. */
+export function tempDir(): string {
   const path = mkdtempSync(join(tmpdir(), "leasehold-node-"));
-  folders.push(path);
+  tempDirs.push(path);
   return path;
 }
 
-const folders: string[] = [];
-after(() => folders.forEach((path) => rmSync(path, { recursive: true, force: true })));
+const tempDirs: string[] = [];
+after(() => tempDirs.forEach((path) => rmSync(path, { recursive: true, force: true })));
 
 /**
- * Waits until `condition` holds. What a dropped attempt or lease leaves is cleared in the background,
- * and nothing tells when: hence the polling.
+ * Polls until `condition` is true. Cancelled attempts are cleaned up in the background, so there is
+ * no event to await.
  */
 export async function eventually(
   condition: () => boolean | Promise<boolean>,
-  what: string,
+  description: string,
 ): Promise<void> {
-  const limit = performance.now() + TEST_TIMEOUT;
+  const deadline = performance.now() + TEST_TIMEOUT;
   while (!(await condition())) {
-    assert.ok(performance.now() < limit, `never came true: ${what}`);
+    assert.ok(performance.now() < deadline, `timed out waiting for: ${description}`);
     await sleep(2);
   }
 }
 
-/** Asserts that the lock becomes free and its queue empty. The callers' ttls are far longer. */
-export function nothingLeft(client: Client, name: string): Promise<void> {
+/**
+ * Waits until the lock has no holder and no waiter. To prove a release rather than an expiry, use a
+ * ttl above `TEST_TIMEOUT`.
+ */
+export function waitUntilFree(client: Client, name: string): Promise<void> {
   return eventually(async () => {
     const { holderCount, waiterCount } = await client.inspect(name);
     return holderCount === 0 && waiterCount === 0;
-  }, `lock ${name} free and without waiters`);
+  }, `lock ${name} is free and has no waiters`);
 }
 
-/** Waits until `count` attempts wait for the lock. */
-export function queued(client: Client, name: string, count = 1): Promise<void> {
+/** Waits until the lock has exactly `count` waiters. */
+export function waitForWaiters(client: Client, name: string, count = 1): Promise<void> {
   return eventually(
     async () => (await client.inspect(name)).waiterCount === count,
-    `${count} waiters of ${name}`,
+    `lock ${name} has ${count} waiters`,
   );
 }
 
-/** Waits until the signal has aborted. One that has already never fires the event. */
-export async function aborted(signal: AbortSignal): Promise<void> {
+/** Waits until the signal aborts. Returns immediately if it already has. */
+export async function waitForAbort(signal: AbortSignal): Promise<void> {
   if (!signal.aborted) {
     await new Promise((resolve) => signal.addEventListener("abort", resolve));
   }
 }
 
-/** The value of a leader, as text. */
-export function valueOf(leader: Leader | null | undefined): string | undefined {
+/** Decodes a leader's value as UTF-8. */
+export function leaderValue(leader: Leader | null | undefined): string | undefined {
   return leader == null ? undefined : new TextDecoder().decode(leader.value);
 }
 
 /** Blocks this thread and its event loop. */
-export function block(ms: number): void {
+export function blockEventLoop(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
 setFlagsFromString("--expose-gc");
-/** Collects what nobody refers to. */
-export const collect = runInNewContext("gc") as () => void;
+/** Runs the garbage collector once. */
+export const gc = runInNewContext("gc") as () => void;
 
-/** Returns when what nobody refers to has had the time to be given back. */
-export async function collected(): Promise<void> {
-  for (let turn = 0; turn < 5; turn += 1) {
-    collect();
+/** Runs the garbage collector several times, and lets finalizers run in between. */
+export async function collectGarbage(): Promise<void> {
+  for (let round = 0; round < 5; round += 1) {
+    gc();
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
 
-/** A number from 0 to 1, from a seed that is printed: SEED=… replays it. */
-export function randomness(): () => number {
+/** Returns a generator of numbers in [0, 1), and prints its seed. Set SEED to replay a run. */
+export function seededRandom(): () => number {
   let state = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 31));
   console.log(`SEED=${state}`);
   // mulberry32, by Tommy Ettinger (public domain).
@@ -209,21 +220,21 @@ export function randomness(): () => number {
   };
 }
 
-/** How a program ended. */
-export interface End {
+/** The exit code, stdout and stderr of a child process. */
+export interface ProcessResult {
   readonly code: number | null;
   readonly out: string;
   readonly err: string;
 }
 
-/** Runs a program in a process of its own, which is never left behind, to its end. */
-export async function run(
+/** Runs an ES module in a child process until it exits. Kills it after `TEST_TIMEOUT`. */
+export async function runScript(
   program: string,
   args: readonly string[] = [],
   env: Record<string, string> = {},
-): Promise<End> {
+): Promise<ProcessResult> {
   const child = spawn(process.execPath, ["--input-type=module", "--eval", program, "--", ...args], {
-    cwd: HERE,
+    cwd: PACKAGE_DIR,
     env: { ...process.env, NODE_OPTIONS: "", ...env },
     stdio: ["ignore", "pipe", "pipe"],
     timeout: TEST_TIMEOUT,

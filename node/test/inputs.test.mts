@@ -1,4 +1,4 @@
-/** Bad input: a typed error that names it. */
+/** Invalid input causes a typed error that names the problem. */
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -8,16 +8,16 @@ import { describe, test } from "node:test";
 import { InvalidInputError, Owner, StoreFailedError, UnsupportedError, connect } from "leasehold";
 import type { Client } from "leasehold";
 
-import { STORES, folder } from "./helpers.mjs";
+import { STORES, tempDir } from "./helpers.mjs";
 
-type Take = (client: Client) => unknown;
-type Kind = new (message: string) => Error;
+type Call = (client: Client) => unknown;
+type ErrorClass = new (message: string) => Error;
 
-/** What TypeScript would refuse, and JavaScript doesn't. */
+/** Bypasses the type checker, as a JavaScript caller can. */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any
-const wrong = (value: unknown): any => value;
+const untyped = (value: unknown): any => value;
 
-const BAD: readonly [string, Take, Kind, RegExp][] = [
+const INVALID_CALLS: readonly [string, Call, ErrorClass, RegExp][] = [
   ["ttl 0", (c) => c.acquire("a", { ttl: 0 }), InvalidInputError, /ttl is 0/],
   ["ttl -1", (c) => c.acquire("a", { ttl: -1 }), InvalidInputError, /ttl is -1/],
   ["ttl NaN", (c) => c.acquire("a", { ttl: NaN }), InvalidInputError, /ttl is NaN/],
@@ -41,8 +41,8 @@ const BAD: readonly [string, Take, Kind, RegExp][] = [
     /min_hold/,
   ],
   ["maxQueue -1", (c) => c.acquire("a", { maxQueue: -1 }), InvalidInputError, /maxQueue is -1/],
-  ["fair 0", (c) => c.acquire("a", { fair: wrong(0) }), TypeError, /fair is 0/],
-  ["ticket 1", (c) => c.resume(wrong(1)), TypeError, /ticket is 1/],
+  ["fair 0", (c) => c.acquire("a", { fair: untyped(0) }), TypeError, /fair is 0/],
+  ["ticket 1", (c) => c.resume(untyped(1)), TypeError, /ticket is 1/],
   ["ttl '0s'", (c) => c.acquire("a", { ttl: "0s" }), InvalidInputError, /ttl is 0/],
   ["ttl '30'", (c) => c.acquire("a", { ttl: "30" }), InvalidInputError, /ttl is '30'/],
   ["ttl ''", (c) => c.acquire("a", { ttl: "" }), InvalidInputError, /ttl is ''/],
@@ -50,89 +50,106 @@ const BAD: readonly [string, Take, Kind, RegExp][] = [
   ["ttl '1e3s'", (c) => c.acquire("a", { ttl: "1e3s" }), InvalidInputError, /ttl is "1e3s"/],
   ["ttl '1 year'", (c) => c.acquire("a", { ttl: "1 year" }), InvalidInputError, /365 days/],
   ["ttl '366d'", (c) => c.acquire("a", { ttl: "366d" }), InvalidInputError, /365 days/],
-  ["ttl true", (c) => c.acquire("a", { ttl: wrong(true) }), TypeError, /ttl is true/],
-  ["ttl null", (c) => c.acquire("a", { ttl: wrong(null) }), TypeError, /ttl is null/],
-  ["ttl 30n", (c) => c.acquire("a", { ttl: wrong(30n) }), TypeError, /ttl is 30n/],
-  ["ttl {}", (c) => c.tryAcquire("a", { ttl: wrong({}) }), TypeError, /ttl is \{\}/],
+  ["ttl true", (c) => c.acquire("a", { ttl: untyped(true) }), TypeError, /ttl is true/],
+  ["ttl null", (c) => c.acquire("a", { ttl: untyped(null) }), TypeError, /ttl is null/],
+  ["ttl 30n", (c) => c.acquire("a", { ttl: untyped(30n) }), TypeError, /ttl is 30n/],
+  ["ttl {}", (c) => c.tryAcquire("a", { ttl: untyped({}) }), TypeError, /ttl is \{\}/],
   ["wait -1", (c) => c.acquire("a", { wait: -1 }), InvalidInputError, /wait is -1/],
   ["wait NaN", (c) => c.acquire("a", { wait: NaN }), InvalidInputError, /wait is NaN/],
   ["wait Infinity", (c) => c.acquire("a", { wait: Infinity }), InvalidInputError, /wait is Inf/],
   ["wait 2^67", (c) => c.acquire("a", { wait: 2 ** 67 }), InvalidInputError, /wait is \d+/],
-  ["wait false", (c) => c.acquire("a", { wait: wrong(false) }), TypeError, /wait is false/],
-  ["wait of a try", (c) => c.tryAcquire("a", wrong({ wait: 1 })), InvalidInputError, /'wait'/],
+  ["wait false", (c) => c.acquire("a", { wait: untyped(false) }), TypeError, /wait is false/],
+  [
+    "wait in tryAcquire",
+    (c) => c.tryAcquire("a", untyped({ wait: 1 })),
+    InvalidInputError,
+    /'wait'/,
+  ],
   ["maxHold 0", (c) => c.acquire("a", { maxHold: 0 }), InvalidInputError, /max_hold is 0/],
   ["maxHold NaN", (c) => c.acquire("a", { maxHold: NaN }), InvalidInputError, /maxHold is NaN/],
-  ["renew 1", (c) => c.acquire("a", { renew: wrong(1) }), TypeError, /renew is 1/],
-  ["owner 7", (c) => c.acquire("a", { owner: wrong(7n) }), TypeError, /owner is 7n/],
+  ["renew 1", (c) => c.acquire("a", { renew: untyped(1) }), TypeError, /renew is 1/],
+  ["owner 7", (c) => c.acquire("a", { owner: untyped(7n) }), TypeError, /owner is 7n/],
   ["owner 2^128", () => new Owner(1n << 128n), InvalidInputError, /128 bits/],
   ["owner -1", () => new Owner(-1n), InvalidInputError, /128 bits/],
-  ["owner 1", () => new Owner(wrong(1)), TypeError, /is 1: expected a bigint/],
+  ["owner 1", () => new Owner(untyped(1)), TypeError, /is 1: expected a bigint/],
   ["priority 2^31", (c) => c.acquire("a", { priority: 2 ** 31 }), InvalidInputError, /214748364/],
   ["priority 1.5", (c) => c.acquire("a", { priority: 1.5 }), InvalidInputError, /priority is 1.5/],
-  ["priority '1'", (c) => c.acquire("a", { priority: wrong("1") }), TypeError, /priority is '1'/],
+  ["priority '1'", (c) => c.acquire("a", { priority: untyped("1") }), TypeError, /priority is '1'/],
   ["note long", (c) => c.acquire("a", { note: "x".repeat(257) }), InvalidInputError, /257/],
   ["note surrogate", (c) => c.acquire("a", { note: "\ud800" }), InvalidInputError, /note/],
-  ["note 1", (c) => c.acquire("a", { note: wrong(1) }), TypeError, /note is 1/],
+  ["note 1", (c) => c.acquire("a", { note: untyped(1) }), TypeError, /note is 1/],
   ["name empty", (c) => c.acquire(""), InvalidInputError, /lock name is empty/],
   ["name 64K", (c) => c.acquire("n".repeat(65536)), InvalidInputError, /65536 bytes/],
   ["name 1025", (c) => c.acquire(`${"é".repeat(512)}x`), InvalidInputError, /1025 bytes/],
   ["name surrogate", (c) => c.acquire("a\ud800b"), InvalidInputError, /"a\\ud800b".*index 1/],
-  ["name low", (c) => c.tryAcquire("\udfff"), InvalidInputError, /"\\udfff"/],
-  ["name undefined", (c) => c.acquire(wrong(undefined)), TypeError, /lock name is undefined/],
-  ["name bytes", (c) => c.acquire(wrong(Buffer.from("a"))), TypeError, /lock name is <Buffer/],
-  ["name 3", (c) => c.tryAcquire(wrong(3)), TypeError, /lock name is 3/],
-  ["options 5", (c) => c.acquire("a", wrong(5)), TypeError, /options are 5/],
-  ["options null", (c) => c.acquire("a", wrong(null)), TypeError, /options are null/],
-  ["options tll", (c) => c.acquire("a", wrong({ tll: 5 })), InvalidInputError, /'tll' is unknown/],
-  ["signal {}", (c) => c.acquire("a", { signal: wrong({}) }), TypeError, /signal is \{\}/],
-  ["signal null", (c) => c.acquire("a", { signal: wrong(null) }), TypeError, /signal is null/],
-  ["no body", (c) => c.withLock("a", wrong({})), TypeError, /callback is undefined/],
-  ["body 5", (c) => c.withLock("a", {}, wrong(5)), TypeError, /callback is 5/],
+  ["name low surrogate", (c) => c.tryAcquire("\udfff"), InvalidInputError, /"\\udfff"/],
+  ["name undefined", (c) => c.acquire(untyped(undefined)), TypeError, /lock name is undefined/],
+  ["name bytes", (c) => c.acquire(untyped(Buffer.from("a"))), TypeError, /lock name is <Buffer/],
+  ["name 3", (c) => c.tryAcquire(untyped(3)), TypeError, /lock name is 3/],
+  ["options 5", (c) => c.acquire("a", untyped(5)), TypeError, /options are 5/],
+  ["options null", (c) => c.acquire("a", untyped(null)), TypeError, /options are null/],
+  [
+    "options tll",
+    (c) => c.acquire("a", untyped({ tll: 5 })),
+    InvalidInputError,
+    /'tll' is unknown/,
+  ],
+  ["signal {}", (c) => c.acquire("a", { signal: untyped({}) }), TypeError, /signal is \{\}/],
+  ["signal null", (c) => c.acquire("a", { signal: untyped(null) }), TypeError, /signal is null/],
+  ["no callback", (c) => c.withLock("a", untyped({})), TypeError, /callback is undefined/],
+  ["callback 5", (c) => c.withLock("a", {}, untyped(5)), TypeError, /callback is 5/],
   ["inspect empty", (c) => c.inspect(""), InvalidInputError, /lock name is empty/],
   ["inspect surrogate", (c) => c.isLocked("\udc80"), InvalidInputError, /lone surrogate/],
   ["list after", (c) => c.list("", { after: "\udc80" }), InvalidInputError, /after/],
   ["list prefix", (c) => c.list("\udc80"), InvalidInputError, /prefix/],
   ["list limit", (c) => c.list("", { limit: -1 }), InvalidInputError, /limit is -1/],
   ["close timeout", (c) => c.close(-1), InvalidInputError, /timeout is -1/],
-  ["close null", (c) => c.close(wrong(null)), TypeError, /timeout is null/],
+  ["close null", (c) => c.close(untyped(null)), TypeError, /timeout is null/],
 ];
 
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
-    for (const [what, take, kind, match] of BAD) {
-      test(what, async () => {
+    for (const [name, call, errorClass, pattern] of INVALID_CALLS) {
+      test(name, async () => {
         const client = connect(store.url());
-        const error = await (async () => take(client))().then(
-          () => assert.fail("it was accepted"),
+        const error = await (async () => call(client))().then(
+          () => assert.fail("the invalid call succeeded"),
           (error: unknown) => error,
         );
-        assert.ok(error instanceof kind, `${error}`);
-        assert.match(error.message, match);
-        assert.ok(!error.message.includes("\n"), "one line");
+        assert.ok(error instanceof errorClass, `${error}`);
+        assert.match(error.message, pattern);
+        assert.ok(!error.message.includes("\n"), "the message must be one line");
         assert.deepEqual(await client.list(), []);
         await client.close();
       });
     }
 
-    test("bad values of a lease", async () => {
+    test("lease methods reject invalid arguments", async () => {
       const client = connect(store.url());
       const lease = await client.acquire("a");
-      for (const value of [-1, NaN, wrong(true), "1"]) {
-        const refused = (error: unknown): boolean =>
+      for (const value of [-1, NaN, untyped(true), "1"]) {
+        const isInputError = (error: unknown): boolean =>
           error instanceof InvalidInputError || error instanceof TypeError;
-        assert.throws(() => lease.check(value), refused);
-        await assert.rejects(lease.extend(value), refused);
+        assert.throws(() => lease.check(value), isInputError);
+        await assert.rejects(lease.extend(value), isInputError);
       }
       await assert.rejects(lease.extend(5), InvalidInputError);
-      assert.throws(() => lease.onLost(wrong("f")), TypeError);
+      assert.throws(() => lease.onLost(untyped("f")), TypeError);
       assert.ok(lease.isHeld);
       await client.close();
     });
 
-    test("odd names are names", async () => {
+    test("unusual names are valid", async () => {
       const client = connect(store.url());
-      const odd = ["\0", "a\nb\r\n", "é".repeat(512), "x".repeat(1024), "🔒", "e\u0301"];
-      for (const name of [...odd, "{a}:*?[]'\"\\%", " ", "/../..", "__proto__", "constructor"]) {
+      const unusual = ["\0", "a\nb\r\n", "é".repeat(512), "x".repeat(1024), "🔒", "e\u0301"];
+      for (const name of [
+        ...unusual,
+        "{a}:*?[]'\"\\%",
+        " ",
+        "/../..",
+        "__proto__",
+        "constructor",
+      ]) {
         const lease = await client.acquire(name, { note: name.slice(0, 40) });
         assert.equal(lease.name, name);
         assert.equal((await client.inspect(name)).name, name);
@@ -147,7 +164,7 @@ for (const store of STORES) {
       await client.close();
     });
 
-    test("names that look alike are two locks", async () => {
+    test("similar names are different locks", async () => {
       const client = connect(store.url());
       const leases = ["é", "e\u0301", "a", "a\0"].map((name) => client.acquire(name));
       await Promise.all(leases);
@@ -158,7 +175,7 @@ for (const store of STORES) {
 }
 
 describe("URLs", () => {
-  const bad: readonly [unknown, Kind, RegExp][] = [
+  const invalidUrls: readonly [unknown, ErrorClass, RegExp][] = [
     ["", InvalidInputError, /not a store URL/],
     ["locks.db", InvalidInputError, /locks\.db/],
     ["ftp://host", InvalidInputError, /unknown scheme "ftp"/],
@@ -174,14 +191,14 @@ describe("URLs", () => {
     [7, TypeError, /store URL is 7/],
     [null, TypeError, /store URL is null/],
   ];
-  for (const [url, kind, match] of bad) {
+  for (const [url, errorClass, pattern] of invalidUrls) {
     test(String(url), () => {
-      assert.throws(() => connect(wrong(url)), kind);
-      assert.throws(() => connect(wrong(url)), match);
+      assert.throws(() => connect(untyped(url)), errorClass);
+      assert.throws(() => connect(untyped(url)), pattern);
     });
   }
 
-  test("no password in an error", () => {
+  test("an error does not contain the password", () => {
     assert.throws(
       () => connect("redis://user:canary@/"),
       (error: Error) =>
@@ -189,19 +206,19 @@ describe("URLs", () => {
     );
   });
 
-  test("files that are no databases", async () => {
-    const path = join(folder(), "text");
+  test("a path that is not a database is rejected", async () => {
+    const path = join(tempDir(), "text");
     writeFileSync(path, "this is not a database, and long enough to be read as one: ".repeat(20));
-    for (const none of [folder(), path]) {
-      await assert.rejects(connect(`sqlite://${none}`).acquire("a"), (error: unknown) => {
+    for (const invalidPath of [tempDir(), path]) {
+      await assert.rejects(connect(`sqlite://${invalidPath}`).acquire("a"), (error: unknown) => {
         assert.ok(error instanceof StoreFailedError);
-        return error.message.includes(none);
+        return error.message.includes(invalidPath);
       });
     }
   });
 
-  test("the default store is the environment's", async () => {
-    const url = `sqlite://${folder()}/default.db`;
+  test("LEASEHOLD_URL sets the default store", async () => {
+    const url = `sqlite://${tempDir()}/default.db`;
     process.env["LEASEHOLD_URL"] = url;
     const client = connect();
     assert.equal(client.url, url);
@@ -212,7 +229,7 @@ describe("URLs", () => {
   });
 });
 
-test("durations as people write them", async () => {
+test("durations can be strings with units", async () => {
   const client = connect("memory://");
   for (const [ttl, ms] of [
     ["1500ms", 1500],
@@ -230,11 +247,11 @@ test("durations as people write them", async () => {
   await client.close();
 });
 
-test("an owner is any number of 128 bits", async () => {
+test("an owner id can be any 128-bit number", async () => {
   const client = connect("memory://");
-  for (const number of [0n, 1n, 1n << 64n, (1n << 128n) - 1n]) {
-    const lease = await client.acquire("a", { owner: new Owner(number) });
-    assert.equal(lease.owner?.id, number);
+  for (const id of [0n, 1n, 1n << 64n, (1n << 128n) - 1n]) {
+    const lease = await client.acquire("a", { owner: new Owner(id) });
+    assert.equal(lease.owner?.id, id);
     await lease.release();
   }
   await client.close();

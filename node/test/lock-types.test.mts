@@ -1,4 +1,4 @@
-/** The kinds of lock in JavaScript's own terms. What each does is in testkit/scenarios/. */
+/** The JavaScript API of each lock type. testkit/scenarios covers their semantics. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -12,18 +12,18 @@ import {
   connect,
 } from "leasehold";
 
-import { STORES, aborted, eventually, nothingLeft, queued } from "./helpers.mjs";
+import { STORES, waitForAbort, eventually, waitUntilFree, waitForWaiters } from "./helpers.mjs";
 
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
-    test("readers in parallel, a writer alone", async () => {
+    test("readers run concurrently, and a writer runs exclusively", async () => {
       const client = connect(store.url());
       const prices = client.rwlock("prices");
-      let [reading, writing, most] = [0, 0, 0];
+      let [reading, writing, peak] = [0, 0, 0];
       const read = () =>
         prices.read().withLock(async (lease) => {
           assert.equal(lease.epoch, lease.fencingToken);
-          most = Math.max(most, ++reading);
+          peak = Math.max(peak, ++reading);
           assert.equal(writing, 0);
           await new Promise(setImmediate);
           reading -= 1;
@@ -35,48 +35,48 @@ for (const store of STORES) {
           writing -= 1;
         });
       await Promise.all(Array.from({ length: 40 }, (_, n) => (n % 5 === 0 ? write() : read())));
-      assert.ok(most > 1, "readers were together");
-      await nothingLeft(client, "prices");
+      assert.ok(peak > 1, "readers must overlap");
+      await waitUntilFree(client, "prices");
       await client.close();
     });
 
-    test("calls pass a hot lock on", async () => {
+    test("an unfair lock is handed off within the process", async () => {
       const client = connect(store.url());
-      const fences: number[] = [];
-      let inside = 0;
+      const tokens: number[] = [];
+      let active = 0;
       const work = async (): Promise<void> => {
-        for (let turn = 0; turn < 20; turn += 1) {
+        for (let round = 0; round < 20; round += 1) {
           await client.withLock("hot", { fair: false }, async (lease) => {
-            assert.equal(++inside, 1);
-            fences.push(lease.fencingToken);
+            assert.equal(++active, 1);
+            tokens.push(lease.fencingToken);
             await new Promise(setImmediate);
-            inside -= 1;
+            active -= 1;
           });
         }
       };
       await Promise.all(Array.from({ length: 8 }, work));
-      const steps = fences.slice(1).map((fence, index) => fence - (fences[index] ?? 0));
-      assert.equal(fences.length, 160);
+      const increments = tokens.slice(1).map((token, index) => token - (tokens[index] ?? 0));
+      assert.equal(tokens.length, 160);
       assert.ok(
-        steps.every((step) => step > 0),
-        "each has a larger fence",
+        increments.every((increment) => increment > 0),
+        "fencing tokens must increase",
       );
-      assert.ok(steps.includes(1), "none went from hand to hand");
+      assert.ok(increments.includes(1), "expected at least one local hand-off");
       await assert.rejects(
         client.acquire("hot", { fair: false, owner: client.newOwner() }),
         UnsupportedError,
       );
-      await nothingLeft(client, "hot");
+      await waitUntilFree(client, "hot");
       await client.close();
     });
 
-    test("a deadlock names its cycle", async () => {
+    test("DeadlockError describes the cycle", async () => {
       const client = connect(store.url());
       const [one, two] = [client.newOwner(), client.newOwner()];
       const held = await client.acquire("a", { owner: one });
       const other = await client.acquire("b", { owner: two });
-      const waits = client.acquire("b", { owner: one, note: "the first" });
-      await queued(client, "b");
+      const waiting = client.acquire("b", { owner: one, note: "the first" });
+      await waitForWaiters(client, "b");
       await assert.rejects(client.acquire("a", { owner: two }), (error) => {
         assert.ok(error instanceof DeadlockError);
         assert.match(error.cycle[0] ?? "", /waits for lock "a", held by node process/);
@@ -84,12 +84,12 @@ for (const store of STORES) {
         return error.cycle.length === 2;
       });
       await other.release();
-      await (await waits).release();
+      await (await waiting).release();
       await held.release();
       await client.close();
     });
 
-    test("a reader of a lock without a fence yet is ended", async () => {
+    test("forceRelease ends a reader of a lock that never had a writer", async () => {
       const client = connect(store.url());
       const lease = await client.rwlock("prices").read().acquire();
       assert.equal(await client.forceRelease("prices", { reason: "a test" }), lease.fencingToken);
@@ -98,7 +98,7 @@ for (const store of STORES) {
       await client.close();
     });
 
-    test("a fence follows an upgrade", async () => {
+    test("an upgrade increases the fencing token", async () => {
       const client = connect(store.url());
       const lease = await client.rwlock("prices").read().acquire();
       const epoch = lease.fencingToken;
@@ -109,25 +109,25 @@ for (const store of STORES) {
       await client.close();
     });
 
-    test("permits are counted over promises", async () => {
+    test("a semaphore limits concurrent callbacks", async () => {
       const client = connect(store.url());
       const slots = client.semaphore("slots", 3);
-      let [inside, most] = [0, 0];
+      let [active, peak] = [0, 0];
       const work = () =>
         slots.permits().withLock(async () => {
-          most = Math.max(most, ++inside);
-          // Those who come together are let in at once, and the others only as these leave.
-          await eventually(() => most >= 3, "three are inside");
-          inside -= 1;
+          peak = Math.max(peak, ++active);
+          // The first three callers are granted immediately, and the rest as permits are released.
+          await eventually(() => peak >= 3, "three callbacks are running");
+          active -= 1;
         });
       await Promise.all(Array.from({ length: 12 }, work));
-      assert.deepEqual([inside, most], [0, 3]);
+      assert.deepEqual([active, peak], [0, 3]);
       assert.equal(await slots.permits(3).withLock(() => "all"), "all");
-      await nothingLeft(client, "slots");
+      await waitUntilFree(client, "slots");
       await client.close();
     });
 
-    test("wrong numbers of permits", async () => {
+    test("invalid permit counts are rejected", async () => {
       const client = connect(store.url());
       for (const [count, capacity] of [
         [0, 3],
@@ -150,7 +150,7 @@ for (const store of STORES) {
       await client.close();
     });
 
-    test("an owner takes its lock again", async () => {
+    test("a lock is reentrant for its owner", async () => {
       const client = connect(store.url());
       const owner = client.newOwner();
       await client.withLock("a", { owner }, async (outer) => {
@@ -159,26 +159,23 @@ for (const store of STORES) {
         );
         assert.equal(await client.tryAcquire("a"), null);
       });
-      await nothingLeft(client, "a");
+      await waitUntilFree(client, "a");
       await client.close();
     });
 
-    test("a tenure is ended from outside", async () => {
+    test("forceRelease revokes a lease", async () => {
       const client = connect(store.url());
-      const why = "a test";
+      const reason = "a test";
       const body = async ({
-        fencingToken: fence,
+        fencingToken: token,
         signal,
       }: {
         fencingToken: number;
         signal: AbortSignal;
       }) => {
-        assert.equal(
-          await client.forceRelease("a", { reason: why, fencingToken: fence + 1 }),
-          null,
-        );
-        assert.equal(await client.forceRelease("a", { reason: why }), fence);
-        await aborted(signal);
+        assert.equal(await client.forceRelease("a", { reason, fencingToken: token + 1 }), null);
+        assert.equal(await client.forceRelease("a", { reason }), token);
+        await waitForAbort(signal);
       };
       const lost = client.withLock("a", { ttl: 3000 }, body);
       await assert.rejects(
@@ -189,12 +186,12 @@ for (const store of STORES) {
       await client.close();
     });
 
-    test("the number of permits is changed", async () => {
+    test("a semaphore can be resized while permits are held", async () => {
       const client = connect(store.url());
       const slots = client.semaphore("slots", 2);
       const both = await slots.permits(2).acquire();
       const waiting = slots.permits().acquire();
-      await queued(client, "slots");
+      await waitForWaiters(client, "slots");
       const first = await slots.resize(3);
       const third = await waiting;
       assert.ok(both.isHeld && third.isHeld);
@@ -209,14 +206,14 @@ for (const store of STORES) {
       await client.close();
     });
 
-    test("the victim is the wait of smallest deadlock priority", async () => {
+    test("the waiter with the lowest deadlock priority is the victim", async () => {
       const client = connect(store.url());
       const [one, other] = [client.newOwner(), client.newOwner()];
       const first = await client.acquire("a", { owner: one });
       const second = await client.acquire("b", { owner: other });
-      // Not that of smallest priority in the queue, and not the last that came.
+      // The victim neither has the lowest queue priority nor is the latest waiter.
       const victim = client.acquire("b", { owner: one, priority: 5, deadlockPriority: -1 });
-      await queued(client, "b");
+      await waitForWaiters(client, "b");
       const last = client.acquire("a", { owner: other, priority: -5, deadlockPriority: 1 });
       await assert.rejects(victim, DeadlockError);
       await first.release();
@@ -228,12 +225,12 @@ for (const store of STORES) {
   });
 }
 
-test("a description shows itself", () => {
+test("util.inspect shows a lock's name", () => {
   const client = connect("memory://");
   assert.equal(inspect(client.rwlock("a").read()), '<Lock "a">');
 });
 
-test("how deep a search for deadlocks goes", () => {
+test("deadlockSearchDepth is validated", () => {
   for (const deadlockSearchDepth of [0, 10_001, 1.5]) {
     assert.throws(() => connect("memory://", { deadlockSearchDepth }), InvalidInputError);
   }

@@ -1,4 +1,4 @@
-/** The API, on every store. */
+/** The basic lock API, on every store. */
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
@@ -12,24 +12,24 @@ import type { Client, Lease } from "leasehold";
 import {
   TEST_TIMEOUT,
   STORES,
-  collect,
-  collected,
+  gc,
+  collectGarbage,
   eventually,
-  nothingLeft,
-  queued,
+  waitUntilFree,
+  waitForWaiters,
 } from "./helpers.mjs";
 
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
-    const on = (what: string, body: (client: Client) => Promise<void>): void => {
-      test(what, async () => {
+    const storeTest = (name: string, body: (client: Client) => Promise<void>): void => {
+      test(name, async () => {
         const client = connect(store.url());
         await body(client);
         await client.close(5000);
       });
     };
 
-    on("acquire and release", async (client) => {
+    storeTest("acquire and release", async (client) => {
       const lease = await client.acquire("a");
       assert.equal(lease.name, "a");
       assert.ok(lease.isHeld && lease.remaining > 25_000 && lease.remaining <= 30_000);
@@ -40,11 +40,11 @@ for (const store of STORES) {
       assert.ok(!lease.isHeld);
       assert.equal(lease.remaining, 0);
       assert.equal(await lease.release(), "already_released");
-      assert.ok(!lease.signal.aborted, "a release is no loss");
+      assert.ok(!lease.signal.aborted, "a release must not abort the signal");
       assert.equal(lease.lostReason, undefined);
     });
 
-    on("a second release never touches the next tenure", async (client) => {
+    storeTest("a second release does not affect the next lease", async (client) => {
       const first = await client.acquire("a");
       await first.release();
       const second = await client.acquire("a");
@@ -54,7 +54,7 @@ for (const store of STORES) {
       assert.equal(await client.tryAcquire("a"), null);
     });
 
-    on("tryAcquire", async (client) => {
+    storeTest("tryAcquire returns null if the lock is busy", async (client) => {
       const lease = await client.tryAcquire("a", { ttl: "10s" });
       assert.ok(lease?.isHeld && lease.remaining <= 10_000);
       assert.equal(await client.tryAcquire("a"), null);
@@ -62,7 +62,7 @@ for (const store of STORES) {
       assert.ok((await client.tryAcquire("a"))?.isHeld);
     });
 
-    on("a loop of calls lets others have their turn", async (client) => {
+    storeTest("a loop of calls does not starve timers", async (client) => {
       const lease = await client.acquire("a");
       setTimeout(() => void lease.release(), 1);
       while (await client.isLocked("a"));
@@ -73,10 +73,10 @@ for (const store of STORES) {
         assert.equal(await client.tryAcquire("a"), null);
         calls += 1;
       }
-      assert.ok(calls < 10_000, `${calls} calls before a timer of 1 ms`);
+      assert.ok(calls < 10_000, `${calls} calls ran before a 1 ms timer fired`);
     });
 
-    on("a wait that runs out", async (client) => {
+    storeTest("an expired wait throws LockTimeoutError", async (client) => {
       const lease = await client.acquire("a");
       for (const wait of [0, 30, "30ms"]) {
         await assert.rejects(client.acquire("a", { wait }), (error: unknown) => {
@@ -87,21 +87,21 @@ for (const store of STORES) {
       }
       assert.ok(lease.isHeld);
       await lease.release();
-      await nothingLeft(client, "a");
+      await waitUntilFree(client, "a");
     });
 
-    on("first come, first served, with growing fences", async (client) => {
+    storeTest("waiters are granted in FIFO order, with increasing tokens", async (client) => {
       const first = await client.acquire("a");
       const order: [number, number][] = [];
       const waiting: Promise<void>[] = [];
       for (let index = 0; index < 10; index += 1) {
-        const take = async (): Promise<void> => {
+        const acquire = async (): Promise<void> => {
           const lease = await client.acquire("a");
           order.push([index, lease.fencingToken]);
           await lease.release();
         };
-        waiting.push(take());
-        await queued(client, "a", index + 1);
+        waiting.push(acquire());
+        await waitForWaiters(client, "a", index + 1);
       }
       await first.release();
       await Promise.all(waiting);
@@ -109,81 +109,87 @@ for (const store of STORES) {
         order.map(([index]) => index),
         [0, 1, 2, 3, 4, 5, 6, 7, 8, 9],
       );
-      const fences = order.map(([, fence]) => fence);
+      const tokens = order.map(([, token]) => token);
       assert.deepEqual(
-        fences,
-        [...fences].sort((a, b) => a - b),
+        tokens,
+        [...tokens].sort((a, b) => a - b),
       );
-      assert.equal(new Set(fences).size, 10);
+      assert.equal(new Set(tokens).size, 10);
     });
 
-    on("larger priorities go first", async (client) => {
+    storeTest("higher priorities are granted first", async (client) => {
       const first = await client.acquire("a");
       const order: number[] = [];
       const waiting: Promise<void>[] = [];
       for (const [index, priority] of [0, 5, -5].entries()) {
         waiting.push(client.withLock("a", { priority }, () => void order.push(priority)));
-        await queued(client, "a", index + 1);
+        await waitForWaiters(client, "a", index + 1);
       }
       await first.release();
       await Promise.all(waiting);
       assert.deepEqual(order, [5, 0, -5]);
     });
 
-    on("withLock", async (client) => {
-      let seen: Lease | undefined;
-      const result = await client.withLock("a", { ttl: "30s", wait: "5s" }, async (lease) => {
-        seen = lease;
-        assert.ok(lease.isHeld);
-        assert.equal(await client.tryAcquire("a"), null);
-        return 42;
-      });
-      assert.equal(result, 42);
-      assert.ok(seen !== undefined && !seen.isHeld);
-      assert.equal(await client.withLock("a", () => "plain"), "plain");
-      assert.ok(!(await client.isLocked("a")));
-    });
+    storeTest(
+      "withLock holds the lock during the callback and returns its result",
+      async (client) => {
+        let seen: Lease | undefined;
+        const result = await client.withLock("a", { ttl: "30s", wait: "5s" }, async (lease) => {
+          seen = lease;
+          assert.ok(lease.isHeld);
+          assert.equal(await client.tryAcquire("a"), null);
+          return 42;
+        });
+        assert.equal(result, 42);
+        assert.ok(seen !== undefined && !seen.isHeld);
+        assert.equal(await client.withLock("a", () => "plain"), "plain");
+        assert.ok(!(await client.isLocked("a")));
+      },
+    );
 
-    on("the body's error is not masked, and the lock is given back", async (client) => {
-      const mine = new Error("mine");
-      const fails = [
-        () => Promise.reject(mine),
+    storeTest("withLock rethrows the callback's error and releases the lock", async (client) => {
+      const callbackError = new Error("callback failed");
+      const failingCallbacks = [
+        () => Promise.reject(callbackError),
         () => {
-          throw mine;
+          throw callbackError;
         },
         async (lease: Lease) => {
           await lease.release();
-          throw mine;
+          throw callbackError;
         },
         async (lease: Lease) => {
-          await eventually(() => !lease.isHeld, "the fixed term's end");
-          throw mine;
+          await eventually(() => !lease.isHeld, "the lease expires");
+          throw callbackError;
         },
       ];
-      for (const body of fails) {
+      for (const body of failingCallbacks) {
         await assert.rejects(
           client.withLock("a", { ttl: 300, renew: false }, body),
-          (error: unknown) => error === mine,
+          (error: unknown) => error === callbackError,
         );
       }
-      await nothingLeft(client, "a");
+      await waitUntilFree(client, "a");
     });
 
-    on("a loss is thrown at the end of a body that succeeded", async (client) => {
-      const body = async (lease: Lease): Promise<void> => {
-        await eventually(() => !lease.isHeld, "the fixed term's end");
-      };
-      await assert.rejects(
-        client.withLock("a", { ttl: 200, renew: false }, body),
-        (error: unknown) => {
-          assert.ok(error instanceof LockLostError);
-          assert.deepEqual([error.code, error.reason, error.lock], ["LOCK_LOST", "expired", "a"]);
-          return true;
-        },
-      );
-    });
+    storeTest(
+      "withLock throws if the lease was lost during a successful callback",
+      async (client) => {
+        const body = async (lease: Lease): Promise<void> => {
+          await eventually(() => !lease.isHeld, "the lease expires");
+        };
+        await assert.rejects(
+          client.withLock("a", { ttl: 200, renew: false }, body),
+          (error: unknown) => {
+            assert.ok(error instanceof LockLostError);
+            assert.deepEqual([error.code, error.reason, error.lock], ["LOCK_LOST", "expired", "a"]);
+            return true;
+          },
+        );
+      },
+    );
 
-    on("await using", async (client) => {
+    storeTest("await using releases the lease", async (client) => {
       {
         await using lease = await client.acquire("a");
         assert.ok(lease.isHeld);
@@ -192,31 +198,32 @@ for (const store of STORES) {
       assert.ok(!(await client.isLocked("a")));
       const tried = await client.tryAcquire("a");
       await assert.rejects(async () => {
-        // A busy lock gives null, with which the block would run.
+        // tryAcquire returns null if the lock is busy, and `await using` would accept that and run
+        // the block unprotected.
         await using _ = tried;
       }, /without the lock/);
       await tried?.release();
-      const mine = new Error("mine");
-      const masks = async (): Promise<void> => {
+      const callbackError = new Error("callback failed");
+      const throwAfterLoss = async (): Promise<void> => {
         await using lease = await client.acquire("a", { ttl: 100, renew: false });
-        await eventually(() => !lease.isHeld, "the fixed term's end");
-        throw mine;
+        await eventually(() => !lease.isHeld, "the lease expires");
+        throw callbackError;
       };
-      await assert.rejects(masks, (error: unknown) => error === mine);
+      await assert.rejects(throwAfterLoss, (error: unknown) => error === callbackError);
     });
 
-    on("a renewed lease outlives its ttl, a fixed term doesn't", async (client) => {
+    storeTest("only a renewed lease outlives its ttl", async (client) => {
       const renewed = await client.acquire("a", { ttl: 4000 });
       const fixed = await client.acquire("b", { ttl: 5000, renew: false });
-      await eventually(() => !fixed.isHeld, "the fixed term's end");
-      await eventually(() => fixed.signal.aborted, "the news of it");
+      await eventually(() => !fixed.isHeld, "the lease expires");
+      await eventually(() => fixed.signal.aborted, "the signal aborts");
       assert.equal(fixed.lostReason, "expired");
       assert.ok(renewed.isHeld);
       assert.equal(await fixed.release(), "lost");
       await renewed.release();
     });
 
-    on("extend, check, touch", async (client) => {
+    storeTest("extend, check, touch", async (client) => {
       const lease = await client.acquire("a", { ttl: "5s", renew: false, maxHold: "1h" });
       await lease.extend("1m");
       assert.ok(lease.remaining > 50_000);
@@ -229,62 +236,65 @@ for (const store of STORES) {
       await assert.rejects(lease.extend("1m"), LockLostError);
     });
 
-    on("the longest tenure", async (client) => {
+    storeTest("maxHold ends the lease, and onLost keeps its async context", async (client) => {
       const lease = await client.acquire("a", { ttl: "30s", maxHold: 150 });
       const request = new AsyncLocalStorage<string>();
-      const told = await new Promise((resolve) => {
-        const alive = setTimeout(resolve, TEST_TIMEOUT, "never");
-        request.run("whose it is", () =>
+      const reported = await new Promise((resolve) => {
+        const timer = setTimeout(resolve, TEST_TIMEOUT, "never");
+        request.run("request context", () =>
           lease.onLost((reason) => {
-            clearTimeout(alive);
+            clearTimeout(timer);
             resolve([reason, request.getStore()]);
           }),
         );
       });
-      assert.deepEqual(told, ["max_hold", "whose it is"]);
+      assert.deepEqual(reported, ["max_hold", "request context"]);
       assert.equal(lease.lostReason, "max_hold");
       assert.ok(lease.signal.reason instanceof LockLostError);
       assert.equal(lease.signal.reason.reason, "max_hold");
-      await nothingLeft(client, "a");
+      await waitUntilFree(client, "a");
     });
 
-    on("a loss that the release finds", async (client) => {
+    storeTest("release reports a loss that was not yet delivered", async (client) => {
       const lease = await client.acquire("a", { ttl: "50ms", renew: false });
-      const told: string[] = [];
-      lease.onLost((reason) => told.push(reason));
-      // In one turn of the loop, as after a pause: the news has to wait for it.
+      const reported: string[] = [];
+      lease.onLost((reason) => reported.push(reason));
+      // Blocks the event loop, as a pause would, so release() runs before the loss is delivered.
       while (lease.isHeld) {}
       assert.equal(await lease.release(), "lost");
-      assert.deepEqual(told, ["expired"]);
+      assert.deepEqual(reported, ["expired"]);
       assert.ok(lease.signal.aborted);
     });
 
-    on("a signal without the newer methods", async (client) => {
-      const plain = Object.assign(new EventTarget(), { aborted: false, reason: undefined });
-      const signal = plain as unknown as AbortSignal;
+    storeTest("a minimal AbortSignal polyfill works", async (client) => {
+      const minimal = Object.assign(new EventTarget(), { aborted: false, reason: undefined });
+      const signal = minimal as unknown as AbortSignal;
       const lease = await client.acquire("a", { signal });
       const waiting = client.acquire("a", { signal });
-      await queued(client, "a");
-      Object.assign(plain, { aborted: true, reason: new Error("enough") });
-      plain.dispatchEvent(new Event("abort"));
-      await assert.rejects(waiting, /enough/);
-      Object.assign(plain, { reason: undefined });
+      await waitForWaiters(client, "a");
+      Object.assign(minimal, { aborted: true, reason: new Error("cancelled by the test") });
+      minimal.dispatchEvent(new Event("abort"));
+      await assert.rejects(waiting, /cancelled by the test/);
+      Object.assign(minimal, { reason: undefined });
       await assert.rejects(client.acquire("a", { signal }), { name: "AbortError" });
       await lease.release();
-      await nothingLeft(client, "a");
+      await waitUntilFree(client, "a");
     });
 
-    on("inspect and list", async (client) => {
-      const lease = await client.acquire("a:1", { note: "for people" });
+    storeTest("inspect and list", async (client) => {
+      const lease = await client.acquire("a:1", { note: "a note" });
       const waiting = client.acquire("a:1");
-      await queued(client, "a:1");
+      await waitForWaiters(client, "a:1");
       const info = await client.inspect("a:1");
       const [holder] = info.holders;
       assert.equal(holder?.fencingToken, lease.fencingToken);
       assert.ok(holder.remainingTtl <= 30_000 && holder.storeTtl > holder.remainingTtl);
-      const who = holder.client;
-      assert.deepEqual([who.pid, who.language, who.note], [process.pid, "node", "for people"]);
-      assert.ok(Math.abs(Date.now() - who.since.getTime()) < TEST_TIMEOUT);
+      const clientInfo = holder.client;
+      assert.deepEqual(
+        [clientInfo.pid, clientInfo.language, clientInfo.note],
+        [process.pid, "node", "a note"],
+      );
+      assert.ok(Math.abs(Date.now() - clientInfo.since.getTime()) < TEST_TIMEOUT);
       assert.equal(info.waiters.length, 1);
       await client.acquire("a:2");
       await client.acquire("b");
@@ -293,12 +303,12 @@ for (const store of STORES) {
       assert.deepEqual(await names(), ["a:1", "a:2", "b"]);
       assert.deepEqual(await names("a:"), ["a:1", "a:2"]);
       assert.deepEqual(await names("", { after: "a:1", limit: 1 }), ["a:2"]);
-      assert.deepEqual((await client.inspect("nobody's")).holders, []);
+      assert.deepEqual((await client.inspect("unused")).holders, []);
       await lease.release();
       await (await waiting).release();
     });
 
-    on("a lease has the owner that it was taken with", async (client) => {
+    storeTest("a lease exposes its owner", async (client) => {
       const owner = client.newOwner();
       await using lease = await client.acquire("a", { owner });
       assert.equal(lease.owner?.id, owner.id);
@@ -307,10 +317,10 @@ for (const store of STORES) {
       assert.notEqual(client.newOwner().id, owner.id);
     });
 
-    on("shutdown tells holders and refuses waiters", async (client) => {
+    storeTest("close notifies holders and rejects waiters", async (client) => {
       const lease = await client.acquire("a");
       const waiting = client.acquire("a").catch((error: unknown) => error);
-      await queued(client, "a");
+      await waitForWaiters(client, "a");
       assert.ok(await client.close("5s"));
       assert.equal(lease.lostReason, "shutdown");
       assert.ok(lease.signal.aborted);
@@ -319,44 +329,45 @@ for (const store of STORES) {
       await assert.rejects(client.ping(), ShutDownError);
     });
 
-    on("500 at a time", async (client) => {
-      let [inside, most, done] = [0, 0, 0];
+    storeTest("500 concurrent calls complete", async (client) => {
+      let [active, peak, done] = [0, 0, 0];
       const body = async (): Promise<void> => {
-        inside += 1;
-        most = Math.max(most, inside);
+        active += 1;
+        peak = Math.max(peak, active);
         await null;
-        inside -= 1;
+        active -= 1;
         done += 1;
       };
-      const one = Array.from({ length: 100 }, () => client.withLock("a", body));
-      const many = Array.from({ length: 400 }, (_, n) => client.withLock(`n${n}`, () => n));
-      await Promise.all([...one, ...many]);
-      assert.deepEqual([most, done], [1, 100]);
+      const contended = Array.from({ length: 100 }, () => client.withLock("a", body));
+      const uncontended = Array.from({ length: 400 }, (_, n) => client.withLock(`n${n}`, () => n));
+      await Promise.all([...contended, ...uncontended]);
+      assert.deepEqual([peak, done], [1, 100]);
       assert.deepEqual(await client.list(), []);
     });
 
-    on("an unreachable lease stays held, with one warning", async (client) => {
+    storeTest("an unreachable lease stays held, with one warning", async (client) => {
       const warnings: Error[] = [];
-      const warned = (warning: Error): void => void warnings.push(warning);
-      process.on("warning", warned);
+      const onWarning = (warning: Error): void => void warnings.push(warning);
+      process.on("warning", onWarning);
       await (async (): Promise<void> => {
         await client.acquire("lost-a", { ttl: "1s" });
         await client.acquireAll(["lost-b", "lost-c"]);
         await client.tryAcquireEach(["lost-d"]);
       })();
-      const ours = (): Error[] => warnings.filter(({ message }) => message.includes('"lost-'));
-      await eventually(() => (collect(), ours().length >= 3), "the warnings");
+      const leakWarnings = (): Error[] =>
+        warnings.filter(({ message }) => message.includes('"lost-'));
+      await eventually(() => (gc(), leakWarnings().length >= 3), "the warnings");
       // Longer than the store keeps a lease that is not renewed.
       await assert.rejects(client.acquire("lost-a", { wait: "2s" }), LockTimeoutError);
       assert.equal((await client.list("lost-")).length, 4);
-      process.off("warning", warned);
+      process.off("warning", onWarning);
       assert.deepEqual(
-        ours().map(({ name }) => name),
+        leakWarnings().map(({ name }) => name),
         Array(3).fill("LeaseWarning"),
       );
     });
 
-    on("a body that only awaits its own signal keeps its lock", async (client) => {
+    storeTest("a callback that only awaits its own signal keeps its lock", async (client) => {
       const events: string[] = [];
       const body = async ({ signal }: { signal: AbortSignal }): Promise<void> => {
         events.push("entered");
@@ -368,24 +379,24 @@ for (const store of STORES) {
         .election("b")
         .withLeadership(body)
         .catch(() => undefined);
-      await eventually(() => events.length === 2, "both bodies run");
-      await collected();
+      await eventually(() => events.length === 2, "both callbacks run");
+      await collectGarbage();
       assert.equal((await client.list()).length, 2);
       await client.close();
-      await eventually(() => events.length === 4, "both bodies see the loss");
+      await eventually(() => events.length === 4, "both callbacks see the loss");
     });
 
-    on("whoever keeps the signal keeps the lease", async (client) => {
+    storeTest("a reference to the signal keeps the lease alive", async (client) => {
       const { signal } = await client.acquire("a", { ttl: "1h" });
-      await collected();
+      await collectGarbage();
       assert.ok(await client.isLocked("a"));
       await client.close();
-      await eventually(() => signal.aborted, "the news of the shutdown");
+      await eventually(() => signal.aborted, "the shutdown is reported");
     });
 
-    on("whoever gave back each of several has given back all", async (client) => {
-      let forgotten = false;
-      const registry = new FinalizationRegistry(() => (forgotten = true));
+    storeTest("releasing each lease of a multi-lock frees its listeners", async (client) => {
+      let finalized = false;
+      const registry = new FinalizationRegistry(() => (finalized = true));
       await (async (): Promise<void> => {
         const both = await client.acquireAll(["a", "b"]);
         const callback = (): void => undefined;
@@ -393,43 +404,43 @@ for (const store of STORES) {
         both.onLost(callback);
         await Promise.all(Array.from(both, async (lease) => lease.release()));
       })();
-      await eventually(() => (collect(), forgotten), "nobody listens any more");
+      await eventually(() => (gc(), finalized), "the listener is collected");
     });
 
-    on("whoever is to be told of a loss keeps the lease", async (client) => {
-      const told: string[] = [];
+    storeTest("an onLost listener keeps the lease alive", async (client) => {
+      const reported: string[] = [];
       await (async (): Promise<void> => {
-        (await client.acquire("a", { ttl: "1h" })).onLost((reason) => told.push(reason));
+        (await client.acquire("a", { ttl: "1h" })).onLost((reason) => reported.push(reason));
         const both = await client.acquireAll(["b", "c"], { ttl: "1h" });
-        both.each[0]?.onLost((reason) => told.push(reason));
+        both.each[0]?.onLost((reason) => reported.push(reason));
       })();
-      await collected();
+      await collectGarbage();
       for (const name of ["a", "b", "c"]) {
         assert.ok(await client.isLocked(name), name);
       }
       await client.close();
-      await eventually(() => told.length === 2, "the news of the shutdown");
-      assert.deepEqual(told, ["shutdown", "shutdown"]);
+      await eventually(() => reported.length === 2, "the shutdown is reported");
+      assert.deepEqual(reported, ["shutdown", "shutdown"]);
     });
   });
 }
 
 test("memory:// is private, memory://name is shared", async () => {
-  const [one, two] = [connect("memory://"), connect("memory://")];
-  await using _ = await one.acquire("a");
-  assert.ok(await two.tryAcquire("a"));
+  const [first, second] = [connect("memory://"), connect("memory://")];
+  await using _ = await first.acquire("a");
+  assert.ok(await second.tryAcquire("a"));
   const [left, right] = [connect("memory://shared"), connect("memory://shared")];
   await using __ = await left.acquire("a");
   assert.equal(await right.tryAcquire("a"), null);
 });
 
-test("require takes the same locks", async () => {
+test("require and import share the same locks", async () => {
   const required = createRequire(import.meta.url)("leasehold") as { connect: typeof connect };
   await using _ = await connect("memory://both").acquire("a");
   assert.equal(await required.connect("memory://both").tryAcquire("a"), null);
 });
 
-test("clients and leases show what they are, and no secret", async () => {
+test("util.inspect describes clients and leases without secrets", async () => {
   const client = connect("memory://");
   await using lease = await client.acquire("a");
   assert.equal(inspect(client), "<Client of memory://>");
@@ -438,7 +449,7 @@ test("clients and leases show what they are, and no secret", async () => {
   assert.doesNotMatch(`${inspect(secret)} ${secret.url} ${JSON.stringify(secret)}`, /c4n4ry/);
 });
 
-test("a client is given back by its block", async () => {
+test("await using closes a client", async () => {
   let lease: Lease;
   {
     await using client = connect("memory://");

@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 import { type LogEvent, connect } from "leasehold";
 
-import { eventually, run } from "./helpers.mjs";
+import { eventually, runScript } from "./helpers.mjs";
 
 test("a loss is published once, as a warning", async () => {
   const events: LogEvent[] = [];
@@ -35,8 +35,8 @@ test("NODE_DEBUG prints the events, and logging keeps no process alive", async (
     subscribe("leasehold:log", ({ level }) => level === "warn" && clearInterval(timer));
     await connect("memory://").acquire("a", { maxHold: 20 });
   `;
-  const { code, err } = await run(program, [], { NODE_DEBUG: "leasehold" });
+  const { code, err } = await runScript(program, [], { NODE_DEBUG: "leasehold" });
   assert.equal(code, 0);
   assert.match(err, /^LEASEHOLD \d+: warn: lease lost/m);
-  assert.deepEqual(await run(program), { code: 0, out: "", err: "" });
+  assert.deepEqual(await runScript(program), { code: 0, out: "", err: "" });
 });

@@ -1,7 +1,4 @@
-/**
- * Locks by name from one configuration. Its rules are shown in core/tests/system/manager; here it is what Node makes
- * of them.
- */
+/** The JavaScript API of Manager. The core's tests cover the configuration rules in detail. */
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -20,7 +17,7 @@ import {
   connect,
 } from "leasehold";
 
-import { eventually, folder } from "./helpers.mjs";
+import { eventually, tempDir } from "./helpers.mjs";
 
 const toml = (local: string): string => `
   [stores.main]
@@ -47,15 +44,15 @@ const toml = (local: string): string => `
   force_release = true
 `;
 
-function managed(context: TestContext): [manager: Manager, local: string] {
-  const local = `sqlite://${folder()}/locks.db`;
+function createManager(context: TestContext): [manager: Manager, local: string] {
+  const local = `sqlite://${tempDir()}/locks.db`;
   const manager = Manager.fromToml(toml(local));
   context.after(() => manager.close(5000));
   return [manager, local];
 }
 
-test("the configuration says what a name is", async (context) => {
-  const [manager, local] = managed(context);
+test("the configuration sets each name's type, store and options", async (context) => {
+  const [manager, local] = createManager(context);
   await manager.lock("a").withLock(async (lease) => {
     assert.ok(lease.remaining > 0 && lease.remaining <= 20_000);
     assert.ok(await manager.isLocked("a"));
@@ -65,35 +62,35 @@ test("the configuration says what a name is", async (context) => {
     assert.deepEqual([host, pid, language, note], [hostname(), process.pid, "node", "by default"]);
   });
   assert.equal(await manager.holder("a"), null);
-  const options = { ttl: "5s", note: "said here" };
+  const options = { ttl: "5s", note: "overridden" };
   await manager.lock("report:1").withLock(options, async (lease) => {
     assert.ok(lease.remaining <= 5000);
     await assert.rejects(manager.lock("report:1").acquire(), LockTimeoutError);
     assert.equal(await manager.lock("report:1").tryAcquire(), null);
-    // In the other store, by its plain name.
+    // The lock is in the "local" store, under its unchanged name.
     const held = (await connect(local).inspect("report:1")).holders[0];
-    assert.deepEqual([held?.fencingToken, held?.client.note], [lease.fencingToken, "said here"]);
+    assert.deepEqual([held?.fencingToken, held?.client.note], [lease.fencingToken, "overridden"]);
   });
-  const [one, other] = [
+  const [reader, other] = [
     await manager.rwlock("prices").read().acquire(),
     await manager.rwlock("prices").read().acquire(),
   ];
-  assert.equal(one.epoch, other.epoch);
+  assert.equal(reader.epoch, other.epoch);
   assert.equal(await manager.rwlock("prices").write().tryAcquire(), null);
   const slots = manager.semaphore("workers");
   assert.equal(slots.capacity, 3);
-  const all = await slots.permits(3).acquire();
+  const allPermits = await slots.permits(3).acquire();
   await slots.resize(4);
   await slots.permits().withLock(() => undefined);
-  for (const lease of [one, other, all]) {
+  for (const lease of [reader, other, allPermits]) {
     await lease.release();
   }
 });
 
-test("all stores are listed", async (context) => {
-  const [manager, local] = managed(context);
+test("list covers all stores", async (context) => {
+  const [manager, local] = createManager(context);
   const client = connect(local);
-  // What lies under a name that belongs elsewhere is left out.
+  // A lock is not listed if its name is routed to a different store.
   const leases = [await client.acquire("a")];
   for (const name of ["a", "report:2", "report:1"]) {
     leases.push(await manager.lock(name).acquire());
@@ -114,12 +111,12 @@ test("all stores are listed", async (context) => {
   }
 });
 
-test("a lock is taken away", async (context) => {
-  const [manager] = managed(context);
+test("revoke, requestRelease and forceRelease act on the holder", async (context) => {
+  const [manager] = createManager(context);
   const lease = await manager.lock("a").acquire();
-  const heard = lease.releaseRequests().next();
+  const request = lease.releaseRequests().next();
   const revoked = await manager.revoke("a", { reason: "now", gracePeriod: 1000 });
-  assert.equal((await heard).value?.reason, "now");
+  assert.equal((await request).value?.reason, "now");
   assert.deepEqual([revoked.status, revoked.fencingToken], ["force_released", lease.fencingToken]);
   await assert.rejects(lease.extend("20s"), { code: "LOCK_LOST" });
   const other = await manager.lock("a").acquire();
@@ -135,18 +132,18 @@ test("a lock is taken away", async (context) => {
   await other.release();
 });
 
-test("with a signal that is aborted already nothing is taken away", async (context) => {
-  const [manager] = managed(context);
+test("revoke does nothing if its signal has already aborted", async (context) => {
+  const [manager] = createManager(context);
   const lease = await manager.lock("a").acquire();
-  const signal = AbortSignal.abort(new Error("enough"));
+  const signal = AbortSignal.abort(new Error("aborted by the test"));
   const revoking = manager.revoke("a", { reason: "now", gracePeriod: 20, signal });
-  await assert.rejects(revoking, { message: "enough" });
+  await assert.rejects(revoking, { message: "aborted by the test" });
   await lease.extend("20s");
   assert.equal(await lease.release(), "released");
 });
 
-test("what is not permitted is refused", async () => {
-  const audit = join(folder(), "audit.jsonl");
+test("forceRelease and revoke require permission", async () => {
+  const audit = join(tempDir(), "audit.jsonl");
   const manager = new Manager({ stores: { main: { url: "memory://" } } }, { audit });
   const lease = await manager.lock("a").acquire();
   await assert.rejects(manager.forceRelease("a", { reason: "now" }), UnsupportedError);
@@ -165,7 +162,7 @@ test("await using closes a manager", async () => {
   assert.equal(lease.lostReason, "shutdown");
 });
 
-test("an object says the same", async () => {
+test("the configuration can be an object", async () => {
   const manager = new Manager({
     stores: { main: { url: "memory://" }, other: { url: "memory://" } },
     defaults: { store: "main", ttl: 2500, wait: "forever" },
@@ -181,9 +178,9 @@ test("an object says the same", async () => {
   await manager.close();
 });
 
-test("what is wrong is named, without a secret", () => {
+test("configuration errors name the problem without secrets", () => {
   const stores = { m: { url: "memory://" } };
-  const wrong: [config: unknown, message: RegExp][] = [
+  const invalidConfigs: [config: unknown, message: RegExp][] = [
     [{}, /no store/],
     [{ stores, nmae: {} }, /nmae/],
     [{ stores: { m: { url: "nowhere://host" } } }, /store "m"/],
@@ -198,7 +195,7 @@ test("what is wrong is named, without a secret", () => {
     [{ stores: { m: "redis://u:canary@host" } }, /the configuration/],
     [{ stores, defaults: { store: "redis://u:canary@host" } }, /no store/],
   ];
-  for (const [config, message] of wrong) {
+  for (const [config, message] of invalidConfigs) {
     assert.throws(
       () => new Manager(config as never),
       (error: unknown) => {
@@ -210,31 +207,31 @@ test("what is wrong is named, without a secret", () => {
     );
   }
   assert.throws(() => new Manager("stores" as never), TypeError);
-  const path = join(folder(), "locks.toml");
+  const path = join(tempDir(), "locks.toml");
   assert.throws(() => Manager.fromFile(path), StoreFailedError);
   writeFileSync(path, "stores = 1\n");
   assert.throws(() => Manager.fromFile(path), /line 1/);
 });
 
-test("a name has one kind", (context) => {
-  const [manager] = managed(context);
+test("a name cannot be used as another lock type", (context) => {
+  const [manager] = createManager(context);
   assert.throws(() => manager.lock("workers"), /semaphore/);
   assert.throws(() => manager.rwlock("workers"), InvalidInputError);
   assert.throws(() => manager.semaphore("a"), InvalidInputError);
   assert.throws(() => manager.lock(""), InvalidInputError);
 });
 
-test("a lock of a manager is of no client", async (context) => {
-  const [manager] = managed(context);
+test("a client's multi-lock rejects a manager's lock", async (context) => {
+  const [manager] = createManager(context);
   await assert.rejects(connect("memory://").acquireAll([manager.lock("a")]), /another client/);
 });
 
 test("usage is counted by name", async (context) => {
-  const [manager] = managed(context);
+  const [manager] = createManager(context);
   assert.equal(manager.usage("a"), null);
   const lease = await manager.lock("a").acquire();
   const waiting = manager.lock("a").acquire();
-  await eventually(() => manager.usage("a")?.waiting === 1, "one waits");
+  await eventually(() => manager.usage("a")?.waiting === 1, "the waiter is counted");
   const usage = manager.usage("a");
   assert.equal(usage?.held, 1);
   assert.ok(usage.lastUsed instanceof Date && usage.lastUsed.getTime() > 1.6e12);
@@ -247,11 +244,11 @@ test("usage is counted by name", async (context) => {
   assert.equal(manager.usage("a")?.held, 0);
 });
 
-test("health says what each store does", async () => {
-  const nowhere = join(folder(), "file");
-  writeFileSync(nowhere, "");
+test("health reports the status of each store", async () => {
+  const regularFile = join(tempDir(), "file");
+  writeFileSync(regularFile, "");
   const manager = new Manager({
-    stores: { good: { url: "memory://" }, bad: { url: `sqlite://${nowhere}/locks.db` } },
+    stores: { good: { url: "memory://" }, bad: { url: `sqlite://${regularFile}/locks.db` } },
     defaults: { store: "good" },
   });
   const lease = await manager.lock("a").acquire();

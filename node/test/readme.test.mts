@@ -1,22 +1,26 @@
-/** The programs of both READMEs run as they stand. */
+/** The JavaScript examples in both READMEs run unmodified. */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { HERE, folder, run } from "./helpers.mjs";
+import { PACKAGE_DIR, tempDir, runScript } from "./helpers.mjs";
 
-const pages = ["README.md", "../README.md"].map((name) => readFileSync(join(HERE, name), "utf8"));
+const pages = ["README.md", "../README.md"].map((name) =>
+  readFileSync(join(PACKAGE_DIR, name), "utf8"),
+);
 const programs = pages.flatMap((text) =>
   [...text.matchAll(/^```js\n(.*?)^```/gms)].map(([, program]) => program ?? ""),
 );
 
-test("there are programs", () => assert.ok(programs.length >= 4));
+test("the READMEs contain examples", () => assert.ok(programs.length >= 4));
 
 for (const [index, program] of programs.entries()) {
-  test(`program ${index + 1}`, async () => {
-    const end = await run(program, [], { LEASEHOLD_URL: `sqlite://${folder()}/locks.db` });
-    assert.deepEqual([end.code, end.err], [0, ""]);
+  test(`example ${index + 1} runs`, async () => {
+    const result = await runScript(program, [], {
+      LEASEHOLD_URL: `sqlite://${tempDir()}/locks.db`,
+    });
+    assert.deepEqual([result.code, result.err], [0, ""]);
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Election, latch, barrier, and several locks each alone. The rules are shown in core/tests/system/parties and
- * by the scenarios; here it is what JavaScript makes of them.
+ * The JavaScript API of elections, latches, barriers and tryAcquireEach. The core's tests and the
+ * scenarios cover their semantics in detail.
  */
 
 import assert from "node:assert/strict";
@@ -16,18 +16,27 @@ import {
 } from "leasehold";
 import type { Client, Leader, Lease } from "leasehold";
 
-import { STORES, aborted, eventually, nothingLeft, queued, valueOf } from "./helpers.mjs";
+import {
+  STORES,
+  waitForAbort,
+  eventually,
+  waitUntilFree,
+  waitForWaiters,
+  leaderValue,
+} from "./helpers.mjs";
 
 const ttl = "1h";
 
-/** What is shown of a leader. */
-const said = (leader: Leader | null | undefined): [number, string] | null =>
-  leader == null ? null : [leader.fencingToken, valueOf(leader) ?? ""];
+const tokenAndValue = (leader: Leader | null | undefined): [number, string] | null =>
+  leader == null ? null : [leader.fencingToken, leaderValue(leader) ?? ""];
 
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
-    const on = (what: string, body: (client: Client, other: Client) => Promise<void>): void => {
-      test(what, async () => {
+    const storeTest = (
+      name: string,
+      body: (client: Client, other: Client) => Promise<void>,
+    ): void => {
+      test(name, async () => {
         const url = store.name === "memory" ? `memory://${crypto.randomUUID()}` : store.url();
         const [client, other] = [connect(url), connect(url)];
         await body(client, other);
@@ -35,28 +44,28 @@ for (const store of STORES) {
       });
     };
 
-    on("who observes is told of each leader, and what it says", async (client, other) => {
-      const told: ([number, string] | null)[] = [];
-      const fences: number[] = [];
-      const wait = async (count: number): Promise<void> =>
-        eventually(() => told.length >= count, `${count} changes`);
+    storeTest("an observer sees each leader and its value", async (client, other) => {
+      const observed: ([number, string] | null)[] = [];
+      const tokens: number[] = [];
+      const waitForChanges = async (count: number): Promise<void> =>
+        eventually(() => observed.length >= count, `${count} changes`);
       const watch = (async () => {
         for await (const leader of other.election("e").observe()) {
-          told.push(said(leader));
-          if (valueOf(leader) === "the end") {
+          observed.push(tokenAndValue(leader));
+          if (leaderValue(leader) === "the end") {
             return leader;
           }
         }
         return null;
       })();
-      await wait(1);
+      await waitForChanges(1);
       const done = await client
         .election("e")
         .withLeadership({ value: "one", ttl }, async (leadership) => {
-          await wait(2);
-          fences.push(leadership.fencingToken);
+          await waitForChanges(2);
+          tokens.push(leadership.fencingToken);
           assert.ok(leadership.isLeader && leadership.isHeld && !leadership.signal.aborted);
-          assert.deepEqual(said(await other.election("e").leader()), [
+          assert.deepEqual(tokenAndValue(await other.election("e").leader()), [
             leadership.fencingToken,
             "one",
           ]);
@@ -66,81 +75,87 @@ for (const store of STORES) {
           );
           assert.equal(await client.election("e").tryCampaign({ value: "two" }), null);
           await leadership.proclaim(Buffer.from("two"));
-          await wait(3);
+          await waitForChanges(3);
           assert.match(inspect(leadership), /^<Leadership of "e", fencing token \d+, held>$/);
           return "done";
         });
       assert.equal(done, "done");
-      await wait(4);
-      const [first = 0] = fences;
-      assert.deepEqual(told, [null, [first, "one"], [first, "two"], null]);
+      await waitForChanges(4);
+      const [first = 0] = tokens;
+      assert.deepEqual(observed, [null, [first, "one"], [first, "two"], null]);
       await using last = await client.election("e").campaign({ value: "the end", note: "last" });
       assert.ok(last.fencingToken > first);
       const leader = await watch;
-      assert.deepEqual(said(leader), [last.fencingToken, "the end"]);
+      assert.deepEqual(tokenAndValue(leader), [last.fencingToken, "the end"]);
       assert.deepEqual([leader?.client.language, leader?.client.note], ["node", "last"]);
       assert.equal(leader?.client.pid, process.pid);
     });
 
-    on("the end of the block resigns", async (client, other) => {
+    storeTest("await using resigns", async (client, other) => {
       {
         await using leadership = await client.election("e").campaign({ ttl });
-        assert.equal(said(await other.election("e").leader())?.[0], leadership.fencingToken);
+        assert.equal(
+          tokenAndValue(await other.election("e").leader())?.[0],
+          leadership.fencingToken,
+        );
       }
       assert.equal(await other.election("e").leader(), null);
-      await nothingLeft(other, "e");
+      await waitUntilFree(other, "e");
       const next = await other.election("e").campaign({ ttl });
       assert.equal(await next.resign(), "released");
       assert.equal(await next.resign(), "already_released");
       assert.deepEqual([next.isLeader, next.lostReason], [false, undefined]);
     });
 
-    on("a lead that is lost", async (client, other) => {
-      const body = client
-        .election("e")
-        .withLeadership({ value: "a", ttl: "3s" }, async (leadership) => {
-          assert.equal(
-            await other.forceRelease("e", { reason: "a test" }),
-            leadership.fencingToken,
-          );
-          await aborted(leadership.signal);
-          assert.equal(leadership.isLeader, false);
-          await assert.rejects(leadership.proclaim("still here"), LockLostError);
+    storeTest(
+      "withLeadership throws if leadership is lost or the callback fails",
+      async (client, other) => {
+        const body = client
+          .election("e")
+          .withLeadership({ value: "a", ttl: "3s" }, async (leadership) => {
+            assert.equal(
+              await other.forceRelease("e", { reason: "a test" }),
+              leadership.fencingToken,
+            );
+            await waitForAbort(leadership.signal);
+            assert.equal(leadership.isLeader, false);
+            await assert.rejects(leadership.proclaim("still here"), LockLostError);
+          });
+        await assert.rejects(body, (error) => {
+          return error instanceof LockLostError && error.reason === "revoked" && error.lock === "e";
         });
-      await assert.rejects(body, (error) => {
-        return error instanceof LockLostError && error.reason === "revoked" && error.lock === "e";
-      });
-      assert.equal(await other.election("e").leader(), null);
-      const own = new Error("own");
-      const failing = client.election("e").withLeadership(() => {
-        throw own;
-      });
-      await assert.rejects(failing, own);
-      await nothingLeft(other, "e");
-    });
+        assert.equal(await other.election("e").leader(), null);
+        const callbackError = new Error("callback failed");
+        const failing = client.election("e").withLeadership(() => {
+          throw callbackError;
+        });
+        await assert.rejects(failing, callbackError);
+        await waitUntilFree(other, "e");
+      },
+    );
 
-    on("an observer ends when its loop is left", async (client) => {
+    storeTest("breaking out of the loop closes the observer", async (client) => {
       await using leadership = await client.election("e").campaign({ value: "0", ttl });
       const observer = client.election("e").observe();
       for await (const leader of observer) {
-        assert.equal(said(leader)?.[1], "0");
+        assert.equal(tokenAndValue(leader)?.[1], "0");
         break;
       }
       assert.deepEqual(await observer.next(), { done: true, value: undefined });
-      // Two calls at a time share what comes: each change goes to one of them.
-      const both = client.election("e").observe();
-      const [one, two] = [both.next(), both.next()];
+      // Each change is delivered to exactly one of two concurrent next() calls.
+      const shared = client.election("e").observe();
+      const [one, two] = [shared.next(), shared.next()];
       await Promise.race([one, two]);
       await leadership.proclaim("1");
-      const seen = (await Promise.all([one, two])).map(({ value }) => said(value)?.[1]);
+      const seen = (await Promise.all([one, two])).map(({ value }) => tokenAndValue(value)?.[1]);
       assert.deepEqual(seen.sort(), ["0", "1"]);
-      // What waits is ended, too.
-      const waiting = both.next();
-      await both.return();
+      // return() also ends a pending next().
+      const waiting = shared.next();
+      await shared.return();
       assert.deepEqual(await waiting, { done: true, value: undefined });
     });
 
-    on("a latch opens once it was counted down", async (client, other) => {
+    storeTest("a latch opens when its count reaches zero", async (client, other) => {
       const latch = client.countDownLatch("l", 3);
       assert.equal(await latch.count(), 3);
       const waiting = [latch.wait(), other.countDownLatch("l", 3).wait({ wait: "60s" })];
@@ -154,115 +169,109 @@ for (const store of STORES) {
       assert.equal(inspect(latch), '<CountDownLatch "l">');
     });
 
-    on("a barrier is gone into and left together", async (client, other) => {
+    storeTest("parties enter and leave a barrier together", async (client, other) => {
       const events: string[] = [];
-      const party = async (which: Client, name: string): Promise<number> =>
-        which
+      const party = async (member: Client, name: string): Promise<number> =>
+        member
           .doubleBarrier("b", 2)
-          .withBarrier({ ttl, wait: "60s", note: name }, async (inside) => {
+          .withBarrier({ ttl, wait: "60s", note: name }, async (guard) => {
             events.push("in");
             await new Promise((resolve) => setImmediate(resolve));
-            assert.equal(inside.mode, "permits");
+            assert.equal(guard.mode, "permits");
             events.push("out");
-            return inside.fencingToken;
+            return guard.fencingToken;
           });
       for (let round = 0; round < 3; round += 1) {
         const [one, two] = await Promise.all([party(client, "one"), party(other, "two")]);
         assert.notEqual(one, two);
         assert.deepEqual(events.splice(0).sort(), ["in", "in", "out", "out"]);
       }
-      await nothingLeft(client, "b");
+      await waitUntilFree(client, "b");
       assert.equal(inspect(client.doubleBarrier("b", 2)), '<DoubleBarrier "b" of 2>');
     });
 
-    on(
-      "who is late at a barrier holds the others up, and who fails does not",
+    storeTest("leave waits for a slow party, but not for a failed one", async (client, other) => {
+      const enter = (member: Client) => member.doubleBarrier("b", 2).enter({ ttl });
+      const [one, two] = await Promise.all([enter(client), enter(other)]);
+      await assert.rejects(one.leave({ wait: 50 }), LockTimeoutError);
+      assert.deepEqual([one.isHeld, two.isHeld], [false, true]);
+      const secondLeave = one.leave();
+      await two.leave({ wait: "60s" });
+      await secondLeave;
+      assert.equal(await one.release(), "already_released");
+      const callbackError = new Error("callback failed");
+      const failing = client.doubleBarrier("b", 2).withBarrier({ ttl }, () => {
+        throw callbackError;
+      });
+      const [, last] = await Promise.all([assert.rejects(failing, callbackError), enter(other)]);
+      await last.leave({ wait: "60s" });
+      {
+        await using _ = await client.doubleBarrier("b", 1).enter({ ttl });
+      }
+      await waitUntilFree(client, "b");
+    });
+
+    storeTest("leave throws if the barrier's lease was lost", async (client, other) => {
+      const guard = await client.doubleBarrier("b", 1).enter({ ttl: "3s" });
+      assert.equal(await other.forceRelease("b", { reason: "a test" }), guard.fencingToken);
+      await waitForAbort(guard.signal);
+      await assert.rejects(guard.leave(), LockLostError);
+      await waitUntilFree(client, "b");
+    });
+
+    storeTest(
+      "tryAcquireEach returns an independent result for each lock",
       async (client, other) => {
-        const enter = (which: Client) => which.doubleBarrier("b", 2).enter({ ttl });
-        const [one, two] = await Promise.all([enter(client), enter(other)]);
-        await assert.rejects(one.leave({ wait: 50 }), LockTimeoutError);
-        assert.deepEqual([one.isHeld, two.isHeld], [false, true]);
-        const again = one.leave();
-        await two.leave({ wait: "60s" });
-        await again;
-        assert.equal(await one.release(), "already_released");
-        const own = new Error("own");
-        const failing = client.doubleBarrier("b", 2).withBarrier({ ttl }, () => {
-          throw own;
-        });
-        const [, last] = await Promise.all([assert.rejects(failing, own), enter(other)]);
-        await last.leave({ wait: "60s" });
-        {
-          await using _ = await client.doubleBarrier("b", 1).enter({ ttl });
-        }
-        await nothingLeft(client, "b");
+        await using _ = await other.acquire("b", { ttl });
+        const results = await client.tryAcquireEach(
+          ["a", { lock: "b", note: "n" }, client.rwlock("c").read()],
+          { ttl },
+        );
+        const [a, b, c] = results.map((it) => (it.status === "fulfilled" ? it.value : it.reason));
+        assert.deepEqual([(a as Lease).name, b, (c as Lease).mode], ["a", null, "shared"]);
+        assert.equal(await (a as Lease).release(), "released");
+        assert.ok((c as Lease).isHeld);
+        // A duplicate name fails the whole call, but a mode conflict fails only its own lock.
+        await using readers = await other.rwlock("r").read().acquire();
+        const duplicate = await client
+          .tryAcquireEach(["r", client.semaphore("r", 2).permits(), "d"], { ttl })
+          .catch((error: unknown) => error);
+        assert.ok(duplicate instanceof InvalidInputError, "a duplicate name must be rejected");
+        const [conflict, free] = await client.tryAcquireEach(
+          [client.semaphore("r", 2).permits(), "d"],
+          {
+            ttl,
+          },
+        );
+        assert.ok(conflict?.status === "rejected" && conflict.reason instanceof InvalidInputError);
+        assert.equal(conflict.reason.lock, "r");
+        assert.ok(free?.status === "fulfilled" && free.value?.isHeld === true && readers.isHeld);
+        assert.deepEqual(await client.tryAcquireEach([]), []);
+        await free.value.release();
+        await (c as Lease).release();
       },
     );
 
-    on("a place that is lost", async (client, other) => {
-      const inside = await client.doubleBarrier("b", 1).enter({ ttl: "3s" });
-      assert.equal(await other.forceRelease("b", { reason: "a test" }), inside.fencingToken);
-      await aborted(inside.signal);
-      await assert.rejects(inside.leave(), LockLostError);
-      await nothingLeft(client, "b");
-    });
-
-    on("each alone", async (client, other) => {
-      await using _ = await other.acquire("b", { ttl });
-      const each = await client.tryAcquireEach(
-        ["a", { lock: "b", note: "n" }, client.rwlock("c").read()],
-        { ttl },
-      );
-      const [a, b, c] = each.map((one) => (one.status === "fulfilled" ? one.value : one.reason));
-      assert.deepEqual([(a as Lease).name, b, (c as Lease).mode], ["a", null, "shared"]);
-      assert.equal(await (a as Lease).release(), "released");
-      assert.ok((c as Lease).isHeld);
-      // An error of one is its own.
-      await using readers = await other.rwlock("r").read().acquire();
-      const odd = await client
-        .tryAcquireEach(["r", client.semaphore("r", 2).permits(), "d"], { ttl })
-        .catch((error: unknown) => error);
-      assert.ok(odd instanceof InvalidInputError, "a name twice");
-      const [misfit, free] = await client.tryAcquireEach(
-        [client.semaphore("r", 2).permits(), "d"],
-        {
-          ttl,
-        },
-      );
-      assert.ok(misfit?.status === "rejected" && misfit.reason instanceof InvalidInputError);
-      assert.equal(misfit.reason.lock, "r");
-      assert.ok(free?.status === "fulfilled" && free.value?.isHeld === true && readers.isHeld);
-      assert.deepEqual(await client.tryAcquireEach([]), []);
-      await free.value.release();
-      await (c as Lease).release();
-    });
-
-    on("deadlocks are counted", async (client) => {
+    storeTest("deadlocks are counted", async (client) => {
       const [one, two] = [client.newOwner(), client.newOwner()];
       await using _ = await client.acquire("a", { ttl, owner: one });
       await using b = await client.acquire("b", { ttl, owner: two });
       assert.equal(client.deadlockStats().victims, 0);
       const waiting = client.acquire("b", { ttl, owner: one });
-      await queued(client, "b");
+      await waitForWaiters(client, "b");
       const other = client.acquire("a", { ttl, owner: two });
       const results = await Promise.allSettled([waiting, other.finally(() => b.release())]);
       const lost = results.filter((result) => result.status === "rejected");
       assert.ok(lost.length === 1 && lost[0]?.reason instanceof DeadlockError);
-      const {
-        victims,
-        cyclesFound: found,
-        maxCycleLen: longest,
-        checks: looks,
-        truncatedChecks: cut,
-      } = client.deadlockStats();
-      assert.deepEqual([victims, longest, cut], [1, 2, 0]);
-      assert.ok(found >= 1 && looks >= found);
+      const { victims, cyclesFound, maxCycleLen, checks, truncatedChecks } = client.deadlockStats();
+      assert.deepEqual([victims, maxCycleLen, truncatedChecks], [1, 2, 0]);
+      assert.ok(cyclesFound >= 1 && checks >= cyclesFound);
       for (const result of results) {
         await (result.status === "fulfilled" ? result.value.release() : undefined);
       }
     });
 
-    on("what is wrong is said", async (client) => {
+    storeTest("invalid arguments are rejected", async (client) => {
       const election = client.election("e");
       await assert.rejects(election.campaign({ value: "x".repeat(61441) }), /61441 bytes/);
       await assert.rejects(election.campaign({ value: "\ud800" }), /surrogate/);

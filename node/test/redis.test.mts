@@ -1,8 +1,8 @@
 /**
- * A real Redis on a network that fails: what JavaScript that holds a lock is told, and when.
+ * What a JavaScript holder observes, and when, if Redis or the network fails.
  *
- * The lock is kept by a thread that JavaScript can't hold up. So a loop that is blocked costs nobody
- * the lock; and where it is lost at the same time, the first look says so.
+ * The watchdog runs on its own thread, so a blocked event loop does not lose the lock. If the lease
+ * is lost while the loop is blocked, the next check of `isHeld` reports it.
  */
 
 import assert from "node:assert/strict";
@@ -19,134 +19,140 @@ import { LockLostError, StoreUnavailableError, connect } from "leasehold";
 import type { Client, Lease } from "leasehold";
 
 import {
-  HERE,
+  PACKAGE_DIR,
   TEST_TIMEOUT,
-  block,
+  blockEventLoop,
   eventually,
-  folder,
+  tempDir,
   noRedis,
-  queued,
+  waitForWaiters,
   redis,
 } from "./helpers.mjs";
 
-/** Short enough to be waited out. */
-const TTL = 1000;
-/** Where the lease must survive: a busy machine may stand still for two thirds of it. */
-const KEPT = 3000;
-/** What a loaded machine may add. */
-const SLACK = 2000;
+/** For leases whose expiry the test waits for. */
+const SHORT_TTL = 1000;
+/** For leases that must survive. It tolerates a stall of two thirds of this time. */
+const LONG_TTL = 3000;
+/** The extra time allowed for a loaded machine. */
+const TIMING_MARGIN = 2000;
 
-/** Waits for the loss, with the process kept alive meanwhile. */
-async function lost(lease: Lease): Promise<LockLostError> {
+/** Waits until the lease is lost. The timer keeps the process alive. */
+async function waitForLoss(lease: Lease): Promise<LockLostError> {
   await sleep(TEST_TIMEOUT, null, { signal: lease.signal }).catch(() => null);
-  assert.ok(lease.signal.aborted, "the loss was told");
+  assert.ok(lease.signal.aborted, "the loss must be reported");
   assert.ok(lease.signal.reason instanceof LockLostError);
   return lease.signal.reason;
 }
 
 describe("redis", { skip: noRedis }, () => {
-  const on = (what: string, body: (client: Client, other: Client) => Promise<void>): void => {
-    test(what, async () => {
+  const redisTest = (
+    name: string,
+    body: (client: Client, other: Client) => Promise<void>,
+  ): void => {
+    test(name, async () => {
       const client = connect(redis?.url);
-      // Another program, on a network that doesn't fail.
+      // This client bypasses the fault proxy.
       const other = connect(redis?.direct);
       await body(client, other);
-      await redis?.do("heal");
-      await redis?.do("plug");
+      await redis?.command("heal");
+      await redis?.command("plug");
       await client.close();
       await other.close();
     });
   };
-  const tell = async (command: string): Promise<void> => void (await redis?.do(command));
+  const control = async (command: string): Promise<void> => void (await redis?.command(command));
 
   afterEach(async () => {
     for (const command of ["heal", "plug", "wake", "admin FLUSHALL"]) {
-      await tell(command);
+      await control(command);
     }
   });
 
-  on("cut off while holding", async (client, other) => {
-    const lease = await client.acquire("a", { ttl: TTL });
-    const told: string[] = [];
-    lease.onLost((reason) => told.push(reason));
-    const rival = other.acquire("a", { wait: TEST_TIMEOUT }).then((theirs) => {
-      // The one thing that must never be: at this moment both believe.
+  redisTest("a partitioned holder loses its lease before the next grant", async (client, other) => {
+    const lease = await client.acquire("a", { ttl: SHORT_TTL });
+    const reasons: string[] = [];
+    lease.onLost((reason) => reasons.push(reason));
+    const waiter = other.acquire("a", { wait: TEST_TIMEOUT }).then((nextLease) => {
+      // Mutual exclusion: the old lease must be invalid by the time the next one is granted.
       assert.ok(!lease.isHeld);
-      return theirs;
+      return nextLease;
     });
-    await queued(other, "a");
-    await tell("black-hole");
+    await waitForWaiters(other, "a");
+    await control("black-hole");
     const { remaining } = lease;
-    const cut = performance.now();
-    assert.ok(remaining <= TTL);
-    const error = await lost(lease);
-    assert.ok(performance.now() <= cut + remaining + SLACK);
+    const partitionedAt = performance.now();
+    assert.ok(remaining <= SHORT_TTL);
+    const error = await waitForLoss(lease);
+    assert.ok(performance.now() <= partitionedAt + remaining + TIMING_MARGIN);
     assert.deepEqual(
       [error.code, error.reason, error.lock],
       ["LOCK_LOST", "store_unreachable", "a"],
     );
     assert.ok(!lease.isHeld);
-    assert.deepEqual(told, ["store_unreachable"]);
-    const theirs = await rival;
-    assert.ok(theirs.fencingToken > lease.fencingToken);
-    await tell("heal");
+    assert.deepEqual(reasons, ["store_unreachable"]);
+    const nextLease = await waiter;
+    assert.ok(nextLease.fencingToken > lease.fencingToken);
+    await control("heal");
     assert.equal(await lease.release(), "lost");
-    assert.equal(await theirs.release(), "released");
+    assert.equal(await nextLease.release(), "released");
   });
 
-  on("cut off in a body, which passes the signal on", async (client) => {
-    let [cut, remaining] = [0, 0];
+  redisTest("a partition aborts the callback through the lease's signal", async (client) => {
+    let [partitionedAt, remaining] = [0, 0];
     const body = async (lease: Lease): Promise<void> => {
-      await tell("black-hole");
-      [cut, remaining] = [performance.now(), lease.remaining];
+      await control("black-hole");
+      [partitionedAt, remaining] = [performance.now(), lease.remaining];
       await sleep(TEST_TIMEOUT, null, { signal: lease.signal });
     };
-    await assert.rejects(client.withLock("a", { ttl: TTL }, body), (error: unknown) => {
-      // The body's own error is what sleep() made of the reason.
+    await assert.rejects(client.withLock("a", { ttl: SHORT_TTL }, body), (error: unknown) => {
+      // sleep() wraps the signal's reason in an AbortError.
       assert.ok(error instanceof Error && error.name === "AbortError");
       assert.ok(error.cause instanceof LockLostError);
       assert.equal(error.cause.reason, "store_unreachable");
       return true;
     });
-    assert.ok(performance.now() <= cut + remaining + SLACK, "the release waited for nothing");
+    assert.ok(
+      performance.now() <= partitionedAt + remaining + TIMING_MARGIN,
+      "releasing a lost lease must not block",
+    );
   });
 
-  on("a blocked loop keeps its lock", async (client, other) => {
-    const lease = await client.acquire("a", { ttl: KEPT });
+  redisTest("a blocked event loop keeps its lock", async (client, other) => {
+    const lease = await client.acquire("a", { ttl: LONG_TTL });
     const { signal } = lease;
-    block(2 * KEPT);
+    blockEventLoop(2 * LONG_TTL);
     assert.ok(lease.isHeld, lease.lostReason);
     assert.equal((await other.inspect("a")).holders[0]?.fencingToken, lease.fencingToken);
-    // Nothing that was put off meanwhile says otherwise.
+    // Callbacks that were delayed by the blocked loop must not report a loss either.
     await sleep(50);
     assert.ok(lease.isHeld && !signal.aborted);
     assert.equal(await lease.release(), "released");
   });
 
-  on("what a blocked loop does not read is read", async (client, other) => {
-    // From here on the loop reads by itself.
-    await (await client.acquire("warm", { ttl: KEPT })).release();
+  redisTest("leases granted while the event loop is blocked are renewed", async (client, other) => {
+    // Opens the connection before the event loop is blocked.
+    await (await client.acquire("warm", { ttl: LONG_TTL })).release();
     const first = await other.acquire("b");
-    const waiting = client.acquire("b", { ttl: KEPT });
-    await queued(other, "b");
+    const waiting = client.acquire("b", { ttl: LONG_TTL });
+    await waitForWaiters(other, "b");
     const names = ["b", "a", "c", "d", "e", "f"];
-    const asked = names.slice(1).map((name) => client.acquire(name, { ttl: KEPT }));
+    const acquiring = names.slice(1).map((name) => client.acquire(name, { ttl: LONG_TTL }));
     const released = first.release();
-    // The answers, and the push of a grant, lie in the socket. Time itself is what is waited for: the look
-    // comes when whatever was not renewed has expired.
-    const look = `
+    // execFileSync blocks the event loop while the grants arrive. The child process inspects the
+    // locks after any lease that was not renewed has expired.
+    const inspectScript = `
       import { connect } from "leasehold";
       const client = connect(${JSON.stringify(redis?.direct)});
-      await new Promise((resolve) => setTimeout(resolve, ${2 * KEPT}));
+      await new Promise((resolve) => setTimeout(resolve, ${2 * LONG_TTL}));
       const locks = await Promise.all(${JSON.stringify(names)}.map((name) => client.inspect(name)));
       console.log(JSON.stringify(locks.map((lock) => lock.holders[0]?.fencingToken)));
     `;
-    const seen = execFileSync(process.execPath, ["--input-type=module", "--eval", look], {
+    const seen = execFileSync(process.execPath, ["--input-type=module", "--eval", inspectScript], {
       cwd: import.meta.dirname,
     });
     assert.equal(await released, "released");
-    const leases = await Promise.all([waiting, ...asked]);
-    // Else they expired before anyone knew of them, and were taken a second time.
+    const leases = await Promise.all([waiting, ...acquiring]);
+    // Different tokens would mean that the leases expired undelivered and were acquired again.
     assert.deepEqual(
       leases.map((lease) => lease.fencingToken),
       JSON.parse(seen.toString()),
@@ -154,62 +160,62 @@ describe("redis", { skip: noRedis }, () => {
     assert.ok(leases.every((lease) => lease.isHeld));
   });
 
-  on("a blocked loop knows of its loss at the first look", async (client) => {
-    const lease = await client.acquire("a", { ttl: TTL });
+  redisTest("a loss is visible before the blocked event loop resumes", async (client) => {
+    const lease = await client.acquire("a", { ttl: SHORT_TTL });
     const { signal } = lease;
-    await tell("black-hole");
-    block(3 * TTL);
-    assert.ok(!lease.isHeld, "the first look");
-    assert.ok(!signal.aborted, "no turn of the loop yet");
+    await control("black-hole");
+    blockEventLoop(3 * SHORT_TTL);
+    assert.ok(!lease.isHeld, "isHeld must check the clock");
+    assert.ok(!signal.aborted, "the event loop has not run yet");
     assert.throws(() => lease.signal.throwIfAborted(), LockLostError);
-    assert.ok(signal.aborted, "the same signal");
+    assert.ok(signal.aborted, "reading lease.signal must abort the existing signal");
   });
 
-  on("an attempt that is cut off ends with its wait, or its signal", async (client, other) => {
+  redisTest("wait and signal end an acquire during a partition", async (client, other) => {
     const first = await other.acquire("a");
     await client.ping();
-    await tell("black-hole");
+    await control("black-hole");
     const started = performance.now();
     await assert.rejects(client.acquire("a", { wait: 200 }), /./);
     const signal = AbortSignal.timeout(200);
     await assert.rejects(client.acquire("a", { signal }), { name: "TimeoutError" });
-    assert.ok(performance.now() - started < 400 + SLACK);
-    await tell("heal");
+    assert.ok(performance.now() - started < 400 + TIMING_MARGIN);
+    await control("heal");
     await first.release();
-    await queued(other, "a", 0);
+    await waitForWaiters(other, "a", 0);
     await other.withLock("a", { wait: TEST_TIMEOUT }, (lease) => assert.ok(lease.isHeld));
   });
 
-  on("a release that is cut off goes on in the background", async (client, other) => {
+  redisTest("a release during a partition continues in the background", async (client, other) => {
     const lease = await client.acquire("a", { ttl: "1h" });
-    await tell("black-hole");
+    await control("black-hole");
     const started = performance.now();
     assert.equal(await lease.release(), "pending");
-    assert.ok(performance.now() - started < 1000 + SLACK);
+    assert.ok(performance.now() - started < 1000 + TIMING_MARGIN);
     assert.ok(!lease.isHeld);
-    await tell("heal");
+    await control("heal");
     await other.withLock("a", { wait: TEST_TIMEOUT }, (next) =>
       assert.ok(next.fencingToken > lease.fencingToken),
     );
   });
 
-  on("a stopped server", async (client) => {
+  redisTest("a paused server ends only leases with a short ttl", async (client) => {
     const long = await client.acquire("long", { ttl: "60s" });
-    const short = await client.acquire("short", { ttl: TTL });
-    await tell("pause");
-    assert.equal((await lost(short)).reason, "store_unreachable");
-    await tell("wake");
+    const short = await client.acquire("short", { ttl: SHORT_TTL });
+    await control("pause");
+    assert.equal((await waitForLoss(short)).reason, "store_unreachable");
+    await control("wake");
     assert.ok(long.isHeld);
     assert.equal(await short.release(), "lost");
-    await client.withLock("short", { wait: TEST_TIMEOUT }, ({ fencingToken: fence }) =>
-      assert.ok(fence > short.fencingToken),
+    await client.withLock("short", { wait: TEST_TIMEOUT }, ({ fencingToken }) =>
+      assert.ok(fencingToken > short.fencingToken),
     );
   });
 
-  on("a silent server delays the end of a process once, not once for each worker", async () => {
+  redisTest("an unresponsive server delays exit once, not once per worker", async () => {
     const worker = `
       const { parentPort, threadId, workerData } = require("node:worker_threads");
-      const client = require(${JSON.stringify(HERE)}).connect(workerData);
+      const client = require(${JSON.stringify(PACKAGE_DIR)}).connect(workerData);
       client.acquire("a" + threadId, { ttl: "1h" }).then(() => parentPort.postMessage("held"));
       setInterval(() => {}, 1000);
     `;
@@ -226,24 +232,24 @@ describe("redis", { skip: noRedis }, () => {
       stdio: ["pipe", "pipe", "inherit"],
     });
     await once(child.stdout, "data");
-    await tell("black-hole");
+    await control("black-hole");
     const started = performance.now();
     child.stdin.write("end");
     assert.deepEqual(await once(child, "exit"), [3, null]);
-    assert.ok(performance.now() - started < 1000 + SLACK);
+    assert.ok(performance.now() - started < 1000 + TIMING_MARGIN);
   });
 
-  on("a restarted server, without its data", async (client) => {
-    const lease = await client.acquire("a", { ttl: 3 * TTL });
-    await tell("restart");
-    assert.match((await lost(lease)).reason ?? "", /^(expired|superseded)$/);
-    await client.withLock("a", { wait: TEST_TIMEOUT }, ({ fencingToken: fence }) =>
-      assert.ok(fence > lease.fencingToken),
+  redisTest("a restart without data loses the lease, and tokens still increase", async (client) => {
+    const lease = await client.acquire("a", { ttl: 3 * SHORT_TTL });
+    await control("restart");
+    assert.match((await waitForLoss(lease)).reason ?? "", /^(expired|superseded)$/);
+    await client.withLock("a", { wait: TEST_TIMEOUT }, ({ fencingToken }) =>
+      assert.ok(fencingToken > lease.fencingToken),
     );
   });
 
-  test("an unreachable server is named, its password isn't", async () => {
-    await tell("unplug");
+  test("a connection error names the server but not the password", async () => {
+    await control("unplug");
     const client = connect(redis?.url.replace("://", "://locks:c4n4ry@"));
     await assert.rejects(client.acquire("a"), (error: unknown) => {
       assert.ok(error instanceof StoreUnavailableError);
@@ -262,7 +268,7 @@ test("reading the fencing token fails with lua=no", { skip: noRedis8 }, async (c
   await once(probe, "listening");
   const { port } = probe.address() as AddressInfo;
   await once(probe.close(), "close");
-  const args = ["--bind", "127.0.0.1", "--port", String(port), "--dir", folder()];
+  const args = ["--bind", "127.0.0.1", "--port", String(port), "--dir", tempDir()];
   const server = spawn(REDIS_8, args, { stdio: "ignore" });
   context.after(() => server.kill("SIGKILL"));
   await using client = connect(`redis://127.0.0.1:${port}?lua=no`);

@@ -1,6 +1,6 @@
 /**
- * Asking for a lock back, and hearing that one is asked. Its rules are shown in core/tests/system/manager; here it is
- * what Node makes of them.
+ * The JavaScript API for sending and receiving release requests. The core's tests cover their
+ * semantics in detail.
  */
 
 import assert from "node:assert/strict";
@@ -10,12 +10,19 @@ import { test } from "node:test";
 
 import { type ReleaseRequest, type Client, InvalidInputError, connect } from "leasehold";
 
-import { TEST_TIMEOUT, STORES, collected, eventually, folder, run } from "./helpers.mjs";
+import {
+  TEST_TIMEOUT,
+  STORES,
+  collectGarbage,
+  eventually,
+  tempDir,
+  runScript,
+} from "./helpers.mjs";
 
-/** A test of its own on each store. */
-function onEachStore(what: string, body: (client: Client) => Promise<void>): void {
+/** Defines one test per store. */
+function onEachStore(name: string, body: (client: Client) => Promise<void>): void {
   for (const store of STORES) {
-    test(`${store.name}: ${what}`, { skip: store.skip }, async () => {
+    test(`${store.name}: ${name}`, { skip: store.skip }, async () => {
       const client = connect(store.url());
       await body(client);
       await client.close(5000);
@@ -23,46 +30,49 @@ function onEachStore(what: string, body: (client: Client) => Promise<void>): voi
   }
 }
 
-onEachStore("a holder hears and gives back", async (client) => {
-  const lease = await client.acquire("a", { note: "mine" });
-  const asking = client.requestRelease("a", { reason: "a newer one", gracePeriod: TEST_TIMEOUT });
-  for await (const asked of lease.releaseRequests()) {
-    assert.equal(asked.reason, "a newer one");
-    assert.equal(asked.requester.language, "node");
-    assert.equal(asked.requester.pid, process.pid);
-    assert.ok(asked.gracePeriod > 0 && asked.gracePeriod <= TEST_TIMEOUT);
+onEachStore("a holder receives the request and releases", async (client) => {
+  const lease = await client.acquire("a", { note: "holder note" });
+  const requesting = client.requestRelease("a", {
+    reason: "a newer one",
+    gracePeriod: TEST_TIMEOUT,
+  });
+  for await (const request of lease.releaseRequests()) {
+    assert.equal(request.reason, "a newer one");
+    assert.equal(request.requester.language, "node");
+    assert.equal(request.requester.pid, process.pid);
+    assert.ok(request.gracePeriod > 0 && request.gracePeriod <= TEST_TIMEOUT);
     assert.ok(lease.isHeld);
     await lease.release();
   }
-  const returned = await asking;
-  assert.equal(returned.status, "released");
-  assert.equal(returned.fencingToken, lease.fencingToken);
-  assert.equal(returned.holder?.note, "mine");
+  const result = await requesting;
+  assert.equal(result.status, "released");
+  assert.equal(result.fencingToken, lease.fencingToken);
+  assert.equal(result.holder?.note, "holder note");
   assert.deepEqual(await lease.releaseRequests().next(), { done: true, value: undefined });
 });
 
-onEachStore("one of several that were tried is asked for by its own name", async (client) => {
+onEachStore("a lease from tryAcquireEach receives requests for its own name", async (client) => {
   const busy = await client.acquire("a");
-  const [none, found] = await client.tryAcquireEach(["a", "b"]);
-  assert.ok(none?.status === "fulfilled" && none.value === null);
-  assert.ok(found?.status === "fulfilled" && found.value !== null);
-  const next = found.value.releaseRequests().next();
-  const asking = client.requestRelease("b", { reason: "its own", gracePeriod: TEST_TIMEOUT });
-  assert.equal((await next).value?.reason, "its own");
-  await found.value.release();
-  assert.equal((await asking).status, "released");
+  const [busyResult, freeResult] = await client.tryAcquireEach(["a", "b"]);
+  assert.ok(busyResult?.status === "fulfilled" && busyResult.value === null);
+  assert.ok(freeResult?.status === "fulfilled" && freeResult.value !== null);
+  const next = freeResult.value.releaseRequests().next();
+  const requesting = client.requestRelease("b", { reason: "only b", gracePeriod: TEST_TIMEOUT });
+  assert.equal((await next).value?.reason, "only b");
+  await freeResult.value.release();
+  assert.equal((await requesting).status, "released");
   await busy.release();
 });
 
-onEachStore("a holder that holds on", async (client) => {
+onEachStore("a holder that ignores the request keeps the lock", async (client) => {
   await client.withLock("a", async (lease) => {
-    const returned = await client.requestRelease("a", {
+    const result = await client.requestRelease("a", {
       reason: "now",
       gracePeriod: 50,
       fencingToken: lease.fencingToken,
     });
     assert.deepEqual(
-      [returned.status, returned.fencingToken, returned.others],
+      [result.status, result.fencingToken, result.others],
       ["still_held", lease.fencingToken, []],
     );
     const other = await client.requestRelease("a", {
@@ -76,82 +86,86 @@ onEachStore("a holder that holds on", async (client) => {
 
 onEachStore("a callback is called with each request", async (client) => {
   const lease = await client.acquire("a");
-  const told: string[] = [];
-  lease.onReleaseRequested(({ reason: why }) => {
-    told.push(why);
+  const reasons: string[] = [];
+  lease.onReleaseRequested(({ reason }) => {
+    reasons.push(reason);
   });
-  for (const why of ["one", "other"]) {
+  for (const reason of ["one", "other"]) {
     assert.equal(
-      (await client.requestRelease("a", { reason: why, gracePeriod: 1000 })).status,
+      (await client.requestRelease("a", { reason, gracePeriod: 1000 })).status,
       "still_held",
     );
-    await eventually(() => told.at(-1) === why, `it is told ${why}`);
+    await eventually(() => reasons.at(-1) === reason, `the request "${reason}" arrives`);
   }
-  assert.deepEqual(told, ["one", "other"]);
+  assert.deepEqual(reasons, ["one", "other"]);
   assert.throws(() => lease.onReleaseRequested(1 as never), TypeError);
   await lease.release();
-  lease.onReleaseRequested(({ reason: why }) => {
-    told.push(why);
+  lease.onReleaseRequested(({ reason }) => {
+    reasons.push(reason);
   });
   assert.equal(
     (await client.requestRelease("a", { reason: "late", gracePeriod: 50 })).status,
     "not_held",
   );
-  assert.equal(told.length, 2);
+  assert.equal(reasons.length, 2);
 });
 
-onEachStore("what an aborted wait was told is told again", async (client) => {
+onEachStore("aborting an iterator does not lose a request", async (client) => {
   const lease = await client.acquire("a");
-  for (let turns = 0; turns < 8; turns += 1) {
-    const asking = new AbortController();
-    const returned = client.requestRelease("a", {
-      reason: String(turns),
+  for (let delay = 0; delay < 8; delay += 1) {
+    const requestController = new AbortController();
+    const result = client.requestRelease("a", {
+      reason: String(delay),
       gracePeriod: TEST_TIMEOUT,
-      signal: asking.signal,
+      signal: requestController.signal,
     });
-    const waiting = new AbortController();
-    const next = lease.releaseRequests({ signal: waiting.signal }).next();
-    // No event is awaited: the abort is to come at another moment each time, before and after the news.
-    for (let turn = 0; turn < turns; turn += 1) {
+    const iteratorController = new AbortController();
+    const next = lease.releaseRequests({ signal: iteratorController.signal }).next();
+    // The delay varies so that the abort happens both before and after the request arrives.
+    for (let tick = 0; tick < delay; tick += 1) {
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
-    waiting.abort(new Error("given up"));
-    let asked: ReleaseRequest | undefined;
+    iteratorController.abort(new Error("iterator aborted"));
+    let request: ReleaseRequest | undefined;
     try {
-      asked = (await next).value;
+      request = (await next).value;
     } catch (error) {
-      assert.equal((error as Error).message, "given up");
-      // By an iterator of its own: the request is the lease's.
-      asked = (await lease.releaseRequests().next()).value;
+      assert.equal((error as Error).message, "iterator aborted");
+      // A new iterator receives the request, because it is stored on the lease.
+      request = (await lease.releaseRequests().next()).value;
     }
-    assert.equal(asked?.reason, String(turns));
-    asking.abort(new Error("enough"));
-    await assert.rejects(returned, { message: "enough" });
+    assert.equal(request?.reason, String(delay));
+    requestController.abort(new Error("request aborted"));
+    await assert.rejects(result, { message: "request aborted" });
   }
   await lease.release();
 });
 
-onEachStore("with a signal that is aborted already nobody is asked", async (client) => {
+onEachStore("no request is sent if the signal has already aborted", async (client) => {
   const lease = await client.acquire("a");
-  const told: string[] = [];
-  lease.onReleaseRequested(({ reason: why }) => {
-    told.push(why);
+  const reasons: string[] = [];
+  lease.onReleaseRequested(({ reason }) => {
+    reasons.push(reason);
   });
-  const signal = AbortSignal.abort(new Error("enough"));
-  const asking = client.requestRelease("a", { reason: "aborted", gracePeriod: 50, signal });
-  await assert.rejects(asking, { message: "enough" });
+  const signal = AbortSignal.abort(new Error("request aborted"));
+  const requesting = client.requestRelease("a", { reason: "aborted", gracePeriod: 50, signal });
+  await assert.rejects(requesting, { message: "request aborted" });
   assert.equal(
-    (await client.requestRelease("a", { reason: "asked", gracePeriod: 1000 })).status,
+    (await client.requestRelease("a", { reason: "delivered", gracePeriod: 1000 })).status,
     "still_held",
   );
-  await eventually(() => told.at(-1) === "asked", "it is told");
-  assert.deepEqual(told, ["asked"]);
-  const wrong = client.requestRelease("a", { reason: "now", gracePeriod: 50, signal: 1 as never });
-  await assert.rejects(wrong, TypeError);
+  await eventually(() => reasons.at(-1) === "delivered", "the request arrives");
+  assert.deepEqual(reasons, ["delivered"]);
+  const invalid = client.requestRelease("a", {
+    reason: "now",
+    gracePeriod: 50,
+    signal: 1 as never,
+  });
+  await assert.rejects(invalid, TypeError);
   await lease.release();
 });
 
-onEachStore("leaving the loop ends the wait", async (client) => {
+onEachStore("return() ends a pending next()", async (client) => {
   const lease = await client.acquire("a");
   const requests = lease.releaseRequests();
   const waiting = requests.next();
@@ -160,26 +174,26 @@ onEachStore("leaving the loop ends the wait", async (client) => {
   await lease.release();
 });
 
-onEachStore("whoever listens for requests keeps the lease", async (client) => {
-  const asked = new Promise<string>((resolve) => {
+onEachStore("a request listener keeps the lease alive", async (client) => {
+  const received = new Promise<string>((resolve) => {
     void (async (): Promise<void> => {
       const lease = await client.acquire("a", { ttl: "1h" });
-      lease.onReleaseRequested(({ reason: why }) => {
-        resolve(why);
+      lease.onReleaseRequested(({ reason }) => {
+        resolve(reason);
         void lease.release();
       });
     })();
   });
-  await eventually(async () => client.isLocked("a"), "it is taken");
-  await collected();
-  const returned = await client.requestRelease("a", { reason: "please", gracePeriod: "1m" });
-  assert.deepEqual([returned.status, await asked], ["released", "please"]);
+  await eventually(async () => client.isLocked("a"), "the lock is held");
+  await collectGarbage();
+  const result = await client.requestRelease("a", { reason: "please", gracePeriod: "1m" });
+  assert.deepEqual([result.status, await received], ["released", "please"]);
 });
 
-onEachStore("wrong requests are refused", async (client) => {
-  for (const grace of [0, -1, NaN, "1x"]) {
+onEachStore("invalid requests are rejected", async (client) => {
+  for (const gracePeriod of [0, -1, NaN, "1x"]) {
     await assert.rejects(
-      client.requestRelease("a", { reason: "now", gracePeriod: grace }),
+      client.requestRelease("a", { reason: "now", gracePeriod }),
       InvalidInputError,
     );
   }
@@ -190,7 +204,7 @@ onEachStore("wrong requests are refused", async (client) => {
   await assert.rejects(client.requestRelease("a", { gracePeriod: 100 } as never), TypeError);
 });
 
-test("a callback that throws keeps nobody from the news", async () => {
+test("a callback that throws does not affect other listeners", async () => {
   const program = `
     import { connect } from "leasehold";
     const thrown = new Promise((resolve) =>
@@ -198,42 +212,42 @@ test("a callback that throws keeps nobody from the news", async () => {
     );
     const client = connect("memory://");
     const [a, b] = [await client.acquire("a"), await client.acquire("b")];
-    a.onReleaseRequested(() => { throw new Error("not mine"); });
-    const told = new Promise((resolve) => b.onReleaseRequested(({ reason: why }) => resolve(why)));
+    a.onReleaseRequested(() => { throw new Error("listener failed"); });
+    const received = new Promise((resolve) => b.onReleaseRequested(({ reason }) => resolve(reason)));
     const options = { reason: "please", gracePeriod: "1m" };
-    const asking = [client.requestRelease("a", options), client.requestRelease("b", options)];
-    console.log(await thrown, await told, await a.release(), await b.release());
-    console.log((await Promise.all(asking)).map(({ status }) => status).join(" "));
+    const requests = [client.requestRelease("a", options), client.requestRelease("b", options)];
+    console.log(await thrown, await received, await a.release(), await b.release());
+    console.log((await Promise.all(requests)).map(({ status }) => status).join(" "));
   `;
-  const { code, out, err } = await run(program);
+  const { code, out, err } = await runScript(program);
   assert.deepEqual(
     [code, out, err],
-    [0, "not mine please released released\nreleased released\n", ""],
+    [0, "listener failed please released released\nreleased released\n", ""],
   );
 });
 
-test("a listener in another process; it keeps none alive", async () => {
-  const url = `sqlite://${folder()}/locks.db`;
+test("a listener works across processes and does not prevent exit", async () => {
+  const url = `sqlite://${tempDir()}/locks.db`;
   const client = connect(url);
   const program = `
     import { connect } from "leasehold";
     const lease = await connect(process.argv[1]).acquire("a");
-    lease.onReleaseRequested(async ({ requester: by, reason: why }) => {
-      console.log(by.pid, why, await lease.release());
+    lease.onReleaseRequested(async ({ requester, reason }) => {
+      console.log(requester.pid, reason, await lease.release());
       clearInterval(alive);
     });
     const alive = setInterval(() => {}, 1000);
   `;
-  const holder = run(program, [url]);
-  await eventually(() => client.isLocked("a"), "it is held there");
-  const returned = await client.requestRelease("a", {
+  const holder = runScript(program, [url]);
+  await eventually(() => client.isLocked("a"), "the child process holds the lock");
+  const result = await client.requestRelease("a", {
     reason: "please",
     gracePeriod: TEST_TIMEOUT,
   });
-  assert.equal(returned.status, "released");
+  assert.equal(result.status, "released");
   const { code, out, err } = await holder;
   assert.deepEqual([code, out, err], [0, `${process.pid} please released\n`, ""]);
-  const idle = await run(
+  const idle = await runScript(
     `import { connect } from "leasehold";
      (await connect(process.argv[1]).acquire("a")).onReleaseRequested(console.log);`,
     [url],
@@ -242,8 +256,8 @@ test("a listener in another process; it keeps none alive", async () => {
   await client.close();
 });
 
-test("what is done to whom is in a file", async () => {
-  const path = join(folder(), "audit.jsonl");
+test("release requests are written to the audit log", async () => {
+  const path = join(tempDir(), "audit.jsonl");
   const client = connect("memory://", { audit: path });
   await client.withLock("a", async () => {
     await client.requestRelease("a", { reason: "now", gracePeriod: 20 });

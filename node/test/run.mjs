@@ -9,13 +9,13 @@ import process from "node:process";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 
-const folder = join(process.cwd(), "build");
-const wanted = process.argv.slice(2);
-const files = readdirSync(folder)
+const buildDir = join(process.cwd(), "build");
+const selected = process.argv.slice(2);
+const files = readdirSync(buildDir)
   .filter((name) => name.endsWith(".test.mjs"))
-  .filter((name) => wanted.length === 0 || wanted.includes(name.slice(0, -".test.mjs".length)))
+  .filter((name) => selected.length === 0 || selected.includes(name.slice(0, -".test.mjs".length)))
   .sort()
-  .map((name) => join(folder, name));
+  .map((name) => join(buildDir, name));
 
 let [tests, ignored, failed] = [0, 0, 0];
 const count = ({ details, skip }, bad) => {

@@ -24,10 +24,18 @@ import type {
   LeaderObserver,
 } from "leasehold";
 
-import { TEST_TIMEOUT, ROOT, TARGET, nothingLeft, queued, redis, valueOf } from "./helpers.mjs";
+import {
+  TEST_TIMEOUT,
+  REPO_ROOT,
+  TARGET_DIR,
+  waitUntilFree,
+  waitForWaiters,
+  redis,
+  leaderValue,
+} from "./helpers.mjs";
 import type { Store } from "./helpers.mjs";
 
-const FOLDER = join(ROOT, "testkit", "scenarios");
+const SCENARIO_DIR = join(REPO_ROOT, "testkit", "scenarios");
 
 interface Step {
   readonly do: string;
@@ -65,13 +73,13 @@ class Runner {
   readonly #leases = new Map<string, Lease | MultiLease>();
   readonly #observers = new Map<string, LeaderObserver>();
   readonly #tickets = new Map<string, string>();
-  readonly #asks = new Map<string, Promise<string>>();
+  readonly #releaseRequests = new Map<string, Promise<string>>();
   readonly #started = new Map<string, { abort: AbortController; outcome: Promise<string> }>();
 
   readonly #url: string;
-  readonly #others = new Map<string, ChildProcess>();
+  readonly #processes = new Map<string, ChildProcess>();
 
-  /** At `url`; the first client is behind a network that can be cut, where there is one. */
+  /** Opens two clients for `url`. On Redis, the first one connects through the fault proxy. */
   constructor(url: string, open: (url: string) => Client) {
     this.#url = url;
     const first = redis === undefined ? url : url.replace(redis.direct, redis.url);
@@ -84,10 +92,10 @@ class Runner {
     switch (step.do) {
       case "acquire":
       case "try":
-        return assert.equal(await this.#take(step), expect);
+        return assert.equal(await this.#acquire(step), expect);
       case "start": {
         const abort = new AbortController();
-        const outcome = this.#take(step, abort.signal);
+        const outcome = this.#acquire(step, abort.signal);
         return void this.#started.set(who, { abort, outcome });
       }
       case "outcome":
@@ -98,67 +106,72 @@ class Runner {
         return assert.equal(await this.#lease(who).release(), expect);
       case "extend":
         return assert.equal(
-          await code(() => this.#lease(who).extend(millis(step.ttl) ?? 0)),
+          await resultCode(() => this.#lease(who).extend(millis(step.ttl) ?? 0)),
           expect,
         );
       case "downgrade":
-        return assert.equal(await code(() => this.#one(who).downgrade()), expect);
+        return assert.equal(await resultCode(() => this.#singleLease(who).downgrade()), expect);
       case "upgrade":
-        return assert.equal(await code(() => this.#one(who).upgrade()), expect);
+        return assert.equal(await resultCode(() => this.#singleLease(who).upgrade()), expect);
       case "proclaim": {
-        const lead = this.#lease(who) as Leadership;
-        return assert.equal(await code(() => lead.proclaim(step.value ?? "")), expect);
+        const leadership = this.#lease(who) as Leadership;
+        return assert.equal(await resultCode(() => leadership.proclaim(step.value ?? "")), expect);
       }
       case "leave": {
-        const inside = this.#lease(who) as BarrierGuard;
-        return assert.equal(await code(() => inside.leave({ wait: step.wait })), expect);
+        const guard = this.#lease(who) as BarrierGuard;
+        return assert.equal(await resultCode(() => guard.leave({ wait: step.wait })), expect);
       }
       case "each":
-        return assert.deepEqual(await this.#each(step), expect);
+        return assert.deepEqual(await this.#tryAcquireEach(step), expect);
       case "observe":
         return void this.#observers.set(who, this.#client(step).election(lock).observe());
       case "change":
-        return this.#change(step);
+        return this.#waitForLeader(step);
       case "leader":
-        return assert.ok(this.#shows(step, await this.#client(step).election(lock).leader()));
+        return assert.ok(
+          this.#matchesLeader(step, await this.#client(step).election(lock).leader()),
+        );
       case "count_down":
-        return assert.equal(await number(() => this.#latch(step).countDown(step.count)), expect);
+        return assert.equal(
+          await numberOrCode(() => this.#latch(step).countDown(step.count)),
+          expect,
+        );
       case "count":
-        return assert.equal(await number(() => this.#latch(step).count()), expect);
+        return assert.equal(await numberOrCode(() => this.#latch(step).count()), expect);
       case "mode":
-        return assert.equal(this.#one(who).mode, expect);
+        return assert.equal(this.#singleLease(who).mode, expect);
       case "epoch":
-        return assert.equal(this.#one(who).epoch, this.#fence(step.holder));
+        return assert.equal(this.#singleLease(who).epoch, this.#fencingToken(step.holder));
       case "resize": {
-        const slots = this.#client(step).semaphore(lock, step.capacity ?? 0);
-        return assert.equal(await code(() => slots.resize(step.permits ?? 0)), expect);
+        const semaphore = this.#client(step).semaphore(lock, step.capacity ?? 0);
+        return assert.equal(await resultCode(() => semaphore.resize(step.permits ?? 0)), expect);
       }
       case "request_release": {
-        const asked = { reason: step.note ?? "", gracePeriod: step.wait ?? 0 };
-        const state = this.#client(step)
-          .requestRelease(lock, asked)
+        const options = { reason: step.note ?? "", gracePeriod: step.wait ?? 0 };
+        const status = this.#client(step)
+          .requestRelease(lock, options)
           .then(
-            (returned) => returned.status as string,
+            (result) => result.status as string,
             (error: unknown) => (error instanceof LockError ? error.code : String(error)),
           );
-        return void this.#asks.set(who, state);
+        return void this.#releaseRequests.set(who, status);
       }
       case "release_requested":
         return assert.equal(
-          (await this.#one(who).releaseRequests().next()).value?.reason,
+          (await this.#singleLease(who).releaseRequests().next()).value?.reason,
           step.note,
         );
       case "request_result":
-        return assert.equal(await this.#asks.get(who), expect);
+        return assert.equal(await this.#releaseRequests.get(who), expect);
       case "force_release": {
-        const fence = who === "" ? undefined : this.#one(who).fencingToken;
+        const token = who === "" ? undefined : this.#singleLease(who).fencingToken;
         return assert.equal(
-          (await observer.forceRelease(lock, { fencingToken: fence, reason: "a test" })) !== null,
+          (await observer.forceRelease(lock, { fencingToken: token, reason: "a test" })) !== null,
           expect,
         );
       }
       case "check":
-        return assert.equal(await code(() => this.#lease(who).check(step.min)), expect);
+        return assert.equal(await resultCode(() => this.#lease(who).check(step.min)), expect);
       case "held":
         return assert.equal(this.#lease(who).isHeld, expect);
       case "lost": {
@@ -167,63 +180,66 @@ class Runner {
         return assert.equal(this.#lease(who).lostReason, expect);
       }
       case "queued":
-        return queued(observer, lock, step.count);
+        return waitForWaiters(observer, lock, step.count);
       case "free":
-        return nothingLeft(observer, lock);
+        return waitUntilFree(observer, lock);
       case "inspect": {
         const {
           holders: [holder],
           waiterCount: waiting,
         } = await observer.inspect(lock);
-        assert.deepEqual([holder?.fencingToken, waiting], [this.#fence(step.holder), step.waiting]);
+        assert.deepEqual(
+          [holder?.fencingToken, waiting],
+          [this.#fencingToken(step.holder), step.waiting],
+        );
         return assert.equal(holder?.client.note, step.note ?? holder?.client.note);
       }
       case "fencing_tokens": {
-        const fences = (step.order ?? []).map((name) => this.#one(name).fencingToken);
-        return fences.forEach((fence, n) => assert.ok(n === 0 || fence > Number(fences[n - 1])));
+        const tokens = (step.order ?? []).map((name) => this.#singleLease(name).fencingToken);
+        return tokens.forEach((token, n) => assert.ok(n === 0 || token > Number(tokens[n - 1])));
       }
       case "holders": {
         const { holders, holderCount } = await observer.inspect(lock);
-        const expected = (step.order ?? []).map((name) => this.#fence(name));
+        const expected = (step.order ?? []).map((name) => this.#fencingToken(name));
         assert.deepEqual(holders.map((it) => it.fencingToken).sort(), expected.sort());
         return assert.equal(holderCount, expected.length);
       }
       case "detach": {
-        const detach = async () => this.#tickets.set(who, await this.#one(who).detach());
-        return assert.equal(await code(detach), expect);
+        const detach = async () => this.#tickets.set(who, await this.#singleLease(who).detach());
+        return assert.equal(await resultCode(detach), expect);
       }
       case "resume": {
         const ticket = `${this.#tickets.get(step.holder ?? "")}${step.value ?? ""}`;
-        const result = await code(async () => {
+        const result = await resultCode(async () => {
           this.#leases.set(who, await this.#client(step).resume(ticket));
-          assert.equal(this.#fence(who), this.#fence(step.holder));
+          assert.equal(this.#fencingToken(who), this.#fencingToken(step.holder));
         });
         return assert.equal(result === "ok" ? "held" : result, expect);
       }
       case "shutdown":
         return void (await this.#client(step).close(5000));
       case "partition":
-        return void (await redis?.do("black-hole"));
+        return void (await redis?.command("black-hole"));
       case "heal":
-        return void (await redis?.do("heal"));
+        return void (await redis?.command("heal"));
       case "process":
-        return void this.#others.set(who, await this.#process(step));
+        return void this.#processes.set(who, await this.#spawnHolder(step));
       case "kill": {
-        const other = this.#others.get(who);
-        const gone = once(other ?? assert.fail(`${who} is a process`), "exit");
-        other?.kill("SIGKILL");
-        return void (await gone);
+        const child = this.#processes.get(who);
+        const exited = once(child ?? assert.fail(`${who} is not a process`), "exit");
+        child?.kill("SIGKILL");
+        return void (await exited);
       }
       case "connect":
-        return assert.equal(await code(() => connect(step.url ?? "")), expect);
+        return assert.equal(await resultCode(() => connect(step.url ?? "")), expect);
       default:
-        assert.fail(`${step.do} is unknown`);
+        assert.fail(`unknown step: ${step.do}`);
     }
   }
 
-  /** Another process that takes the lock, or waits for it: testkit/src/bin/holder.rs. */
-  async #process({ lock = "", ttl = 30_000, expect }: Step): Promise<ChildProcess> {
-    const child = spawn(join(TARGET, "debug", "holder"), [this.#url, lock, String(ttl)]);
+  /** Starts a process that acquires the lock or waits for it (testkit/src/bin/holder.rs). */
+  async #spawnHolder({ lock = "", ttl = 30_000, expect }: Step): Promise<ChildProcess> {
+    const child = spawn(join(TARGET_DIR, "debug", "holder"), [this.#url, lock, String(ttl)]);
     child.stderr.pipe(process.stderr);
     if (expect === "held") {
       for await (const line of createInterface(child.stdout)) {
@@ -231,18 +247,18 @@ class Runner {
           return child;
         }
       }
-      assert.fail("it was never granted");
+      assert.fail("the holder process exited without acquiring the lock");
     }
     return child;
   }
 
-  async end(): Promise<void> {
-    await redis?.do("heal");
-    this.#others.forEach((other) => other.kill("SIGKILL"));
+  async close(): Promise<void> {
+    await redis?.command("heal");
+    this.#processes.forEach((child) => child.kill("SIGKILL"));
     await Promise.all(this.#clients.map((client) => client.close(5000)));
   }
 
-  async #take(step: Step, signal?: AbortSignal): Promise<string> {
+  async #acquire(step: Step, signal?: AbortSignal): Promise<string> {
     const { lock = "", who = "", wait, renew, max_hold: maxHold, priority, note } = step;
     const ttl = millis(step.ttl);
     const owner = step.owner === undefined ? undefined : new Owner(BigInt(step.owner));
@@ -256,43 +272,45 @@ class Runner {
       signal,
     };
     const client = this.#client(step);
-    const described = (name: string): Lock => {
+    const createLock = (name: string): Lock => {
       if (step.permits !== undefined) {
         return client.semaphore(name, step.capacity ?? 0).permits(step.permits);
       }
       return step.read === true ? client.rwlock(name).read() : client.lock(name);
     };
-    const all = {
+    const waitOptions = {
       ...common,
       wait,
       priority,
       deadlockPriority: step.deadlock_priority,
       maxQueue: step.max_queue,
     };
-    const take = async (): Promise<Lease | MultiLease | null> => {
+    const acquire = async (): Promise<Lease | MultiLease | null> => {
       if (step.value !== undefined) {
         const [election, { value }] = [client.election(lock), step];
         return step.do === "try"
           ? election.tryCampaign({ ...common, value })
-          : election.campaign({ ...all, value });
+          : election.campaign({ ...waitOptions, value });
       }
       if (step.parties !== undefined) {
         return client.doubleBarrier(lock, step.parties).enter({ ttl, note, wait, signal });
       }
       if (step.locks !== undefined) {
-        const locks = step.locks.map(described);
+        const locks = step.locks.map(createLock);
         return step.do === "try"
           ? client.tryAcquireAll(locks, common)
-          : client.acquireAll(locks, all);
+          : client.acquireAll(locks, waitOptions);
       }
-      return step.do === "try" ? described(lock).tryAcquire(common) : described(lock).acquire(all);
+      return step.do === "try"
+        ? createLock(lock).tryAcquire(common)
+        : createLock(lock).acquire(waitOptions);
     };
     try {
       if (step.latch !== undefined) {
         await this.#latch(step).wait({ wait, signal });
         return "ok";
       }
-      const lease = await take();
+      const lease = await acquire();
       if (lease !== null) {
         this.#leases.set(who, lease);
       }
@@ -302,17 +320,17 @@ class Runner {
     }
   }
 
-  /** What each of several locks came to. */
-  async #each(step: Step): Promise<readonly string[] | string> {
+  /** Returns the outcome for each lock, or an error code if the whole call fails. */
+  async #tryAcquireEach(step: Step): Promise<readonly string[] | string> {
     const { locks = [], who, ttl } = step;
     try {
-      const each = await this.#client(step).tryAcquireEach(locks, { ttl: millis(ttl) });
-      return each.map((one, index) => {
-        if (one.status === "fulfilled" && one.value !== null) {
-          this.#leases.set(`${who}.${locks[index]}`, one.value);
+      const results = await this.#client(step).tryAcquireEach(locks, { ttl: millis(ttl) });
+      return results.map((result, index) => {
+        if (result.status === "fulfilled" && result.value !== null) {
+          this.#leases.set(`${who}.${locks[index]}`, result.value);
           return "held";
         }
-        return one.status === "fulfilled" ? "busy" : (one.reason as LockError).code;
+        return result.status === "fulfilled" ? "busy" : (result.reason as LockError).code;
       });
     } catch (error) {
       return error instanceof LockError ? error.code : String(error);
@@ -320,28 +338,29 @@ class Runner {
   }
 
   /**
-   * Waits until the observer is told what the step says. Of several changes in a row it may be told only
-   * the last, and of more than the step names: that nobody led in between.
+   * Waits until the observer reports the leader that the step expects. Other values are skipped,
+   * because an observer may coalesce changes or report a gap between two leaders.
    */
-  async #change(step: Step): Promise<void> {
+  async #waitForLeader(step: Step): Promise<void> {
     const observer = this.#observers.get(step.who ?? "");
     for (;;) {
-      const { value = null } = (await observer?.next()) ?? assert.fail(`${step.who} observes`);
-      if (this.#shows(step, value)) {
+      const { value = null } =
+        (await observer?.next()) ?? assert.fail(`${step.who} is not an observer`);
+      if (this.#matchesLeader(step, value)) {
         return;
       }
     }
   }
 
-  #shows({ holder, value }: Step, leader: Leader | null): boolean {
-    const told = leader === null ? [] : [leader.fencingToken, valueOf(leader)];
-    return told.join() === (holder == null ? "" : [this.#fence(holder), value].join());
+  #matchesLeader({ holder, value }: Step, leader: Leader | null): boolean {
+    const actual = leader === null ? [] : [leader.fencingToken, leaderValue(leader)];
+    return actual.join() === (holder == null ? "" : [this.#fencingToken(holder), value].join());
   }
 
   #latch(step: Step): CountDownLatch {
     return this.#client(step).countDownLatch(
       step.lock ?? "",
-      step.latch ?? assert.fail("it is a latch"),
+      step.latch ?? assert.fail("the step has no `latch` field"),
     );
   }
 
@@ -351,16 +370,16 @@ class Runner {
 
   #lease(who: string): Lease | MultiLease {
     const lease = this.#leases.get(who);
-    assert.ok(lease, `${who} has a lease`);
+    assert.ok(lease, `${who} has no lease`);
     return lease;
   }
 
-  #one(who: string): Lease {
+  #singleLease(who: string): Lease {
     return this.#lease(who) as Lease;
   }
 
-  #fence(who: string | null | undefined): number | undefined {
-    return who == null ? undefined : this.#one(who).fencingToken;
+  #fencingToken(who: string | null | undefined): number | undefined {
+    return who == null ? undefined : this.#singleLease(who).fencingToken;
   }
 }
 
@@ -369,15 +388,15 @@ function millis(ttl: number | undefined): string | undefined {
   return ttl === undefined ? undefined : `${ttl}ms`;
 }
 
-/** The number that `action` yields, or the code of the error that it throws. */
-async function number(action: () => Promise<number>): Promise<number | string> {
-  let found = 0;
-  const said = await code(async () => (found = await action()));
-  return said === "ok" ? found : said;
+/** Returns the result of `action`, or the code of the error that it throws. */
+async function numberOrCode(action: () => Promise<number>): Promise<number | string> {
+  let value = 0;
+  const status = await resultCode(async () => (value = await action()));
+  return status === "ok" ? value : status;
 }
 
-/** "ok", or the code of the error that `action` throws. */
-async function code(action: () => unknown): Promise<string> {
+/** Returns "ok", or the code of the error that `action` throws. */
+async function resultCode(action: () => unknown): Promise<string> {
   try {
     await action();
     return "ok";
@@ -395,17 +414,17 @@ export function defineScenarios(
   store: Store,
   open: (url: string) => Client,
 ): void {
-  const results = join(TARGET, "scenarios", `${language}.tsv`);
-  mkdirSync(join(TARGET, "scenarios"), { recursive: true });
+  const results = join(TARGET_DIR, "scenarios", `${language}.tsv`);
+  mkdirSync(join(TARGET_DIR, "scenarios"), { recursive: true });
   describe(store.name, { skip: store.skip }, () => {
-    for (const file of readdirSync(FOLDER).filter(
+    for (const file of readdirSync(SCENARIO_DIR).filter(
       (name) => name.endsWith(".json") && name !== "schema.json",
     )) {
-      const { scenarios } = JSON.parse(readFileSync(join(FOLDER, file), "utf8")) as {
+      const { scenarios } = JSON.parse(readFileSync(join(SCENARIO_DIR, file), "utf8")) as {
         scenarios: { name: string; stores?: string[]; steps: Step[] }[];
       };
-      const here = scenarios.filter(({ stores }) => stores?.includes(store.name) ?? true);
-      for (const { name, steps } of here) {
+      const applicable = scenarios.filter(({ stores }) => stores?.includes(store.name) ?? true);
+      for (const { name, steps } of applicable) {
         test(name, async () => {
           const runner = new Runner(
             store.name === "memory" ? `memory://${crypto.randomUUID()}` : store.url(),
@@ -418,7 +437,7 @@ export function defineScenarios(
               });
             }
           } finally {
-            await runner.end();
+            await runner.close();
           }
           appendFileSync(results, `${basename(file, ".json")}\t${name}\t${store.name}\n`);
         });

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { Client, LockLostError, QueueFullError, StoreUnavailableError } from "leasehold";
 import { TestStore } from "leasehold/testing";
 
-import { queued } from "./helpers.mjs";
+import { waitForWaiters } from "./helpers.mjs";
 
 test("import and require return the same kit", () => {
   assert.equal(createRequire(import.meta.url)("leasehold/testing").TestStore, TestStore);
@@ -63,7 +63,7 @@ test("maxQueue rejects further waiters", async () => {
   await using client = new TestStore().client();
   const lease = await client.acquire("a");
   const waiter = client.withLock("a", () => {});
-  await queued(client, "a");
+  await waitForWaiters(client, "a");
   await assert.rejects(client.acquire("a", { maxQueue: 1 }), QueueFullError);
   await lease.release();
   await waiter;

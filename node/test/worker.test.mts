@@ -1,4 +1,4 @@
-/** Worker threads: they exclude one another, and the end of one gives back its own locks only. */
+/** Worker threads exclude one another, and a worker that exits releases only its own locks. */
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -11,40 +11,48 @@ import { Worker } from "node:worker_threads";
 
 import { connect } from "leasehold";
 
-import { HERE, SHARED, folder, nothingLeft, run } from "./helpers.mjs";
+import { PACKAGE_DIR, SHARED_STORES, tempDir, waitUntilFree, runScript } from "./helpers.mjs";
 
-const START = `
+const PRELUDE = `
   const { parentPort, workerData } = require("node:worker_threads");
-  const { connect } = require(${JSON.stringify(HERE)});
+  const { connect } = require(${JSON.stringify(PACKAGE_DIR)});
   const client = connect(workerData.url);
   const ttl = "1h";
 `;
 
-/** A worker that said something, and how it ends. */
-interface Started {
+interface RunningWorker {
   readonly worker: Worker;
-  /** Its exit code, and the message of the error that it ended with. */
-  readonly end: Promise<{ code: number; error?: string }>;
+  /** Resolves to the exit code, and the message of the uncaught error if there was one. */
+  readonly exited: Promise<{ code: number; error?: string }>;
 }
 
-/** A worker that runs `program`, once it has said something. Its end is listened for from the start:
- * it may come before anybody here runs again. */
-async function start(url: string, program: string, data: object = {}): Promise<Started> {
-  const worker = new Worker(`${START}(async () => { ${program} })();`, {
+/**
+ * Starts a worker that runs `program`, and waits for its first message. The exit listener is
+ * registered first, because the worker may exit before this thread runs again.
+ */
+async function startWorker(
+  url: string,
+  program: string,
+  data: object = {},
+): Promise<RunningWorker> {
+  const worker = new Worker(`${PRELUDE}(async () => { ${program} })();`, {
     eval: true,
     workerData: { url, ...data },
   });
-  const said = new Promise((resolve) => worker.once("message", resolve));
+  const firstMessage = new Promise((resolve) => worker.once("message", resolve));
   let error: string | undefined;
   worker.once("error", (thrown: Error) => (error = thrown.message));
-  const end = new Promise<{ code: number; error?: string }>((resolve) => {
+  const exited = new Promise<{ code: number; error?: string }>((resolve) => {
     worker.once("exit", (code) => resolve(error === undefined ? { code } : { code, error }));
   });
-  await Promise.race([said, end]);
-  return { worker, end };
+  await Promise.race([firstMessage, exited]);
+  return { worker, exited };
 }
 
-const STORES = [{ name: "memory", skip: false, url: () => "memory://workers" } as const, ...SHARED];
+const STORES = [
+  { name: "memory", skip: false, url: () => "memory://workers" } as const,
+  ...SHARED_STORES,
+];
 
 for (const store of STORES) {
   describe(store.name, { skip: store.skip }, () => {
@@ -61,87 +69,93 @@ for (const store of STORES) {
           });
         }
       `;
-      const workers = await Promise.all([1, 2, 3, 4].map(() => start(url, program, { counter })));
-      for (const { end } of workers) {
-        assert.deepEqual(await end, { code: 0 });
+      const workers = await Promise.all(
+        [1, 2, 3, 4].map(() => startWorker(url, program, { counter })),
+      );
+      for (const { exited } of workers) {
+        assert.deepEqual(await exited, { code: 0 });
       }
       assert.equal(counter[0], 200);
     });
 
-    for (const [what, last, how] of [
-      ["ends", "", { code: 0 }],
+    for (const [action, ending, expected] of [
+      ["exits normally", "", { code: 0 }],
       ["calls process.exit", "process.exit(3);", { code: 3 }],
-      ["throws", "setImmediate(() => { throw new Error('mine'); });", { code: 1, error: "mine" }],
+      [
+        "throws",
+        "setImmediate(() => { throw new Error('worker failed'); });",
+        { code: 1, error: "worker failed" },
+      ],
     ] as const) {
-      test(`a worker that ${what} gives back its own`, async () => {
+      test(`a worker that ${action} releases only its own locks`, async () => {
         const url = store.url();
         const client = connect(url);
-        const ours = await client.acquire("ours", { ttl: "1h" });
-        const { end } = await start(
+        const mainLease = await client.acquire("main", { ttl: "1h" });
+        const { exited } = await startWorker(
           url,
-          `globalThis.lease = await client.acquire("its", { ttl });
-           globalThis.lead = await client.election("its lead").campaign({ ttl });
-           globalThis.inside = await client.doubleBarrier("its place", 1).enter({ ttl });
-           globalThis.each = await client.tryAcquireEach(["its row"], { ttl });
-           client.acquire("ours", { ttl }).catch(() => 0);
-           while ((await client.inspect("ours")).waiterCount === 0);
+          `globalThis.lease = await client.acquire("worker", { ttl });
+           globalThis.leadership = await client.election("worker election").campaign({ ttl });
+           globalThis.guard = await client.doubleBarrier("worker barrier", 1).enter({ ttl });
+           globalThis.each = await client.tryAcquireEach(["worker batch"], { ttl });
+           client.acquire("main", { ttl }).catch(() => 0);
+           while ((await client.inspect("main")).waiterCount === 0);
            parentPort.postMessage("held");
-           ${last || "process.exitCode = 0; setImmediate(() => process.exit());"}`,
+           ${ending || "process.exitCode = 0; setImmediate(() => process.exit());"}`,
         );
-        assert.deepEqual(await end, how);
-        for (const its of ["its", "its lead", "its place", "its row"]) {
-          await nothingLeft(client, its);
+        assert.deepEqual(await exited, expected);
+        for (const name of ["worker", "worker election", "worker barrier", "worker batch"]) {
+          await waitUntilFree(client, name);
         }
-        assert.ok(ours.isHeld);
-        assert.equal(await ours.release(), "released");
-        await nothingLeft(client, "ours");
+        assert.ok(mainLease.isHeld);
+        assert.equal(await mainLease.release(), "released");
+        await waitUntilFree(client, "main");
       });
     }
 
-    test("workers that are terminated with 1,000 attempts in every state", async () => {
+    test("terminating a worker cleans up attempts in every state", async () => {
       const url = store.url();
       const client = connect(url);
-      const ours = await client.acquire("ours", { ttl: "1h" });
-      for (let tries = 0; tries < 20; tries += 1) {
-        const { worker } = await start(
+      const mainLease = await client.acquire("main", { ttl: "1h" });
+      for (let iteration = 0; iteration < 20; iteration += 1) {
+        const { worker } = await startWorker(
           url,
           `const held = Array.from({ length: 20 }, (_, n) => client.acquire("n" + n, { ttl }));
-           if (workerData.tries % 2) await Promise.all(held);
+           if (workerData.iteration % 2) await Promise.all(held);
            const queued = Array.from({ length: 10 }, (_, n) => client.acquire("n" + n, { ttl }));
            parentPort.postMessage("busy");
-           client.acquire("ours", { ttl });
+           client.acquire("main", { ttl });
            for (let n = 0; ; n = (n + 1) % 19) {
-             await client.withLock("m" + n, { ttl }, () => new Promise((go) => setImmediate(go)));
+             await client.withLock("m" + n, { ttl }, () => new Promise((resolve) => setImmediate(resolve)));
            }`,
-          { tries },
+          { iteration },
         );
         await worker.terminate();
         for (const { name } of await client.list("", { limit: 1000 })) {
-          if (name !== "ours") {
-            await nothingLeft(client, name);
+          if (name !== "main") {
+            await waitUntilFree(client, name);
           }
         }
       }
-      assert.ok(ours.isHeld);
-      await ours.release();
-      await nothingLeft(client, "ours");
+      assert.ok(mainLease.isHeld);
+      await mainLease.release();
+      await waitUntilFree(client, "main");
     });
   });
 }
 
-for (const store of SHARED) {
-  test(`${store.name}: the end of the process gives back what its workers hold`, async () => {
+for (const store of SHARED_STORES) {
+  test(`${store.name}: process.exit releases the locks of workers`, async () => {
     const url = store.url();
-    for (const here of [
+    for (const mainImport of [
       "",
-      `await import(${JSON.stringify(pathToFileURL(`${HERE}/dist/index.mjs`))});`,
+      `await import(${JSON.stringify(pathToFileURL(`${PACKAGE_DIR}/dist/index.mjs`))});`,
     ]) {
       const program = `
         import { once } from "node:events";
         import { Worker } from "node:worker_threads";
-        ${here}
+        ${mainImport}
         const worker = new Worker(${JSON.stringify(
-          `${START}(async () => {
+          `${PRELUDE}(async () => {
             globalThis.lease = await client.acquire("a", { ttl });
             globalThis.both = await client.acquireAll(["b", "c"], { ttl });
             await both.each[0].release();
@@ -152,24 +166,24 @@ for (const store of SHARED) {
         await once(worker, "message");
         process.exit(5);
       `;
-      assert.deepEqual(await run(program, [url]), { code: 5, out: "", err: "" });
-      await nothingLeft(connect(url), "a");
-      await nothingLeft(connect(url), "c");
+      assert.deepEqual(await runScript(program, [url]), { code: 5, out: "", err: "" });
+      await waitUntilFree(connect(url), "a");
+      await waitUntilFree(connect(url), "c");
     }
   });
 }
 
-for (const store of SHARED) {
-  test(`${store.name}: the end of the process gives back what its workers ask for meanwhile`, async () => {
-    const worker = `${START}(async () => {
-      const asked = [];
+for (const store of SHARED_STORES) {
+  test(`${store.name}: process.exit cleans up while workers keep acquiring`, async () => {
+    const worker = `${PRELUDE}(async () => {
+      const attempts = [];
       for (let n = 0; ; n += 1) {
-        asked.push(client.acquire(workerData.id + " " + n, { ttl }));
+        attempts.push(client.acquire(workerData.id + " " + n, { ttl }));
         if (n === 20) parentPort.postMessage("busy");
         await new Promise((resolve) => setImmediate(resolve));
       }
     })();`;
-    for (let tries = 0; tries < 10; tries += 1) {
+    for (let iteration = 0; iteration < 10; iteration += 1) {
       const url = store.url();
       const program = `
         import { once } from "node:events";
@@ -182,22 +196,22 @@ for (const store of SHARED) {
         await Promise.all(workers.map((worker) => once(worker, "message")));
         process.exit(5);
       `;
-      const end = await run(program, [url, String(tries)]);
-      assert.deepEqual(end, { code: 5, out: "", err: "" });
+      const result = await runScript(program, [url, String(iteration)]);
+      assert.deepEqual(result, { code: 5, out: "", err: "" });
       const client = connect(url);
       for (const { name } of await client.list("", { limit: 1000 })) {
-        await nothingLeft(client, name);
+        await waitUntilFree(client, name);
       }
     }
   });
 }
 
-for (const store of SHARED) {
+for (const store of SHARED_STORES) {
   test(`${store.name}: process.exit releases no lock while a worker still runs`, async () => {
-    const [url, pipe] = [store.url(), join(folder(), "pipe")];
+    const [url, pipe] = [store.url(), join(tempDir(), "pipe")];
     execFileSync("mkfifo", [pipe]);
-    const worker = `${START}(async () => {
-      globalThis.lease = await client.acquire("worker's", { ttl });
+    const worker = `${PRELUDE}(async () => {
+      globalThis.lease = await client.acquire("worker", { ttl });
       const script = 'echo works; cat "$0"';
       const { execFileSync } = require("node:child_process");
       execFileSync("sh", ["-c", script, workerData.pipe], { stdio: "inherit" });
@@ -206,7 +220,7 @@ for (const store of SHARED) {
       import { Worker } from "node:worker_threads";
       import { connect } from "leasehold";
       const [url, pipe] = process.argv.slice(1);
-      globalThis.lease = await connect(url).acquire("main's", { ttl: "1h" });
+      globalThis.lease = await connect(url).acquire("main", { ttl: "1h" });
       const options = { eval: true, execArgv: [], workerData: { url, pipe } };
       new Worker(${JSON.stringify(worker)}, options);
       process.on("exit", () => console.log("exiting"));
@@ -214,7 +228,7 @@ for (const store of SHARED) {
     `;
     const args = ["--input-type=module", "--eval", program, url, pipe];
     const child = spawn(process.execPath, args, {
-      cwd: HERE,
+      cwd: PACKAGE_DIR,
       stdio: ["pipe", "pipe", "inherit"],
     });
     await once(child.stdout, "data");
@@ -222,31 +236,31 @@ for (const store of SHARED) {
     const client = connect(url);
     await once(child.stdout, "data");
     try {
-      await assert.rejects(client.acquire("main's", { wait: 300 }), { code: "LOCK_TIMEOUT" });
-      assert.ok(await client.isLocked("worker's"));
+      await assert.rejects(client.acquire("main", { wait: 300 }), { code: "LOCK_TIMEOUT" });
+      assert.ok(await client.isLocked("worker"));
     } finally {
       writeFileSync(pipe, "");
     }
     assert.deepEqual(await once(child, "exit"), [5, null]);
-    await nothingLeft(client, "main's");
-    await nothingLeft(client, "worker's");
+    await waitUntilFree(client, "main");
+    await waitUntilFree(client, "worker");
   });
 }
 
-test("a worker's own environment says which store is the default", async () => {
-  const url = `sqlite://${folder()}/default.db`;
+test("a worker's own environment sets its default store", async () => {
+  const url = `sqlite://${tempDir()}/default.db`;
   const program = `
     const { parentPort } = require("node:worker_threads");
-    parentPort.postMessage(require(${JSON.stringify(HERE)}).connect().url);
+    parentPort.postMessage(require(${JSON.stringify(PACKAGE_DIR)}).connect().url);
   `;
-  const said = async (env: NodeJS.ProcessEnv): Promise<string> => {
+  const defaultUrl = async (env: NodeJS.ProcessEnv): Promise<string> => {
     const worker = new Worker(program, { eval: true, env });
-    // Both are listened for from the start: where this thread was late, they come in one turn.
+    // Registers both listeners first, because both events may fire in one event loop iteration.
     const [[url]] = await Promise.all([once(worker, "message"), once(worker, "exit")]);
     return url as string;
   };
-  assert.equal(await said({ LEASEHOLD_URL: url }), url);
+  assert.equal(await defaultUrl({ LEASEHOLD_URL: url }), url);
   process.env["LEASEHOLD_URL"] = url;
-  assert.match(await said({}), /^sqlite:.*\/leasehold\/locks\.db$/);
+  assert.match(await defaultUrl({}), /^sqlite:.*\/leasehold\/locks\.db$/);
   delete process.env["LEASEHOLD_URL"];
 });

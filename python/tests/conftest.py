@@ -1,8 +1,9 @@
-"""What the tests share: clients of each store, a real Redis behind a network that fails on command,
-child processes, and the one bounded wait."""
+"""Shared fixtures and helpers: a client for each store, a Redis server behind a fault-injecting
+proxy, child processes, and polling with a timeout."""
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import os
 import signal
@@ -11,57 +12,57 @@ import sys
 import textwrap
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from pathlib import Path
 from typing import Any
 
 import leasehold
 import pytest
+import uvloop
 
-#: Beyond it something hangs. Never a measure: the machine may be slow and busy.
-PATIENCE = 60.0
+#: Seconds after which a test is considered hung. Generous, because the machine may be slow.
+TIMEOUT = 60.0
 
-#: What cargo has built.
+#: Cargo's output directory.
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).parents[2] / "target"))
 
-# After a script's `&` all children would ignore Ctrl-C, too. A handler that does nothing is the
-# same for us, and is not inherited.
+# A shell starts background jobs with SIGINT ignored, and child processes would inherit that.
+# A no-op handler has the same effect in this process but is not inherited.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, lambda *_: None)
 
 
 class Redis:
-    """A Redis of our own, and the testkit's fault proxy before it."""
+    """A dedicated Redis server behind the testkit's fault proxy."""
 
     def __init__(self, program: Path) -> None:
         self._child = subprocess.Popen(
             [program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
-        ready, _, rest = self._line().partition(" ")
+        ready, _, rest = self._read_line().partition(" ")
         self.absent = rest if ready == "absent" else None
-        #: Through the proxy, and not.
-        self.url, self.direct = ("", "") if self.absent is not None else rest.split()
+        #: `url` goes through the proxy; `direct_url` bypasses it.
+        self.url, self.direct_url = ("", "") if self.absent is not None else rest.split()
 
-    def do(self, command: str) -> str:
-        """Tells it something (see testkit/src/bin/redis.rs) and waits until that is done."""
+    def command(self, command: str) -> str:
+        """Sends a command (see testkit/src/bin/redis.rs) and waits for it to complete."""
         assert self._child.stdin is not None
         self._child.stdin.write(command + "\n")
         self._child.stdin.flush()
-        answer = self._line()
-        assert not answer.startswith("error "), answer
-        return answer
+        response = self._read_line()
+        assert not response.startswith("error "), response
+        return response
 
-    def end(self) -> None:
-        """Ends it."""
+    def stop(self) -> None:
         self._child.communicate()
 
-    def _line(self) -> str:
+    def _read_line(self) -> str:
         assert self._child.stdout is not None
         return self._child.stdout.readline().rstrip("\n")
 
 
 class Database:
-    """A PostgreSQL or a MariaDB of our own."""
+    """A dedicated PostgreSQL or MariaDB server."""
 
     def __init__(self, program: Path, name: str) -> None:
         self.name = name
@@ -74,33 +75,34 @@ class Database:
         self.url = rest
         self._count = 0
 
-    def next(self) -> int:
-        """A number for a table's name."""
+    def next_id(self) -> int:
+        """Returns a unique suffix for a table name."""
         self._count += 1
         return self._count
 
-    def end(self) -> None:
-        """Ends it."""
+    def stop(self) -> None:
         self._child.communicate()
 
 
-def _absent(why: str, name: str = "redis") -> None:
+def _skip_or_fail(reason: str, name: str = "redis") -> None:
     if name in os.environ.get("REQUIRE", "").replace(",", " ").split():
-        pytest.fail(f"REQUIRE names {name}, which can't be had: {why}")
-    pytest.skip(why)
+        pytest.fail(f"REQUIRE lists {name}, which is unavailable: {reason}")
+    pytest.skip(reason)
 
 
 @pytest.fixture(scope="session", params=["postgresql", "mariadb"])
 def database(request: pytest.FixtureRequest) -> Iterator[Database]:
-    """Each server in turn, where there is one; a failure where `REQUIRE` names it."""
+    """Each database server. Skips the test if the server is missing, unless `REQUIRE` lists it."""
     program = TARGET / "debug" / "database"
     if not program.exists():
-        _absent(f"{program} is missing: cargo build -p leasehold-testkit --bins", request.param)
+        _skip_or_fail(
+            f"{program} is missing: cargo build -p leasehold-testkit --bins", request.param
+        )
     database = Database(program, request.param)
     if database.absent is not None:
-        _absent(database.absent, request.param)
+        _skip_or_fail(database.absent, request.param)
     yield database
-    database.end()
+    database.stop()
 
 
 #: Whether this is `make soak`, which repeats the whole suite on Redis. test_redis.py always runs.
@@ -109,36 +111,36 @@ ON_REDIS = ["redis"] if SOAK else []
 
 
 @pytest.fixture(scope="session")
-def one_redis() -> Iterator[Redis]:
-    """One server for all tests, where there is one; a failure where `REQUIRE` names it."""
+def shared_redis() -> Iterator[Redis]:
+    """One server for all tests. Skips the test if Redis is missing, unless `REQUIRE` lists it."""
     program = TARGET / "debug" / "redis"
     if not program.exists():
-        _absent(f"{program} is missing: cargo build -p leasehold-testkit --bins")
+        _skip_or_fail(f"{program} is missing: cargo build -p leasehold-testkit --bins")
     redis = Redis(program)
     if redis.absent is not None:
-        _absent(redis.absent)
+        _skip_or_fail(redis.absent)
     yield redis
-    redis.end()
+    redis.stop()
 
 
 @pytest.fixture
-def redis(one_redis: Redis) -> Iterator[Redis]:
-    """The server, on a network that is whole at the beginning."""
-    yield one_redis
-    one_redis.do("heal")
-    one_redis.do("wake")
-    one_redis.do("admin FLUSHALL")
+def redis(shared_redis: Redis) -> Iterator[Redis]:
+    """The shared server. Faults and data are cleared after the test."""
+    yield shared_redis
+    shared_redis.command("heal")
+    shared_redis.command("wake")
+    shared_redis.command("admin FLUSHALL")
 
 
 @pytest.fixture(params=["memory", "sqlite", *ON_REDIS])
 def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold.Client]:
-    """A client of each store, on a store of its own."""
+    """A client for each store type, with an empty store."""
     if request.param == "memory":
         url = "memory://"
     elif request.param == "sqlite":
         url = f"sqlite://{tmp_path}/locks.db"
     else:
-        url = f"{request.getfixturevalue('one_redis').direct}?prefix={uuid.uuid4()}:"
+        url = f"{request.getfixturevalue('shared_redis').direct_url}?prefix={uuid.uuid4()}:"
     client = leasehold.connect(url)
     yield client
     client.close(5)
@@ -146,51 +148,58 @@ def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold
 
 @pytest.fixture(params=["sqlite", *ON_REDIS])
 def url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
-    """A store that other processes can reach."""
+    """The URL of a store that other processes can reach."""
     if request.param == "sqlite":
         return f"sqlite://{tmp_path}/locks.db"
-    return f"{request.getfixturevalue('one_redis').direct}?prefix={uuid.uuid4()}:"
+    return f"{request.getfixturevalue('shared_redis').direct_url}?prefix={uuid.uuid4()}:"
+
+
+Runner = Callable[[Coroutine[Any, Any, None]], None]
+
+
+@pytest.fixture(params=["asyncio", "uvloop"])
+def run(request: pytest.FixtureRequest) -> Runner:
+    """Runs a coroutine on each event loop implementation."""
+    return asyncio.run if request.param == "asyncio" else uvloop.run
 
 
 def first_holder(info: leasehold.LockInfo) -> leasehold.HolderInfo | None:
     return info.holders[0] if info.holders else None
 
 
-def eventually(condition: Callable[[], bool], what: str) -> None:
-    """Waits until ``condition`` holds. What a dropped attempt or lease leaves is cleared in the
-    background, and nothing tells when: hence the polling."""
-    limit = time.monotonic() + PATIENCE
+def eventually(condition: Callable[[], bool], description: str) -> None:
+    """Polls until ``condition`` holds. Cleanup after a cancelled attempt runs in the background and
+    sends no notification."""
+    deadline = time.monotonic() + TIMEOUT
     while not condition():
-        assert time.monotonic() < limit, f"never came true: {what}"
+        assert time.monotonic() < deadline, f"timed out waiting for {description}"
         time.sleep(0.005)
 
 
-def nothing_left(client: leasehold.Client, name: str) -> None:
-    """Asserts that the lock becomes free and its queue empty, long before any ttl of the tests that
-    call it could do that."""
+def wait_until_free(client: leasehold.Client, name: str) -> None:
+    """Waits until the lock has no holder and no waiters."""
     started = time.monotonic()
 
     def free() -> bool:
         info = client.inspect(name)
         return first_holder(info) is None and info.waiter_count == 0
 
-    eventually(free, f"lock {name} free and without waiters")
-    assert time.monotonic() - started < PATIENCE
+    eventually(free, f"lock {name} to have no holder and no waiters")
+    assert time.monotonic() - started < TIMEOUT
 
 
-def queued(client: leasehold.Client, name: str, count: int = 1) -> None:
-    """Waits until ``count`` attempts wait for the lock."""
-    eventually(lambda: client.inspect(name).waiter_count == count, f"{count} waiters of {name}")
+def wait_for_waiters(client: leasehold.Client, name: str, count: int = 1) -> None:
+    """Waits until the lock has exactly ``count`` waiters."""
+    eventually(lambda: client.inspect(name).waiter_count == count, f"{count} waiters on {name}")
 
 
-def collected() -> None:
-    """Has everything collected that nobody refers to."""
+def collect_garbage() -> None:
     for _ in range(2):
         gc.collect()
 
 
 class Child:
-    """A Python program in a process of its own, which is never left behind."""
+    """A Python script in a child process, which is killed when the ``with`` block ends."""
 
     def __init__(self, program: str, *arguments: str, env: dict[str, str] | None = None) -> None:
         self.process = subprocess.Popen(
@@ -207,28 +216,27 @@ class Child:
 
     def __exit__(self, *_: Any) -> None:
         if self.process.poll() is None:
-            self.process.kill()
-            # A stopped process dies of a kill as well.
+            self.process.kill()  # SIGKILL also terminates a stopped process.
         self.process.communicate()
 
-    def line(self) -> str:
-        """The next line of its output."""
+    def read_line(self) -> str:
+        """Reads the next line of its stdout."""
         assert self.process.stdout is not None
         line = self.process.stdout.readline()
         if not line:
-            raise AssertionError(f"the child ended: {self.finish()}")
+            raise AssertionError(f"the child exited: {self.finish()}")
         return line.strip()
 
-    def say(self, line: str) -> None:
-        """Sends it a line."""
+    def send_line(self, line: str) -> None:
+        """Writes a line to its stdin."""
         assert self.process.stdin is not None
         self.process.stdin.write(line + "\n")
         self.process.stdin.flush()
 
     def finish(self) -> tuple[int, str, str]:
-        """Its exit code, the rest of its output, and its errors. Fails if it hangs."""
+        """Waits for exit and returns the exit code, remaining stdout, and stderr."""
         try:
-            out, err = self.process.communicate(timeout=PATIENCE)
+            out, err = self.process.communicate(timeout=TIMEOUT)
         except subprocess.TimeoutExpired:
             self.process.kill()
             out, err = self.process.communicate()
@@ -236,18 +244,20 @@ class Child:
         return self.process.returncode, out, err
 
 
-def run(program: str, *arguments: str, env: dict[str, str] | None = None) -> tuple[int, str, str]:
-    """Runs a program to its end: exit code, output, errors."""
+def run_script(
+    program: str, *arguments: str, env: dict[str, str] | None = None
+) -> tuple[int, str, str]:
+    """Runs a Python script and returns its exit code, stdout and stderr."""
     with Child(program, *arguments, env=env) as child:
         return child.finish()
 
 
 @pytest.fixture(params=["memory", "sqlite", "redis"])
 def each_client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold.Client]:
-    """A client of each store, also where the rest of the suite is not run on Redis."""
+    """A client for each store type. Unlike `client`, this always includes Redis."""
     if request.param == "redis":
-        redis: Redis = request.getfixturevalue("one_redis")
-        url = f"{redis.direct}?prefix={uuid.uuid4()}:"
+        redis: Redis = request.getfixturevalue("shared_redis")
+        url = f"{redis.direct_url}?prefix={uuid.uuid4()}:"
     else:
         url = "memory://" if request.param == "memory" else f"sqlite://{tmp_path}/locks.db"
     client = leasehold.connect(url)

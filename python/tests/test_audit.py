@@ -1,4 +1,4 @@
-"""Who interfered with whose tenure, as Python is told."""
+"""The audit log of force releases and release requests."""
 
 from __future__ import annotations
 
@@ -10,39 +10,39 @@ from pathlib import Path
 
 import leasehold
 import pytest
-from conftest import PATIENCE, collected, eventually, run
+from conftest import TIMEOUT, collect_garbage, eventually, run_script
 
 
-class Log:
-    """A function that keeps what it is told."""
+class AuditLog:
+    """Collects audit events."""
 
     def __init__(self) -> None:
         self.events: queue.Queue[leasehold.AuditEvent] = queue.Queue()
 
     def next(self) -> leasehold.AuditEvent:
-        return self.events.get(timeout=PATIENCE)
+        return self.events.get(timeout=TIMEOUT)
 
 
-def test_a_function_is_told_before_and_after() -> None:
-    log = Log()
+def test_callback_receives_start_and_outcome() -> None:
+    log = AuditLog()
     client = leasehold.connect("memory://", audit=log.events.put)
-    lease = client.lock("a", note="mine").acquire()
+    lease = client.lock("a", note="custom").acquire()
     assert client.force_release("a", reason="a test") == lease.fencing_token
     lease.release()
-    begun, done = log.next(), log.next()
-    assert (begun.action, begun.outcome, begun.lock, begun.reason) == (
+    started, done = log.next(), log.next()
+    assert (started.action, started.outcome, started.lock, started.reason) == (
         "force_release",
         "started",
         "a",
         "a test",
     )
-    assert (begun.fencing_token, begun.holder, begun.error) == (None, None, None)
+    assert (started.fencing_token, started.holder, started.error) == (None, None, None)
     assert (done.outcome, done.fencing_token) == ("force_released", lease.fencing_token)
     assert done.holder is not None
-    assert done.holder.note == "mine"
+    assert done.holder.note == "custom"
     assert done.actor.language == "python"
     assert done.store == client.url
-    assert begun.at <= done.at
+    assert started.at <= done.at
     assert client.request_release("a", reason="now", grace_period=1).status == "not_held"
     assert [log.next().outcome for _ in range(2)] == ["started", "not_held"]
     with pytest.raises(leasehold.InvalidInput):
@@ -50,21 +50,21 @@ def test_a_function_is_told_before_and_after() -> None:
     assert log.events.empty()
 
 
-def test_from_a_loop_it_is_told_in_a_thread_of_ours() -> None:
-    log = Log()
+def test_callback_receives_events_from_async_calls() -> None:
+    log = AuditLog()
 
     async def main() -> None:
         client = leasehold.connect("memory://", audit=log.events.put)
         async with client.lock("a"):
-            returned = await client.request_release_async("a", reason="now", grace_period=0.05)
-            assert returned.status == "still_held"
+            result = await client.request_release_async("a", reason="now", grace_period=0.05)
+            assert result.status == "still_held"
 
     asyncio.run(main())
     assert [log.next().outcome for _ in range(2)] == ["started", "still_held"]
 
 
-def test_what_fails_stops_nothing(caplog: pytest.LogCaptureFixture) -> None:
-    log = Log()
+def test_call_on_closed_client_emits_no_event(caplog: pytest.LogCaptureFixture) -> None:
+    log = AuditLog()
     client = leasehold.connect("memory://", audit=log.events.put)
     client.close()
     with pytest.raises(leasehold.ShutDown):
@@ -74,7 +74,7 @@ def test_what_fails_stops_nothing(caplog: pytest.LogCaptureFixture) -> None:
     assert [log.next().outcome for _ in range(2)] == ["started", "not_held"]
 
 
-def test_a_file_gets_a_line_each(tmp_path: Path) -> None:
+def test_file_receives_one_json_line_per_event(tmp_path: Path) -> None:
     path = tmp_path / "audit.jsonl"
     client = leasehold.connect("memory://", audit=path)
     with client.lock("a") as lease:
@@ -88,8 +88,8 @@ def test_a_file_gets_a_line_each(tmp_path: Path) -> None:
         leasehold.connect("memory://", audit=1)  # type: ignore[arg-type]
 
 
-def test_at_the_end_of_the_process_all_is_told() -> None:
-    code, out, err = run(
+def test_pending_events_are_delivered_at_exit() -> None:
+    code, out, err = run_script(
         """
         import leasehold
         client = leasehold.connect(
@@ -103,29 +103,29 @@ def test_at_the_end_of_the_process_all_is_told() -> None:
     assert (code, out.split(), err) == (0, ["started", "not_held"] * 50, "")
 
 
-EARLY = """
+UNPICKLING_SCRIPT = """
 import multiprocessing, leasehold
 
-def interfere():
+def force_release_repeatedly():
     global client
     client = leasehold.connect("memory://", audit=lambda event: print(event.outcome, flush=True))
     for _ in range(50):
         client.force_release("a", reason="a test")
 
-class Early:
+class RunsOnUnpickle:
     def __reduce__(self):
-        return interfere, ()
+        return force_release_repeatedly, ()
 
 if __name__ == "__main__":
-    worker = multiprocessing.get_context("forkserver").Process(target=id, args=(Early(),))
+    worker = multiprocessing.get_context("forkserver").Process(target=id, args=(RunsOnUnpickle(),))
     worker.start()
     worker.join()
 """
 
 
-def test_at_the_end_of_a_child_of_multiprocessing_all_is_told() -> None:
-    """It ends without the hooks of atexit."""
-    code, out, err = run(
+def test_pending_events_are_delivered_at_multiprocessing_worker_exit() -> None:
+    """A multiprocessing worker exits without running atexit hooks."""
+    code, out, err = run_script(
         """
         import multiprocessing, warnings, leasehold
         warnings.simplefilter("ignore", DeprecationWarning)
@@ -145,10 +145,10 @@ def test_at_the_end_of_a_child_of_multiprocessing_all_is_told() -> None:
     assert (code, out.split(), err) == (0, ["started", "not_held"] * 50, "")
 
 
-def test_at_the_end_of_a_child_all_is_told_that_it_did_while_it_was_set_up(tmp_path: Path) -> None:
+def test_events_from_worker_startup_are_delivered_at_exit(tmp_path: Path) -> None:
     script = tmp_path / "early.py"
-    script.write_text(EARLY)
-    code, out, err = run(
+    script.write_text(UNPICKLING_SCRIPT)
+    code, out, err = run_script(
         """
         import subprocess, sys
         sys.exit(subprocess.run([sys.executable, sys.argv[1]]).returncode)
@@ -158,8 +158,8 @@ def test_at_the_end_of_a_child_all_is_told_that_it_did_while_it_was_set_up(tmp_p
     assert (code, out.split(), err) == (0, ["started", "not_held"] * 50, "")
 
 
-def test_what_a_forgotten_client_did_is_told() -> None:
-    log = Log()
+def test_events_are_delivered_after_client_is_dropped() -> None:
+    log = AuditLog()
     client = leasehold.connect("memory://", audit=log.events.put)
     client.force_release("a", reason="a test")
     del client
@@ -171,55 +171,55 @@ class Recorder:
 
     def __init__(self) -> None:
         self.client = leasehold.connect("memory://recorder", audit=self.record)
-        self.client.force_release("none", reason="to be told")
+        self.client.force_release("none", reason="a test")
 
     def record(self, event: leasehold.AuditEvent) -> None: ...
 
 
-def test_an_audit_callback_does_not_keep_its_object_alive() -> None:
+def test_callback_does_not_keep_its_object_alive() -> None:
     recorder = weakref.ref(Recorder())
 
     def is_collected() -> bool:
-        collected()
+        collect_garbage()
         return recorder() is None
 
-    # Repeatedly, because the callback may be running at first.
-    eventually(is_collected, "it is collected")
+    # Collect repeatedly, because the callback may still be running at first.
+    eventually(is_collected, "the recorder to be collected")
 
 
-def test_a_forked_child_tells_its_own(tmp_path: Path) -> None:
-    code, out, err = run(
+def test_forked_child_receives_only_its_own_events(tmp_path: Path) -> None:
+    code, out, err = run_script(
         """
         import os, sys, warnings, leasehold
         warnings.simplefilter("ignore", DeprecationWarning)
-        told = []
-        client = leasehold.connect("sqlite://" + sys.argv[1], audit=told.append)
+        events = []
+        client = leasehold.connect("sqlite://" + sys.argv[1], audit=events.append)
         client.force_release("a", reason="parent")
-        while len(told) < 2:
+        while len(events) < 2:
             pass
         pid = os.fork()
         if pid == 0:
             client.force_release("a", reason="child")
-            while len(told) < 4:
+            while len(events) < 4:
                 pass
-            assert [event.reason for event in told] == ["parent"] * 2 + ["child"] * 2
+            assert [event.reason for event in events] == ["parent"] * 2 + ["child"] * 2
             os._exit(0)
         assert os.waitpid(pid, 0)[1] == 0
         client.force_release("a", reason="again")
-        while len(told) < 4:
+        while len(events) < 4:
             pass
-        print([event.reason for event in told])
+        print([event.reason for event in events])
         """,
         str(tmp_path / "locks.db"),
     )
     assert (code, out, err) == (0, "['parent', 'parent', 'again', 'again']\n", "")
 
 
-def test_a_failing_function_stops_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    told: list[str] = []
+def test_callback_error_does_not_stop_delivery(monkeypatch: pytest.MonkeyPatch) -> None:
+    outcomes: list[str] = []
 
     def fail(event: leasehold.AuditEvent) -> None:
-        told.append(event.outcome)
+        outcomes.append(event.outcome)
         raise ValueError(event.outcome)
 
     failures: list[object] = []
@@ -227,5 +227,5 @@ def test_a_failing_function_stops_nothing(monkeypatch: pytest.MonkeyPatch) -> No
     client = leasehold.connect("memory://", audit=fail)
     client.force_release("a", reason="a test")
     client.force_release("a", reason="a test")
-    eventually(lambda: told == ["started", "not_held"] * 2, "all are told")
-    eventually(lambda: len(failures) == 4, "and each failure is reported")
+    eventually(lambda: outcomes == ["started", "not_held"] * 2, "all events")
+    eventually(lambda: len(failures) == 4, "a report of each failure")

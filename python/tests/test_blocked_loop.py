@@ -7,10 +7,10 @@ import threading
 
 import leasehold
 import pytest
-from conftest import nothing_left, queued
+from conftest import wait_for_waiters, wait_until_free
 
 
-def test_a_free_lock_causes_no_warning() -> None:
+def test_free_lock_causes_no_warning() -> None:
     client = leasehold.connect("memory://")
 
     async def main() -> None:
@@ -24,15 +24,15 @@ def test_a_free_lock_causes_no_warning() -> None:
 
 def test_waiting_for_another_thread_warns(client: leasehold.Client) -> None:
     slots = client.semaphore("a", 2)
-    theirs = slots.acquire()
+    other_lease = slots.acquire()
 
     async def main() -> None:
-        # The loop's own permit is not the one that is needed.
+        # The loop holds one permit, but the waiter can be granted the other.
         async with slots:
-            timer = threading.Timer(1, theirs.release)
+            timer = threading.Timer(1, other_lease.release)
             timer.start()
             with pytest.warns(RuntimeWarning, match="async with") as warned, slots:
-                assert not theirs.is_held()
+                assert not other_lease.is_held()
             assert [warning.filename for warning in warned] == [__file__]
             timer.join()
 
@@ -48,17 +48,17 @@ def test_waiting_for_a_holder_in_the_same_loop_raises(url: str) -> None:
                 pass
 
     asyncio.run(main())
-    nothing_left(client, "b")
+    wait_until_free(client, "b")
 
 
 def test_waiting_behind_a_task_of_the_same_loop_raises(client: leasehold.Client) -> None:
     async def main() -> None:
         task = asyncio.create_task(client.lock("a").acquire_async())
-        await asyncio.to_thread(queued, client, "a")
+        await asyncio.to_thread(wait_for_waiters, client, "a")
         with pytest.raises(RuntimeError, match="would deadlock"):
             client.lock("a").acquire()
         task.cancel()
 
     with client.lock("a"):
         asyncio.run(main())
-    nothing_left(client, "a")
+    wait_until_free(client, "a")

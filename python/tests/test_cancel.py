@@ -1,7 +1,6 @@
-"""An attempt that is given up at any point leaves neither a held lock nor a place in the queue.
+"""An attempt that is cancelled at any point leaves neither a held lock nor a queue entry.
 
-The ttl of every lock here is far longer than the tests wait: what is free at the end was given
-back.
+The ttls are far longer than the tests take, so a lock that is free at the end was released.
 """
 
 from __future__ import annotations
@@ -12,21 +11,12 @@ from typing import Any
 
 import leasehold
 import pytest
-import uvloop
-from conftest import eventually, first_holder, nothing_left
+from conftest import Runner, eventually, first_holder, wait_until_free
 from leasehold._acquirable import _Acquirable
-from test_interrupt import KINDS
-
-Runner = Callable[[Coroutine[Any, Any, None]], None]
+from test_interrupt import LOCK_FACTORIES
 
 
-@pytest.fixture(params=["asyncio", "uvloop"])
-def run(request: pytest.FixtureRequest) -> Runner:
-    """Runs a coroutine on each kind of loop."""
-    return asyncio.run if request.param == "asyncio" else uvloop.run
-
-
-async def turns(count: int) -> None:
+async def yield_to_loop(count: int) -> None:
     for _ in range(count):
         await asyncio.sleep(0)
 
@@ -47,89 +37,89 @@ async def unscoped(lock: _Acquirable[Any]) -> None:
     await lease.release_async()
 
 
-Taker = Callable[[_Acquirable[Any]], Coroutine[Any, Any, None]]
-both = pytest.mark.parametrize("take", [scoped, unscoped])
+Acquirer = Callable[[_Acquirable[Any]], Coroutine[Any, Any, None]]
+each_style = pytest.mark.parametrize("acquire", [scoped, unscoped])
 
 
-@both
-@pytest.mark.parametrize("kind", KINDS)
-def test_cancelled_after_n_turns_free(
-    client: leasehold.Client, run: Runner, take: Taker, kind: str
+@each_style
+@pytest.mark.parametrize("kind", LOCK_FACTORIES)
+def test_cancel_after_n_iterations_uncontended(
+    client: leasehold.Client, run: Runner, acquire: Acquirer, kind: str
 ) -> None:
     async def main() -> None:
         for count in range(8):
-            task = asyncio.create_task(take(KINDS[kind](client)))
-            await turns(count)
+            task = asyncio.create_task(acquire(LOCK_FACTORIES[kind](client)))
+            await yield_to_loop(count)
             task.cancel()
             await asyncio.wait([task])
             del task
-            nothing_left(client, "a")
+            wait_until_free(client, "a")
 
     run(main())
 
 
-@both
-def test_cancelled_after_n_turns_contended(
-    client: leasehold.Client, run: Runner, take: Taker
+@each_style
+def test_cancel_after_n_iterations_contended(
+    client: leasehold.Client, run: Runner, acquire: Acquirer
 ) -> None:
     async def main() -> None:
         async with client.lock("a"):
             for count in range(6):
-                task = asyncio.create_task(take(client.lock("a")))
-                await turns(count)
+                task = asyncio.create_task(acquire(client.lock("a")))
+                await yield_to_loop(count)
                 task.cancel()
                 with pytest.raises(asyncio.CancelledError):
                     await task
             eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())
 
 
-@both
-def test_cancelled_after_the_grant_before_its_delivery(
-    client: leasehold.Client, run: Runner, take: Taker
+@each_style
+def test_cancel_between_grant_and_delivery(
+    client: leasehold.Client, run: Runner, acquire: Acquirer
 ) -> None:
-    """The lock is granted, the loop has not run since, and then the task is cancelled: nobody ever
-    sees the lease."""
+    """The task is cancelled after the grant but before the loop runs, so it never sees the
+    lease."""
 
     async def main() -> None:
-        lease = client.lock("a")
-        async with lease as held:
-            task = asyncio.create_task(take(client.lock("a")))
+        lock = client.lock("a")
+        async with lock as held:
+            task = asyncio.create_task(acquire(client.lock("a")))
             while client.inspect("a").waiter_count == 0:
                 await asyncio.sleep(0)
-            fence = held.fencing_token
-        # Polled without a turn of the loop, so that the task can't run.
-        eventually(lambda: _holder(client) not in (None, fence), "the waiter's grant")
+            token = held.fencing_token
+        # Poll without yielding to the loop, so that the task cannot run.
+        eventually(lambda: holder_token(client) not in (None, token), "the waiter's grant")
         task.cancel()
         with pytest.raises(asyncio.CancelledError):
             await task
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
-    def _holder(client: leasehold.Client) -> int | None:
+    def holder_token(client: leasehold.Client) -> int | None:
         holder = first_holder(client.inspect("a"))
         return None if holder is None else holder.fencing_token
 
     run(main())
 
 
-@both
-def test_closed_at_every_await_free_and_contended(
-    client: leasehold.Client, run: Runner, take: Taker
+@each_style
+def test_coroutine_closed_at_every_await(
+    client: leasehold.Client, run: Runner, acquire: Acquirer
 ) -> None:
-    """The coroutine itself is polled n times and then dropped, as a framework does that ends."""
+    """The coroutine is polled n times and then closed, as a framework does when it shuts down."""
 
     async def drop_after(polls: int) -> bool:
-        """Whether it was still under way."""
-        coroutine = take(client.lock("a"))
+        """Returns whether the coroutine was still pending."""
+        coroutine = acquire(client.lock("a"))
         try:
             for _ in range(polls):
-                waited_for = coroutine.send(None)
-                if waited_for is not None:
-                    # Ours to wait for, in the coroutine's place.
-                    waited_for._asyncio_future_blocking = False
-                    await asyncio.wait([waited_for], timeout=0.2)
+                future = coroutine.send(None)
+                if future is not None:
+                    # Await the future on behalf of the coroutine, as a task would.
+                    future._asyncio_future_blocking = False
+                    await asyncio.wait([future], timeout=0.2)
         except StopIteration:
             return False
         coroutine.close()
@@ -138,19 +128,19 @@ def test_closed_at_every_await_free_and_contended(
     async def main() -> None:
         polls = 0
         while await drop_after(polls):
-            nothing_left(client, "a")
+            wait_until_free(client, "a")
             polls += 1
-        assert polls > 1, "the body has an await of its own"
+        assert polls > 1, "the body must suspend at least once"
         async with client.lock("a"):
             for polls in range(3):
                 assert await drop_after(polls)
                 eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())
 
 
-def test_a_timeout_around_an_acquire(client: leasehold.Client, run: Runner) -> None:
+def test_asyncio_timeout_cancels_acquire(client: leasehold.Client, run: Runner) -> None:
     async def main() -> None:
         async with client.lock("a"):
             with pytest.raises(TimeoutError):
@@ -159,13 +149,13 @@ def test_a_timeout_around_an_acquire(client: leasehold.Client, run: Runner) -> N
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(client.lock("a").acquire_async(), 0.05)
             eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())
 
 
-def test_cancelled_amid_a_storm_of_grants(client: leasehold.Client, run: Runner) -> None:
-    """Waiters are cancelled while the lock goes from hand to hand between them."""
+def test_cancel_during_handoffs(client: leasehold.Client, run: Runner) -> None:
+    """Waiters are cancelled while the lock is being handed off between them."""
 
     async def hold(lock: leasehold.Lock) -> None:
         async with lock:
@@ -175,7 +165,7 @@ def test_cancelled_amid_a_storm_of_grants(client: leasehold.Client, run: Runner)
         lock = client.lock("a")
         for start in range(10):
             tasks = [asyncio.create_task(hold(lock)) for _ in range(20)]
-            await turns(start)
+            await yield_to_loop(start)
             for task in tasks[start % 3 :: 3]:
                 task.cancel()
                 await asyncio.sleep(0)
@@ -183,13 +173,12 @@ def test_cancelled_amid_a_storm_of_grants(client: leasehold.Client, run: Runner)
             assert not pending
             assert sum(task.cancelled() for task in done) <= 7
             assert all(task.cancelled() or task.exception() is None for task in done)
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())
 
 
-def test_cancelled_while_the_body_runs(client: leasehold.Client, run: Runner) -> None:
-    """A cancellation of the body is the caller's own: it passes, and the lock is given back."""
+def test_cancel_in_body_propagates_and_releases(client: leasehold.Client, run: Runner) -> None:
 
     async def main() -> None:
         entered = asyncio.Event()
@@ -209,24 +198,24 @@ def test_cancelled_while_the_body_runs(client: leasehold.Client, run: Runner) ->
     run(main())
 
 
-def test_cancelled_while_it_releases(client: leasehold.Client, run: Runner) -> None:
+def test_cancel_during_release(client: leasehold.Client, run: Runner) -> None:
     async def main() -> None:
         for count in range(4):
             lease = await client.lock("a").acquire_async()
             task = asyncio.create_task(lease.release_async())
-            await turns(count)
+            await yield_to_loop(count)
             task.cancel()
             await asyncio.wait([task])
             if count == 0:
-                # Cancelled before it began: the lease is still the caller's.
+                # The task was cancelled before it started, so the lease is still held.
                 await lease.release_async()
-            nothing_left(client, "a")
+            wait_until_free(client, "a")
 
     run(main())
 
 
-def test_a_free_lock_costs_no_turn_of_the_loop() -> None:
-    """What is known at once is returned at once, also where no loop runs at all."""
+def test_uncontended_acquire_does_not_suspend() -> None:
+    """A result that is available immediately is returned even if no loop is running."""
     client = leasehold.connect("memory://")
     coroutine = client.lock("a").acquire_async()
     with pytest.raises(StopIteration) as done:

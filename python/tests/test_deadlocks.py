@@ -1,4 +1,4 @@
-"""What the searches for deadlocks came to, as Python is told."""
+"""The Python API of deadlock detection: statistics, victim selection and search depth."""
 
 from __future__ import annotations
 
@@ -7,88 +7,88 @@ import uuid
 
 import leasehold
 import pytest
-from conftest import PATIENCE, eventually, queued
+from conftest import TIMEOUT, eventually, wait_for_waiters
 
 
-def test_they_are_counted(each_client: leasehold.Client) -> None:
+def test_stats_count_a_deadlock(each_client: leasehold.Client) -> None:
     client = each_client
     assert client.deadlock_stats() == leasehold.DeadlockStats(0, 0, 0, 0, 0, 0, 0)
     one, other = client.new_owner(), client.new_owner()
     first = client.lock("a", owner=one).acquire()
     second = client.lock("b", owner=other).acquire()
-    ended: list[leasehold.Lease | leasehold.LockError] = []
+    outcomes: list[leasehold.Lease | leasehold.LockError] = []
 
-    def wait(name: str, owner: leasehold.Owner, mine: leasehold.Lease) -> None:
+    def wait(name: str, owner: leasehold.Owner, held_lease: leasehold.Lease) -> None:
         try:
-            ended.append(client.lock(name, owner=owner, wait=PATIENCE).acquire())
+            outcomes.append(client.lock(name, owner=owner, wait=TIMEOUT).acquire())
         except leasehold.Deadlock as error:
-            ended.append(error)
-            mine.release()
+            outcomes.append(error)
+            held_lease.release()
 
     threads = [
         threading.Thread(target=wait, args=arguments)
         for arguments in (("b", one, first), ("a", other, second))
     ]
     threads[0].start()
-    queued(client, "b")
+    wait_for_waiters(client, "b")
     threads[1].start()
     for thread in threads:
-        thread.join(PATIENCE)
-    (error,) = [it for it in ended if isinstance(it, leasehold.Deadlock)]
+        thread.join(TIMEOUT)
+    (error,) = [it for it in outcomes if isinstance(it, leasehold.Deadlock)]
     assert len(error.cycle) == 2
-    counts = client.deadlock_stats()
-    assert (counts.victims, counts.max_cycle_len, counts.truncated_checks) == (1, 2, 0)
-    assert counts.checks >= counts.cycles_found >= 1
-    assert counts.max_blocked_waiters == 2
-    assert counts.max_chain_len >= 2
-    for lease in (first, second, *(it for it in ended if isinstance(it, leasehold.Lease))):
+    stats = client.deadlock_stats()
+    assert (stats.victims, stats.max_cycle_len, stats.truncated_checks) == (1, 2, 0)
+    assert stats.checks >= stats.cycles_found >= 1
+    assert stats.max_blocked_waiters == 2
+    assert stats.max_chain_len >= 2
+    for lease in (first, second, *(it for it in outcomes if isinstance(it, leasehold.Lease))):
         lease.release()
-    eventually(lambda: client.list() == [], "all free")
+    eventually(lambda: client.list() == [], "all locks to be free")
     client.close()
     with pytest.raises(leasehold.ShutDown):
         client.deadlock_stats()
 
 
-def test_the_victim_is_the_wait_of_smallest_deadlock_priority(
+def test_victim_has_lowest_deadlock_priority(
     each_client: leasehold.Client,
 ) -> None:
-    """Not that of smallest priority in the queue, and not the last that came."""
+    """Queue priority and arrival order do not affect the choice of victim."""
     client = each_client
     one, other = client.new_owner(), client.new_owner()
     first = client.lock("a", owner=one).acquire()
     second = client.lock("b", owner=other).acquire()
-    found: dict[str, leasehold.Lease | leasehold.LockError] = {}
+    results: dict[str, leasehold.Lease | leasehold.LockError] = {}
 
-    def wait(name: str, owner: leasehold.Owner, priority: int, rank: int) -> None:
+    def wait(name: str, owner: leasehold.Owner, priority: int, deadlock_priority: int) -> None:
         lock = client.lock(
-            name, owner=owner, wait=PATIENCE, priority=priority, deadlock_priority=rank
+            name, owner=owner, wait=TIMEOUT, priority=priority, deadlock_priority=deadlock_priority
         )
         try:
-            found[name] = lock.acquire()
+            results[name] = lock.acquire()
         except leasehold.Deadlock as error:
-            found[name] = error
+            results[name] = error
 
-    waits = [
+    threads = [
         threading.Thread(target=wait, args=arguments)
         for arguments in (("b", one, 5, -1), ("a", other, -5, 1))
     ]
-    waits[0].start()
-    queued(client, "b")
-    waits[1].start()
-    waits[0].join(PATIENCE)
-    assert isinstance(found["b"], leasehold.Deadlock)
+    threads[0].start()
+    wait_for_waiters(client, "b")
+    threads[1].start()
+    threads[0].join(TIMEOUT)
+    assert isinstance(results["b"], leasehold.Deadlock)
     first.release()
-    waits[1].join(PATIENCE)
-    lease = found["a"]
+    threads[1].join(TIMEOUT)
+    lease = results["a"]
     assert isinstance(lease, leasehold.Lease)
     for held in (lease, second):
         held.release()
 
 
-def test_how_deep_a_search_goes() -> None:
-    for wrong in (0, 10_001):
+def test_search_depth_limits_detection() -> None:
+    for invalid in (0, 10_001):
         with pytest.raises(leasehold.InvalidInput, match="deadlock_search_depth"):
-            leasehold.connect("memory://", deadlock_search_depth=wrong)
+            leasehold.connect("memory://", deadlock_search_depth=invalid)
     url = f"memory://{uuid.uuid4()}"
     shallow = leasehold.connect(url, deadlock_search_depth=1)
     deep = leasehold.connect(url)
@@ -96,24 +96,24 @@ def test_how_deep_a_search_goes() -> None:
     held = [
         deep.lock(name, owner=owner).acquire() for name, owner in zip("abc", owners, strict=True)
     ]
-    ended: list[str] = []
+    outcomes: list[str] = []
 
     def wait(client: leasehold.Client, name: str, owner: leasehold.Owner) -> None:
         try:
             client.lock(name, owner=owner, wait=1).acquire().release()
         except leasehold.LockError as error:
-            ended.append(error.code)
+            outcomes.append(error.code)
 
-    # No wait of the shallow client sees the circle of three: all run out.
-    waits = [
+    # A search of depth 1 cannot find the cycle of three, so every wait times out.
+    threads = [
         threading.Thread(target=wait, args=(shallow, name, owner))
         for name, owner in zip("bca", owners, strict=True)
     ]
-    for thread in waits:
+    for thread in threads:
         thread.start()
-    for thread in waits:
-        thread.join(PATIENCE)
-    assert ended == ["LOCK_TIMEOUT"] * 3
+    for thread in threads:
+        thread.join(TIMEOUT)
+    assert outcomes == ["LOCK_TIMEOUT"] * 3
     assert shallow.deadlock_stats().truncated_checks > 0
     for lease in held:
         lease.release()

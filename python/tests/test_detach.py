@@ -6,16 +6,16 @@ import asyncio
 
 import leasehold
 import pytest
-from conftest import collected, run
+from conftest import collect_garbage, run_script
 
 
-def test_a_ticket_outlives_its_process_and_is_used_once(url: str) -> None:
+def test_ticket_outlives_its_process_and_is_single_use(url: str) -> None:
     program = """
         import sys, leasehold
         with leasehold.connect(sys.argv[1]).lock("a", ttl=300) as lease:
             print(lease.fencing_token, lease.detach())
     """
-    code, out, err = run(program, url)
+    code, out, err = run_script(program, url)
     assert (code, err) == (0, "")
     token, ticket = out.split()
     client = leasehold.connect(url)
@@ -29,7 +29,7 @@ def test_a_ticket_outlives_its_process_and_is_used_once(url: str) -> None:
         client.resume("nonsense")
 
 
-def test_with_asyncio(client: leasehold.Client) -> None:
+def test_detach_and_resume_async(client: leasehold.Client) -> None:
     async def main() -> None:
         async with client.lock("a") as lease:
             ticket = await lease.detach_async()
@@ -42,10 +42,10 @@ def test_with_asyncio(client: leasehold.Client) -> None:
     asyncio.run(main())
 
 
-def test_a_detached_lease_is_neither_released_nor_reported(client: leasehold.Client) -> None:
+def test_detached_lease_is_neither_released_nor_reported(client: leasehold.Client) -> None:
     lock = client.lock("a")
     lock.acquire().detach()
     assert lock.release() is leasehold.ReleaseStatus.ALREADY_RELEASED
     client.lock("b").acquire().detach()
-    collected()
+    collect_garbage()
     assert client.is_locked("a") and client.is_locked("b")

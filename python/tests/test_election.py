@@ -9,7 +9,7 @@ import threading
 
 import leasehold
 import pytest
-from conftest import PATIENCE, Child, nothing_left, queued
+from conftest import TIMEOUT, Child, wait_for_waiters, wait_until_free
 
 
 @pytest.fixture(name="client")
@@ -17,107 +17,110 @@ def _client(each_client: leasehold.Client) -> leasehold.Client:
     return each_client
 
 
-def test_a_campaign_is_a_scope(client: leasehold.Client) -> None:
+def test_campaign_is_a_context_manager(client: leasehold.Client) -> None:
     election = client.election("e")
     observer = election.observe()
     assert next(observer) is None
     assert election.leader() is None
     campaign = election.campaign("10.0.0.7:5432", ttl=3600, note="first")
-    with campaign as lead:
+    with campaign as leadership:
         leader = next(observer)
         assert leader is not None
-        assert (leader.fencing_token, leader.value) == (lead.fencing_token, b"10.0.0.7:5432")
+        assert (leader.fencing_token, leader.value) == (leadership.fencing_token, b"10.0.0.7:5432")
         assert (leader.client.note, leader.client.pid) == ("first", os.getpid())
         assert election.leader() == leader
-        assert (lead.is_held(), lead.name, lead.lost_reason) == (True, "e", None)
+        assert (leadership.is_held(), leadership.name, leadership.lost_reason) == (True, "e", None)
         assert election.campaign().acquire(blocking=False) is None
-        lead.proclaim(b"\xff")
-        told = next(observer)
-        assert told is not None
-        assert told.value == b"\xff"
-        assert repr(lead) == f"<Leadership of 'e', fencing token {lead.fencing_token}, held>"
-    # Far before the lease's end.
+        leadership.proclaim(b"\xff")
+        updated = next(observer)
+        assert updated is not None
+        assert updated.value == b"\xff"
+        assert (
+            repr(leadership)
+            == f"<Leadership of 'e', fencing token {leadership.fencing_token}, held>"
+        )
+    # The observer sees the resignation long before the ttl expires.
     assert next(observer) is None
-    assert lead.resign() is leasehold.ReleaseStatus.ALREADY_RELEASED
+    assert leadership.resign() is leasehold.ReleaseStatus.ALREADY_RELEASED
     with pytest.raises(leasehold.LockLost):
-        lead.proclaim("late")
-    # The description may be used again.
+        leadership.proclaim("late")
+    # A campaign object can be reused.
     with campaign as again:
-        assert again.fencing_token > lead.fencing_token
-    nothing_left(client, "e")
+        assert again.fencing_token > leadership.fencing_token
+    wait_until_free(client, "e")
 
 
-def test_one_waits_for_the_lead(client: leasehold.Client) -> None:
+def test_campaign_waits_for_leadership(client: leasehold.Client) -> None:
     election = client.election("e")
-    lead = election.campaign().acquire()
+    leadership = election.campaign().acquire()
     won: list[leasehold.Leadership] = []
     thread = threading.Thread(target=lambda: won.append(election.campaign("two").acquire()))
     thread.start()
-    queued(client, "e")
+    wait_for_waiters(client, "e")
     with pytest.raises(leasehold.LockTimeout):
         election.campaign(wait=0.05).acquire()
-    assert lead.resign() is leasehold.ReleaseStatus.RELEASED
-    thread.join(PATIENCE)
+    assert leadership.resign() is leasehold.ReleaseStatus.RELEASED
+    thread.join(TIMEOUT)
     assert won[0].is_held()
     won[0].resign()
 
 
-def test_with_asyncio(client: leasehold.Client) -> None:
+def test_async_api(client: leasehold.Client) -> None:
     async def main() -> None:
         election = client.election("e")
         observer = election.observe()
         assert await anext(observer) is None
-        async with election.campaign("one", ttl=3600) as lead:
+        async with election.campaign("one", ttl=3600) as leadership:
             leader = await anext(observer)
             assert leader is not None
-            assert leader.fencing_token == lead.fencing_token
-            await lead.proclaim_async("two")
+            assert leader.fencing_token == leadership.fencing_token
+            await leadership.proclaim_async("two")
             async for leader in observer:
                 assert leader is not None
                 if leader.value == b"two":
                     break
             waiting = asyncio.create_task(election.campaign().acquire_async())
-            await asyncio.to_thread(queued, client, "e")
+            await asyncio.to_thread(wait_for_waiters, client, "e")
             waiting.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await waiting
         assert await anext(observer) is None
         assert await election.leader_async() is None
-        lost = await election.campaign().acquire_async()
-        assert await lost.resign_async() is leasehold.ReleaseStatus.RELEASED
+        last = await election.campaign().acquire_async()
+        assert await last.resign_async() is leasehold.ReleaseStatus.RELEASED
 
     asyncio.run(main())
-    nothing_left(client, "e")
+    wait_until_free(client, "e")
 
 
-def test_the_loss_of_the_lead_cancels_the_body(client: leasehold.Client) -> None:
+def test_leadership_loss_cancels_body(client: leasehold.Client) -> None:
     async def main() -> None:
         with pytest.raises(leasehold.LockLost) as raised:
             async with client.election("e").campaign(ttl=0.3, renew=False):
-                await asyncio.sleep(PATIENCE)
+                await asyncio.sleep(TIMEOUT)
         assert raised.value.reason is leasehold.LostReason.EXPIRED
 
     asyncio.run(main())
-    # In a thread the scope says it at its end.
-    with pytest.raises(leasehold.LockLost), client.election("e").campaign(ttl=0.3) as lead:
+    # A synchronous `with` block raises the loss when it exits.
+    with pytest.raises(leasehold.LockLost), client.election("e").campaign(ttl=0.3) as leadership:
         client.force_release("e", reason="a test")
-        assert lead.lost.wait(PATIENCE)
-        assert not lead.is_held()
+        assert leadership.lost.wait(TIMEOUT)
+        assert not leadership.is_held()
 
 
-def test_a_cancelled_step_of_an_observer_loses_nothing(client: leasehold.Client) -> None:
+def test_cancelled_observer_read_loses_no_change(client: leasehold.Client) -> None:
     async def main() -> None:
         observer = client.election("e").observe()
         assert await anext(observer) is None
         for number in range(5):
-            step = asyncio.ensure_future(anext(observer))
+            read = asyncio.ensure_future(anext(observer))
             await asyncio.sleep(0)
             leadership = await client.election("e").campaign(str(number)).acquire_async()
-            # Before, while and after the change is told.
+            # Vary the delay to cancel before, during and after the notification.
             await asyncio.sleep(0.002 * number)
-            step.cancel()
+            read.cancel()
             try:
-                seen = await step
+                seen = await read
             except asyncio.CancelledError:
                 seen = await anext(observer)
             assert seen is not None
@@ -128,7 +131,7 @@ def test_a_cancelled_step_of_an_observer_loses_nothing(client: leasehold.Client)
     asyncio.run(main())
 
 
-def test_ctrl_c_ends_an_observer(url: str) -> None:
+def test_sigint_interrupts_observer(url: str) -> None:
     program = """
         import sys, leasehold
         observer = leasehold.connect(sys.argv[1]).election("e").observe()
@@ -144,19 +147,19 @@ def test_ctrl_c_ends_an_observer(url: str) -> None:
         print(next(observer).value)
     """
     with Child(program, url) as child:
-        assert child.line() == "None"
+        assert child.read_line() == "None"
         for _ in range(3):
-            child.say("wait")
-            assert child.line() == "waiting"
+            child.send_line("wait")
+            assert child.read_line() == "waiting"
             child.process.send_signal(signal.SIGINT)
-            assert child.line() == "interrupted"
+            assert child.read_line() == "interrupted"
         with leasehold.connect(url).election("e").campaign("one"):
-            child.say("look")
-            assert child.line() == "b'one'"
+            child.send_line("continue")
+            assert child.read_line() == "b'one'"
         assert child.finish() == (0, "", "")
 
 
-def test_what_is_wrong_is_said(client: leasehold.Client) -> None:
+def test_invalid_arguments_are_rejected(client: leasehold.Client) -> None:
     election = client.election("e")
     assert repr(election) == "<Election 'e'>"
     with pytest.raises(TypeError, match="value"):
@@ -181,10 +184,10 @@ def test_what_is_wrong_is_said(client: leasehold.Client) -> None:
             next(election.observe())
 
     asyncio.run(main())
-    nothing_left(client, "e")
+    wait_until_free(client, "e")
 
 
-def test_an_observer_ends_with_its_client() -> None:
+def test_closing_client_ends_observer() -> None:
     client = leasehold.connect("memory://")
     observer = client.election("e").observe()
     assert next(observer) is None
@@ -198,5 +201,5 @@ def test_an_observer_ends_with_its_client() -> None:
     thread = threading.Thread(target=watch)
     thread.start()
     client.close()
-    assert ended.wait(PATIENCE)
+    assert ended.wait(TIMEOUT)
     thread.join()

@@ -1,4 +1,4 @@
-"""Every code of the library has a class, and each class is what a Python programmer expects."""
+"""Every error code has an exception class that follows Python conventions."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from leasehold._operation import ROOT, call_local
 def test_every_code_has_a_class() -> None:
     codes = call_local(ROOT, _protocol.error_codes())
     assert set(errors.BY_CODE) == set(codes)
-    for code, kind in errors.BY_CODE.items():
-        assert kind.code == code
-        assert issubclass(kind, leasehold.LockError)
-        assert getattr(leasehold, kind.__name__) is kind, "exported"
+    for code, error_class in errors.BY_CODE.items():
+        assert error_class.code == code
+        assert issubclass(error_class, leasehold.LockError)
+        assert getattr(leasehold, error_class.__name__) is error_class, "the class must be exported"
 
 
 @pytest.mark.parametrize(
-    ("kind", "builtin"),
+    ("error_class", "builtin"),
     [
         (leasehold.InvalidInput, ValueError),
         (leasehold.Unsupported, NotImplementedError),
@@ -34,30 +34,32 @@ def test_every_code_has_a_class() -> None:
         (leasehold.Forked, leasehold.LockLost),
     ],
 )
-def test_classes_are_also_builtin_ones(kind: type, builtin: type) -> None:
-    assert issubclass(kind, builtin)
+def test_classes_extend_builtin_exceptions(error_class: type, builtin: type) -> None:
+    assert issubclass(error_class, builtin)
 
 
-@pytest.mark.parametrize("kind", errors.BY_CODE.values(), ids=lambda kind: kind.__name__)
-def test_errors_survive_a_process_boundary(kind: type[leasehold.LockError]) -> None:
-    error = kind("what was wrong")
+@pytest.mark.parametrize(
+    "error_class", errors.BY_CODE.values(), ids=lambda error_class: error_class.__name__
+)
+def test_errors_survive_pickling(error_class: type[leasehold.LockError]) -> None:
+    error = error_class("a message")
     error.name = "a"
     error.reason = leasehold.LostReason.EXPIRED
     error.retryable = True
     copy = pickle.loads(pickle.dumps(error))
-    assert type(copy) is kind
-    assert str(copy) == "what was wrong"
+    assert type(copy) is error_class
+    assert str(copy) == "a message"
     assert (copy.name, copy.reason, copy.retryable) == ("a", leasehold.LostReason.EXPIRED, True)
 
 
 def test_causes_are_chained(tmp_path: Path) -> None:
     blocked = tmp_path / "file"
-    blocked.write_text("not a folder")
+    blocked.write_text("not a directory")
     with pytest.raises(leasehold.StoreFailed) as caught:
         leasehold.connect(f"sqlite://{blocked}/locks.db").ping()
     error = caught.value
     assert isinstance(error, OSError)
-    assert str(blocked) in str(error), "the place is named"
+    assert str(blocked) in str(error), "the message must include the path"
     assert not error.retryable
     chain: list[BaseException] = []
     cause = error.__cause__
@@ -67,7 +69,7 @@ def test_causes_are_chained(tmp_path: Path) -> None:
     assert chain and all(isinstance(each, errors.NativeCause) for each in chain)
 
 
-def test_no_class_is_missing_from_the_module() -> None:
+def test_every_class_is_registered_by_code() -> None:
     text = Path(errors.__file__).read_text()
     named = set(re.findall(r"^class (\w+)\(Lock", text, re.M))
-    assert named == {kind.__name__ for kind in errors.BY_CODE.values()}
+    assert named == {error_class.__name__ for error_class in errors.BY_CODE.values()}

@@ -1,7 +1,6 @@
-"""The end of a process: whatever is held or under way, it ends soon, quietly, and leaves nothing
-locked for longer than it must.
+"""Process exit is prompt and silent, and releases leases, even with operations in flight.
 
-The ttls are an hour: what is free afterwards was given back.
+The ttls are one hour, so a lock that is free afterwards was released.
 """
 
 from __future__ import annotations
@@ -11,16 +10,16 @@ import time
 
 import leasehold
 import pytest
-from conftest import Child, eventually, nothing_left, run
+from conftest import Child, eventually, run_script, wait_until_free
 
-START = """
+PRELUDE = """
     import asyncio, sys, threading, time, leasehold
     client = leasehold.connect(sys.argv[1])
     lock = client.lock("a", ttl=3600)
 """
 
 # Name, program, exit code.
-ENDS = [
+EXIT_CASES = [
     ("a lease in a global", "lease = lock.acquire()", 0),
     ("sys.exit in the body", "with lock: sys.exit(3)", 3),
     ("an entered scope", "lock.__enter__()", 0),
@@ -55,7 +54,7 @@ ENDS = [
         4,
     ),
     (
-        "tasks wait when the loop ends",
+        "tasks wait when the loop stops",
         """
     async def main():
         global lease
@@ -99,19 +98,21 @@ ENDS = [
 ]
 
 
-@pytest.mark.parametrize(("program", "code"), [e[1:] for e in ENDS], ids=[e[0] for e in ENDS])
-def test_ends_soon_and_leaves_nothing(url: str, program: str, code: int) -> None:
+@pytest.mark.parametrize(
+    ("program", "code"), [e[1:] for e in EXIT_CASES], ids=[e[0] for e in EXIT_CASES]
+)
+def test_exit_is_prompt_and_releases_locks(url: str, program: str, code: int) -> None:
     started = time.monotonic()
-    ended, out, err = run(START + "    " + program, url)
-    assert (ended, err) == (code, "")
+    exit_code, out, err = run_script(PRELUDE + "    " + program, url)
+    assert (exit_code, err) == (code, "")
     assert out == ("True released\n" if "atexit" in program else "")
     client = leasehold.connect(url)
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
     assert client.list() == []
     assert time.monotonic() - started < 60
 
 
-def test_a_lease_that_a_daemon_thread_holds_is_left_to_expire(url: str) -> None:
+def test_lease_held_by_daemon_thread_is_left_to_expire(url: str) -> None:
     program = """
     inside = threading.Event()
     def work():
@@ -121,11 +122,11 @@ def test_a_lease_that_a_daemon_thread_holds_is_left_to_expire(url: str) -> None:
     threading.Thread(target=work, daemon=True).start()
     inside.wait()
     """
-    assert run(START + program, url) == (0, "", "")
+    assert run_script(PRELUDE + program, url) == (0, "", "")
     assert leasehold.connect(url).is_locked("a")
 
 
-def test_exit_hooks_registered_before_the_import_still_have_their_locks(url: str) -> None:
+def test_exit_hook_registered_before_import_keeps_its_locks(url: str) -> None:
     """Such hooks run last. This one also joins a worker that keeps acquiring a lock."""
     program = """
         import atexit, sys, threading
@@ -148,19 +149,18 @@ def test_exit_hooks_registered_before_the_import_still_have_their_locks(url: str
         worker = threading.Thread(target=work, daemon=True)
         worker.start()
     """
-    assert run(program, url) == (0, "True\n", "")
+    assert run_script(program, url) == (0, "True\n", "")
     assert leasehold.connect(url).list() == []
 
 
-def test_an_uncaught_error_in_the_body(url: str) -> None:
-    code, _, err = run(START + "    with lock: 1 // 0", url)
+def test_uncaught_error_in_body_releases_lock(url: str) -> None:
+    code, _, err = run_script(PRELUDE + "    with lock: 1 // 0", url)
     assert code == 1
     assert "ZeroDivisionError" in err
-    nothing_left(leasehold.connect(url), "a")
+    wait_until_free(leasehold.connect(url), "a")
 
 
-def test_a_kill_costs_the_ttl_and_no_more(url: str) -> None:
-    """Nothing can be given back by a process that is killed: that is what the ttl is for."""
+def test_lock_of_killed_process_expires(url: str) -> None:
     program = """
         import sys, time, leasehold
         lease = leasehold.connect(sys.argv[1]).lock("a", ttl=1).acquire()
@@ -169,15 +169,15 @@ def test_a_kill_costs_the_ttl_and_no_more(url: str) -> None:
     """
     client = leasehold.connect(url)
     with Child(program, url) as child:
-        assert child.line() == "held"
+        assert child.read_line() == "held"
         child.process.send_signal(signal.SIGKILL)
         child.process.wait(60)
         with client.lock("a", wait=60) as lease:
             assert lease.is_held()
 
 
-def test_many_exits_with_work_pending(url: str) -> None:
-    """What goes wrong at the end of an interpreter does so once in many times."""
+def test_repeated_exits_with_pending_acquires(url: str) -> None:
+    """Repeated, because interpreter shutdown races are intermittent."""
     program = """
         import asyncio, sys, threading, leasehold
         client = leasehold.connect(sys.argv[1])
@@ -191,6 +191,6 @@ def test_many_exits_with_work_pending(url: str) -> None:
     client = leasehold.connect(url)
     with client.lock("a", ttl=3600):
         for _ in range(10):
-            code, out, err = run(program, url)
+            code, out, err = run_script(program, url)
             assert (code, out, err) == (0, "", "")
         eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")

@@ -1,7 +1,7 @@
-"""Fork: an inherited lease is inert in the child, which may take locks of its own; the parent
-notices nothing.
+"""After a fork, an inherited lease is inert in the child, the child can acquire its own locks, and
+the parent is unaffected.
 
-Every case runs in a program of its own, which fails if it hangs.
+Each test runs in a separate process and fails if that process hangs.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from pathlib import Path
 
 import leasehold
 import pytest
-from conftest import Child, nothing_left, run
+from conftest import Child, run_script, wait_until_free
 
-FORK = """
+PRELUDE = """
     import os, sys, warnings, leasehold
     warnings.simplefilter("ignore", DeprecationWarning)
     url = sys.argv[1]
@@ -39,17 +39,17 @@ FORK = """
 """
 
 
-def ok(program: str, *arguments: str) -> None:
-    code, out, err = run(FORK + program, *arguments)
+def run_fork_script(program: str, *arguments: str) -> None:
+    code, out, err = run_script(PRELUDE + program, *arguments)
     assert (code, out, err) == (0, "done\n", "")
 
 
-def test_an_inherited_lease_is_inert(url: str) -> None:
-    ok(
+def test_inherited_lease_is_inert(url: str) -> None:
+    run_fork_script(
         """
     lease = client.lock("a", ttl=60).acquire()
-    told = []
-    lease.on_lost(told.append)
+    reasons = []
+    lease.on_lost(reasons.append)
 
     def child():
         assert not lease.is_held()
@@ -65,13 +65,13 @@ def test_an_inherited_lease_is_inert(url: str) -> None:
                 raise AssertionError("no error")
         lease.touch()
         assert lease.release() is leasehold.ReleaseStatus.LOST
-        assert (lease.name, lease.fencing_token) == ("a", fence)
+        assert (lease.name, lease.fencing_token) == ("a", token)
 
-    fence = lease.fencing_token
+    token = lease.fencing_token
     in_child(child)
-    assert lease.is_held() and not told
+    assert lease.is_held() and not reasons
     lease.extend(100)
-    assert client.inspect("a").holders[0].fencing_token == fence
+    assert client.inspect("a").holders[0].fencing_token == token
     assert lease.release() is leasehold.ReleaseStatus.RELEASED
     print("done")
     """,
@@ -79,18 +79,18 @@ def test_an_inherited_lease_is_inert(url: str) -> None:
     )
 
 
-def test_the_child_takes_its_own(url: str) -> None:
-    """With the inherited client and with a new one; the parent's lock excludes it."""
-    ok(
+def test_child_acquires_its_own_locks(url: str) -> None:
+    """Both an inherited client and a new one work, and the parent's lease excludes both."""
+    run_fork_script(
         """
     lease = client.lock("a", ttl=60).acquire()
 
     def child():
-        for mine in (client, leasehold.connect(url)):
-            assert mine.lock("a").acquire(blocking=False) is None
-            with mine.lock("b", wait=30) as own:
-                assert own.is_held()
-        # And a child of the child.
+        for child_client in (client, leasehold.connect(url)):
+            assert child_client.lock("a").acquire(blocking=False) is None
+            with child_client.lock("b", wait=30) as child_lease:
+                assert child_lease.is_held()
+        # A grandchild can acquire too.
         in_child(lambda: client.lock("b").acquire().release())
 
     in_child(child)
@@ -103,9 +103,9 @@ def test_the_child_takes_its_own(url: str) -> None:
     )
 
 
-def test_forked_in_the_body(url: str) -> None:
-    """The child that leaves the parent's scope is told, and releases nothing of the parent's."""
-    ok(
+def test_fork_inside_with_block(url: str) -> None:
+    """Exiting the inherited block raises `Forked` in the child and does not release the lock."""
+    run_fork_script(
         """
     lock = client.lock("a", ttl=60)
     def child():
@@ -113,7 +113,7 @@ def test_forked_in_the_body(url: str) -> None:
             lock.__exit__(None, None, None)
         except leasehold.Forked:
             return
-        raise AssertionError("not told")
+        raise AssertionError("expected Forked")
     with lock as lease:
         in_child(child)
         assert lease.is_held()
@@ -125,16 +125,16 @@ def test_forked_in_the_body(url: str) -> None:
     )
 
 
-def test_forked_while_others_wait(url: str) -> None:
-    """Threads wait and callbacks run while the process forks again and again."""
-    ok(
+def test_fork_while_threads_wait(url: str) -> None:
+    """The process forks repeatedly while threads wait and the callback thread is running."""
+    run_fork_script(
         """
     import threading
     lease = client.lock("a", ttl=60).acquire()
-    ended = threading.Event()
+    parent_lost = threading.Event()
     other = client.lock("gone", max_hold=0.1).acquire()
-    other.on_lost(lambda _: ended.set())
-    assert ended.wait(60)
+    other.on_lost(lambda _: parent_lost.set())
+    assert parent_lost.wait(60)
 
     def wait():
         with client.lock("a", wait=60):
@@ -145,11 +145,11 @@ def test_forked_while_others_wait(url: str) -> None:
         waiter.start()
 
     def child():
-        # The parent's waiters are not ours; the thread for callbacks is a new one.
-        heard = threading.Event()
-        mine = client.lock("mine", max_hold=0.1, wait=30).acquire()
-        mine.on_lost(lambda _: heard.set())
-        assert heard.wait(60)
+        # The child inherits no waiters, and starts a new callback thread.
+        child_lost = threading.Event()
+        child_lease = client.lock("child", max_hold=0.1, wait=30).acquire()
+        child_lease.on_lost(lambda _: child_lost.set())
+        assert child_lost.wait(60)
         import asyncio
         async def main():
             async with client.lock("async", wait=30):
@@ -168,8 +168,8 @@ def test_forked_while_others_wait(url: str) -> None:
     )
 
 
-def test_forked_in_a_running_loop(url: str) -> None:
-    ok(
+def test_fork_in_running_loop(url: str) -> None:
+    run_fork_script(
         """
     import asyncio
     async def main():
@@ -179,11 +179,11 @@ def test_forked_in_a_running_loop(url: str) -> None:
                 await asyncio.sleep(0.005)
             def child():
                 assert not lease.is_held()
-                async def own():
+                async def child_main():
                     assert await client.lock("a").acquire_async(blocking=False) is None
                     async with client.lock("b"):
                         await asyncio.sleep(0)
-                asyncio.run(own())
+                asyncio.run(child_main())
             in_child(child)
             assert lease.is_held()
         await (await waiting).release_async()
@@ -194,9 +194,9 @@ def test_forked_in_a_running_loop(url: str) -> None:
     )
 
 
-def test_the_child_exits_normally(url: str) -> None:
-    """Not by os._exit: its exit hooks run, and must touch nothing of the parent's."""
-    ok(
+def test_child_exit_hooks_leave_parent_lease_alone(url: str) -> None:
+    """Unlike os._exit, sys.exit runs the exit hooks."""
+    run_fork_script(
         """
     lease = client.lock("a", ttl=60).acquire()
     pid = os.fork()
@@ -205,7 +205,7 @@ def test_the_child_exits_normally(url: str) -> None:
         sys.exit(0)
     assert os.waitpid(pid, 0)[1] == 0
     assert lease.is_held() and client.is_locked("a")
-    client.lock("b", wait=30).acquire().release()   # given back at the child's exit
+    client.lock("b", wait=30).acquire().release()   # released when the child exited
     lease.release()
     print("done")
     """,
@@ -213,22 +213,22 @@ def test_the_child_exits_normally(url: str) -> None:
     )
 
 
-def test_a_thread_outlives_the_main_one_of_a_worker(url: str) -> None:
-    """It keeps its lock, may take others, and the worker ends after it."""
-    ok(
+def test_thread_outlives_main_thread_of_worker(url: str) -> None:
+    """The thread keeps its lease and can acquire more locks. The worker exits after it."""
+    run_fork_script(
         """
     import multiprocessing, threading
 
     def work():
         entered = threading.Event()
-        def go_on():
+        def background():
             with client.lock("a", ttl=60) as lease:
                 entered.set()
                 threading.main_thread().join()
                 lease.check()
             with client.lock("b", ttl=60):
                 pass
-        threading.Thread(target=go_on).start()
+        threading.Thread(target=background).start()
         assert entered.wait(30)
 
     worker = multiprocessing.get_context("fork").Process(target=work)
@@ -245,11 +245,11 @@ def test_a_thread_outlives_the_main_one_of_a_worker(url: str) -> None:
     )
 
 
-def test_children_that_are_waited_for_work_under_the_lock(url: str) -> None:
-    """Their process ends when they have, and it has the lock until then."""
-    code, out, err = run(
+def test_lease_is_held_until_children_are_joined(url: str) -> None:
+    """At exit, multiprocessing joins its children, which may rely on the parent's lease."""
+    code, out, err = run_script(
         """
-        # Sorted before us, so its hook at the end comes after ours.
+        # Imported before leasehold, so its exit hook runs after leasehold's.
         import multiprocessing, sys
         from multiprocessing.util import Finalize
         import leasehold, warnings
@@ -268,10 +268,10 @@ def test_children_that_are_waited_for_work_under_the_lock(url: str) -> None:
         url,
     )
     assert (code, out, err) == (0, "True\n", "")
-    nothing_left(leasehold.connect(url), "a")
+    wait_until_free(leasehold.connect(url), "a")
 
 
-def test_an_interrupt_while_children_are_waited_for_gives_the_lock_back(url: str) -> None:
+def test_interrupt_while_joining_children_releases_lock(url: str) -> None:
     program = """
         import multiprocessing, sys, warnings
         from multiprocessing.util import Finalize
@@ -287,19 +287,20 @@ def test_an_interrupt_while_children_are_waited_for_gives_the_lock_back(url: str
     """
     client = leasehold.connect(url)
     with Child(program, url) as child:
-        assert child.line() == "ending"
+        assert child.read_line() == "ending"
         assert client.is_locked("a")
-        # Again where it had not begun to wait for the child. Not soon: a second may end it at once.
-        ended = False
-        while not ended:
+        # Resend the signal if it arrived before the join began. Wait first, because a second signal
+        # could terminate the process before it releases.
+        exited = False
+        while not exited:
             child.process.send_signal(signal.SIGINT)
             with contextlib.suppress(subprocess.TimeoutExpired):
-                ended = child.process.wait(10) is not None
-        nothing_left(client, "a")
+                exited = child.process.wait(10) is not None
+        wait_until_free(client, "a")
 
 
-def test_hooks_that_end_children_are_still_called(url: str) -> None:
-    code, out, err = run(
+def test_exit_hooks_that_stop_children_still_run(url: str) -> None:
+    code, out, err = run_script(
         """
         import atexit, multiprocessing, sys, warnings
         warnings.simplefilter("ignore", DeprecationWarning)
@@ -314,28 +315,28 @@ def test_hooks_that_end_children_are_still_called(url: str) -> None:
         url,
     )
     assert (code, out, err) == (0, "", "")
-    nothing_left(leasehold.connect(url), "a")
+    wait_until_free(leasehold.connect(url), "a")
 
 
-def test_a_dead_parent_does_not_seem_to_listen(tmp_path: Path) -> None:
-    """A child that kept its parent's socket would take in what tells the parent of a grant."""
-    ok(
+def test_child_closes_parents_notification_socket(tmp_path: Path) -> None:
+    """A child that kept the socket open would swallow grant notifications for its dead parent."""
+    run_fork_script(
         """
     import glob, signal, socket, time
     read, write = os.pipe()
     parent = os.fork()
     if parent == 0:
-        # Whoever may have to wait has a socket.
+        # A client that may have to wait opens a notification socket.
         lease = leasehold.connect(url).lock("a", wait=30).acquire()
         if os.fork() == 0:
             os.close(write)
-            os.read(read, 1)    # until the test is over
+            os.read(read, 1)    # blocks until the test ends
             os._exit(0)
         os.kill(os.getpid(), signal.SIGKILL)
     os.waitpid(parent, 0)
     address, = glob.glob(url.removeprefix("sqlite://") + "-wake/*")
     try:
-        # The child lets go of it when it first runs, and tells nobody: so it is looked at again.
+        # The child closes the socket when it is first scheduled, so poll for that.
         for _ in range(6000):
             with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
                 sender.connect(address)
@@ -349,7 +350,7 @@ def test_a_dead_parent_does_not_seem_to_listen(tmp_path: Path) -> None:
     )
 
 
-WORKERS = """
+WORKER_SCRIPT = """
 import multiprocessing, sys, leasehold
 
 def count(url, path, rounds):
@@ -366,8 +367,8 @@ def keep(url, name="kept"):
     kept = leasehold.connect(url).lock(name, ttl=3600).acquire()
     return kept
 
-class Early:
-    # Unpickled it is a lease, which the worker takes while it is still being set up.
+class AcquiresOnUnpickle:
+    # Unpickles to a lease, which the worker acquires during its startup.
     def __reduce__(self):
         return keep, (url, "early")
 
@@ -376,21 +377,21 @@ if __name__ == "__main__":
     context = multiprocessing.get_context(method)
     if method == "fork":
         # The parent has a runtime, and holds a lock, when it forks.
-        mine = leasehold.connect(url).lock("mine").acquire()
+        parent_lease = leasehold.connect(url).lock("parent").acquire()
     with open(path, "w") as file:
         file.write("0")
     workers = [context.Process(target=count, args=(url, path, 25)) for _ in range(4)]
     workers.append(context.Process(target=keep, args=(url,)))
     if method != "fork":
-        workers.append(context.Process(target=leasehold.Lease.check, args=(Early(),)))
+        workers.append(context.Process(target=leasehold.Lease.check, args=(AcquiresOnUnpickle(),)))
     for worker in workers:
         worker.start()
     for worker in workers:
         worker.join()
         assert worker.exitcode == 0, worker.exitcode
     if method == "fork":
-        assert mine.is_held()
-        mine.release()
+        assert parent_lease.is_held()
+        parent_lease.release()
     with open(path) as file:
         print(file.read())
 """
@@ -398,12 +399,12 @@ if __name__ == "__main__":
 
 @pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
 def test_multiprocessing(url: str, method: str, tmp_path_factory: pytest.TempPathFactory) -> None:
-    """An unlocked read-modify-write loses nothing under the lock; a worker that ends holding one
-    gives it back, though Python runs no atexit hooks there."""
-    folder = tmp_path_factory.mktemp("work")
-    script = folder / "workers.py"
-    script.write_text(WORKERS)
-    code, out, err = run(
+    """The lock protects a read-modify-write across workers. A worker that exits while holding a
+    lease releases it, although Python runs no atexit hooks there."""
+    directory = tmp_path_factory.mktemp("work")
+    script = directory / "workers.py"
+    script.write_text(WORKER_SCRIPT)
+    code, out, err = run_script(
         f"""
         import runpy, sys, warnings
         warnings.simplefilter("ignore", DeprecationWarning)
@@ -417,8 +418,8 @@ def test_multiprocessing(url: str, method: str, tmp_path_factory: pytest.TempPat
         """,
         method,
         url,
-        str(folder / "count"),
+        str(directory / "count"),
     )
     assert (code, out, err) == (0, "100\n", "")
-    nothing_left(leasehold.connect(url), "kept")
-    nothing_left(leasehold.connect(url), "early")
+    wait_until_free(leasehold.connect(url), "kept")
+    wait_until_free(leasehold.connect(url), "early")

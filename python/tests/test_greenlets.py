@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from conftest import run
+from conftest import run_script
 
 pytestmark = pytest.mark.parametrize("library", ["gevent", "eventlet"])
 
-START = """
+PRELUDE = """
         import sys, warnings
         if sys.argv[1] == "gevent":
             import gevent, gevent.monkey
@@ -25,7 +25,7 @@ START = """
 """
 
 
-def test_greenlets_take_turns(library: str, url: str) -> None:
+def test_greenlets_exclude_each_other(library: str, url: str) -> None:
     program = """
         lock, inside = client.lock("a", wait=30), []
         def work():
@@ -36,10 +36,10 @@ def test_greenlets_take_turns(library: str, url: str) -> None:
                 return inside.pop().fencing_token
         print(len({join(it) for it in [spawn(work) for _ in range(20)]}))
     """
-    assert run(START + program, library, url) == (0, "20\n", "")
+    assert run_script(PRELUDE + program, library, url) == (0, "20\n", "")
 
 
-def test_a_killed_greenlet_leaves_the_queue(library: str, url: str) -> None:
+def test_killed_greenlet_leaves_queue(library: str, url: str) -> None:
     program = """
         with client.lock("a"):
             waiter = spawn(client.lock("a", ttl=3600).acquire)
@@ -49,20 +49,20 @@ def test_a_killed_greenlet_leaves_the_queue(library: str, url: str) -> None:
         with client.lock("a", wait=30):
             print("free")
     """
-    assert run(START + program, library, url) == (0, "free\n", "")
+    assert run_script(PRELUDE + program, library, url) == (0, "free\n", "")
 
 
-def test_a_loop_of_immediate_results_yields(library: str) -> None:
+def test_loop_of_immediate_results_yields(library: str) -> None:
     program = """
         spawn(client.lock("a").acquire().release)
         while not (lease := client.lock("a").acquire(blocking=False)):
             pass
         print(lease.release())
     """
-    assert run(START + program, library, "memory://") == (0, "released\n", "")
+    assert run_script(PRELUDE + program, library, "memory://") == (0, "released\n", "")
 
 
-def test_a_loss_reaches_waiters_and_the_log(library: str) -> None:
+def test_loss_wakes_waiters_and_is_logged(library: str) -> None:
     program = """
         import logging
         records, handler = [], logging.Handler()
@@ -73,21 +73,21 @@ def test_a_loss_reaches_waiters_and_the_log(library: str) -> None:
         while not records:
             sleep(0.01)
     """
-    assert run(START + program, library, "memory://") == (0, "[True, True]\n", "")
+    assert run_script(PRELUDE + program, library, "memory://") == (0, "[True, True]\n", "")
 
 
-def test_a_callback_from_an_idle_native_thread_runs(library: str) -> None:
+def test_callback_registered_on_idle_native_thread_runs(library: str) -> None:
     program = """
-        told, leases = [], []
+        reasons, leases = [], []
         def work():
             with client.lock("a"):
                 pass
             lease = client.lock("a", ttl=0.1, renew=False).acquire()
-            lease.on_lost(told.append)
+            lease.on_lost(reasons.append)
             leases.append(lease)
         native(work)
-        while not told:
+        while not reasons:
             sleep(0.01)
-        print(*told)
+        print(*reasons)
     """
-    assert run(START + program, library, "memory://") == (0, "expired\n", "")
+    assert run_script(PRELUDE + program, library, "memory://") == (0, "expired\n", "")

@@ -1,4 +1,4 @@
-"""Bad input: a typed error that names it."""
+"""Invalid input raises a typed error that names the problem."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from typing import Any
 
 import leasehold
 import pytest
-from conftest import run
+from conftest import run_script
 from leasehold import InvalidInput, StoreFailed, Unsupported
 
-Take = Callable[[leasehold.Client], Any]
+Action = Callable[[leasehold.Client], Any]
 
-BAD_VALUES: list[tuple[str, Take, type[Exception], str]] = [
+BAD_VALUES: list[tuple[str, Action, type[Exception], str]] = [
     ("ttl 0", lambda c: c.lock("a", ttl=0).acquire(), InvalidInput, "ttl is 0"),
     ("ttl -1", lambda c: c.lock("a", ttl=-1).acquire(), InvalidInput, "ttl is -1"),
     ("ttl nan", lambda c: c.lock("a", ttl=math.nan).acquire(), InvalidInput, "ttl is NaN"),
@@ -86,18 +86,18 @@ BAD_VALUES: list[tuple[str, Take, type[Exception], str]] = [
 
 
 @pytest.mark.parametrize(
-    ("take", "kind", "match"), [row[1:] for row in BAD_VALUES], ids=[row[0] for row in BAD_VALUES]
+    ("action", "kind", "match"), [row[1:] for row in BAD_VALUES], ids=[row[0] for row in BAD_VALUES]
 )
-def test_bad_values(
-    client: leasehold.Client, take: Take, kind: type[Exception], match: str
+def test_invalid_value_is_rejected(
+    client: leasehold.Client, action: Action, kind: type[Exception], match: str
 ) -> None:
     with pytest.raises(kind, match=match):
-        take(client)
+        action(client)
     assert client.list() == []
 
 
 @pytest.mark.parametrize("value", [-1, math.nan, True, "soon"])
-def test_bad_values_of_a_lease(client: leasehold.Client, value: Any) -> None:
+def test_invalid_lease_argument_is_rejected(client: leasehold.Client, value: Any) -> None:
     with client.lock("a") as lease:
         for call in (lease.check, lease.extend):
             with pytest.raises((InvalidInput, TypeError)):
@@ -111,7 +111,7 @@ def test_bad_values_of_a_lease(client: leasehold.Client, value: Any) -> None:
     "name",
     ["\0", "a\nb\r\n", "é" * 512, "x" * 1024, "🔒", "e\u0301", "{a}:*?[]'\"\\%", " ", "/../.."],
 )
-def test_odd_names_are_names(client: leasehold.Client, name: str) -> None:
+def test_unusual_names_are_preserved(client: leasehold.Client, name: str) -> None:
     with client.lock(name, note=name[:40]) as lease:
         assert lease.name == name
         assert client.inspect(name).name == name
@@ -120,7 +120,7 @@ def test_odd_names_are_names(client: leasehold.Client, name: str) -> None:
     assert client.list() == []
 
 
-def test_names_that_look_alike_are_two_locks(client: leasehold.Client) -> None:
+def test_similar_names_are_distinct_locks(client: leasehold.Client) -> None:
     with client.lock("é"), client.lock("e\u0301"), client.lock("a"), client.lock("a\0"):
         assert len(client.list()) == 4
 
@@ -144,13 +144,13 @@ def test_names_that_look_alike_are_two_locks(client: leasehold.Client) -> None:
         (7, TypeError, "store URL is of type int"),
     ],
 )
-def test_bad_urls(url: Any, kind: type[Exception], match: str) -> None:
+def test_invalid_url_is_rejected(url: Any, kind: type[Exception], match: str) -> None:
     with pytest.raises(kind, match=match):
         leasehold.connect(url)
 
 
 class Dsn:
-    """A URL as some libraries have it."""
+    """A URL wrapper type, as some libraries define."""
 
     def __repr__(self) -> str:
         return "Dsn('redis://user:canary@host')"
@@ -165,7 +165,7 @@ class Dsn:
         "redis://user:canary@host/\udc80",
     ],
 )
-def test_no_password_in_an_error(url: Any) -> None:
+def test_errors_do_not_contain_password(url: Any) -> None:
     with pytest.raises((leasehold.LockError, TypeError)) as caught:
         leasehold.connect(url)
     error: BaseException | None = caught.value
@@ -174,19 +174,19 @@ def test_no_password_in_an_error(url: Any) -> None:
         error = error.__cause__ or error.__context__
 
 
-def test_databases_that_are_none(tmp_path: Path) -> None:
-    folder = tmp_path / "folder"
-    folder.mkdir()
+def test_path_that_is_not_a_database_is_rejected(tmp_path: Path) -> None:
+    directory = tmp_path / "directory"
+    directory.mkdir()
     text = tmp_path / "text"
     text.write_text("this is not a database, and long enough to be read as one: " * 20)
-    for path in (folder, text):
+    for path in (directory, text):
         with pytest.raises(StoreFailed) as caught:
             leasehold.connect(f"sqlite://{path}").lock("a").acquire()
         assert str(path) in str(caught.value)
 
 
-@pytest.mark.skipif(os.geteuid() == 0, reason="root may write everywhere")
-def test_a_database_that_is_read_only(tmp_path: Path) -> None:
+@pytest.mark.skipif(os.geteuid() == 0, reason="root ignores file permissions")
+def test_read_only_database_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "locks.db"
     client = leasehold.connect(f"sqlite://{path}")
     client.lock("a").acquire().release()
@@ -196,7 +196,7 @@ def test_a_database_that_is_read_only(tmp_path: Path) -> None:
         leasehold.connect(f"sqlite://{path}").lock("a").acquire()
 
 
-def test_the_default_store_is_the_environments(
+def test_default_store_comes_from_environment(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("LEASEHOLD_URL", f"sqlite://{tmp_path}/default.db")
@@ -210,7 +210,7 @@ def test_the_default_store_is_the_environments(
         leasehold.connect()
 
 
-def test_the_scope_of_the_default_store_is_said_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_default_store_scope_is_logged_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("LEASEHOLD_URL", raising=False)
     program = """
         import logging, leasehold
@@ -219,7 +219,7 @@ def test_the_scope_of_the_default_store_is_said_once(monkeypatch: pytest.MonkeyP
         leasehold.connect()
         leasehold.connect("memory://")
     """
-    (line,) = run(program)[2].splitlines()
+    (line,) = run_script(program)[2].splitlines()
     assert "this user on this host" in line
     assert "locks.db" in line
 
@@ -233,6 +233,6 @@ def test_bytes_names_and_text_durations(client: leasehold.Client) -> None:
         lease.check("30m")
 
 
-def test_the_version_is_that_of_the_workspace() -> None:
+def test_version_matches_workspace() -> None:
     manifest = tomllib.loads((Path(__file__).parents[2] / "Cargo.toml").read_text())
     assert leasehold.__version__ == manifest["workspace"]["package"]["version"]

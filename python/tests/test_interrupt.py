@@ -1,4 +1,4 @@
-"""Ctrl-C: it comes through fast, and wherever it comes nothing stays locked."""
+"""Ctrl-C interrupts a wait promptly, and never leaves a lock held, wherever it arrives."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from typing import Any
 
 import leasehold
 import pytest
-from conftest import Child, eventually, nothing_left, queued
+from conftest import Child, eventually, wait_for_waiters, wait_until_free
 from leasehold._acquirable import _Acquirable
 from leasehold.lease import _LeaseBase
 
 PACKAGE = str(Path(leasehold.__file__).parent)
 
-WAIT = """
+WAIT_SCRIPT = """
     import sys, leasehold
     client = leasehold.connect(sys.argv[1])
     lock = client.lock("a", wait=60)
@@ -40,39 +40,39 @@ WAIT = """
     "wait",
     ["lock.acquire()", "lock.__enter__()", "import asyncio; asyncio.run(lock.acquire_async())"],
 )
-def test_it_ends_a_wait_at_once(url: str, wait: str) -> None:
+def test_sigint_interrupts_wait_promptly(url: str, wait: str) -> None:
     rounds = 8
     client = leasehold.connect(url)
-    took = []
-    with client.lock("a"), Child(WAIT.format(wait=wait), url, str(rounds)) as child:
+    latencies = []
+    with client.lock("a"), Child(WAIT_SCRIPT.format(wait=wait), url, str(rounds)) as child:
         for _ in range(rounds):
-            child.say("wait")
-            queued(client, "a")
+            child.send_line("wait")
+            wait_for_waiters(client, "a")
             started = time.monotonic()
             child.process.send_signal(signal.SIGINT)
-            assert child.line() == "interrupted"
-            took.append(time.monotonic() - started)
+            assert child.read_line() == "interrupted"
+            latencies.append(time.monotonic() - started)
             eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
-        assert child.line() == "done"
+        assert child.read_line() == "done"
         code, _, err = child.finish()
     assert (code, err) == (0, "")
-    # The best of them, for the machine may be busy. A wait that can't be cut off takes a minute.
-    assert min(took) < 0.1
+    # Use the minimum, because the machine may be busy. An uninterruptible wait would take 60 s.
+    assert min(latencies) < 0.1
 
 
-def test_it_leaves_nothing_between_grant_and_return(url: str) -> None:
-    """Real signals at random moments of taking and giving back."""
+def test_sigint_at_random_points_leaks_no_lease(url: str) -> None:
+    """Sends real signals while the child acquires and releases in a loop."""
     program = """
         import contextlib, random, signal, sys, leasehold
         client = leasehold.connect(sys.argv[1])
         lock = client.lock("a", ttl=600, wait=30)
-        # One that falls on the first instruction of a finalizer: Python itself ignores it.
+        # Python ignores an interrupt that arrives at the first instruction of a finalizer.
         swallowed = []
-        def unraisable(what):
-            if what.exc_type is KeyboardInterrupt:
-                swallowed.append(what.exc_type)
+        def unraisable(args):
+            if args.exc_type is KeyboardInterrupt:
+                swallowed.append(args.exc_type)
             else:
-                sys.__unraisablehook__(what)
+                sys.__unraisablehook__(args)
         sys.unraisablehook = unraisable
         def scoped():
             while not swallowed:
@@ -89,63 +89,65 @@ def test_it_leaves_nothing_between_grant_and_return(url: str) -> None:
                 with contextlib.suppress(RuntimeError):
                     lock.release()
             swallowed.clear()
-            # Far sooner than its ttl, or this raises.
+            # Times out if the interrupt leaked a lease, because the wait is shorter than the ttl.
             lock.acquire().release()
         print("done")
     """
     client = leasehold.connect(url)
     with Child(program, url, "60") as child:
-        while (line := child.line()) == "go":
+        while (line := child.read_line()) == "go":
             child.process.send_signal(signal.SIGINT)
         assert line == "done"
         code, _, err = child.finish()
     assert (code, err) == (0, "")
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
 
 
 class Interrupted(BaseException):
-    """Stands for a KeyboardInterrupt."""
+    """A stand-in for KeyboardInterrupt."""
 
 
-def unlooked(frame: FrameType) -> bool:
-    """Whether the frame's next instruction is a return, or the beginning of a `try`."""
+def is_uninterruptible(frame: FrameType) -> bool:
+    """Returns whether the frame's next instruction is a return or the start of a `try`."""
     return dis.opname[frame.f_code.co_code[frame.f_lasti]].startswith(("RETURN", "NOP"))
 
 
 def interrupt_at(step: int) -> Callable[[], bool]:
-    """Has `Interrupted` raised at the given step of this thread inside the package, counting
-    calls of functions and instructions: more places than those where Python looks for signals.
-    Only a return itself and the beginning of a `try` are left out: the compiler puts them outside
-    of the `try`, and Python doesn't look there. What this function returns ends it, and says
-    whether the step was reached.
+    """Raises `Interrupted` at the given step that this thread executes inside the package.
+
+    A step is a function call or an instruction, which covers every point where Python checks for
+    signals. Returns and the start of a `try` are skipped: the compiler places them outside the
+    `try`, and Python does not check for signals there.
+
+    The returned function stops tracing and returns whether the step was reached.
     """
-    left = step
+    remaining = step
 
     def local(frame: FrameType, event: str, _: Any) -> Any:
-        nonlocal left
+        nonlocal remaining
         frame.f_trace_opcodes = True
-        if event == "opcode" and not unlooked(frame):
-            left -= 1
-            if left == 0:
+        if event == "opcode" and not is_uninterruptible(frame):
+            remaining -= 1
+            if remaining == 0:
                 raise Interrupted
         return local
 
     def trace(frame: FrameType, event: str, _: Any) -> Any:
-        nonlocal left
+        nonlocal remaining
         if not frame.f_code.co_filename.startswith(PACKAGE) or frame.f_code.co_name == "__del__":
             return None
-        left -= 1
-        if left == 0:
+        remaining -= 1
+        if remaining == 0:
             raise Interrupted
         frame.f_trace_opcodes = True
         return local
 
-    def end() -> bool:
+    def stop_tracing() -> bool:
         sys.settrace(None)
-        return left <= 0
+        return remaining <= 0
 
     sys.settrace(trace)
-    return end
+    return stop_tracing
 
 
 def scoped(lock: _Acquirable[Any], kept: list[_LeaseBase]) -> None:
@@ -163,72 +165,73 @@ def unscoped(lock: _Acquirable[Any], kept: list[_LeaseBase]) -> None:
         raise
 
 
-KINDS: dict[str, Callable[[leasehold.Client], _Acquirable[Any]]] = {
+LOCK_FACTORIES: dict[str, Callable[[leasehold.Client], _Acquirable[Any]]] = {
     "lock": lambda client: client.lock("a", ttl=3600),
     "each": lambda client: client.try_acquire_each([client.lock("a", ttl=3600)]),
     "campaign": lambda client: client.election("a").campaign("x", ttl=3600),
     "barrier": lambda client: client.double_barrier("a", 1, ttl=3600),
-    "adapted": lambda client: leasehold.AdaptiveTtl().wrap(client.lock("a")),
+    "adaptive": lambda client: leasehold.AdaptiveTtl().wrap(client.lock("a")),
 }
 
 
-@pytest.mark.skipif(sys.gettrace() is not None, reason="needs the tracing for itself")
+@pytest.mark.skipif(sys.gettrace() is not None, reason="another trace function is installed")
 # An interrupt can drop the lease object just before the handler that releases it.
 @pytest.mark.filterwarnings("ignore:the lease of lock:RuntimeWarning")
-@pytest.mark.parametrize("take", [scoped, unscoped])
-@pytest.mark.parametrize("kind", KINDS)
-def test_at_every_instruction(
-    take: Callable[[_Acquirable[Any], list[_LeaseBase]], None], kind: str
+@pytest.mark.parametrize("acquire", [scoped, unscoped])
+@pytest.mark.parametrize("kind", LOCK_FACTORIES)
+def test_interrupt_at_every_instruction_releases_lock(
+    acquire: Callable[[_Acquirable[Any], list[_LeaseBase]], None], kind: str
 ) -> None:
-    """The lock object lives on, and so does the scope's lease: nothing but our own care gives it
-    back."""
+    """The lock and lease objects stay referenced, so only explicit cleanup can release the lock."""
     kept: list[_LeaseBase] = []
     client = leasehold.connect("memory://")
-    lock = KINDS[kind](client)
+    lock = LOCK_FACTORIES[kind](client)
     step = 1
     while True:
-        end = interrupt_at(step)
+        stop_tracing = interrupt_at(step)
         try:
-            take(lock, kept)
+            acquire(lock, kept)
         except Interrupted:
             pass
-        if not end():
+        if not stop_tracing():
             break
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
         step += 1
-    assert step > 50, "the steps were counted"
-    # And every scope is forgotten, too.
+    assert step > 50, "too few steps were traced"
+    # No interrupted `with` block is still recorded as entered.
     with pytest.raises(RuntimeError, match="not entered"):
         lock.__exit__(None, None, None)
 
 
-@pytest.mark.skipif(sys.gettrace() is not None, reason="needs the tracing for itself")
-def test_a_release_goes_on_though_a_traceback_keeps_it(each_client: leasehold.Client) -> None:
-    """At every instruction: once it has begun, it needs neither a waiter nor that it is dropped."""
+@pytest.mark.skipif(sys.gettrace() is not None, reason="another trace function is installed")
+def test_interrupted_release_completes_while_traceback_is_alive(
+    each_client: leasehold.Client,
+) -> None:
+    """Once started, a release completes even if its operation is neither awaited nor dropped."""
     client = each_client
     kept: list[Interrupted] = []
     step = 1
     while True:
         lease = client.lock("a", ttl=3600).acquire()
-        end = interrupt_at(step)
+        stop_tracing = interrupt_at(step)
         try:
             lease.release()
         except Interrupted as error:
             kept.append(error)
-        if not end():
+        if not stop_tracing():
             break
         if lease.is_held():
-            # It had not begun.
+            # The interrupt arrived before the release started.
             lease.release()
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
         step += 1
-    assert len(kept) > 10, "the steps were counted"
+    assert len(kept) > 10, "too few steps were traced"
 
 
-def test_on_the_way_out_of_an_async_with(
+def test_interrupt_in_aexit_releases_lock(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The lock object and the lease live on: nothing but our own care gives it back."""
+    """The lock and lease objects stay referenced, so only explicit cleanup can release the lock."""
     kept: list[_LeaseBase] = []
     lock = client.lock("a", ttl=3600)
 
@@ -244,29 +247,26 @@ def test_on_the_way_out_of_an_async_with(
     with pytest.raises(KeyboardInterrupt):
         loop.run_until_complete(main())
     loop.close()
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_before_the_way_out_of_an_async_with_is_awaited(
-    client: leasehold.Client, kind: str
-) -> None:
-    """What is to be awaited is dropped then."""
+@pytest.mark.parametrize("kind", LOCK_FACTORIES)
+def test_unawaited_aexit_releases_lock(client: leasehold.Client, kind: str) -> None:
+    """An interrupt between the call of `__aexit__` and its await drops the awaitable."""
 
     async def main() -> None:
-        lock = KINDS[kind](client)
+        lock = LOCK_FACTORIES[kind](client)
         lease = await lock.__aenter__()
-        leaving = lock.__aexit__(None, None, None)
+        aexit = lock.__aexit__(None, None, None)
         with pytest.warns(RuntimeWarning, match="never awaited"):
-            del leaving
-        await asyncio.to_thread(nothing_left, client, "a")
+            del aexit
+        await asyncio.to_thread(wait_until_free, client, "a")
         assert not lease.is_held()
 
     asyncio.run(main())
 
 
-def test_an_exception_sent_to_a_thread(client: leasehold.Client) -> None:
-    """A thread that is killed while it waits leaves the queue."""
+def test_async_exception_removes_waiting_thread_from_queue(client: leasehold.Client) -> None:
     import ctypes
 
     ended = threading.Event()
@@ -280,7 +280,7 @@ def test_an_exception_sent_to_a_thread(client: leasehold.Client) -> None:
     with client.lock("a"):
         thread = threading.Thread(target=wait)
         thread.start()
-        queued(client, "a")
+        wait_for_waiters(client, "a")
         assert thread.ident is not None
         ctypes.pythonapi.PyThreadState_SetAsyncExc(
             ctypes.c_ulong(thread.ident), ctypes.py_object(Interrupted)
@@ -288,26 +288,25 @@ def test_an_exception_sent_to_a_thread(client: leasehold.Client) -> None:
         assert ended.wait(60)
         thread.join(60)
         eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
 
 
-def test_a_handler_that_raises_nothing_stops_nothing(client: leasehold.Client) -> None:
-    """A signal with a harmless handler: the handler runs, the wait goes on."""
-    heard = threading.Event()
-    before = signal.signal(signal.SIGUSR1, lambda *_: heard.set())
+def test_signal_handler_that_returns_does_not_end_wait(client: leasehold.Client) -> None:
+    handled = threading.Event()
+    previous_handler = signal.signal(signal.SIGUSR1, lambda *_: handled.set())
     try:
         lease = client.lock("a").acquire()
 
-        def disturb() -> None:
-            queued(client, "a")
+        def signal_then_release() -> None:
+            wait_for_waiters(client, "a")
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGUSR1)
-            heard.wait(60)
+            handled.wait(60)
             lease.release()
 
-        thread = threading.Thread(target=disturb)
+        thread = threading.Thread(target=signal_then_release)
         thread.start()
         client.lock("a", wait=60).acquire().release()
         thread.join(60)
-        assert heard.is_set()
+        assert handled.is_set()
     finally:
-        signal.signal(signal.SIGUSR1, before)
+        signal.signal(signal.SIGUSR1, previous_handler)

@@ -1,4 +1,4 @@
-"""Taking and giving back: the ways to take one lock object, and what a lease says."""
+"""Acquiring and releasing an exclusive lock, and the properties of its lease."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from datetime import timedelta
 
 import leasehold
 import pytest
-from conftest import collected, eventually, first_holder, nothing_left, queued
+from conftest import collect_garbage, eventually, first_holder, wait_for_waiters, wait_until_free
 from leasehold import Lease, LockTimeout, LostReason, ReleaseStatus
 
 
-def test_with_takes_and_gives_back(client: leasehold.Client) -> None:
+def test_with_acquires_and_releases(client: leasehold.Client) -> None:
     with client.lock("a") as lease:
         assert lease.is_held()
         assert client.is_locked("a")
@@ -30,27 +30,27 @@ def test_with_takes_and_gives_back(client: leasehold.Client) -> None:
     assert not client.is_locked("a")
 
 
-def test_one_lock_object_serves_all_ways(client: leasehold.Client) -> None:
+def test_lock_object_supports_sync_and_async_use(client: leasehold.Client) -> None:
     lock = client.lock("a")
-    fences = []
+    tokens = []
     with lock as lease:
-        fences.append(lease.fencing_token)
+        tokens.append(lease.fencing_token)
 
     async def main() -> None:
         async with lock as lease:
-            fences.append(lease.fencing_token)
+            tokens.append(lease.fencing_token)
         lease = await lock.acquire_async()
-        fences.append(lease.fencing_token)
+        tokens.append(lease.fencing_token)
         assert await lease.release_async() is ReleaseStatus.RELEASED
 
     asyncio.run(main())
     lease = lock.acquire()
-    fences.append(lease.fencing_token)
+    tokens.append(lease.fencing_token)
     assert lease.release() is ReleaseStatus.RELEASED
-    assert fences == sorted(set(fences)), "fences must grow"
+    assert tokens == sorted(set(tokens)), "fencing tokens must increase"
 
 
-def test_release_tells_what_happened(client: leasehold.Client) -> None:
+def test_release_returns_status(client: leasehold.Client) -> None:
     lease = client.lock("a").acquire()
     assert lease.release() is ReleaseStatus.RELEASED
     assert lease.release() is ReleaseStatus.ALREADY_RELEASED
@@ -61,7 +61,7 @@ def test_release_tells_what_happened(client: leasehold.Client) -> None:
     assert lost.lost_reason is LostReason.EXPIRED
 
 
-def test_released_inside_the_scope_is_no_loss(client: leasehold.Client) -> None:
+def test_release_inside_with_is_not_a_loss(client: leasehold.Client) -> None:
     with client.lock("a") as lease:
         assert lease.release() is ReleaseStatus.RELEASED
 
@@ -72,7 +72,7 @@ def test_released_inside_the_scope_is_no_loss(client: leasehold.Client) -> None:
     asyncio.run(main())
 
 
-def test_a_non_blocking_acquire_returns_none_if_busy(client: leasehold.Client) -> None:
+def test_non_blocking_acquire_returns_none_if_busy(client: leasehold.Client) -> None:
     lock, other = client.lock("a"), client.lock("a")
     assert isinstance(lock.acquire(blocking=False), Lease)
     assert other.acquire(blocking=False) is None
@@ -90,13 +90,13 @@ def test_a_non_blocking_acquire_returns_none_if_busy(client: leasehold.Client) -
 
 
 def test_no_context_manager_can_run_its_body_without_the_lock() -> None:
-    """Only `try_acquire_each` remains, whose body exists to handle a result per lock."""
+    """The one exception is `try_acquire_each`, whose body handles a result for each lock."""
     classes = [getattr(leasehold, name) for name in leasehold.__all__]
     methods = {name for it in classes if isinstance(it, type) for name in vars(it)}
     assert {name for name in methods if name.startswith("try_")} == {"try_acquire_each"}
 
 
-def test_release_through_the_lock_takes_the_callers_own_lease(client: leasehold.Client) -> None:
+def test_lock_release_uses_callers_own_lease(client: leasehold.Client) -> None:
     lock = client.lock("a", ttl=3600)
     lost = lock.acquire()
     client.force_release("a", reason="a test")
@@ -109,7 +109,7 @@ def test_release_through_the_lock_takes_the_callers_own_lease(client: leasehold.
     assert lock.release() is leasehold.ReleaseStatus.RELEASED
 
 
-def test_release_through_the_lock_masks_no_error(client: leasehold.Client) -> None:
+def test_lock_release_does_not_mask_error(client: leasehold.Client) -> None:
     lock = client.lock("a")
     lock.acquire()
     with pytest.raises(KeyError):
@@ -120,7 +120,7 @@ def test_release_through_the_lock_masks_no_error(client: leasehold.Client) -> No
             lock.release()
 
 
-def test_wait_runs_out(client: leasehold.Client) -> None:
+def test_wait_times_out(client: leasehold.Client) -> None:
     with client.lock("a"):
         with pytest.raises(LockTimeout) as caught:
             client.lock("a", wait=0.05).acquire()
@@ -128,23 +128,23 @@ def test_wait_runs_out(client: leasehold.Client) -> None:
             client.lock("a", wait=0).acquire()
     assert caught.value.name == "a"
     assert caught.value.retryable
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
 
 
-def test_wait_ends_with_the_grant(client: leasehold.Client) -> None:
+def test_waiter_is_granted_after_release(client: leasehold.Client) -> None:
     lease = client.lock("a").acquire()
-    got: list[int] = []
+    tokens: list[int] = []
 
     def wait() -> None:
         with client.lock("a", wait=30) as next_lease:
-            got.append(next_lease.fencing_token)
+            tokens.append(next_lease.fencing_token)
 
     waiter = threading.Thread(target=wait)
     waiter.start()
-    queued(client, "a")
+    wait_for_waiters(client, "a")
     lease.release()
     waiter.join(60)
-    assert got and got[0] > lease.fencing_token
+    assert tokens and tokens[0] > lease.fencing_token
 
 
 def test_durations_may_be_timedeltas(client: leasehold.Client) -> None:
@@ -162,7 +162,7 @@ def test_durations_may_be_timedeltas(client: leasehold.Client) -> None:
     assert lease.remaining == 0.0
 
 
-def test_the_default_ttl_is_thirty_seconds(client: leasehold.Client) -> None:
+def test_default_ttl_is_thirty_seconds(client: leasehold.Client) -> None:
     with client.lock("a"):
         holder = first_holder(client.inspect("a"))
         assert holder is not None
@@ -178,11 +178,11 @@ def test_extend_async(client: leasehold.Client) -> None:
     asyncio.run(main())
 
 
-def test_people_see_who_holds_and_waits(client: leasehold.Client) -> None:
+def test_inspect_and_list_show_holders_and_waiters(client: leasehold.Client) -> None:
     with client.lock("job:1", note="nightly run"), client.lock("job:2"), client.lock("other"):
-        stop = threading.Thread(target=lambda: client.lock("job:1", wait=30).acquire().release())
-        stop.start()
-        queued(client, "job:1")
+        waiter = threading.Thread(target=lambda: client.lock("job:1", wait=30).acquire().release())
+        waiter.start()
+        wait_for_waiters(client, "job:1")
         info = client.inspect("job:1")
         (holder,) = info.holders
         assert holder.client.language == "python"
@@ -193,7 +193,7 @@ def test_people_see_who_holds_and_waits(client: leasehold.Client) -> None:
         assert [lock.name for lock in client.list("job:")] == ["job:1", "job:2"]
         assert [lock.name for lock in client.list("job:", after="job:1")] == ["job:2"]
         assert len(client.list(limit=1)) == 1
-    stop.join(60)
+    waiter.join(60)
 
     async def main() -> None:
         async with client.lock("job:1"):
@@ -206,7 +206,7 @@ def test_people_see_who_holds_and_waits(client: leasehold.Client) -> None:
     client.ping()
 
 
-def test_owner_is_an_identity(client: leasehold.Client) -> None:
+def test_owners_compare_by_id(client: leasehold.Client) -> None:
     owner = client.new_owner()
     assert owner == leasehold.Owner(owner.id)
     assert owner != client.new_owner()
@@ -214,19 +214,19 @@ def test_owner_is_an_identity(client: leasehold.Client) -> None:
         assert lease.owner == owner
 
 
-def test_one_lock_object_in_many_threads(client: leasehold.Client) -> None:
+def test_lock_object_is_shared_between_threads(client: leasehold.Client) -> None:
     lock = client.lock("a", wait=60)
     inside = 0
-    most = 0
-    fences: list[int] = []
+    max_inside = 0
+    tokens: list[int] = []
 
     def work() -> None:
-        nonlocal inside, most
+        nonlocal inside, max_inside
         for _ in range(5):
             with lock as lease:
                 inside += 1
-                most = max(most, inside)
-                fences.append(lease.fencing_token)
+                max_inside = max(max_inside, inside)
+                tokens.append(lease.fencing_token)
                 inside -= 1
 
     threads = [threading.Thread(target=work) for _ in range(6)]
@@ -234,13 +234,14 @@ def test_one_lock_object_in_many_threads(client: leasehold.Client) -> None:
         thread.start()
     for thread in threads:
         thread.join(60)
-    assert most == 1
-    assert len(fences) == 30
-    assert fences == sorted(set(fences))
+    assert max_inside == 1
+    assert len(tokens) == 30
+    assert tokens == sorted(set(tokens))
 
 
-def test_each_thread_leaves_its_own_scope(client: leasehold.Client) -> None:
-    """A's lease is lost, B is granted through the same object, A leaves: B must keep its lease."""
+def test_each_thread_releases_its_own_lease(client: leasehold.Client) -> None:
+    """Thread A loses its lease and B acquires through the same object. A's exit must not release
+    B's lease."""
     lock = client.lock("a", ttl=2, renew=False, wait=30)
     entered, leave = threading.Event(), threading.Event()
     kept: list[Lease] = []
@@ -262,8 +263,8 @@ def test_each_thread_leaves_its_own_scope(client: leasehold.Client) -> None:
     thread.join(60)
 
 
-def test_left_on_another_thread(client: leasehold.Client) -> None:
-    """Web frameworks enter and leave a context manager on different threads of a pool."""
+def test_exit_on_another_thread(client: leasehold.Client) -> None:
+    """Web frameworks enter and exit a context manager on different threads of a pool."""
     lock = client.lock("a")
     lock.__enter__()
     thread = threading.Thread(target=lambda: lock.__exit__(None, None, None))
@@ -272,7 +273,7 @@ def test_left_on_another_thread(client: leasehold.Client) -> None:
     assert not client.is_locked("a")
 
 
-def test_leaving_what_was_not_entered(client: leasehold.Client) -> None:
+def test_exit_without_enter_raises(client: leasehold.Client) -> None:
     with pytest.raises(RuntimeError, match="not entered"):
         client.lock("a").__exit__(None, None, None)
 
@@ -283,7 +284,7 @@ def test_leaving_what_was_not_entered(client: leasehold.Client) -> None:
     asyncio.run(main())
 
 
-def test_the_bodys_error_passes(client: leasehold.Client) -> None:
+def test_body_error_propagates_and_releases(client: leasehold.Client) -> None:
     with pytest.raises(ZeroDivisionError):
         with client.lock("a"):
             _ = 1 // 0
@@ -308,11 +309,11 @@ UNREACHABLE: dict[str, Callable[[leasehold.Client], object]] = {
 
 
 @pytest.mark.parametrize("kind", UNREACHABLE)
-def test_an_unreachable_lease_stays_held_with_one_warning(kind: str) -> None:
+def test_unreachable_lease_stays_held_with_one_warning(kind: str) -> None:
     client = leasehold.connect("memory://")
     with pytest.warns(RuntimeWarning, match="never released") as warned:
         UNREACHABLE[kind](client)
-        collected()
+        collect_garbage()
     assert len(warned) == 1
     # Longer than the store keeps a lease that is not renewed.
     waiter = client.semaphore("a", 1, wait=2) if kind == "barrier" else client.lock("a", wait=2)
@@ -321,63 +322,65 @@ def test_an_unreachable_lease_stays_held_with_one_warning(kind: str) -> None:
     client.close()
 
 
-def test_a_lock_keeps_the_lease_that_its_caller_discards(client: leasehold.Client) -> None:
+def test_lock_keeps_discarded_lease_reachable(client: leasehold.Client) -> None:
     lock = client.lock("a")
     if lock.acquire(blocking=False):
-        collected()
+        collect_garbage()
         assert client.is_locked("a")
         lock.release()
     assert not client.is_locked("a")
 
 
-@pytest.mark.parametrize("copied", [copy.copy, copy.deepcopy, pickle.dumps])
-def test_a_lease_is_not_copied(client: leasehold.Client, copied: Callable[[Lease], object]) -> None:
+@pytest.mark.parametrize("copy_function", [copy.copy, copy.deepcopy, pickle.dumps])
+def test_lease_cannot_be_copied(
+    client: leasehold.Client, copy_function: Callable[[Lease], object]
+) -> None:
     with client.lock("a") as lease:
         with pytest.raises(TypeError, match="detach"):
-            copied(lease)
-        collected()
+            copy_function(lease)
+        collect_garbage()
         assert lease.is_held()
 
 
-def test_a_released_lease_goes_quietly(client: leasehold.Client) -> None:
+def test_dropping_released_lease_does_not_warn(client: leasehold.Client) -> None:
     lease = client.lock("a").acquire()
     lease.release()
     del lease
     gc.collect()
 
 
-def test_shutdown_ends_everything(client: leasehold.Client) -> None:
+def test_close_ends_leases_and_waits(client: leasehold.Client) -> None:
     lease = client.lock("a").acquire()
-    refused: list[BaseException] = []
+    errors: list[BaseException] = []
 
     def wait() -> None:
         try:
             client.lock("a", wait=60).acquire()
         except leasehold.ShutDown as error:
-            refused.append(error)
+            errors.append(error)
 
     waiter = threading.Thread(target=wait)
     waiter.start()
-    queued(client, "a")
+    wait_for_waiters(client, "a")
     assert client.close(10)
     waiter.join(60)
-    assert refused
+    assert errors
     assert lease.lost_reason is LostReason.SHUTDOWN
     assert not lease.is_held()
     with pytest.raises(leasehold.ShutDown):
         client.ping()
 
 
-def test_a_held_lock_is_renewed(client: leasehold.Client) -> None:
-    """Long past its ttl, with nothing of Python's running: another has to wait in vain."""
+def test_held_lease_is_renewed(client: leasehold.Client) -> None:
+    """The lease outlives its ttl although no Python code runs, so the waiter times out."""
     with client.lock("a", ttl=4) as lease:
         with pytest.raises(LockTimeout):
             client.lock("a", wait=8).acquire()
         assert lease.is_held()
 
 
-def test_a_busy_interpreter_costs_no_lease(client: leasehold.Client) -> None:
-    """Renewal needs nothing of the interpreter: here it never yields for two ttls."""
+def test_busy_interpreter_does_not_block_renewal(client: leasehold.Client) -> None:
+    """Renewal does not need the GIL, which this thread holds for two ttls."""
     import sys
     import time
 
@@ -393,10 +396,10 @@ def test_a_busy_interpreter_costs_no_lease(client: leasehold.Client) -> None:
         assert lease.is_held()
 
 
-def test_a_loss_is_seen_without_waiting(client: leasehold.Client) -> None:
+def test_loss_is_visible_by_polling(client: leasehold.Client) -> None:
     lease = client.lock("a", ttl=1, renew=False).acquire()
     assert not lease.lost.is_set()
-    eventually(lease.lost.is_set, "the fixed term ended")
+    eventually(lease.lost.is_set, "the lease to expire")
     assert not lease.is_held()
     with pytest.raises(leasehold.LockLost) as caught:
         lease.check()
@@ -404,7 +407,7 @@ def test_a_loss_is_seen_without_waiting(client: leasehold.Client) -> None:
     assert caught.value.name == "a"
 
 
-def test_leaving_a_clients_block_closes_it(url: str) -> None:
+def test_client_context_manager_closes_client(url: str) -> None:
     with leasehold.connect(url) as client:
         first = client.lock("a").acquire()
 
@@ -424,6 +427,6 @@ def test_min_hold_outlasts_the_release_unless_it_is_cancelled(client: leasehold.
 def test_max_queue_rejects_a_further_waiter(client: leasehold.Client) -> None:
     with ThreadPoolExecutor(1) as pool, client.lock("a"):
         pool.submit(lambda: client.lock("a", wait=60).acquire().release())
-        queued(client, "a")
+        wait_for_waiters(client, "a")
         with pytest.raises(leasehold.QueueFull):
             client.lock("a", max_queue=1).acquire()

@@ -1,6 +1,5 @@
-"""Readers, writers, permits and owners in the idioms of `threading` and `asyncio`. What each does
-in every language is in testkit/scenarios/.
-"""
+"""Read-write locks, semaphores and owners with `threading` and `asyncio`. The behaviour that all
+languages share is tested in testkit/scenarios/."""
 
 from __future__ import annotations
 
@@ -9,7 +8,7 @@ import threading
 
 import leasehold
 import pytest
-from conftest import PATIENCE, first_holder, nothing_left, queued
+from conftest import TIMEOUT, first_holder, wait_for_waiters, wait_until_free
 
 
 @pytest.fixture(name="client")
@@ -17,7 +16,7 @@ def _client(each_client: leasehold.Client) -> leasehold.Client:
     return each_client
 
 
-def test_readers_in_with(client: leasehold.Client) -> None:
+def test_readers_share_and_writer_excludes(client: leasehold.Client) -> None:
     prices = client.rwlock("prices", ttl=5)
     with prices.read() as one, prices.read() as other:
         assert one.epoch == other.epoch == one.fencing_token
@@ -30,30 +29,30 @@ def test_readers_in_with(client: leasehold.Client) -> None:
         assert (writer.mode, writer.epoch) == (leasehold.LockMode.EXCLUSIVE, None)
         assert writer.fencing_token > one.fencing_token
         assert prices.read().acquire(blocking=False) is None
-    nothing_left(client, "prices")
+    wait_until_free(client, "prices")
     assert repr(prices) == "<RwLock 'prices'>"
 
 
-def test_a_writer_reads_on_and_writes_again(client: leasehold.Client) -> None:
+def test_downgrade_and_upgrade(client: leasehold.Client) -> None:
     prices = client.rwlock("prices")
     with prices.write() as lease:
-        fence = lease.fencing_token
+        token = lease.fencing_token
         lease.downgrade()
-        assert (lease.fencing_token, lease.epoch) == (fence, fence)
+        assert (lease.fencing_token, lease.epoch) == (token, token)
         with prices.read():
             with pytest.raises(leasehold.Deadlock):
                 lease.upgrade()
             assert lease.is_held()
         lease.upgrade()
-        assert lease.fencing_token > fence
+        assert lease.fencing_token > token
         assert lease.mode is leasehold.LockMode.EXCLUSIVE
 
 
-def test_a_writer_among_tasks(client: leasehold.Client) -> None:
-    prices = client.rwlock("prices", wait=PATIENCE)
+def test_writer_excludes_other_tasks(client: leasehold.Client) -> None:
+    prices = client.rwlock("prices", wait=TIMEOUT)
     reading = writing = 0
 
-    async def reads() -> None:
+    async def reader() -> None:
         nonlocal reading
         async with prices.read():
             reading += 1
@@ -61,7 +60,7 @@ def test_a_writer_among_tasks(client: leasehold.Client) -> None:
             await asyncio.sleep(0)
             reading -= 1
 
-    async def writes() -> None:
+    async def writer() -> None:
         nonlocal writing
         async with prices.write() as lease:
             writing += 1
@@ -71,46 +70,46 @@ def test_a_writer_among_tasks(client: leasehold.Client) -> None:
             await lease.downgrade_async()
             assert not writing
 
-    async def all_of_them() -> None:
+    async def main() -> None:
         async with asyncio.TaskGroup() as group:
-            for turn in range(60):
-                group.create_task(writes() if turn % 6 == 0 else reads())
+            for index in range(60):
+                group.create_task(writer() if index % 6 == 0 else reader())
 
-    asyncio.run(all_of_them())
-    nothing_left(client, "prices")
+    asyncio.run(main())
+    wait_until_free(client, "prices")
 
 
-def test_a_cancelled_reader_leaves_nothing(client: leasehold.Client) -> None:
+def test_cancelled_reader_leaves_queue(client: leasehold.Client) -> None:
     prices = client.rwlock("prices")
 
-    async def run() -> None:
+    async def main() -> None:
         async with prices.write():
-            waits = asyncio.create_task(prices.read().acquire_async())
-            await asyncio.to_thread(queued, client, "prices", 1)
-            waits.cancel()
+            waiter = asyncio.create_task(prices.read().acquire_async())
+            await asyncio.to_thread(wait_for_waiters, client, "prices", 1)
+            waiter.cancel()
             with pytest.raises(asyncio.CancelledError):
-                await waits
-            await asyncio.to_thread(queued, client, "prices", 0)
+                await waiter
+            await asyncio.to_thread(wait_for_waiters, client, "prices", 0)
 
-    asyncio.run(run())
-    nothing_left(client, "prices")
+    asyncio.run(main())
+    wait_until_free(client, "prices")
 
 
-def test_a_semaphore_is_entered_like_that_of_threading(client: leasehold.Client) -> None:
-    slots = client.semaphore("slots", 3, wait=PATIENCE)
-    inside = most = 0
+def test_semaphore_limits_concurrent_threads(client: leasehold.Client) -> None:
+    slots = client.semaphore("slots", 3, wait=TIMEOUT)
+    inside = max_inside = 0
     lock = threading.Lock()
     full = threading.Barrier(3)
 
     def work() -> None:
-        nonlocal inside, most
+        nonlocal inside, max_inside
         with slots as lease:
             assert lease.mode is leasehold.LockMode.PERMITS
             with lock:
                 inside += 1
-                most = max(most, inside)
-            # Three are inside at once, or this never ends.
-            full.wait(PATIENCE)
+                max_inside = max(max_inside, inside)
+            # The barrier opens only if three threads hold a permit concurrently.
+            full.wait(TIMEOUT)
             with lock:
                 inside -= 1
 
@@ -118,12 +117,12 @@ def test_a_semaphore_is_entered_like_that_of_threading(client: leasehold.Client)
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(PATIENCE)
-    assert (inside, most) == (0, 3)
-    nothing_left(client, "slots")
+        thread.join(TIMEOUT)
+    assert (inside, max_inside) == (0, 3)
+    wait_until_free(client, "slots")
 
 
-def test_permits_by_weight(client: leasehold.Client) -> None:
+def test_weighted_permits(client: leasehold.Client) -> None:
     slots = client.semaphore("slots", 10)
     assert slots.capacity == 10
     with slots.permits(7):
@@ -138,20 +137,22 @@ def test_permits_by_weight(client: leasehold.Client) -> None:
 @pytest.mark.parametrize(
     ("count", "capacity"), [(0, 3), (4, 3), (1, 0), (1 << 32, 3), (1, 1 << 32), (-1, 3)]
 )
-def test_wrong_numbers_of_permits(client: leasehold.Client, count: int, capacity: int) -> None:
+def test_out_of_range_permits_are_rejected(
+    client: leasehold.Client, count: int, capacity: int
+) -> None:
     with pytest.raises(leasehold.InvalidInput, match=str(count) + "|" + str(capacity)):
         client.semaphore("slots", capacity).permits(count).acquire()
 
 
 @pytest.mark.parametrize("count", [True, 1.0, "1", None])
-def test_what_is_no_number_of_permits(client: leasehold.Client, count: object) -> None:
+def test_non_integer_permits_are_rejected(client: leasehold.Client, count: object) -> None:
     with pytest.raises(TypeError):
         client.semaphore("slots", 3).permits(count)  # type: ignore[arg-type]
     with pytest.raises(TypeError):
         client.semaphore("slots", count)  # type: ignore[arg-type]
 
 
-def test_options_are_checked_where_they_stand(client: leasehold.Client) -> None:
+def test_invalid_options_are_rejected(client: leasehold.Client) -> None:
     with pytest.raises(TypeError):
         client.rwlock("prices", ttl=[1])  # type: ignore[arg-type]
     with pytest.raises(TypeError):
@@ -160,7 +161,7 @@ def test_options_are_checked_where_they_stand(client: leasehold.Client) -> None:
         client.rwlock("").read().acquire()
 
 
-def test_an_owner_takes_its_lock_again(client: leasehold.Client) -> None:
+def test_owner_reacquires_reentrantly(client: leasehold.Client) -> None:
     owner = client.new_owner()
     lock = client.lock("a", owner=owner)
     with lock as outer:
@@ -168,45 +169,45 @@ def test_an_owner_takes_its_lock_again(client: leasehold.Client) -> None:
             assert inner.fencing_token == outer.fencing_token
         assert client.is_locked("a")
         assert client.lock("a").acquire(blocking=False) is None
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
 
 
-def test_a_tenure_ended_from_outside(client: leasehold.Client) -> None:
+def test_force_release_revokes_lease(client: leasehold.Client) -> None:
     with pytest.raises(leasehold.LockLost) as caught, client.lock("a", ttl=3) as lease:
         assert (
             client.force_release("a", reason="a test", fencing_token=lease.fencing_token + 1)
             is None
         )
         assert client.force_release("a", reason="a test") == lease.fencing_token
-        assert lease.lost.wait(PATIENCE)
+        assert lease.lost.wait(TIMEOUT)
     assert caught.value.reason == "revoked"
     assert asyncio.run(client.force_release_async("a", reason="a test")) is None
     with pytest.raises(TypeError):
         client.force_release("a", reason=None)  # type: ignore[arg-type]
 
 
-def test_a_body_whose_lock_was_taken_away_is_no_success(client: leasehold.Client) -> None:
-    """No renewal has told of it: the release at the end of the body does."""
+def test_with_raises_after_unnoticed_force_release(client: leasehold.Client) -> None:
+    """No renewal has detected the loss yet, so the release at the end of the block reports it."""
     with pytest.raises(leasehold.LockLost) as caught, client.lock("a") as lease:
         assert client.force_release("a", reason="a test") == lease.fencing_token
     assert caught.value.reason == lease.lost_reason == "revoked"
 
-    async def run() -> None:
+    async def main() -> None:
         async with client.lock("a"):
             await client.force_release_async("a", reason="a test")
 
     with pytest.raises(leasehold.LockLost):
-        asyncio.run(run())
+        asyncio.run(main())
 
 
-def test_a_reader_of_a_lock_without_a_fence_yet_is_ended(client: leasehold.Client) -> None:
+def test_force_release_revokes_reader_of_never_written_lock(client: leasehold.Client) -> None:
     with pytest.raises(leasehold.LockLost), client.rwlock("a", ttl=3).read() as lease:
         assert client.force_release("a", reason="a test") == lease.fencing_token
         assert first_holder(client.inspect("a")) is None
-        assert lease.lost.wait(PATIENCE)
+        assert lease.lost.wait(TIMEOUT)
 
 
-def test_a_deadlock_names_its_cycle(client: leasehold.Client) -> None:
+def test_deadlock_error_describes_cycle(client: leasehold.Client) -> None:
     one, two = client.new_owner(), client.new_owner()
     first, second = client.lock("a", owner=one).acquire(), client.lock("b", owner=two).acquire()
     granted = threading.Event()
@@ -217,29 +218,29 @@ def test_a_deadlock_names_its_cycle(client: leasehold.Client) -> None:
 
     thread = threading.Thread(target=wait)
     thread.start()
-    queued(client, "b")
+    wait_for_waiters(client, "b")
     with pytest.raises(leasehold.Deadlock) as raised:
         client.lock("a", owner=two).acquire()
     own, other = raised.value.cycle
     assert 'waits for lock "a", held by python process' in own
     assert '(the first) waits for lock "b"' in other
     second.release()
-    thread.join(PATIENCE)
+    thread.join(TIMEOUT)
     assert granted.is_set()
     first.release()
 
 
-def test_the_number_of_permits_is_changed(client: leasehold.Client) -> None:
+def test_resize_changes_capacity(client: leasehold.Client) -> None:
     slots = client.semaphore("slots", 2)
     both = slots.permits(2).acquire()
-    waited: list[leasehold.Lease] = []
-    waiter = threading.Thread(target=lambda: waited.append(slots.acquire()))
+    granted: list[leasehold.Lease] = []
+    waiter = threading.Thread(target=lambda: granted.append(slots.acquire()))
     waiter.start()
-    queued(client, "slots")
+    wait_for_waiters(client, "slots")
     first = slots.resize(3)
-    waiter.join(PATIENCE)
-    assert waited[0].is_held()
-    # Who says the former number means the present one; it is no longer the present one.
+    waiter.join(TIMEOUT)
+    assert granted[0].is_held()
+    # An acquire with the old capacity uses the new one, but a resize from it is rejected.
     assert slots.permits(1).acquire(blocking=False) is None
     assert client.semaphore("slots", 3).permits(1).acquire(blocking=False) is None
     with pytest.raises(leasehold.InvalidInput, match="3"):
@@ -249,12 +250,12 @@ def test_the_number_of_permits_is_changed(client: leasehold.Client) -> None:
     with pytest.raises(leasehold.InvalidInput):
         client.semaphore("slots", 3).resize(0)
 
-    async def more() -> None:
+    async def resize_again() -> None:
         assert await client.semaphore("slots", 3).resize_async(4) > first
         async with slots as lease:
             assert lease.is_held()
 
-    asyncio.run(more())
+    asyncio.run(resize_again())
     both.release()
-    waited[0].release()
-    nothing_left(client, "slots")
+    granted[0].release()
+    wait_until_free(client, "slots")

@@ -1,4 +1,4 @@
-"""The decorator."""
+"""The `locked` decorator."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import leasehold
 import pytest
 
 
-def test_def(client: leasehold.Client) -> None:
+def test_sync_function(client: leasehold.Client) -> None:
     @client.locked("a", wait=0)
     def double(number: int, *, plus: int = 0) -> int:
         """Doubles."""
@@ -22,14 +22,14 @@ def test_def(client: leasehold.Client) -> None:
         return 2 * number + plus
 
     assert double(4, plus=1) == 9
-    assert double(2) == 4, "each call takes the lock anew"
+    assert double(2) == 4, "each call must acquire the lock again"
     assert (double.__name__, double.__doc__) == ("double", "Doubles.")
     assert not client.is_locked("a")
     with client.lock("a"), pytest.raises(leasehold.LockTimeout):
         double(1)
 
 
-def test_async_def(client: leasehold.Client) -> None:
+def test_async_function(client: leasehold.Client) -> None:
     @client.locked("a", wait=30)
     async def double(number: int) -> int:
         assert client.is_locked("a")
@@ -45,7 +45,7 @@ def test_async_def(client: leasehold.Client) -> None:
     assert not client.is_locked("a")
 
 
-def test_the_name_may_come_from_the_arguments(client: leasehold.Client) -> None:
+def test_name_can_be_computed_from_arguments(client: leasehold.Client) -> None:
     @client.locked(lambda number, **_: f"invoice:{number}")
     def pay(number: int, *, twice: bool = False) -> list[str]:
         return [info.name for info in client.list("invoice:")]
@@ -54,7 +54,7 @@ def test_the_name_may_come_from_the_arguments(client: leasehold.Client) -> None:
     assert pay(7) == ["invoice:7"]
 
 
-def test_methods_and_errors(client: leasehold.Client) -> None:
+def test_method_error_propagates_and_releases(client: leasehold.Client) -> None:
     class Worker:
         @client.locked("a")
         def fail(self) -> None:
@@ -65,7 +65,7 @@ def test_methods_and_errors(client: leasehold.Client) -> None:
     assert not client.is_locked("a")
 
 
-def test_a_loss_cancels_the_async_function(client: leasehold.Client) -> None:
+def test_loss_cancels_async_function(client: leasehold.Client) -> None:
     @client.locked("a", ttl=0.05, renew=False)
     async def work() -> None:
         await asyncio.sleep(60)
@@ -74,21 +74,21 @@ def test_a_loss_cancels_the_async_function(client: leasehold.Client) -> None:
         asyncio.run(work())
 
 
-def test_callables_with_an_async_call(client: leasehold.Client) -> None:
+def test_async_callable_objects(client: leasehold.Client) -> None:
     class Job:
         async def __call__(self) -> bool:
             await asyncio.sleep(0)
             return client.is_locked("a")
 
-    async def job(answer: bool) -> bool:
-        return client.is_locked("a") is answer
+    async def job(expected: bool) -> bool:
+        return client.is_locked("a") is expected
 
     decorate = client.locked("a")
     assert asyncio.run(functools.wraps(job)(client.locked("b")(Job()))()) is False
     assert asyncio.run(decorate(functools.partial(job, True))())
 
 
-def test_what_would_run_without_the_lock_is_refused(client: leasehold.Client) -> None:
+def test_function_that_would_run_after_release_is_rejected(client: leasehold.Client) -> None:
     def rows() -> Iterator[int]:
         yield 1
 
@@ -105,30 +105,30 @@ def test_what_would_run_without_the_lock_is_refused(client: leasehold.Client) ->
     async def async_scope() -> AsyncIterator[int]:
         yield 1
 
-    def disguised() -> Any:
+    def returns_coroutine() -> Any:
         return work()
 
-    async def returns(made: Callable[[], object]) -> object:
-        return made()
+    async def call_async(function: Callable[[], object]) -> object:
+        return function()
 
     for generator in (rows, stream):
         with pytest.raises(TypeError, match="generator"):
             client.locked("a")(generator)
     with pytest.raises(TypeError, match="awaitable"):
-        client.locked("a")(disguised)()
-    for hidden in (rows, stream, scope, async_scope):
-        # A lambda hides what it calls.
+        client.locked("a")(returns_coroutine)()
+    for factory in (rows, stream, scope, async_scope):
+        # The lambda hides the generator until it is called.
         with pytest.raises(TypeError, match="returned a generator"):
-            client.locked("a")(lambda made=hidden: made())()
+            client.locked("a")(lambda function=factory: function())()
         with pytest.raises(TypeError, match="returned a generator"):
-            asyncio.run(client.locked("a")(returns)(hidden))
-    for nothing in (leasehold.Client, None, "a"):
+            asyncio.run(client.locked("a")(call_async)(factory))
+    for not_a_function in (leasehold.Client, None, "a"):
         with pytest.raises(TypeError, match="expected a function"):
-            client.locked("a")(nothing)  # type: ignore[arg-type]
+            client.locked("a")(not_a_function)  # type: ignore[arg-type]
     assert not client.is_locked("a")
 
 
-def test_the_name_is_formatted_from_the_arguments(client: leasehold.Client) -> None:
+def test_name_is_formatted_from_arguments(client: leasehold.Client) -> None:
     @client.locked("{{eu}}:{path.name}:{number:03}")
     def names(path: PurePath, number: int = 7) -> list[str]:
         return [info.name for info in client.list()]
@@ -138,12 +138,12 @@ def test_the_name_is_formatted_from_the_arguments(client: leasehold.Client) -> N
 
 
 @pytest.mark.parametrize("template", ["a:{typo}", "a:{}", "a:{0}", "a:{number", "a:{number!x}"])
-def test_a_template_is_checked_on_decoration(client: leasehold.Client, template: str) -> None:
+def test_template_is_validated_on_decoration(client: leasehold.Client, template: str) -> None:
     with pytest.raises(leasehold.InvalidInput, match="lock name"):
         client.locked(template)(lambda number: number)
 
 
-def test_a_call_is_skipped_if_the_lock_is_busy(client: leasehold.Client) -> None:
+def test_call_is_skipped_if_lock_is_busy(client: leasehold.Client) -> None:
     @client.locked("invoice:{number}", if_busy="skip")
     def send(number: int) -> int:
         return number

@@ -1,4 +1,4 @@
-"""The core's log events in `logging`."""
+"""Forwarding of the core's log events to `logging`."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ import sys
 import leasehold
 import pytest
 from conftest import eventually
-from test_fork import ok
+from test_fork import run_fork_script
 
 
-def test_a_loss_is_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+def test_loss_is_logged_as_warning(caplog: pytest.LogCaptureFixture) -> None:
     lease = leasehold.connect("memory://").lock("100%s logged", max_hold=0.05).acquire()
     assert lease.lost.wait(60)
 
@@ -35,7 +35,7 @@ def test_forwarding_resumes_after_a_fork(url: str) -> None:
     expect_warning("parent")
     print("done")
     """
-    ok(program, url)
+    run_fork_script(program, url)
 
 
 def test_an_event_during_finalization_prints_no_traceback() -> None:

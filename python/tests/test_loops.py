@@ -1,4 +1,4 @@
-"""Event loops: many of them, in turn or at once, closed at a bad moment, or uvloop's."""
+"""Event loops: sequential, concurrent, closed with work pending, and uvloop."""
 
 from __future__ import annotations
 
@@ -7,28 +7,19 @@ import os
 import sys
 import threading
 import warnings
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from contextlib import AsyncExitStack
 from typing import Any
 
 import leasehold
 import pytest
 import uvloop
-from conftest import collected, eventually, nothing_left
-from conftest import run as run_program
+from conftest import Runner, collect_garbage, eventually, run_script, wait_until_free
 from leasehold import _asyncio
-
-Runner = Callable[[Coroutine[Any, Any, None]], None]
-
-
-@pytest.fixture(params=["asyncio", "uvloop"])
-def run(request: pytest.FixtureRequest) -> Runner:
-    """Runs a coroutine on each kind of loop."""
-    return asyncio.run if request.param == "asyncio" else uvloop.run
 
 
 async def contend(client: leasehold.Client) -> None:
-    """Has a call come through the loop's courier."""
+    """Performs a contended acquire, whose result goes through the loop's dispatcher."""
     async with client.lock("a"):
         task = asyncio.create_task(client.lock("a").acquire_async())
         while (await client.inspect_async("a")).waiter_count == 0:
@@ -36,15 +27,15 @@ async def contend(client: leasehold.Client) -> None:
     await (await task).release_async()
 
 
-def test_many_loops_cost_no_descriptors(client: leasehold.Client, run: Runner) -> None:
+def test_many_loops_leak_no_descriptors(client: leasehold.Client, run: Runner) -> None:
     for _ in range(3):
         run(contend(client))
-    collected()
+    collect_garbage()
     before = len(os.listdir("/dev/fd"))
     for _ in range(10):
         run(contend(client))
-    collected()
-    # One loop's courier is let go of when the next loop makes its own.
+    collect_garbage()
+    # A closed loop's dispatcher is freed when the next loop creates its own.
     assert len(os.listdir("/dev/fd")) <= before + 2
     assert len(_asyncio._dispatchers) <= 2
 
@@ -71,7 +62,7 @@ def test_loops_in_many_threads(client: leasehold.Client, run: Runner) -> None:
     assert total == 40
 
 
-def test_hundreds_of_tasks_wait_and_each_is_served(client: leasehold.Client, run: Runner) -> None:
+def test_hundreds_of_waiting_tasks_are_all_granted(client: leasehold.Client, run: Runner) -> None:
     count = 300
     order: list[int] = []
 
@@ -87,30 +78,30 @@ def test_hundreds_of_tasks_wait_and_each_is_served(client: leasehold.Client, run
         await asyncio.gather(*tasks)
 
     run(main())
-    assert sorted(order) == list(range(count)), "each once"
-    nothing_left(client, "a")
+    assert sorted(order) == list(range(count)), "each task must run exactly once"
+    wait_until_free(client, "a")
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio knows no later Python")
-def test_a_loop_that_runs_again_within_a_task(url: str) -> None:
-    """As in a notebook. What both wait for comes at once, and the first waits for the other."""
-    code, out, err = run_program(
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support Python 3.14")
+def test_nested_loop_run_inside_task(url: str) -> None:
+    """As in a notebook. Both grants arrive together, and the first task waits for the second."""
+    code, out, err = run_script(
         """
         import asyncio, sys, leasehold, nest_asyncio
         nest_asyncio.apply()
         client = leasehold.connect(sys.argv[1])
-        both, first = [], []
+        tasks, first = [], []
 
         async def work(name, other):
             async with client.lock(name):
                 if not first:
                     first.append(name)
-                    asyncio.run(asyncio.wait_for(asyncio.shield(both[other]), 30))
+                    asyncio.run(asyncio.wait_for(asyncio.shield(tasks[other]), 30))
             print(name, flush=True)
 
         async def main():
             leases = [await client.lock(name).acquire_async() for name in "ab"]
-            both.extend((asyncio.create_task(work("a", 1)), asyncio.create_task(work("b", 0))))
+            tasks.extend((asyncio.create_task(work("a", 1)), asyncio.create_task(work("b", 0))))
             while sum(info.waiter_count for info in client.list()) < 2:
                 await asyncio.sleep(0.005)
             for lease in leases:
@@ -118,7 +109,7 @@ def test_a_loop_that_runs_again_within_a_task(url: str) -> None:
             # Both are granted before the loop runs again.
             while sum(info.waiter_count for info in client.list()) > 0:
                 pass
-            await asyncio.gather(*both)
+            await asyncio.gather(*tasks)
 
         asyncio.run(main())
         """,
@@ -127,8 +118,8 @@ def test_a_loop_that_runs_again_within_a_task(url: str) -> None:
     assert (code, sorted(out.split()), err) == (0, ["a", "b"], "")
 
 
-def test_a_coroutine_that_no_task_runs_is_refused(client: leasehold.Client, run: Runner) -> None:
-    """Others that drive coroutines, as Twisted does, would ask it again and again."""
+def test_coroutine_driven_without_task_is_rejected(client: leasehold.Client, run: Runner) -> None:
+    """Other coroutine drivers, such as Twisted, would poll it in a busy loop."""
 
     async def main() -> None:
         loop, errors = asyncio.get_running_loop(), asyncio.Queue[str]()
@@ -143,32 +134,32 @@ def test_a_coroutine_that_no_task_runs_is_refused(client: leasehold.Client, run:
             loop.call_soon(drive)
             for _ in range(2):
                 assert "ensure_future" in await errors.get()
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())
 
 
-def test_completions_share_a_wake_up() -> None:
-    """A thousand results that arrive together cost the loop a few callbacks, not a thousand."""
+def test_completions_share_a_wakeup() -> None:
+    """A thousand results that arrive together need only a few loop callbacks."""
     client = leasehold.connect("memory://")
     count = 1000
-    wakes = 0
-    arrived = _asyncio.AsyncioDispatcher._drain
+    wakeups = 0
+    drain = _asyncio.AsyncioDispatcher._drain
 
-    class Counting(_asyncio.AsyncioDispatcher):
+    class CountingDispatcher(_asyncio.AsyncioDispatcher):
         def _drain(self) -> None:
-            nonlocal wakes
-            wakes += 1
-            arrived(self)
+            nonlocal wakeups
+            wakeups += 1
+            drain(self)
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        _asyncio._dispatchers[id(loop)] = Counting(loop)
-        holds = [await client.lock(f"a{n}").acquire_async() for n in range(count)]
+        _asyncio._dispatchers[id(loop)] = CountingDispatcher(loop)
+        leases = [await client.lock(f"a{n}").acquire_async() for n in range(count)]
         tasks = [asyncio.create_task(client.lock(f"a{n}").acquire_async()) for n in range(count)]
         while sum(info.waiter_count for info in client.list(limit=count)) < count:
             await asyncio.sleep(0.005)
-        for lease in holds:
+        for lease in leases:
             lease.release()
         # All have been granted before the loop runs again.
         eventually(lambda: client.list(limit=count)[-1].waiter_count == 0, "all grants")
@@ -176,14 +167,14 @@ def test_completions_share_a_wake_up() -> None:
             await lease.release_async()
 
     asyncio.run(main())
-    assert 0 < wakes < count / 4
+    assert 0 < wakeups < count / 4
 
 
 @pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
-def test_a_loop_that_closes_gives_up_what_its_tasks_wait_for(
+def test_closing_loop_cancels_pending_acquires(
     client: leasehold.Client, new_loop: Callable[[], asyncio.AbstractEventLoop]
 ) -> None:
-    """Also what was granted and not told yet, and though somebody keeps the tasks."""
+    """This includes an undelivered grant, and applies even if the tasks are still referenced."""
     loop = new_loop()
     lease = client.lock("a").acquire()
     waiting = (client.lock("a").acquire_async(), client.lock("a").__aenter__())
@@ -191,41 +182,41 @@ def test_a_loop_that_closes_gives_up_what_its_tasks_wait_for(
     for task in tasks:
         task._log_destroy_pending = False  # type: ignore[attr-defined]
 
-    async def turn() -> None:
+    async def wait_until_blocked() -> None:
         while client.inspect("a").waiter_count < len(tasks):
             await asyncio.sleep(0)
 
-    loop.run_until_complete(turn())
+    loop.run_until_complete(wait_until_blocked())
     lease.release()
     eventually(lambda: client.inspect("a").waiter_count == 1, "the first grant")
     loop.close()
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
     asyncio.run(contend(client))
 
 
-def test_a_loop_that_is_forgotten_gives_up_its_attempts(client: leasehold.Client) -> None:
-    """Nobody closed it: it is collected, though all refers to all."""
+def test_collected_loop_cancels_pending_acquires(client: leasehold.Client) -> None:
+    """The loop is never closed. It is garbage collected despite its reference cycles."""
     loop = asyncio.new_event_loop()
     lease = client.lock("a").acquire()
     task = loop.create_task(client.lock("a").acquire_async())
     task._log_destroy_pending = False  # type: ignore[attr-defined]
 
-    async def turn() -> None:
+    async def wait_until_blocked() -> None:
         while client.inspect("a").waiter_count == 0:
             await asyncio.sleep(0)
 
-    loop.run_until_complete(turn())
+    loop.run_until_complete(wait_until_blocked())
     del loop, task
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", ResourceWarning)
-        collected()
-    eventually(lambda: client.inspect("a").waiter_count == 0, "nobody to wait")
+        collect_garbage()
+    eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
     lease.release()
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
 
 
-def test_permits_of_tasks_that_are_forgotten_are_given_back(client: leasehold.Client) -> None:
-    """Their coroutines are closed where no loop runs, and one lock object has them all."""
+def test_collected_tasks_release_their_permits(client: leasehold.Client) -> None:
+    """The coroutines share one lock object and are closed while no loop is running."""
     slots = client.semaphore("a", 10)
     loop = asyncio.new_event_loop()
     inside = []
@@ -239,19 +230,19 @@ def test_permits_of_tasks_that_are_forgotten_are_given_back(client: leasehold.Cl
     for task in tasks:
         task._log_destroy_pending = False  # type: ignore[attr-defined]
 
-    async def turn() -> None:
+    async def wait_until_entered() -> None:
         while len(inside) < 3:
             await asyncio.sleep(0)
 
-    loop.run_until_complete(turn())
+    loop.run_until_complete(wait_until_entered())
     loop.close()
     del loop, task, tasks
-    collected()
-    eventually(lambda: client.list() == [], "the permits")
+    collect_garbage()
+    eventually(lambda: client.list() == [], "the permits to be released")
 
 
-def test_a_task_that_is_forgotten_gives_its_lock_back(client: leasehold.Client) -> None:
-    """Nobody cancels it when its loop is closed; it is collected, though all refers to all."""
+def test_collected_task_releases_its_locks(client: leasehold.Client) -> None:
+    """Closing the loop does not cancel the task. It is collected despite its reference cycles."""
     loop = asyncio.new_event_loop()
 
     async def body() -> None:
@@ -260,12 +251,12 @@ def test_a_task_that_is_forgotten_gives_its_lock_back(client: leasehold.Client) 
         async with client.lock("a") as lease, client.lock("b"):
             lease.on_lost(lambda _: task.cancel())
             async with client.lock("a"):
-                raise AssertionError("two hold the lock")
+                raise AssertionError("the lock was granted twice")
 
     task = loop.create_task(body())
     task._log_destroy_pending = False  # type: ignore[attr-defined]
 
-    async def turn() -> None:
+    async def wait_until_blocked() -> None:
         while (await client.inspect_async("a")).waiter_count == 0:
             await asyncio.sleep(0)
 
@@ -273,13 +264,13 @@ def test_a_task_that_is_forgotten_gives_its_lock_back(client: leasehold.Client) 
         async with client.lock("c"):
             pass
 
-    loop.run_until_complete(turn())
+    loop.run_until_complete(wait_until_blocked())
     loop.close()
-    del task, loop, turn, body
-    # Its courier has that of the first loop let go of.
+    del task, loop, wait_until_blocked, body
+    # Creating a dispatcher for a new loop frees that of the closed loop.
     asyncio.run(other())
-    collected()
-    eventually(lambda: client.list() == [], "the locks")
+    collect_garbage()
+    eventually(lambda: client.list() == [], "the locks to be released")
 
 
 def test_immediate_results_yield_to_other_tasks(run: Runner) -> None:
@@ -295,7 +286,7 @@ def test_immediate_results_yield_to_other_tasks(run: Runner) -> None:
     run(main())
 
 
-def test_an_async_fixture_leaves_in_another_task(client: leasehold.Client, run: Runner) -> None:
+def test_aexit_in_another_task(client: leasehold.Client, run: Runner) -> None:
     lock = client.lock("a")
 
     async def enter() -> None:
@@ -313,8 +304,8 @@ def test_an_async_fixture_leaves_in_another_task(client: leasehold.Client, run: 
     run(main())
 
 
-def test_the_ways_in_and_out_are_coroutines(client: leasehold.Client, run: Runner) -> None:
-    """They may be given to all that takes one, and cancelled there."""
+def test_aenter_and_aexit_are_coroutines(client: leasehold.Client, run: Runner) -> None:
+    """They can be passed to any API that takes a coroutine, and can be cancelled."""
 
     async def main() -> None:
         lock = client.lock("a")
@@ -325,20 +316,20 @@ def test_the_ways_in_and_out_are_coroutines(client: leasehold.Client, run: Runne
         while (await client.inspect_async("a")).waiter_count == 0:
             await asyncio.sleep(0)
         assert "__aenter__" in repr(waiting)
-        waiting.cancel("mine")
-        with pytest.raises(asyncio.CancelledError, match="mine"):
+        waiting.cancel("custom")
+        with pytest.raises(asyncio.CancelledError, match="custom"):
             await waiting
-        leaving = lock.__aexit__(None, None, None)
-        await asyncio.gather(leaving)
+        aexit = lock.__aexit__(None, None, None)
+        await asyncio.gather(aexit)
         with pytest.raises(RuntimeError, match="already awaited"):
-            await leaving
-        nothing_left(client, "a")
+            await aexit
+        wait_until_free(client, "a")
 
     run(main())
 
 
-def test_an_async_generator_that_is_dropped(client: leasehold.Client, run: Runner) -> None:
-    """It is closed by GeneratorExit: nothing can be awaited, and the lock is given back."""
+def test_closing_async_generator_releases_lock(client: leasehold.Client, run: Runner) -> None:
+    """GeneratorExit forbids awaiting, but the lock is still released."""
 
     async def rows() -> Any:
         async with client.lock("a"):
@@ -349,7 +340,7 @@ def test_an_async_generator_that_is_dropped(client: leasehold.Client, run: Runne
         generator = rows()
         assert await anext(generator) == 1
         await generator.aclose()
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
         async def body() -> None:
             async with client.lock("a"):
@@ -358,15 +349,15 @@ def test_an_async_generator_that_is_dropped(client: leasehold.Client, run: Runne
         coroutine = body()
         coroutine.send(None)
         coroutine.close()
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())
 
 
-def test_a_generator_that_another_task_closes_leaves_its_own_scope(
+def test_generator_closed_by_another_task_releases_its_own_lease(
     client: leasehold.Client, run: Runner
 ) -> None:
-    """As the event loop does where somebody breaks out of it."""
+    """The event loop closes a generator this way after a `break`."""
 
     async def main() -> None:
         lock = client.semaphore("a", 2)
@@ -381,13 +372,13 @@ def test_a_generator_that_another_task_closes_leaves_its_own_scope(
         await asyncio.create_task(first.aclose())
         assert lease.is_held()
         await asyncio.create_task(second.aclose())
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())
 
 
-def test_an_exit_stack_leaves_what_it_entered(client: leasehold.Client, run: Runner) -> None:
-    """Also where the same lock object has a body around it, of the same task."""
+def test_exit_stack_releases_its_own_lease(client: leasehold.Client, run: Runner) -> None:
+    """The same task also holds an outer lease from the same lock object."""
 
     async def main() -> None:
         lock = client.semaphore("a", 2)
@@ -395,6 +386,6 @@ def test_an_exit_stack_leaves_what_it_entered(client: leasehold.Client, run: Run
             async with AsyncExitStack() as stack:
                 await stack.enter_async_context(lock)
             assert lease.is_held()
-        nothing_left(client, "a")
+        wait_until_free(client, "a")
 
     run(main())

@@ -16,7 +16,7 @@ from typing import Any
 
 import leasehold
 import pytest
-from conftest import PATIENCE, Redis, eventually, first_holder
+from conftest import TIMEOUT, Redis, eventually, first_holder
 from leasehold import Manager, RequestReleaseStatus
 
 TOML = """
@@ -49,8 +49,8 @@ TOML = """
 def local(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """The URL of the second store."""
     if request.param == "redis":
-        redis: Redis = request.getfixturevalue("one_redis")
-        return f"{redis.direct}?prefix={uuid.uuid4()}:"
+        redis: Redis = request.getfixturevalue("shared_redis")
+        return f"{redis.direct_url}?prefix={uuid.uuid4()}:"
     return f"sqlite://{tmp_path}/locks.db"
 
 
@@ -59,7 +59,7 @@ def manager(local: str) -> Manager:
     return Manager.from_toml(TOML.format(main=uuid.uuid4(), local=local))
 
 
-def test_the_configuration_says_what_a_name_is(manager: Manager, local: str) -> None:
+def test_configuration_sets_type_store_and_options(manager: Manager, local: str) -> None:
     with manager.lock("a") as lease:
         assert 0 < lease.remaining <= 20
         assert manager.is_locked("a")
@@ -70,16 +70,16 @@ def test_the_configuration_says_what_a_name_is(manager: Manager, local: str) -> 
         assert holder.client.host == socket.gethostname()
     assert not manager.is_locked("a")
     assert manager.holder("a") is None
-    with manager.lock("report:1", ttl=timedelta(seconds=5), note="said here") as lease:
+    with manager.lock("report:1", ttl=timedelta(seconds=5), note="overridden") as lease:
         assert lease.remaining <= 5
-        # The configuration says that it does not wait, and this asks for as little as it says.
+        # The prefix is configured not to wait, and the call does not override that.
         with pytest.raises(leasehold.LockTimeout):
             manager.lock("report:1").acquire()
         assert manager.lock("report:1").acquire(blocking=False) is None
-        # In the other store, by its plain name.
+        # The lock is in the second store, under the same name.
         held = first_holder(leasehold.connect(local).inspect("report:1"))
         assert held is not None
-        assert (held.fencing_token, held.client.note) == (lease.fencing_token, "said here")
+        assert (held.fencing_token, held.client.note) == (lease.fencing_token, "overridden")
     with manager.rwlock("prices").read() as one, manager.rwlock("prices").read() as other:
         assert one.epoch == other.epoch
         assert manager.rwlock("prices").write().acquire(blocking=False) is None
@@ -95,7 +95,7 @@ def test_the_configuration_says_what_a_name_is(manager: Manager, local: str) -> 
     assert manager.close(5)
 
 
-def test_with_asyncio(manager: Manager) -> None:
+def test_async_api(manager: Manager) -> None:
     async def main() -> None:
         async with manager.lock("a") as lease, manager.semaphore("workers"):
             assert await manager.is_locked_async("a")
@@ -103,27 +103,27 @@ def test_with_asyncio(manager: Manager) -> None:
             assert holder is not None
             assert holder.fencing_token == lease.fencing_token
             assert first_holder(await manager.inspect_async("workers")) is not None
-            placed = await manager.list_async()
-            assert [(it.store, it.lock.name) for it in placed] == [
+            listed = await manager.list_async()
+            assert [(it.store, it.lock.name) for it in listed] == [
                 ("main", "a"),
                 ("main", "workers"),
             ]
-            told: asyncio.Queue[leasehold.ReleaseRequest] = asyncio.Queue()
-            lease.on_release_requested(told.put_nowait)
-            returned = await manager.request_release_async("a", reason="now", grace_period=0.2)
-            assert returned.status is RequestReleaseStatus.STILL_HELD
-            assert (await asyncio.wait_for(told.get(), PATIENCE)).reason == "now"
+            received: asyncio.Queue[leasehold.ReleaseRequest] = asyncio.Queue()
+            lease.on_release_requested(received.put_nowait)
+            result = await manager.request_release_async("a", reason="now", grace_period=0.2)
+            assert result.status is RequestReleaseStatus.STILL_HELD
+            assert (await asyncio.wait_for(received.get(), TIMEOUT)).reason == "now"
         health = await manager.health_async()
         assert [it.store for it in health] == ["local", "main"]
         assert await manager.force_release_async("a", reason="none") is None
         assert (await manager.revoke_async("a", reason="none", grace_period=1)).status == "not_held"
         assert await manager.close_async(5)
 
-    asyncio.run(asyncio.wait_for(main(), PATIENCE))
+    asyncio.run(asyncio.wait_for(main(), TIMEOUT))
 
 
-def test_all_stores_are_listed(manager: Manager, local: str) -> None:
-    # What lies under a name that belongs elsewhere is left out.
+def test_list_covers_all_stores(manager: Manager, local: str) -> None:
+    # A lock is omitted if the configuration routes its name to a different store.
     foreign = leasehold.connect(local).lock("a").acquire()
     with manager.lock("a"), manager.lock("report:2"), manager.lock("report:1"):
         found = [(it.store, it.lock.name) for it in manager.list()]
@@ -133,7 +133,7 @@ def test_all_stores_are_listed(manager: Manager, local: str) -> None:
     foreign.release()
 
 
-def test_a_lock_is_taken_away(manager: Manager) -> None:
+def test_revoke_and_force_release(manager: Manager) -> None:
     lease = manager.lock("a").acquire()
     revoked = manager.revoke("a", reason="now", grace_period=0.05)
     assert (revoked.status, revoked.fencing_token) == (
@@ -152,9 +152,9 @@ def test_a_lock_is_taken_away(manager: Manager) -> None:
     other.release()
 
 
-def test_what_is_not_permitted_is_refused_and_told() -> None:
-    told: queue.Queue[leasehold.AuditEvent] = queue.Queue()
-    manager = Manager({"stores": {"main": {"url": "memory://"}}}, audit=told.put)
+def test_forbidden_action_is_rejected_and_audited() -> None:
+    received: queue.Queue[leasehold.AuditEvent] = queue.Queue()
+    manager = Manager({"stores": {"main": {"url": "memory://"}}}, audit=received.put)
     with manager.lock("a") as lease:
         for call in (
             lambda: manager.force_release("a", reason="now"),
@@ -162,16 +162,16 @@ def test_what_is_not_permitted_is_refused_and_told() -> None:
         ):
             with pytest.raises(leasehold.Unsupported, match="does not permit"):
                 call()
-            event = told.get(timeout=PATIENCE)
+            event = received.get(timeout=TIMEOUT)
             assert (event.outcome, event.lock, event.action) == ("denied", "a", "force_release")
             assert event.error is not None
-        # To ask is permitted.
+        # Release requests need no permission.
         assert manager.request_release("a", reason="now", grace_period=0.05).status == "still_held"
         assert lease.is_held()
-    assert [told.get(timeout=PATIENCE).outcome for _ in range(2)] == ["started", "still_held"]
+    assert [received.get(timeout=TIMEOUT).outcome for _ in range(2)] == ["started", "still_held"]
 
 
-def test_a_mapping_says_the_same() -> None:
+def test_configuration_from_dict() -> None:
     config: dict[str, Any] = {
         "stores": {"main": {"url": "memory://"}, "other": {"url": "memory://"}},
         "defaults": {"store": "main", "ttl": timedelta(milliseconds=2500), "wait": "forever"},
@@ -202,12 +202,12 @@ def test_a_mapping_says_the_same() -> None:
         ({"stores": {"m": {"url": 7}}}, "expected a string"),
     ],
 )
-def test_what_is_wrong_is_named(config: dict[str, Any], message: str) -> None:
+def test_invalid_configuration_is_rejected(config: dict[str, Any], message: str) -> None:
     with pytest.raises((leasehold.InvalidInput, leasehold.Unsupported), match=message):
         Manager(config)
 
 
-def test_no_error_shows_a_password() -> None:
+def test_errors_do_not_contain_password() -> None:
     secret = "redis://u:canary@host"
     for config in (
         {"stores": {"m": secret}},
@@ -219,26 +219,26 @@ def test_no_error_shows_a_password() -> None:
         with pytest.raises(leasehold.InvalidInput) as error:
             Manager(config)
         assert "canary" not in str(error.value)
-    for wrong in (secret, [secret], {"stores": {"m": {"url": secret.encode()}}}):
+    for invalid in (secret, [secret], {"stores": {"m": {"url": secret.encode()}}}):
         with pytest.raises(TypeError) as mistyped:
-            Manager(wrong)  # type: ignore[arg-type]
+            Manager(invalid)  # type: ignore[arg-type]
         assert "canary" not in str(mistyped.value)
     for text in (secret.encode(), secret + "\udc80"):
-        with pytest.raises((TypeError, leasehold.InvalidInput)) as unread:
+        with pytest.raises((TypeError, leasehold.InvalidInput)) as undecodable:
             Manager.from_toml(text)  # type: ignore[arg-type]
-        assert "canary" not in repr((unread.value, unread.value.__context__))
+        assert "canary" not in repr((undecodable.value, undecodable.value.__context__))
 
 
-def test_any_mapping_is_a_configuration() -> None:
+def test_configuration_from_any_mapping() -> None:
     main = MappingProxyType({"url": "memory://"})
     manager = Manager(ChainMap({"name": {"a": {"ttl": 5}}}, {"stores": ChainMap({"m": main})}))
     assert not manager.is_locked("a")
 
 
-def test_a_name_has_one_kind(manager: Manager) -> None:
-    for describe in (manager.lock, manager.rwlock):
+def test_name_has_one_lock_type(manager: Manager) -> None:
+    for create in (manager.lock, manager.rwlock):
         with pytest.raises(leasehold.InvalidInput, match="semaphore"):
-            describe("workers")
+            create("workers")
     with pytest.raises(leasehold.InvalidInput):
         manager.semaphore("a")
     with pytest.raises(leasehold.InvalidInput):
@@ -247,7 +247,7 @@ def test_a_name_has_one_kind(manager: Manager) -> None:
         leasehold.connect("memory://").multi_lock([manager.lock("a")])
 
 
-def test_a_file(tmp_path: Path) -> None:
+def test_configuration_from_file(tmp_path: Path) -> None:
     path = tmp_path / "locks.toml"
     with pytest.raises(leasehold.StoreFailed, match=r"locks\.toml"):
         Manager.from_file(path)
@@ -260,33 +260,33 @@ def test_a_file(tmp_path: Path) -> None:
 
 def test_usage_is_counted_by_name(manager: Manager) -> None:
     assert manager.usage("a") is None
-    described = manager.lock("a")
+    lock = manager.lock("a")
     usage = manager.usage("a")
     assert usage is not None
     assert (usage.held, usage.waiting, usage.idle, usage.last_used) == (0, 0, 1, None)
-    lease = described.acquire()
-    released: list[leasehold.Lease] = []
-    waiter = threading.Thread(target=lambda: released.append(manager.lock("a").acquire()))
+    lease = lock.acquire()
+    granted: list[leasehold.Lease] = []
+    waiter = threading.Thread(target=lambda: granted.append(manager.lock("a").acquire()))
     waiter.start()
 
-    def waits() -> bool:
+    def has_holder_and_waiter() -> bool:
         usage = manager.usage("a")
         return usage is not None and (usage.held, usage.waiting) == (1, 1)
 
-    eventually(waits, "one holds and one waits")
+    eventually(has_holder_and_waiter, "one holder and one waiter")
     assert [it.name for it in manager.list_usage()] == ["a"]
     assert repr(manager) == "<Manager of 1 names in use>"
     lease.release()
-    waiter.join(PATIENCE)
-    released[0].release()
-    del described, lease, released[:]
-    eventually(lambda: manager.list_usage() == [], "nothing is in use")
+    waiter.join(TIMEOUT)
+    granted[0].release()
+    del lock, lease, granted[:]
+    eventually(lambda: manager.list_usage() == [], "no names in use")
 
 
-def test_health_says_what_each_store_does(tmp_path: Path) -> None:
-    nowhere = tmp_path / "file"
-    nowhere.write_text("")
-    stores = {"good": {"url": "memory://"}, "bad": {"url": f"sqlite://{nowhere}/locks.db"}}
+def test_health_reports_each_store(tmp_path: Path) -> None:
+    not_a_directory = tmp_path / "file"
+    not_a_directory.write_text("")
+    stores = {"good": {"url": "memory://"}, "bad": {"url": f"sqlite://{not_a_directory}/locks.db"}}
     manager = Manager({"stores": stores, "defaults": {"store": "good"}})
     with manager.lock("a"):
         bad, good = manager.health()

@@ -9,7 +9,7 @@ import threading
 
 import leasehold
 import pytest
-from conftest import PATIENCE, eventually, first_holder, nothing_left, queued
+from conftest import TIMEOUT, eventually, first_holder, wait_for_waiters, wait_until_free
 
 NAMES = ["d", "b", "a", "c"]
 
@@ -19,16 +19,16 @@ def _client(each_client: leasehold.Client) -> leasehold.Client:
     return each_client
 
 
-def held(client: leasehold.Client) -> list[str]:
+def held_names(client: leasehold.Client) -> list[str]:
     return [info.name for info in client.list()]
 
 
-def test_all_are_held_in_with(client: leasehold.Client) -> None:
+def test_with_holds_all_locks(client: leasehold.Client) -> None:
     locks = client.multi_lock(NAMES)
     with locks as leases:
         assert [lease.name for lease in leases] == NAMES
         assert len(leases) == 4
-        assert held(client) == sorted(NAMES)
+        assert held_names(client) == sorted(NAMES)
         assert leases.is_held()
         assert 29 < leases.remaining <= 30
         for lease in leases:
@@ -41,16 +41,16 @@ def test_all_are_held_in_with(client: leasehold.Client) -> None:
         leases.extend(60)
         assert leases[3].remaining > 50
         assert client.multi_lock(["x", "a"]).acquire(blocking=False) is None
-        assert held(client) == sorted(NAMES), "x was left alone"
+        assert held_names(client) == sorted(NAMES), "x must not be acquired"
         assert leases.lost_reason is None
     assert repr(leases) == "<MultiLease of 'd, b, a, c', released>"
-    nothing_left(client, "a")
-    assert held(client) == []
+    wait_until_free(client, "a")
+    assert held_names(client) == []
     assert repr(locks) == "<MultiLock 'd, b, a, c'>"
     assert leases.release() is leasehold.ReleaseStatus.ALREADY_RELEASED
 
 
-def test_kinds_are_mixed(client: leasehold.Client) -> None:
+def test_lock_modes_can_be_mixed(client: leasehold.Client) -> None:
     mixed = [
         client.rwlock("prices").read(),
         client.semaphore("slots", 5).permits(2),
@@ -64,16 +64,16 @@ def test_kinds_are_mixed(client: leasehold.Client) -> None:
         reads.release()
 
 
-def test_one_of_them_is_given_back_alone(client: leasehold.Client) -> None:
+def test_single_lease_can_be_released(client: leasehold.Client) -> None:
     leases = client.multi_lock(NAMES).acquire()
     assert leases[1].release() is leasehold.ReleaseStatus.RELEASED
-    assert held(client) == ["a", "c", "d"]
+    assert held_names(client) == ["a", "c", "d"]
     assert not leases.is_held()
     assert leases.release() is leasehold.ReleaseStatus.RELEASED
-    assert held(client) == []
+    assert held_names(client) == []
 
 
-def test_taken_apart_they_stay_held(client: leasehold.Client) -> None:
+def test_unpacked_leases_stay_held(client: leasehold.Client) -> None:
     one, other = client.multi_lock(["a", "b"]).acquire()
     gc.collect()
     assert (one.is_held(), other.is_held()) == (True, True)
@@ -82,40 +82,40 @@ def test_taken_apart_they_stay_held(client: leasehold.Client) -> None:
     other.release()
 
 
-def test_a_wait_for_all_ends(client: leasehold.Client) -> None:
+def test_timeout_acquires_nothing(client: leasehold.Client) -> None:
     with client.lock("c"):
         with pytest.raises(leasehold.LockTimeout) as raised:
             client.multi_lock(NAMES, wait=0.05).acquire()
         assert raised.value.name == "d, b, a, c"
-        assert held(client) == ["c"]
+        assert held_names(client) == ["c"]
         assert client.multi_lock(NAMES).acquire(blocking=False) is None
 
 
-def test_a_waiting_thread_gets_all(client: leasehold.Client) -> None:
+def test_waiting_thread_acquires_all(client: leasehold.Client) -> None:
     first = client.lock("b").acquire()
-    got: list[leasehold.MultiLease] = []
-    thread = threading.Thread(target=lambda: got.append(client.multi_lock(NAMES).acquire()))
+    granted: list[leasehold.MultiLease] = []
+    thread = threading.Thread(target=lambda: granted.append(client.multi_lock(NAMES).acquire()))
     thread.start()
-    queued(client, "b")
+    wait_for_waiters(client, "b")
     first.release()
-    thread.join(PATIENCE)
-    assert got[0].is_held()
-    got[0].release()
+    thread.join(TIMEOUT)
+    assert granted[0].is_held()
+    granted[0].release()
 
 
-def test_a_loss_of_one_is_the_loss_of_all(client: leasehold.Client) -> None:
+def test_losing_one_lease_loses_the_multi_lease(client: leasehold.Client) -> None:
     reasons: list[leasehold.LostReason] = []
-    rung = threading.Event()
+    notified = threading.Event()
 
     def lost(reason: leasehold.LostReason) -> None:
         reasons.append(reason)
-        rung.set()
+        notified.set()
 
     def work() -> None:
         short = client.lock("b", ttl=0.3, renew=False)
         with client.multi_lock(["a", short]) as leases:
             leases.on_lost(lost)
-            assert leases.lost.wait(PATIENCE)
+            assert leases.lost.wait(TIMEOUT)
             assert not leases.is_held()
             assert leases[0].is_held()
 
@@ -123,43 +123,43 @@ def test_a_loss_of_one_is_the_loss_of_all(client: leasehold.Client) -> None:
         work()
     assert raised.value.reason is leasehold.LostReason.EXPIRED
     assert "b" in str(raised.value)
-    assert rung.wait(PATIENCE)
+    assert notified.wait(TIMEOUT)
     assert reasons == [leasehold.LostReason.EXPIRED]
-    nothing_left(client, "a")
+    wait_until_free(client, "a")
 
 
-def test_one_of_them_tells_of_its_own(client: leasehold.Client) -> None:
-    """Though the object that was asked for that is gone, and another of them is given back."""
-    told: queue.Queue[leasehold.LostReason] = queue.Queue()
+def test_member_callbacks_are_independent(client: leasehold.Client) -> None:
+    """A callback survives the drop of its `Lease` object and the release of another member."""
+    reasons: queue.Queue[leasehold.LostReason] = queue.Queue()
     short = client.lock("a", ttl=0.3, renew=False)
     leases = client.multi_lock([short, "b", "c"]).acquire()
-    leases[0].on_lost(told.put)
+    leases[0].on_lost(reasons.put)
     leases[1].on_release_requested(lambda _: leases[1].release())
     leases[2].release()
-    assert leases.lost.wait(PATIENCE), "the others may be lost still"
-    assert told.get(timeout=PATIENCE) is leasehold.LostReason.EXPIRED
-    returned = client.request_release("b", reason="now", grace_period=PATIENCE)
-    assert returned.status is leasehold.RequestReleaseStatus.RELEASED
+    assert leases.lost.wait(TIMEOUT), "the remaining members can still be lost"
+    assert reasons.get(timeout=TIMEOUT) is leasehold.LostReason.EXPIRED
+    result = client.request_release("b", reason="now", grace_period=TIMEOUT)
+    assert result.status is leasehold.RequestReleaseStatus.RELEASED
     leases.release()
 
 
-def test_the_release_of_all_ends_the_wait_for_the_loss_of_one(client: leasehold.Client) -> None:
+def test_releasing_all_ends_lost_wait_of_member(client: leasehold.Client) -> None:
     leases = client.multi_lock(["a", "b"]).acquire()
     lost = leases[0].lost
-    answers: list[bool] = []
-    # A daemon: a wait that never ends must not keep the tests.
-    waiter = threading.Thread(target=lambda: answers.append(lost.wait()), daemon=True)
+    results: list[bool] = []
+    # A daemon thread, so that a hung wait cannot block the test process from exiting.
+    waiter = threading.Thread(target=lambda: results.append(lost.wait()), daemon=True)
     waiter.start()
-    eventually(lambda: lost._queue is not None, "the wait")
+    eventually(lambda: lost._queue is not None, "the wait to start")
     leases.release()
-    waiter.join(PATIENCE)
-    assert answers == [False]
+    waiter.join(TIMEOUT)
+    assert results == [False]
 
 
-def test_the_bodys_error_is_not_masked(client: leasehold.Client) -> None:
+def test_body_error_is_not_masked(client: leasehold.Client) -> None:
     with pytest.raises(KeyError), client.multi_lock(NAMES):
         raise KeyError("own")
-    assert held(client) == []
+    assert held_names(client) == []
 
 
 def test_async_with(client: leasehold.Client) -> None:
@@ -167,49 +167,49 @@ def test_async_with(client: leasehold.Client) -> None:
         async with client.multi_lock(NAMES) as leases:
             assert leases.is_held()
             waiting = asyncio.create_task(client.multi_lock(["a", "z"]).acquire_async())
-            await asyncio.to_thread(queued, client, "a")
+            await asyncio.to_thread(wait_for_waiters, client, "a")
             waiting.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await waiting
-        # A waiter that was cancelled just now may have been granted it on the way.
-        await asyncio.to_thread(nothing_left, client, "a")
-        # On the loss of one the body is cancelled.
+        # The cancelled waiter may have been granted the lock before the cancellation arrived.
+        await asyncio.to_thread(wait_until_free, client, "a")
+        # Losing one lease cancels the body.
         short = client.lock("a", ttl=0.3, renew=False)
         with pytest.raises(leasehold.LockLost):
             async with client.multi_lock([short, "b"]):
-                await asyncio.sleep(PATIENCE)
+                await asyncio.sleep(TIMEOUT)
 
     asyncio.run(work())
-    nothing_left(client, "b")
+    wait_until_free(client, "b")
 
 
-def test_what_is_wrong_is_said(client: leasehold.Client) -> None:
-    wrong: object
-    for wrong in ("abc", [7], [None], [client.rwlock("a")]):
+def test_invalid_arguments_are_rejected(client: leasehold.Client) -> None:
+    invalid: object
+    for invalid in ("abc", [7], [None], [client.rwlock("a")]):
         with pytest.raises(TypeError, match="lock"):
-            client.multi_lock(wrong)  # type: ignore[arg-type]
+            client.multi_lock(invalid)  # type: ignore[arg-type]
     other = leasehold.connect("memory://")
     with pytest.raises(leasehold.InvalidInput, match="another client"):
         client.multi_lock([other.lock("a")])
-    for names, said in (
+    for names, message in (
         (["a", "b", "a"], "in the list twice"),
         (["a", ""], "name"),
         ([str(number) for number in range(1001)], "1001 locks at once"),
     ):
-        with pytest.raises(leasehold.InvalidInput, match=said):
+        with pytest.raises(leasehold.InvalidInput, match=message):
             client.multi_lock(names).acquire()
     with pytest.raises(leasehold.InvalidInput):
         client.multi_lock(["a"], wait=-1).acquire()
-    assert held(client) == []
+    assert held_names(client) == []
     with client.multi_lock([]) as none:
         assert len(none) == 0
         assert none.is_held()
 
 
-def test_each_alone(client: leasehold.Client) -> None:
+def test_try_acquire_each_returns_result_per_lock(client: leasehold.Client) -> None:
     other = client.lock("b").acquire()
-    tries = client.try_acquire_each(["a", "b", client.lock("c", ttl=60)])
-    with tries as each:
+    attempt = client.try_acquire_each(["a", "b", client.lock("c", ttl=60)])
+    with attempt as each:
         assert len(each) == 3
         one, none, three = each
         assert none is None
@@ -219,12 +219,12 @@ def test_each_alone(client: leasehold.Client) -> None:
         assert three.remaining > 30
         assert each[1] is None
         assert [type(item) for item in each[:2]] == [leasehold.Lease, type(None)]
-        # One is done with before the others.
+        # One lease can be released before the others.
         assert one.release() is leasehold.ReleaseStatus.RELEASED
-        assert held(client) == ["b", "c"]
+        assert held_names(client) == ["b", "c"]
         assert three.is_held()
-    assert held(client) == ["b"]
-    assert (repr(tries), repr(each)) == (
+    assert held_names(client) == ["b"]
+    assert (repr(attempt), repr(each)) == (
         "<TryAcquireEach 'a, b, c'>",
         "<AcquireResults of 'a, c', released>",
     )
@@ -234,27 +234,27 @@ def test_each_alone(client: leasehold.Client) -> None:
     other.release()
 
 
-def test_what_is_wrong_with_one_is_its_own(client: leasehold.Client) -> None:
+def test_try_acquire_each_isolates_errors(client: leasehold.Client) -> None:
     with client.semaphore("slots", 2), client.try_acquire_each(["a", "slots"]) as each:
-        one, wrong = each
+        one, invalid = each
         assert isinstance(one, leasehold.Lease)
-        assert isinstance(wrong, leasehold.InvalidInput)
-        assert wrong.name == "slots"
+        assert isinstance(invalid, leasehold.InvalidInput)
+        assert invalid.name == "slots"
     for names in (["a", "b", "a"], ["a", ""]):
         with pytest.raises(leasehold.InvalidInput):
             client.try_acquire_each(names).acquire()
-    assert held(client) == []
+    assert held_names(client) == []
 
 
-def test_each_with_asyncio(client: leasehold.Client) -> None:
+def test_try_acquire_each_async(client: leasehold.Client) -> None:
     async def work() -> None:
         async with client.try_acquire_each(NAMES) as each:
             assert len(each.leases) == 4
-        assert held(client) == []
+        assert held_names(client) == []
         short = client.lock("a", ttl=0.3, renew=False)
         with pytest.raises(leasehold.LockLost):
             async with client.try_acquire_each([short, "b"]):
-                await asyncio.sleep(PATIENCE)
+                await asyncio.sleep(TIMEOUT)
 
     asyncio.run(work())
-    nothing_left(client, "b")
+    wait_until_free(client, "b")

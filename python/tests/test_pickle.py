@@ -1,4 +1,4 @@
-"""Clients and locks that are sent to other processes."""
+"""Pickling clients and locks to send them to other processes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import leasehold
 import pytest
-from conftest import run
+from conftest import run_script
 from leasehold.testing import TestStore
 
 
@@ -22,10 +22,10 @@ def test_copies_in_another_process_exclude_the_original(url: str) -> None:
         print([lock.acquire(blocking=False) for lock in locks])
     """
     with client.lock("a"), client.semaphore("s", 1):
-        assert run(program, data.hex()) == (0, f"{[None] * 6}\n", "")
+        assert run_script(program, data.hex()) == (0, f"{[None] * 6}\n", "")
 
 
-def test_a_lock_keeps_its_options_and_is_not_pickled_while_held(url: str) -> None:
+def test_lock_keeps_options_and_cannot_be_pickled_while_held(url: str) -> None:
     lock = leasehold.connect(url).lock("a", ttl=300)
     with lock, pytest.raises(TypeError, match="while it is held"):
         pickle.dumps(lock)
@@ -37,7 +37,7 @@ def test_a_lock_keeps_its_options_and_is_not_pickled_while_held(url: str) -> Non
         assert lease.remaining > 200
 
 
-def test_a_relative_path_survives_a_change_of_directory(
+def test_relative_path_survives_change_of_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -48,11 +48,11 @@ def test_a_relative_path_survives_a_change_of_directory(
         assert pickle.loads(pickle.dumps(client)).is_locked("a")
 
 
-def test_a_pickle_keeps_the_credentials() -> None:
+def test_pickle_keeps_credentials() -> None:
     assert b"secret" in pickle.dumps(leasehold.connect("redis://user:secret@host"))
 
 
-def test_a_memory_store_is_not_pickled() -> None:
+def test_memory_store_cannot_be_pickled() -> None:
     clients = leasehold.connect("memory://"), leasehold.connect("memory://a"), TestStore().client()
     for client in clients:
         for value in (client, client.lock("a")):

@@ -1,8 +1,7 @@
-"""A real Redis on a network that fails: what Python code that holds a lock is told, and when.
+"""How and when a holder is notified if the network to a real Redis server fails.
 
-The lock is kept by a thread that Python can't hold up. So a loop that is blocked or an interpreter
-that is kept busy costs nobody the lock; and where it is lost at the same time, the first look says
-so.
+Leases are renewed by a native thread that Python cannot block. A blocked event loop or a held GIL
+therefore does not cause a loss. If a lease is lost during that time, the first check reports it.
 """
 
 from __future__ import annotations
@@ -15,61 +14,66 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import leasehold
 import pytest
 import uvloop
-from conftest import PATIENCE, Child, Redis, collected, eventually, first_holder, queued
+from conftest import (
+    TIMEOUT,
+    Child,
+    Redis,
+    Runner,
+    collect_garbage,
+    eventually,
+    first_holder,
+    wait_for_waiters,
+)
 from leasehold import LockLost, LostReason, ReleaseStatus
 
-Runner = Callable[[Coroutine[Any, Any, None]], None]
-
-#: Short enough to be waited out.
-TTL = 1.0
-#: Where the lease must survive: a busy machine may stand still for two thirds of it.
-KEPT = 3.0
-#: What a loaded machine may add.
+#: Short enough for a test to wait for expiry.
+SHORT_TTL = 1.0
+#: For leases that must survive. Tolerates a stall of two thirds of this on a busy machine.
+SAFE_TTL = 3.0
+#: Allowance for scheduling delays on a busy machine.
 SLACK = 2.0
 
 
 @pytest.fixture
 def client(redis: Redis) -> leasehold.Client:
-    """On the network that fails."""
+    """A client that connects through the fault proxy."""
     return leasehold.connect(redis.url)
 
 
 @pytest.fixture
 def other(redis: Redis) -> leasehold.Client:
-    """Another program, on a network that doesn't."""
-    return leasehold.connect(redis.direct)
+    """A client that connects directly and is unaffected by network faults."""
+    return leasehold.connect(redis.direct_url)
 
 
-def keep_the_interpreter(seconds: float) -> None:
-    """C code that doesn't let go of the interpreter's lock: no other thread runs Python."""
+def hold_gil(seconds: float) -> None:
+    """Sleeps in C code without releasing the GIL, so that no other thread runs Python."""
     ctypes.PyDLL(None).usleep(int(seconds * 1e6))
 
 
-def block_the_loop(seconds: float) -> None:
-    """Code that should not run in an event loop."""
+def block_loop(seconds: float) -> None:
     time.sleep(seconds)
 
 
 RUNNERS = pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
 
-# Each takes several lengths of a lease: not every pair.
+# Each case takes several ttls, so only two of the four combinations run.
 BLOCKERS = pytest.mark.parametrize(
     ("run", "block"),
-    [(asyncio.run, block_the_loop), (uvloop.run, keep_the_interpreter)],
-    ids=["loop", "interpreter"],
+    [(asyncio.run, block_loop), (uvloop.run, hold_gil)],
+    ids=["loop", "gil"],
 )
 
 
-# The span is for the parent, which can say no more once it keeps the interpreter.
-OTHER = """
+# The script delays its release, because the parent cannot send input while it holds the GIL.
+HOLDER_SCRIPT = """
 import sys, time, leasehold
 lease = leasehold.connect(sys.argv[1]).lock("a").acquire()
 print("held", lease.fencing_token, flush=True)
@@ -79,118 +83,116 @@ lease.release()
 """
 
 
-def test_a_waiting_thread_has_its_grant_while_others_keep_the_interpreter(
-    redis: Redis, other: leasehold.Client
-) -> None:
-    """Or nobody claims it in time, and whoever stands behind it comes first."""
-    with Child(OTHER, redis.direct, "1") as first, ThreadPoolExecutor() as pool:
-        assert first.line().startswith("held")
-        waiting = pool.submit(other.lock("a", wait=PATIENCE).acquire)
-        queued(other, "a", 1)
-        with Child(OTHER, redis.direct, "0") as behind:
-            queued(other, "a", 2)
-            first.say("")
-            # For longer than until the release, and than a grant waits for its client.
-            keep_the_interpreter(3.5)
+def test_handoff_is_confirmed_while_gil_is_held(redis: Redis, other: leasehold.Client) -> None:
+    """Otherwise the provisional lease would expire, and the next waiter would be granted first."""
+    with Child(HOLDER_SCRIPT, redis.direct_url, "1") as first, ThreadPoolExecutor() as pool:
+        assert first.read_line().startswith("held")
+        waiting = pool.submit(other.lock("a", wait=TIMEOUT).acquire)
+        wait_for_waiters(other, "a", 1)
+        with Child(HOLDER_SCRIPT, redis.direct_url, "0") as behind:
+            wait_for_waiters(other, "a", 2)
+            first.send_line("")
+            # Longer than the release delay plus the provisional lease.
+            hold_gil(3.5)
             lease = waiting.result()
             lease.release()
-            assert int(behind.line().split()[1]) > lease.fencing_token
-            behind.say("")
+            assert int(behind.read_line().split()[1]) > lease.fencing_token
+            behind.send_line("")
 
 
-def test_cut_off_while_holding(
+def test_partition_reports_loss_before_next_grant(
     redis: Redis, client: leasehold.Client, other: leasehold.Client
 ) -> None:
-    lease = client.lock("a", ttl=TTL).acquire()
-    told: list[LostReason] = []
-    lease.on_lost(told.append)
+    lease = client.lock("a", ttl=SHORT_TTL).acquire()
+    notifications: list[LostReason] = []
+    lease.on_lost(notifications.append)
     granted: list[leasehold.Lease] = []
 
     def wait() -> None:
-        granted.append(other.lock("a", wait=PATIENCE).acquire())
-        # The one thing that must never be: at this moment both believe.
+        granted.append(other.lock("a", wait=TIMEOUT).acquire())
+        # Safety property: the two leases are never valid at the same time.
         assert not lease.is_held()
 
-    rival = threading.Thread(target=wait)
-    rival.start()
-    queued(other, "a")
-    redis.do("black-hole")
-    left = lease.remaining
-    cut = time.monotonic()
-    assert left <= TTL
-    assert lease.lost.wait(PATIENCE)
-    assert time.monotonic() <= cut + left + SLACK
+    waiter = threading.Thread(target=wait)
+    waiter.start()
+    wait_for_waiters(other, "a")
+    redis.command("black-hole")
+    remaining = lease.remaining
+    partitioned_at = time.monotonic()
+    assert remaining <= SHORT_TTL
+    assert lease.lost.wait(TIMEOUT)
+    assert time.monotonic() <= partitioned_at + remaining + SLACK
     assert not lease.is_held()
     assert lease.lost_reason is LostReason.STORE_UNREACHABLE
-    eventually(lambda: bool(told), "the callback")
-    assert told == [LostReason.STORE_UNREACHABLE]
-    rival.join(PATIENCE)
-    (theirs,) = granted
-    assert theirs.fencing_token > lease.fencing_token
-    redis.do("heal")
+    eventually(lambda: bool(notifications), "the callback")
+    assert notifications == [LostReason.STORE_UNREACHABLE]
+    waiter.join(TIMEOUT)
+    (next_lease,) = granted
+    assert next_lease.fencing_token > lease.fencing_token
+    redis.command("heal")
     assert lease.release() is ReleaseStatus.LOST
-    assert theirs.is_held()
-    assert theirs.release() is ReleaseStatus.RELEASED
+    assert next_lease.is_held()
+    assert next_lease.release() is ReleaseStatus.RELEASED
 
 
-def test_cut_off_in_a_scope(redis: Redis, client: leasehold.Client) -> None:
+def test_partition_raises_at_end_of_with(redis: Redis, client: leasehold.Client) -> None:
     with pytest.raises(LockLost) as caught:
-        with client.lock("a", ttl=TTL) as lease:
-            redis.do("unplug")
-            assert lease.lost.wait(PATIENCE)
+        with client.lock("a", ttl=SHORT_TTL) as lease:
+            redis.command("unplug")
+            assert lease.lost.wait(TIMEOUT)
     assert caught.value.reason is LostReason.STORE_UNREACHABLE
 
 
 @RUNNERS
-def test_cut_off_in_an_async_scope(redis: Redis, client: leasehold.Client, run: Runner) -> None:
+def test_partition_cancels_async_body(redis: Redis, client: leasehold.Client, run: Runner) -> None:
     async def main() -> None:
         with pytest.raises(LockLost) as caught:
-            async with client.lock("a", ttl=TTL) as lease:
-                redis.do("black-hole")
-                left = lease.remaining
-                cut = time.monotonic()
-                await asyncio.sleep(PATIENCE)
+            async with client.lock("a", ttl=SHORT_TTL) as lease:
+                redis.command("black-hole")
+                remaining = lease.remaining
+                partitioned_at = time.monotonic()
+                await asyncio.sleep(TIMEOUT)
         assert caught.value.reason is LostReason.STORE_UNREACHABLE
-        # The release that follows waits for nothing: it was lost.
-        assert time.monotonic() <= cut + left + SLACK
+        # Releasing the lost lease must not wait for the store.
+        assert time.monotonic() <= partitioned_at + remaining + SLACK
 
     run(main())
 
 
 @RUNNERS
-def test_what_a_blocked_loop_does_not_read_is_read(
+def test_grants_are_renewed_while_loop_is_blocked(
     redis: Redis, client: leasehold.Client, other: leasehold.Client, run: Runner
 ) -> None:
     names = ["a", "b", "c"]
     seen: list[int | None] = []
 
-    def look() -> None:
-        # Time itself is what is waited for: then whatever was not renewed has expired.
-        time.sleep(2 * KEPT)
+    def record_holders() -> None:
+        # Sleep long enough for any lease that is not renewed to expire.
+        time.sleep(2 * SAFE_TTL)
         for name in names:
             holder = first_holder(other.inspect(name))
             seen.append(None if holder is None else holder.fencing_token)
 
     async def main() -> None:
-        # From here on the loop reads by itself.
-        async with client.lock("warm", ttl=KEPT):
+        # Establish the connection first.
+        async with client.lock("warm", ttl=SAFE_TTL):
             pass
         first = await other.lock("b").acquire_async()
-        attempts = [client.lock(name, ttl=KEPT).acquire_async() for name in names]
+        attempts = [client.lock(name, ttl=SAFE_TTL).acquire_async() for name in names]
         tasks = [asyncio.ensure_future(attempt) for attempt in attempts]
         while (await other.inspect_async("b")).waiter_count != 1:
             pass
-        tasks.append(asyncio.ensure_future(client.lock("d", ttl=KEPT).acquire_async()))
+        tasks.append(asyncio.ensure_future(client.lock("d", ttl=SAFE_TTL).acquire_async()))
         names.append("d")
-        given_back = asyncio.ensure_future(first.release_async())
+        release = asyncio.ensure_future(first.release_async())
         await asyncio.sleep(0)
-        thread = threading.Thread(target=look)
+        thread = threading.Thread(target=record_holders)
         thread.start()
-        # The answers, and the push of a grant, lie in the socket.
+        # Block the loop while the responses and the hand-off notification arrive.
         thread.join()
-        assert await given_back is ReleaseStatus.RELEASED
+        assert await release is ReleaseStatus.RELEASED
         leases = await asyncio.gather(*tasks)
-        # Else they expired before anyone knew of them, and were taken a second time.
+        # Different tokens would mean that the leases expired undelivered and were acquired again.
         assert [lease.fencing_token for lease in leases] == seen
         for lease in leases:
             assert await lease.release_async() is ReleaseStatus.RELEASED
@@ -199,65 +201,61 @@ def test_what_a_blocked_loop_does_not_read_is_read(
 
 
 @RUNNERS
-def test_a_task_that_locks_again_and_again_leaves_the_others_their_turn(
-    other: leasehold.Client, run: Runner
-) -> None:
-    turns = 0
+def test_acquire_loop_does_not_starve_other_tasks(other: leasehold.Client, run: Runner) -> None:
+    iterations = 0
 
-    async def counts() -> None:
-        nonlocal turns
+    async def count_iterations() -> None:
+        nonlocal iterations
         while True:
-            turns += 1
+            iterations += 1
             await asyncio.sleep(0)
 
     async def main() -> None:
-        counting = asyncio.ensure_future(counts())
+        counting = asyncio.ensure_future(count_iterations())
         for _ in range(100):
             async with other.lock("again"):
                 pass
         counting.cancel()
 
     run(main())
-    # An answer that comes in a moment is waited for in place, but only a few times in a row.
-    assert turns >= 2 * 100 // 16 - 1
+    # A fast response may be returned without yielding, but only a few times in a row.
+    assert iterations >= 2 * 100 // 16 - 1
 
 
-def test_a_blocked_loop_keeps_no_thread_waiting(redis: Redis, client: leasehold.Client) -> None:
-    def others() -> None:
+def test_blocked_loop_does_not_block_other_threads(redis: Redis, client: leasehold.Client) -> None:
+    def acquire_repeatedly() -> None:
         for _ in range(3):
-            with client.lock("b", ttl=KEPT, wait=PATIENCE):
+            with client.lock("b", ttl=SAFE_TTL, wait=TIMEOUT):
                 pass
 
     async def main() -> None:
-        async with client.lock("warm", ttl=KEPT):
+        async with client.lock("warm", ttl=SAFE_TTL):
             pass
-        asked = asyncio.ensure_future(client.lock("a", ttl=KEPT).acquire_async())
+        acquire = asyncio.ensure_future(client.lock("a", ttl=SAFE_TTL).acquire_async())
         await asyncio.sleep(0)
-        thread = threading.Thread(target=others)
+        thread = threading.Thread(target=acquire_repeatedly)
         thread.start()
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
         assert not thread.is_alive()
-        assert await (await asked).release_async() is ReleaseStatus.RELEASED
+        assert await (await acquire).release_async() is ReleaseStatus.RELEASED
 
     asyncio.run(main())
 
 
-def test_a_loop_that_ended_leaves_the_connection_to_the_next(
-    redis: Redis, client: leasehold.Client
-) -> None:
+def test_client_is_reusable_after_loop_closes(redis: Redis, client: leasehold.Client) -> None:
     async def main() -> None:
         for _ in range(2):
-            async with client.lock("a", ttl=KEPT):
+            async with client.lock("a", ttl=SAFE_TTL):
                 pass
 
     for run in (asyncio.run, uvloop.run, asyncio.run):
         run(main())
-        with client.lock("a", ttl=KEPT):
+        with client.lock("a", ttl=SAFE_TTL):
             pass
 
 
 @BLOCKERS
-def test_a_blocked_loop_keeps_its_lock(
+def test_blocked_loop_keeps_its_lease(
     redis: Redis,
     client: leasehold.Client,
     other: leasehold.Client,
@@ -265,12 +263,12 @@ def test_a_blocked_loop_keeps_its_lock(
     block: Callable[[float], None],
 ) -> None:
     async def main() -> None:
-        async with client.lock("a", ttl=KEPT) as lease:
-            block(3 * KEPT)
+        async with client.lock("a", ttl=SAFE_TTL) as lease:
+            block(3 * SAFE_TTL)
             assert lease.is_held(), lease.lost_reason
             holder = first_holder(await other.inspect_async("a"))
             assert holder is not None and holder.fencing_token == lease.fencing_token
-            # Nothing that was put off meanwhile says otherwise.
+            # Let delayed callbacks run. None of them may report a loss.
             await asyncio.sleep(0.05)
             assert lease.is_held(), lease.lost_reason
 
@@ -278,124 +276,122 @@ def test_a_blocked_loop_keeps_its_lock(
 
 
 @BLOCKERS
-def test_a_blocked_loop_is_told_as_soon_as_it_runs(
+def test_blocked_loop_sees_loss_when_it_resumes(
     redis: Redis, client: leasehold.Client, run: Runner, block: Callable[[float], None]
 ) -> None:
     async def main() -> None:
         with pytest.raises(LockLost) as caught:
-            async with client.lock("a", ttl=TTL) as lease:
-                redis.do("black-hole")
-                block(3 * TTL)
-                assert not lease.is_held(), "the first look"
-                free = time.monotonic()
-                await asyncio.sleep(PATIENCE)
-        assert time.monotonic() <= free + SLACK
+            async with client.lock("a", ttl=SHORT_TTL) as lease:
+                redis.command("black-hole")
+                block(3 * SHORT_TTL)
+                assert not lease.is_held(), "the first check must report the loss"
+                unblocked_at = time.monotonic()
+                await asyncio.sleep(TIMEOUT)
+        assert time.monotonic() <= unblocked_at + SLACK
         assert caught.value.reason is LostReason.STORE_UNREACHABLE
 
     run(main())
 
 
-def test_a_thread_keeps_its_lock_though_another_keeps_the_interpreter(
+def test_lease_survives_while_another_thread_holds_gil(
     redis: Redis, client: leasehold.Client, other: leasehold.Client
 ) -> None:
-    with client.lock("a", ttl=KEPT) as lease:
-        keeper = threading.Thread(target=keep_the_interpreter, args=(3 * KEPT,))
-        keeper.start()
-        keeper.join()
+    with client.lock("a", ttl=SAFE_TTL) as lease:
+        thread = threading.Thread(target=hold_gil, args=(3 * SAFE_TTL,))
+        thread.start()
+        thread.join()
         assert lease.is_held(), lease.lost_reason
         holder = first_holder(other.inspect("a"))
         assert holder is not None and holder.fencing_token == lease.fencing_token
 
 
-def test_a_thread_is_told_though_another_keeps_the_interpreter(
-    redis: Redis, client: leasehold.Client
-) -> None:
-    lease = client.lock("a", ttl=TTL).acquire()
-    told: list[float] = []
-    lease.on_lost(lambda _: told.append(time.monotonic()))
-    redis.do("black-hole")
-    keep_the_interpreter(3 * TTL)
-    free = time.monotonic()
-    assert not lease.is_held(), "the first look"
-    assert lease.lost.wait(PATIENCE)
-    eventually(lambda: bool(told), "the callback")
-    assert told[0] <= free + SLACK
+def test_loss_is_reported_after_gil_is_released(redis: Redis, client: leasehold.Client) -> None:
+    lease = client.lock("a", ttl=SHORT_TTL).acquire()
+    notifications: list[float] = []
+    lease.on_lost(lambda _: notifications.append(time.monotonic()))
+    redis.command("black-hole")
+    hold_gil(3 * SHORT_TTL)
+    unblocked_at = time.monotonic()
+    assert not lease.is_held(), "the first check must report the loss"
+    assert lease.lost.wait(TIMEOUT)
+    eventually(lambda: bool(notifications), "the callback")
+    assert notifications[0] <= unblocked_at + SLACK
 
 
 @RUNNERS
-def test_a_task_keeps_the_interpreter_while_it_sends(client: leasehold.Client, run: Runner) -> None:
-    """A thread that computes would keep it for a switch interval, with each call of each task."""
+def test_starting_a_release_does_not_drop_gil(client: leasehold.Client, run: Runner) -> None:
+    """Otherwise a CPU-bound thread could delay every call by a full switch interval."""
     tasks = 200
-    turns = 0
-    over = False
-    interrupted: list[int] = []
+    iterations = 0
+    stop = False
+    switches: list[int] = []
 
-    def beside() -> None:
-        nonlocal turns
-        while not over:
-            turns += 1
-            # Waits for nothing: it gives the interpreter back, which no switch would here.
+    def count_switches() -> None:
+        nonlocal iterations
+        while not stop:
+            iterations += 1
+            # Release the GIL explicitly, because the long switch interval prevents preemption.
             time.sleep(0)
 
-    async def one() -> None:
+    async def acquire_and_release() -> None:
         lock = client.lock("a")
-        # It waits, so it goes on in a turn of the mailbox.
+        # The acquire is contended, so the dispatcher resumes this task.
         await lock.__aenter__()
-        before = turns
-        leaving = lock.__aexit__(None, None, None)
-        interrupted.append(turns - before)
-        await leaving
+        before = iterations
+        aexit = lock.__aexit__(None, None, None)
+        switches.append(iterations - before)
+        await aexit
 
     async def main() -> None:
         async with client.lock("a"):
-            waiting = [asyncio.create_task(one()) for _ in range(tasks)]
+            waiting = [asyncio.create_task(acquire_and_release()) for _ in range(tasks)]
             while (await client.inspect_async("a")).waiter_count < tasks:
                 await asyncio.sleep(0)
         await asyncio.gather(*waiting)
 
-    # What other tests have left may give the interpreter up when it is collected.
-    collected()
+    # Finalizers of garbage from other tests could release the GIL.
+    collect_garbage()
     interval = sys.getswitchinterval()
-    # So the other thread runs only where the interpreter is given up.
+    # The other thread now runs only if the GIL is released explicitly.
     sys.setswitchinterval(3600)
-    thread = threading.Thread(target=beside)
+    thread = threading.Thread(target=count_switches)
     thread.start()
     try:
         run(main())
     finally:
-        over = True
+        stop = True
         thread.join()
         sys.setswitchinterval(interval)
-    assert turns > 0
-    assert interrupted == [0] * tasks
+    assert iterations > 0
+    assert switches == [0] * tasks
 
 
-def test_a_stopped_server(redis: Redis, client: leasehold.Client) -> None:
-    """For less than a lease it costs nothing; for longer, the holder is told all the same."""
+def test_paused_server(redis: Redis, client: leasehold.Client) -> None:
+    """A pause shorter than the ttl is harmless. A longer one is reported as a loss."""
     with client.lock("long", ttl=60) as long:
-        lease = client.lock("short", ttl=TTL).acquire()
-        redis.do("pause")
-        assert lease.lost.wait(PATIENCE)
+        lease = client.lock("short", ttl=SHORT_TTL).acquire()
+        redis.command("pause")
+        assert lease.lost.wait(TIMEOUT)
         assert lease.lost_reason is LostReason.STORE_UNREACHABLE
-        redis.do("wake")
+        redis.command("wake")
         assert long.is_held()
         assert lease.release() is ReleaseStatus.LOST
-        with client.lock("short", wait=PATIENCE) as newer:
+        with client.lock("short", wait=TIMEOUT) as newer:
             assert newer.fencing_token > lease.fencing_token
 
 
-def test_a_restarted_server(redis: Redis, client: leasehold.Client) -> None:
-    """Without its data: the holder learns of it, and everybody goes on."""
-    lease = client.lock("a", ttl=KEPT).acquire()
-    redis.do("restart")
-    assert lease.lost.wait(PATIENCE)
+def test_server_restart_without_data(redis: Redis, client: leasehold.Client) -> None:
+    """The holder is notified of the loss, and the client keeps working."""
+    lease = client.lock("a", ttl=SAFE_TTL).acquire()
+    redis.command("restart")
+    assert lease.lost.wait(TIMEOUT)
     assert lease.lost_reason in (LostReason.EXPIRED, LostReason.SUPERSEDED)
-    with client.lock("a", wait=PATIENCE) as newer:
+    with client.lock("a", wait=TIMEOUT) as newer:
         assert newer.fencing_token > lease.fencing_token
 
 
-def test_an_unreachable_server_is_named(redis: Redis) -> None:
-    redis.do("unplug")
+def test_unreachable_server_error_shows_host_but_not_password(redis: Redis) -> None:
+    redis.command("unplug")
     client = leasehold.connect(redis.url.replace("://", "://locks:c4n4ry@"))
     with pytest.raises(leasehold.StoreUnavailable) as caught:
         client.lock("a").acquire()
@@ -403,16 +399,16 @@ def test_an_unreachable_server_is_named(redis: Redis) -> None:
     assert "c4n4ry" not in f"{caught.value} {caught.value!r} {client!r} {client.url}"
 
 
-def test_a_foreign_key_is_deleted_only_on_request(redis: Redis) -> None:
-    client = leasehold.connect(redis.direct)
-    redis.do("admin SET a data")
+def test_foreign_key_is_deleted_only_on_request(redis: Redis) -> None:
+    client = leasehold.connect(redis.direct_url)
+    redis.command("admin SET a data")
     with pytest.raises(leasehold.InvalidInput, match="foreign"):
         client.force_release("a", reason="stuck")
     assert client.force_release("a", reason="stuck", foreign=True) == 0
     assert not client.is_locked("a")
 
 
-def test_a_store_without_fencing_tokens_raises(tmp_path: Path) -> None:
+def test_store_without_fencing_tokens_raises(tmp_path: Path) -> None:
     servers = os.environ.get("LEASEHOLD_SERVERS", Path(__file__).parents[2] / ".cache/servers")
     program = Path(servers) / "redis8/bin/redis-server"
     if not program.exists():

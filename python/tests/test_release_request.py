@@ -12,17 +12,17 @@ from typing import Any
 
 import leasehold
 import pytest
-from conftest import PATIENCE, Child, run
+from conftest import TIMEOUT, Child, run_script
 from leasehold import RequestReleaseStatus
 
-HOLDER = """
+HOLDER_SCRIPT = """
     import sys, leasehold
     client = leasehold.connect(sys.argv[1])
     with client.lock("a", note="the holder") as lease:
         print("held", flush=True)
-        for asked in lease.release_requests():
-            print(asked.requester.pid, asked.reason, flush=True)
-            if asked.reason == "please":
+        for request in lease.release_requests():
+            print(request.requester.pid, request.reason, flush=True)
+            if request.reason == "please":
                 break
 """
 
@@ -32,34 +32,34 @@ def _client(each_client: leasehold.Client) -> leasehold.Client:
     return each_client
 
 
-def test_a_holder_hears_and_gives_back(client: leasehold.Client) -> None:
-    lease = client.lock("a", note="mine").acquire()
+def test_holder_receives_request_and_releases(client: leasehold.Client) -> None:
+    lease = client.lock("a", note="custom").acquire()
     with ThreadPoolExecutor() as pool:
-        asking = pool.submit(
-            client.request_release, "a", reason="a newer one", grace_period=PATIENCE
+        requester = pool.submit(
+            client.request_release, "a", reason="a newer one", grace_period=TIMEOUT
         )
-        asked = next(lease.release_requests())
-        assert (asked.reason, asked.requester.language) == ("a newer one", "python")
-        assert 0 < asked.grace_period <= PATIENCE
+        request = next(lease.release_requests())
+        assert (request.reason, request.requester.language) == ("a newer one", "python")
+        assert 0 < request.grace_period <= TIMEOUT
         assert lease.is_held()
         lease.release()
-        returned = asking.result(PATIENCE)
-    assert (returned.status, returned.fencing_token) == (
+        result = requester.result(TIMEOUT)
+    assert (result.status, result.fencing_token) == (
         RequestReleaseStatus.RELEASED,
         lease.fencing_token,
     )
-    assert returned.holder is not None
-    assert returned.holder.note == "mine"
+    assert result.holder is not None
+    assert result.holder.note == "custom"
     assert list(lease.release_requests()) == []
 
 
-def test_a_holder_that_holds_on(client: leasehold.Client) -> None:
+def test_holder_ignores_request(client: leasehold.Client) -> None:
     with client.lock("a") as lease:
-        returned = client.request_release(
+        result = client.request_release(
             "a", reason="now", grace_period=0.05, fencing_token=lease.fencing_token
         )
-        assert returned.status is RequestReleaseStatus.STILL_HELD
-        assert (returned.fencing_token, returned.others) == (lease.fencing_token, ())
+        assert result.status is RequestReleaseStatus.STILL_HELD
+        assert (result.fencing_token, result.others) == (lease.fencing_token, ())
         other = client.request_release(
             "a", reason="now", grace_period=0.05, fencing_token=lease.fencing_token + 1
         )
@@ -69,126 +69,126 @@ def test_a_holder_that_holds_on(client: leasehold.Client) -> None:
     assert client.request_release("a", reason="now", grace_period=0.05).status == "not_held"
 
 
-def test_all_readers_are_asked(client: leasehold.Client) -> None:
+def test_request_targets_all_holders(client: leasehold.Client) -> None:
     slots = client.semaphore("s", 3)
     one, other = slots.acquire(), slots.permits(2).acquire()
-    returned = client.request_release("s", reason="now", grace_period=0.05)
-    assert {returned.fencing_token, *returned.others} == {one.fencing_token, other.fencing_token}
+    result = client.request_release("s", reason="now", grace_period=0.05)
+    assert {result.fencing_token, *result.others} == {one.fencing_token, other.fencing_token}
     for lease in (one, other):
         lease.release()
 
 
-def test_with_asyncio(client: leasehold.Client) -> None:
+def test_async_api(client: leasehold.Client) -> None:
     async def main() -> None:
         async with client.lock("a") as lease:
-            told: asyncio.Queue[leasehold.ReleaseRequest] = asyncio.Queue()
-            lease.on_release_requested(told.put_nowait)
-            given_up = asyncio.create_task(anext(lease.release_requests()))
+            received: asyncio.Queue[leasehold.ReleaseRequest] = asyncio.Queue()
+            lease.on_release_requested(received.put_nowait)
+            cancelled = asyncio.create_task(anext(lease.release_requests()))
             await asyncio.sleep(0.01)
-            given_up.cancel()
+            cancelled.cancel()
             with pytest.raises(asyncio.CancelledError):
-                await given_up
-            asking = asyncio.create_task(
-                client.request_release_async("a", reason="now", grace_period=PATIENCE)
+                await cancelled
+            requester = asyncio.create_task(
+                client.request_release_async("a", reason="now", grace_period=TIMEOUT)
             )
-            assert (await asyncio.wait_for(told.get(), PATIENCE)).reason == "now"
+            assert (await asyncio.wait_for(received.get(), TIMEOUT)).reason == "now"
             await lease.release_async()
-            assert (await asking).status is RequestReleaseStatus.RELEASED
+            assert (await requester).status is RequestReleaseStatus.RELEASED
         async for _ in lease.release_requests():
-            raise AssertionError("it is over")
+            raise AssertionError("a released lease must yield no requests")
 
-    run_in_a_loop(main())
+    run_with_timeout(main())
 
 
-def test_what_a_cancelled_wait_was_told_is_told_again(client: leasehold.Client) -> None:
-    """However many turns of the loop the waiting task had before it was cancelled."""
+def test_cancelled_read_loses_no_request(client: leasehold.Client) -> None:
+    """Varies the number of loop iterations before the cancellation."""
 
     async def main() -> None:
         async with client.lock("a") as lease:
-            for turns in range(12):
-                asking = asyncio.create_task(
-                    client.request_release_async("a", reason=str(turns), grace_period=PATIENCE)
+            for iterations in range(12):
+                requester = asyncio.create_task(
+                    client.request_release_async("a", reason=str(iterations), grace_period=TIMEOUT)
                 )
                 requests = lease.release_requests()
                 waiting = asyncio.create_task(anext(requests))
-                for _ in range(turns):
+                for _ in range(iterations):
                     await asyncio.sleep(0.001)
                 waiting.cancel()
                 try:
-                    asked = await waiting
+                    request = await waiting
                 except asyncio.CancelledError:
-                    # From an iterator of its own: the request is the lease's.
-                    asked = await anext(lease.release_requests())
-                assert asked.reason == str(turns)
-                asking.cancel()
+                    # A new iterator yields the request, because it is stored with the lease.
+                    request = await anext(lease.release_requests())
+                assert request.reason == str(iterations)
+                requester.cancel()
                 with pytest.raises(asyncio.CancelledError):
-                    await asking
+                    await requester
 
-    run_in_a_loop(main())
+    run_with_timeout(main())
 
 
-def test_callbacks_run_in_a_thread_of_ours(
+def test_callback_runs_on_callback_thread(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     failures: queue.Queue[threading.ExceptHookArgs] = queue.Queue()
     monkeypatch.setattr(threading, "excepthook", failures.put)
-    told: queue.Queue[tuple[str, bool]] = queue.Queue()
+    received: queue.Queue[tuple[str, bool]] = queue.Queue()
 
-    def callback(asked: leasehold.ReleaseRequest) -> None:
-        told.put((asked.reason, threading.current_thread() is threading.main_thread()))
-        raise ValueError(asked.reason)
+    def callback(request: leasehold.ReleaseRequest) -> None:
+        received.put((request.reason, threading.current_thread() is threading.main_thread()))
+        raise ValueError(request.reason)
 
     with client.lock("a") as lease:
         lease.on_release_requested(callback)
-        for why in ("one", "other"):
+        for reason in ("one", "other"):
             assert (
-                client.request_release("a", reason=why, grace_period=0.2).status
+                client.request_release("a", reason=reason, grace_period=0.2).status
                 is RequestReleaseStatus.STILL_HELD
             )
-            assert told.get(timeout=PATIENCE) == (why, False)
-            # That it failed is reported, and the next is told all the same.
-            assert str(failures.get(timeout=PATIENCE).exc_value) == why
-    assert told.empty()
+            assert received.get(timeout=TIMEOUT) == (reason, False)
+            # The callback's error is reported, and the next request is still delivered.
+            assert str(failures.get(timeout=TIMEOUT).exc_value) == reason
+    assert received.empty()
 
 
-def test_requests_are_heard_when_the_loop_is_closed(client: leasehold.Client) -> None:
-    told: queue.Queue[str] = queue.Queue()
+def test_callback_runs_after_loop_is_closed(client: leasehold.Client) -> None:
+    received: queue.Queue[str] = queue.Queue()
 
-    async def take() -> leasehold.Lease:
+    async def acquire() -> leasehold.Lease:
         lease = await client.lock("a").acquire_async()
-        lease.on_release_requested(lambda asked: told.put(asked.reason))
+        lease.on_release_requested(lambda request: received.put(request.reason))
         return lease
 
-    lease = asyncio.run(take())
-    for why in ("one", "other"):
+    lease = asyncio.run(acquire())
+    for reason in ("one", "other"):
         assert (
-            client.request_release("a", reason=why, grace_period=0.2).status
+            client.request_release("a", reason=reason, grace_period=0.2).status
             is RequestReleaseStatus.STILL_HELD
         )
-        assert told.get(timeout=PATIENCE) == why
+        assert received.get(timeout=TIMEOUT) == reason
     lease.release()
 
 
-def test_between_processes(url: str) -> None:
+def test_request_between_processes(url: str) -> None:
     client = leasehold.connect(url)
-    with Child(HOLDER, url) as holder:
-        assert holder.line() == "held"
+    with Child(HOLDER_SCRIPT, url) as holder:
+        assert holder.read_line() == "held"
         assert (
             client.request_release("a", reason="soon", grace_period=0.5).status
             is RequestReleaseStatus.STILL_HELD
         )
-        assert holder.line() == f"{os.getpid()} soon"
-        returned = client.request_release("a", reason="please", grace_period=PATIENCE)
-        assert returned.status is RequestReleaseStatus.RELEASED
-        assert returned.holder is not None
-        assert returned.holder.note == "the holder"
+        assert holder.read_line() == f"{os.getpid()} soon"
+        result = client.request_release("a", reason="please", grace_period=TIMEOUT)
+        assert result.status is RequestReleaseStatus.RELEASED
+        assert result.holder is not None
+        assert result.holder.note == "the holder"
         assert holder.finish()[0] == 0
 
 
-def test_wrong_requests_are_refused(client: leasehold.Client) -> None:
-    for wrong in (0, -1, float("nan"), 1e12):
+def test_invalid_arguments_are_rejected(client: leasehold.Client) -> None:
+    for invalid in (0, -1, float("nan"), 1e12):
         with pytest.raises(leasehold.InvalidInput):
-            client.request_release("a", reason="now", grace_period=wrong)
+            client.request_release("a", reason="now", grace_period=invalid)
     with pytest.raises(leasehold.InvalidInput):
         client.request_release("a", reason="x" * 257, grace_period=1)
     with pytest.raises(TypeError):
@@ -200,21 +200,21 @@ def test_wrong_requests_are_refused(client: leasehold.Client) -> None:
             with pytest.raises(RuntimeError):
                 next(requests)
 
-        run_in_a_loop(main())
+        run_with_timeout(main())
 
 
-def test_nobody_hears_in_a_forked_child(url: str) -> None:
-    code, out, err = run(
+def test_forked_child_receives_no_requests(url: str) -> None:
+    code, out, err = run_script(
         """
         import os, sys, warnings, leasehold
         warnings.simplefilter("ignore", DeprecationWarning)
         client = leasehold.connect(sys.argv[1])
         lease = client.lock("a", ttl=60).acquire()
-        lease.on_release_requested(lambda asked: print("told", flush=True))
+        lease.on_release_requested(lambda request: print("requested", flush=True))
         pid = os.fork()
         if pid == 0:
             assert list(lease.release_requests()) == []
-            lease.on_release_requested(lambda asked: None)
+            lease.on_release_requested(lambda request: None)
             other = leasehold.connect(sys.argv[1])
             assert other.request_release("a", reason="now", grace_period=0.5).status == "still_held"
             os._exit(0)
@@ -224,8 +224,8 @@ def test_nobody_hears_in_a_forked_child(url: str) -> None:
         """,
         url,
     )
-    assert (code, out, err) == (0, "told\n", "")
+    assert (code, out, err) == (0, "requested\n", "")
 
 
-def run_in_a_loop(main: Coroutine[Any, Any, None]) -> None:
-    asyncio.run(asyncio.wait_for(main, PATIENCE))
+def run_with_timeout(main: Coroutine[Any, Any, None]) -> None:
+    asyncio.run(asyncio.wait_for(main, TIMEOUT))

@@ -1,4 +1,4 @@
-"""What every language must do alike: the scenarios of testkit/scenarios/*.json, on every store."""
+"""Runs the cross-language scenarios in testkit/scenarios/*.json on every store."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from typing import Any, TypeVar
 
 import leasehold
 import pytest
-from conftest import PATIENCE, TARGET, Redis, first_holder, nothing_left, queued
+from conftest import TARGET, TIMEOUT, Redis, first_holder, wait_for_waiters, wait_until_free
 from leasehold import _protocol
 from leasehold._acquirable import _Acquirable
 from leasehold.lease import _LeaseBase, _NamedLease
 
-FOLDER = Path(__file__).parents[2] / "testkit" / "scenarios"
-SCHEMA = json.loads((FOLDER / "schema.json").read_text())["$defs"]["step"]["properties"]
-ALL = ["memory", "sqlite", "redis"]
+SCENARIO_DIR = Path(__file__).parents[2] / "testkit" / "scenarios"
+SCHEMA = json.loads((SCENARIO_DIR / "schema.json").read_text())["$defs"]["step"]["properties"]
+ALL_STORES = ["memory", "sqlite", "redis"]
 SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
     (path.stem, scenario["name"], store, scenario["steps"])
-    for path in sorted(FOLDER.glob("*.json"))
+    for path in sorted(SCENARIO_DIR.glob("*.json"))
     if path.stem != "schema"
     for scenario in json.loads(path.read_text())["scenarios"]
-    for store in scenario.get("stores", ALL)
+    for store in scenario.get("stores", ALL_STORES)
 ]
 
 Step = dict[str, Any]
@@ -35,21 +35,21 @@ _T = TypeVar("_T")
 
 
 @pytest.fixture(scope="module")
-def played() -> Path:
-    """The file for what this run plays, from which the table in FEATURES.md is made.
-    Several workers append to it, so make empties it beforehand."""
+def results_file() -> Path:
+    """The file that lists the passed scenarios, from which the table in FEATURES.md is generated.
+    Several workers append to it, so the Makefile truncates it first."""
     file = TARGET / "scenarios" / "python.tsv"
     file.parent.mkdir(exist_ok=True)
     return file
 
 
 def seconds(step: Step, key: str) -> float | None:
-    """The scenarios count in milliseconds."""
+    """Converts a scenario duration from milliseconds to seconds."""
     return step[key] / 1000 if key in step else None
 
 
-def code(action: Callable[[], object]) -> str:
-    """ "ok", or the code of the error that `action` raises."""
+def error_code(action: Callable[[], object]) -> str:
+    """Returns "ok", or the code of the error that `action` raises."""
     try:
         action()
     except leasehold.LockError as error:
@@ -57,28 +57,28 @@ def code(action: Callable[[], object]) -> str:
     return "ok"
 
 
-def number(action: Callable[[], int]) -> int | str:
-    """What `action` gives, or the code of the error that it raises."""
+def value_or_error_code(action: Callable[[], int]) -> int | str:
+    """Returns the result of `action`, or the code of the error that it raises."""
     try:
         return action()
     except leasehold.LockError as error:
         return error.code
 
 
-class Runner:
+class ScenarioRunner:
     def __init__(self, url: str, network: Redis | None) -> None:
-        #: What another process reaches the store by; the first client is behind the network.
+        #: The direct URL, used by helper processes. Only the first client goes through the proxy.
         self.url = url
         self.network = network
-        first = url if network is None else url.replace(network.direct, network.url)
+        first = url if network is None else url.replace(network.direct_url, network.url)
         self.clients = [leasehold.connect(first), leasehold.connect(url)]
-        self.others: dict[str, subprocess.Popen[str]] = {}
+        self.processes: dict[str, subprocess.Popen[str]] = {}
         self.leases: dict[str, _LeaseBase] = {}
         self.tickets: dict[str, str] = {}
         self.observers: dict[str, leasehold.LeaderObserver] = {}
         self.started: dict[str, asyncio.Task[str]] = {}
-        self.asks: dict[str, asyncio.Task[str]] = {}
-        # What is started goes on in a loop of its own, where it can also be cancelled.
+        self.release_requests: dict[str, asyncio.Task[str]] = {}
+        # `start` steps run on a background loop, where they can be cancelled.
         self.loop = asyncio.new_event_loop()
         self.thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self.thread.start()
@@ -115,17 +115,17 @@ class Runner:
     def latch(self, step: Step) -> leasehold.CountDownLatch:
         return self.client(step).count_down_latch(step["lock"], step["latch"])
 
-    def took(self, step: Step, tenure: _LeaseBase | None) -> str:
-        if tenure is None:
+    def record_lease(self, step: Step, lease: _LeaseBase | None) -> str:
+        if lease is None:
             return "busy"
-        self.leases[step["who"]] = tenure
+        self.leases[step["who"]] = lease
         return "held"
 
-    def take(self, step: Step) -> str:
+    def acquire(self, step: Step) -> str:
         if "latch" in step:
-            return code(lambda: self.latch(step).wait(seconds(step, "wait")))
+            return error_code(lambda: self.latch(step).wait(seconds(step, "wait")))
         try:
-            return self.took(step, self.lock(step).acquire(step["do"] != "try"))
+            return self.record_lease(step, self.lock(step).acquire(step["do"] != "try"))
         except leasehold.LockError as error:
             return error.code
 
@@ -134,7 +134,7 @@ class Runner:
             if "latch" in step:
                 await self.latch(step).wait_async(seconds(step, "wait"))
                 return "ok"
-            return self.took(step, await self.lock(step).acquire_async())
+            return self.record_lease(step, await self.lock(step).acquire_async())
         except leasehold.LockError as error:
             return error.code
 
@@ -144,11 +144,11 @@ class Runner:
             lease = self.client(step).resume(ticket)
         except leasehold.LockError as error:
             return error.code
-        assert lease.fencing_token == self.single(step["holder"]).fencing_token
-        return self.took(step, lease)
+        assert lease.fencing_token == self.named_lease(step["holder"]).fencing_token
+        return self.record_lease(step, lease)
 
     def each(self, step: Step) -> list[str] | str:
-        """Takes each alone; the leases of those that it got are `who.lock`."""
+        """Tries each lock independently, and records the acquired leases as `who.lock`."""
         try:
             each = self.client(step).try_acquire_each(step["locks"]).acquire()
         except leasehold.LockError as error:
@@ -158,49 +158,49 @@ class Runner:
             if isinstance(one, leasehold.LockError):
                 found.append(one.code)
             else:
-                found.append(self.took({"who": f"{step['who']}.{lock}"}, one))
+                found.append(self.record_lease({"who": f"{step['who']}.{lock}"}, one))
         return found
 
-    def told(self, step: Step, leader: leasehold.Leader | None) -> bool:
-        """Whether this leader is what the step says."""
+    def leader_matches(self, step: Step, leader: leasehold.Leader | None) -> bool:
+        """Returns whether `leader` is the one that the step expects."""
         if step["holder"] is None:
             return leader is None
-        wanted = (self.single(step["holder"]).fencing_token, step["value"].encode())
-        return leader is not None and (leader.fencing_token, leader.value) == wanted
+        expected = (self.named_lease(step["holder"]).fencing_token, step["value"].encode())
+        return leader is not None and (leader.fencing_token, leader.value) == expected
 
-    def single(self, who: str) -> _NamedLease:
-        tenure = self.leases[who]
-        assert isinstance(tenure, _NamedLease)
-        return tenure
+    def named_lease(self, who: str) -> _NamedLease:
+        lease = self.leases[who]
+        assert isinstance(lease, _NamedLease)
+        return lease
 
     def lease(self, who: str) -> leasehold.Lease:
-        tenure = self.leases[who]
-        assert isinstance(tenure, leasehold.Lease)
-        return tenure
+        lease = self.leases[who]
+        assert isinstance(lease, leasehold.Lease)
+        return lease
 
     def on_loop(self, work: Coroutine[Any, Any, _T]) -> _T:
-        return asyncio.run_coroutine_threadsafe(work, self.loop).result(PATIENCE)
+        return asyncio.run_coroutine_threadsafe(work, self.loop).result(TIMEOUT)
 
-    async def begin(self, step: Step) -> None:
+    async def spawn_acquire(self, step: Step) -> None:
         self.started[step["who"]] = asyncio.create_task(self.start(step))
 
-    async def ask(self, step: Step) -> str:
+    async def request_release(self, step: Step) -> str:
         try:
-            returned = await self.client(step).request_release_async(
+            result = await self.client(step).request_release_async(
                 step["lock"], reason=step.get("note", ""), grace_period=step["wait"] / 1000
             )
         except leasehold.LockError as error:
             return error.code
-        return returned.status
+        return result.status
 
-    async def begin_ask(self, step: Step) -> None:
-        self.asks[step["who"]] = asyncio.create_task(self.ask(step))
+    async def spawn_release_request(self, step: Step) -> None:
+        self.release_requests[step["who"]] = asyncio.create_task(self.request_release(step))
 
-    async def returned(self, who: str) -> str:
-        return await self.asks[who]
+    async def request_result(self, who: str) -> str:
+        return await self.release_requests[who]
 
     async def outcome(self, who: str) -> str:
-        """Not before the task is over: one that is cancelled goes on until it looks up."""
+        """Waits for the task to finish, because cancellation takes effect asynchronously."""
         try:
             return await self.started[who]
         except asyncio.CancelledError:
@@ -211,9 +211,9 @@ class Runner:
         who, lock, expect = (step.get(key, "") for key in ("who", "lock", "expect"))
         match step["do"]:
             case "acquire" | "try":
-                assert self.take(step) == expect
+                assert self.acquire(step) == expect
             case "start":
-                self.on_loop(self.begin(step))
+                self.on_loop(self.spawn_acquire(step))
             case "outcome":
                 assert self.on_loop(self.outcome(who)) == expect
             case "cancel":
@@ -221,119 +221,132 @@ class Runner:
             case "release":
                 assert self.leases[who].release() == expect
             case "extend":
-                assert code(lambda: self.leases[who].extend(step["ttl"] / 1000)) == expect
+                assert error_code(lambda: self.leases[who].extend(step["ttl"] / 1000)) == expect
             case "downgrade":
-                assert code(self.lease(who).downgrade) == expect
+                assert error_code(self.lease(who).downgrade) == expect
             case "upgrade":
-                assert code(self.lease(who).upgrade) == expect
+                assert error_code(self.lease(who).upgrade) == expect
             case "mode":
-                assert self.single(who)._call_local(_protocol.describe_lease()).mode == expect
+                assert self.named_lease(who)._call_local(_protocol.describe_lease()).mode == expect
             case "detach":
-                assert code(lambda: self.tickets.update({who: self.lease(who).detach()})) == expect
+                assert (
+                    error_code(lambda: self.tickets.update({who: self.lease(who).detach()}))
+                    == expect
+                )
             case "resume":
                 assert self.resume(step) == expect
             case "holders":
                 info = observer.inspect(lock)
-                tokens = [self.single(name).fencing_token for name in step["order"]]
+                tokens = [self.named_lease(name).fencing_token for name in step["order"]]
                 assert sorted(it.fencing_token or 0 for it in info.holders) == sorted(tokens)
                 assert info.holder_count == len(tokens)
             case "epoch":
-                of = step["holder"]
+                holder_name = step["holder"]
                 assert self.lease(who).epoch == (
-                    None if of is None else self.lease(of).fencing_token
+                    None if holder_name is None else self.lease(holder_name).fencing_token
                 )
             case "proclaim":
-                lead = self.leases[who]
-                assert isinstance(lead, leasehold.Leadership)
-                assert code(lambda: lead.proclaim(step["value"])) == expect
+                leadership = self.leases[who]
+                assert isinstance(leadership, leasehold.Leadership)
+                assert error_code(lambda: leadership.proclaim(step["value"])) == expect
             case "leave":
-                inside = self.leases[who]
-                assert isinstance(inside, leasehold.BarrierGuard)
-                assert code(lambda: inside.leave(seconds(step, "wait"))) == expect
+                guard = self.leases[who]
+                assert isinstance(guard, leasehold.BarrierGuard)
+                assert error_code(lambda: guard.leave(seconds(step, "wait"))) == expect
             case "each":
                 assert self.each(step) == expect
             case "observe":
                 self.observers[who] = self.client(step).election(lock).observe()
             case "change":
-                # Of several changes in a row the last may be all that is told.
-                assert any(self.told(step, leader) for leader in self.observers[who])
+                # Consecutive changes may be coalesced, so the observer may yield only the last.
+                assert any(self.leader_matches(step, leader) for leader in self.observers[who])
             case "leader":
-                assert self.told(step, self.client(step).election(lock).leader())
+                assert self.leader_matches(step, self.client(step).election(lock).leader())
             case "count_down":
-                assert number(lambda: self.latch(step).count_down(step["count"])) == expect
+                assert (
+                    value_or_error_code(lambda: self.latch(step).count_down(step["count"]))
+                    == expect
+                )
             case "count":
-                assert number(self.latch(step).count) == expect
+                assert value_or_error_code(self.latch(step).count) == expect
             case "resize":
                 slots = self.client(step).semaphore(lock, step["capacity"])
-                assert code(lambda: slots.resize(step["permits"])) == expect
+                assert error_code(lambda: slots.resize(step["permits"])) == expect
             case "request_release":
-                self.on_loop(self.begin_ask(step))
+                self.on_loop(self.spawn_release_request(step))
             case "release_requested":
-                assert next(self.single(who).release_requests()).reason == step["note"]
+                assert next(self.named_lease(who).release_requests()).reason == step["note"]
             case "request_result":
-                assert self.on_loop(self.returned(who)) == expect
+                assert self.on_loop(self.request_result(who)) == expect
             case "force_release":
-                fence = self.single(who).fencing_token if who else None
+                token = self.named_lease(who).fencing_token if who else None
                 assert (
-                    observer.force_release(lock, reason="a test", fencing_token=fence) is not None
+                    observer.force_release(lock, reason="a test", fencing_token=token) is not None
                 ) is expect
             case "check":
-                assert code(lambda: self.leases[who].check(step["min"] / 1000)) == expect
+                assert error_code(lambda: self.leases[who].check(step["min"] / 1000)) == expect
             case "held":
                 assert self.leases[who].is_held() is expect
             case "lost":
-                assert self.leases[who].lost.wait(PATIENCE)
+                assert self.leases[who].lost.wait(TIMEOUT)
                 assert self.leases[who].lost_reason == expect
             case "queued":
-                queued(observer, lock, step["count"])
+                wait_for_waiters(observer, lock, step["count"])
             case "free":
-                nothing_left(observer, lock)
+                wait_until_free(observer, lock)
             case "inspect":
                 info = observer.inspect(lock)
-                wanted = (
-                    None if step["holder"] is None else self.single(step["holder"]).fencing_token
+                expected = (
+                    None
+                    if step["holder"] is None
+                    else self.named_lease(step["holder"]).fencing_token
                 )
                 holder = first_holder(info)
                 assert (holder and holder.fencing_token, info.waiter_count) == (
-                    wanted,
+                    expected,
                     step["waiting"],
                 )
                 if holder is not None:
                     assert holder.client.note == step.get("note", holder.client.note)
             case "fencing_tokens":
-                fences = [self.single(name).fencing_token for name in step["order"]]
-                assert fences == sorted(set(fences))
+                tokens = [self.named_lease(name).fencing_token for name in step["order"]]
+                assert tokens == sorted(set(tokens))
             case "shutdown":
                 self.client(step).close(5)
             case "partition":
                 assert self.network is not None
-                self.network.do("black-hole")
+                self.network.command("black-hole")
             case "heal":
                 assert self.network is not None
-                self.network.do("heal")
+                self.network.command("heal")
             case "process":
-                self.others[who] = self.process(step)
+                self.processes[who] = self.process(step)
             case "kill":
-                self.others[who].kill()
-                self.others[who].wait()
+                self.processes[who].kill()
+                self.processes[who].wait()
             case "connect":
-                assert code(lambda: leasehold.connect(step["url"])) == expect
+                assert error_code(lambda: leasehold.connect(step["url"])) == expect
             case other:
-                pytest.fail(f"{other} is unknown")
+                pytest.fail(f"unknown step: {other}")
 
     def process(self, step: Step) -> subprocess.Popen[str]:
-        """Another process that takes the lock, or waits for it: testkit/src/bin/holder.rs."""
-        words = [TARGET / "debug" / "holder", self.url, step["lock"], str(step.get("ttl", 30_000))]
-        child = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        """Starts a process (testkit/src/bin/holder.rs) that acquires the lock or waits for it."""
+        command = [
+            TARGET / "debug" / "holder",
+            self.url,
+            step["lock"],
+            str(step.get("ttl", 30_000)),
+        ]
+        child = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         if step.get("expect") == "held":
             assert child.stdout is not None
             assert any(line.startswith("granted") for line in child.stdout)
         return child
 
-    def end(self) -> None:
+    def stop(self) -> None:
         if self.network is not None:
-            self.network.do("heal")
-        for child in self.others.values():
+            self.network.command("heal")
+        for child in self.processes.values():
             child.kill()
             child.communicate()
         for client in self.clients:
@@ -353,7 +366,7 @@ def test_scenario(
     name: str,
     store: str,
     steps: list[Step],
-    played: Path,
+    results_file: Path,
     request: pytest.FixtureRequest,
     tmp_path: Path,
 ) -> None:
@@ -363,10 +376,10 @@ def test_scenario(
     elif store == "sqlite":
         url = f"sqlite://{tmp_path}/locks.db"
     else:
-        network = request.getfixturevalue("one_redis")
+        network = request.getfixturevalue("shared_redis")
         assert network is not None
-        url = f"{network.direct}?prefix={uuid.uuid4()}:"
-    runner = Runner(url, network)
+        url = f"{network.direct_url}?prefix={uuid.uuid4()}:"
+    runner = ScenarioRunner(url, network)
     try:
         for number, step in enumerate(steps, 1):
             try:
@@ -374,12 +387,12 @@ def test_scenario(
             except AssertionError as error:
                 raise AssertionError(f"step {number}: {step}: {error}") from error
     finally:
-        runner.end()
-    with played.open("a") as file:
+        runner.stop()
+    with results_file.open("a") as file:
         file.write(f"{group}\t{name}\t{store}\n")
 
 
-def test_every_step_is_of_the_schema() -> None:
+def test_every_step_matches_schema() -> None:
     steps = [step for *_, steps in SCENARIOS for step in steps]
     assert len(SCENARIOS) >= 3 * 40
     for step in steps:

@@ -1,4 +1,4 @@
-"""The testing kit."""
+"""The `leasehold.testing` module."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import leasehold
 import pytest
-from conftest import PATIENCE, run
+from conftest import TIMEOUT, run_script
 from leasehold.testing import TestStore
 
 
@@ -23,12 +23,12 @@ def test_advancing_the_clock_renews_and_expires_leases() -> None:
     assert renewed.lost_reason == "shutdown"
 
 
-def test_a_loss_is_immediate() -> None:
+def test_lose_takes_effect_immediately() -> None:
     async def main(store: TestStore) -> None:
         async with store.client().lock("a") as lease:
             assert store.lose("a")
             assert not lease.is_held()
-            await asyncio.sleep(PATIENCE)
+            await asyncio.sleep(TIMEOUT)
 
     with TestStore() as store:
         assert not store.lose("a")
@@ -36,7 +36,7 @@ def test_a_loss_is_immediate() -> None:
             asyncio.run(main(store))
 
 
-def test_an_outage() -> None:
+def test_outage_fails_acquires_and_loses_leases() -> None:
     with TestStore() as store:
         client = store.client()
         lease = client.lock("a").acquire()
@@ -48,14 +48,14 @@ def test_an_outage() -> None:
         client.ping()
 
 
-def test_the_fixture(tmp_path: Path) -> None:
+def test_pytest_fixture(tmp_path: Path) -> None:
     (tmp_path / "test_user.py").write_text(
         "def test(leasehold_store):\n"
         "    with leasehold_store.client().lock('a'):\n"
         "        assert leasehold_store.client().is_locked('a')\n"
     )
     command = [sys.executable, "-m", "pytest", "-p", "leasehold.testing"]
-    subprocess.run(command, cwd=tmp_path, check=True, timeout=PATIENCE)
+    subprocess.run(command, cwd=tmp_path, check=True, timeout=TIMEOUT)
 
 
 def test_pytest_is_optional() -> None:
@@ -65,4 +65,4 @@ def test_pytest_is_optional() -> None:
         from leasehold.testing import TestStore
         TestStore().client().ping()
     """
-    assert run(program) == (0, "", "")
+    assert run_script(program) == (0, "", "")

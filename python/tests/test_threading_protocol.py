@@ -1,4 +1,4 @@
-"""A lock in place of a threading.Lock."""
+"""Using a lock as a drop-in replacement for `threading.Lock`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 import leasehold
 import pytest
-from conftest import PATIENCE, nothing_left
+from conftest import TIMEOUT, wait_until_free
 
 
 def condition_of(lock: Any) -> threading.Condition:
@@ -17,7 +17,7 @@ def condition_of(lock: Any) -> threading.Condition:
 
 
 def test_acquire_with_a_timeout(client: leasehold.Client) -> None:
-    lock = client.lock("a", wait=PATIENCE)
+    lock = client.lock("a", wait=TIMEOUT)
     assert not lock.locked()
     assert lock.acquire(True, -1)
     assert client.lock("a").locked() and asyncio.run(lock.locked_async())
@@ -30,18 +30,18 @@ def test_acquire_with_a_timeout(client: leasehold.Client) -> None:
     with pytest.raises(ValueError, match="-2"):
         lock.acquire(timeout=-2)
     lock.release()
-    assert lock.acquire(timeout=PATIENCE)
+    assert lock.acquire(timeout=TIMEOUT)
     lock.release()
     assert not lock.locked()
 
 
-def test_a_condition_passes_items_between_threads(client: leasehold.Client) -> None:
-    condition = condition_of(client.lock("a", wait=PATIENCE))
+def test_condition_passes_items_between_threads(client: leasehold.Client) -> None:
+    condition = condition_of(client.lock("a", wait=TIMEOUT))
     items: list[int] = []
 
     def consume() -> int:
         with condition:
-            assert condition.wait_for(lambda: items, PATIENCE)
+            assert condition.wait_for(lambda: items, TIMEOUT)
             return items.pop()
 
     with ThreadPoolExecutor(6) as pool:
@@ -50,22 +50,22 @@ def test_a_condition_passes_items_between_threads(client: leasehold.Client) -> N
             with condition:
                 items.append(number)
                 condition.notify()
-        assert sorted(result.result(PATIENCE) for result in results) == list(range(30))
+        assert sorted(result.result(TIMEOUT) for result in results) == list(range(30))
     assert not client.is_locked("a")
 
 
-def test_a_condition_requires_the_callers_own_lease(client: leasehold.Client) -> None:
+def test_condition_requires_callers_own_lease(client: leasehold.Client) -> None:
     condition = condition_of(client.lock("a"))
     condition.acquire()
     assert not condition.wait(0.01)
     assert client.is_locked("a")
     with ThreadPoolExecutor(1) as pool, pytest.raises(RuntimeError, match="un-acquired"):
-        pool.submit(condition.notify).result(PATIENCE)
+        pool.submit(condition.notify).result(TIMEOUT)
     condition.release()
     assert not client.is_locked("a")
 
 
-def test_a_failed_reacquire_does_not_release_the_next_holder(client: leasehold.Client) -> None:
+def test_failed_reacquire_does_not_release_next_holder(client: leasehold.Client) -> None:
     condition = condition_of(client.lock("a", wait=1))
 
     def take_over() -> None:
@@ -75,13 +75,13 @@ def test_a_failed_reacquire_does_not_release_the_next_holder(client: leasehold.C
     with ThreadPoolExecutor(1) as pool:
         with pytest.raises(leasehold.LockTimeout), condition:
             pool.submit(take_over)
-            condition.wait(PATIENCE)
+            condition.wait(TIMEOUT)
         assert client.is_locked("a")
-        pool.submit(condition.__exit__, None, None, None).result(PATIENCE)
-    nothing_left(client, "a")
+        pool.submit(condition.__exit__, None, None, None).result(TIMEOUT)
+    wait_until_free(client, "a")
 
 
-def test_a_condition_reports_a_loss(client: leasehold.Client) -> None:
+def test_condition_reports_loss(client: leasehold.Client) -> None:
     condition = condition_of(client.lock("a"))
     with pytest.raises(leasehold.LockLost), condition:
         client.force_release("a", reason="a test")

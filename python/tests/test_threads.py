@@ -1,5 +1,5 @@
-"""Threads: the interpreter's lock is free while one waits, and a thread that ends holding a lock
-does not keep it."""
+"""Threads: waiting releases the GIL, and a thread that exits inside a `with` block releases its
+lock."""
 
 from __future__ import annotations
 
@@ -13,16 +13,15 @@ from types import SimpleNamespace
 
 import leasehold
 import pytest
-from conftest import nothing_left, queued, run
+from conftest import run_script, wait_for_waiters, wait_until_free
 
 
-def test_others_run_while_one_waits(client: leasehold.Client) -> None:
-    """The waiter is in native code; the lock is released by Python code of another thread, which
-    could not run if the waiter kept the interpreter to itself."""
+def test_waiting_releases_gil(client: leasehold.Client) -> None:
+    """Another thread releases the lock, which it could not do if the waiter held the GIL."""
     lease = client.lock("a").acquire()
 
     def release() -> None:
-        queued(client, "a")
+        wait_for_waiters(client, "a")
         lease.release()
 
     thread = threading.Thread(target=release)
@@ -32,79 +31,79 @@ def test_others_run_while_one_waits(client: leasehold.Client) -> None:
     thread.join(60)
 
 
-def test_many_threads_wait_at_once(client: leasehold.Client) -> None:
+def test_many_threads_wait_concurrently(client: leasehold.Client) -> None:
     count = 40
     lease = client.lock("a").acquire()
-    fences: list[int] = []
+    tokens: list[int] = []
 
     def wait() -> None:
-        with client.lock("a", wait=60) as got:
-            fences.append(got.fencing_token)
+        with client.lock("a", wait=60) as granted:
+            tokens.append(granted.fencing_token)
 
     threads = [threading.Thread(target=wait) for _ in range(count)]
     for thread in threads:
         thread.start()
-    queued(client, "a", count)
+    wait_for_waiters(client, "a", count)
     lease.release()
     for thread in threads:
         thread.join(60)
-    assert len(fences) == count
-    assert fences == sorted(fences)
+    assert len(tokens) == count
+    assert tokens == sorted(tokens)
 
 
-def test_threads_pass_a_hot_lock_on(client: leasehold.Client) -> None:
-    """Each has a fence of its own, larger than the one before; most need no step of the store."""
-    threads, turns = 8, 40
+def test_unfair_lock_is_handed_off_locally(client: leasehold.Client) -> None:
+    """Every grant has a higher fencing token, although most need no request to the store."""
+    threads, rounds = 8, 40
     inside: list[int] = []
-    fences: list[int] = []
+    tokens: list[int] = []
 
     def work() -> None:
-        for _ in range(turns):
+        for _ in range(rounds):
             with client.lock("hot", fair=False, wait=60) as lease:
                 inside.append(lease.fencing_token)
-                assert inside == [lease.fencing_token], "not alone"
-                fences.append(lease.fencing_token)
+                assert inside == [lease.fencing_token], "two threads hold the lock"
+                tokens.append(lease.fencing_token)
                 inside.pop()
 
-    crowd = [threading.Thread(target=work) for _ in range(threads)]
-    for thread in crowd:
+    workers = [threading.Thread(target=work) for _ in range(threads)]
+    for thread in workers:
         thread.start()
-    for thread in crowd:
+    for thread in workers:
         thread.join(120)
-    assert len(fences) == threads * turns
-    assert all(before < after for before, after in pairwise(fences))
-    passed = sum(before + 1 == after for before, after in pairwise(fences))
-    assert passed > 0, "none went from hand to hand"
-    nothing_left(client, "hot")
+    assert len(tokens) == threads * rounds
+    assert all(before < after for before, after in pairwise(tokens))
+    local_handoffs = sum(before + 1 == after for before, after in pairwise(tokens))
+    assert local_handoffs > 0, "expected at least one local hand-off"
+    wait_until_free(client, "hot")
 
 
-def test_the_thread_for_callbacks_is_asked_for_while_it_is_made() -> None:
-    """By a finalizer or a signal's handler, in the thread that makes it."""
+def test_callback_dispatcher_creation_is_reentrant() -> None:
+    """A finalizer or signal handler may register a callback while the dispatcher is created."""
     program = """
         import threading, leasehold
         from leasehold import _callbacks
 
-        class Entered(_callbacks.ThreadDispatcher):
+        class ReentrantDispatcher(_callbacks.ThreadDispatcher):
             def __init__(self):
                 _callbacks.ThreadDispatcher = _callbacks.ThreadDispatcher.__base__
-                lease.on_lost(lambda _: told.release())
+                lease.on_lost(lambda _: notified.release())
                 super().__init__()
 
-        told = threading.Semaphore(0)
+        notified = threading.Semaphore(0)
         lease = leasehold.connect("memory://").lock("a", max_hold=0.1).acquire()
-        _callbacks.ThreadDispatcher, _callbacks._thread_dispatcher = Entered, None
-        lease.on_lost(lambda _: told.release())
+        _callbacks.ThreadDispatcher, _callbacks._thread_dispatcher = ReentrantDispatcher, None
+        lease.on_lost(lambda _: notified.release())
         for _ in range(2):
-            assert told.acquire(timeout=30)
+            assert notified.acquire(timeout=30)
     """
-    assert run(program) == (0, "", "")
+    assert run_script(program) == (0, "", "")
 
 
-def test_a_thread_that_dies_in_the_body(
+def test_thread_that_raises_releases_lock(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    died: list[type[BaseException]] = []
-    monkeypatch.setattr(threading, "excepthook", lambda args: died.append(args.exc_type))
+    exceptions: list[type[BaseException]] = []
+    monkeypatch.setattr(threading, "excepthook", lambda args: exceptions.append(args.exc_type))
 
     def work() -> None:
         with client.lock("a"):
@@ -113,15 +112,15 @@ def test_a_thread_that_dies_in_the_body(
     thread = threading.Thread(target=work)
     thread.start()
     thread.join(60)
-    assert died == [SystemError]
+    assert exceptions == [SystemError]
     assert not client.is_locked("a")
 
 
-def test_a_daemon_thread_that_exits_by_itself(
+def test_daemon_thread_that_exits_releases_lock(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    ended: list[type[BaseException]] = []
-    monkeypatch.setattr(threading, "excepthook", lambda args: ended.append(args.exc_type))
+    exceptions: list[type[BaseException]] = []
+    monkeypatch.setattr(threading, "excepthook", lambda args: exceptions.append(args.exc_type))
 
     def work() -> None:
         with client.lock("a"):
@@ -130,17 +129,17 @@ def test_a_daemon_thread_that_exits_by_itself(
     thread = threading.Thread(target=work, daemon=True)
     thread.start()
     thread.join(60)
-    assert ended == [SystemExit]
+    assert exceptions == [SystemExit]
     assert not client.is_locked("a")
 
 
 def dependency(job: leasehold.Lock) -> Generator[leasehold.Lease, None, None]:
-    """As web frameworks have them: begun and ended in any of their threads."""
+    """A web framework dependency, which may be started and finished on different threads."""
     with job as lease:
         yield lease
 
 
-def test_a_generator_leaves_its_own_in_any_thread(client: leasehold.Client) -> None:
+def test_generator_releases_its_own_lease_on_any_thread(client: leasehold.Client) -> None:
     job = client.semaphore("job", 2)
     first, second = dependency(job), dependency(job)
     with ThreadPoolExecutor(1) as one, ThreadPoolExecutor(1) as other:
@@ -152,7 +151,7 @@ def test_a_generator_leaves_its_own_in_any_thread(client: leasehold.Client) -> N
     assert not client.is_locked("job")
 
 
-def test_the_first_generator_in_may_be_the_first_out(client: leasehold.Client) -> None:
+def test_generators_can_exit_in_entry_order(client: leasehold.Client) -> None:
     job = client.semaphore("job", 2)
     first, second = dependency(job), dependency(job)
     leases = next(first), next(second)
@@ -161,7 +160,7 @@ def test_the_first_generator_in_may_be_the_first_out(client: leasehold.Client) -
     second.close()
 
 
-def test_an_exit_stack_leaves_what_no_generator_will(client: leasehold.Client) -> None:
+def test_exit_stack_does_not_release_generators_lease(client: leasehold.Client) -> None:
     job = client.semaphore("job", 2)
     generator = dependency(job)
     with ExitStack() as stack:
@@ -170,7 +169,7 @@ def test_an_exit_stack_leaves_what_no_generator_will(client: leasehold.Client) -
     generator.close()
 
 
-def test_with_is_refused_in_a_loop_of_trio(
+def test_use_inside_trio_is_rejected(
     client: leasehold.Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     local = SimpleNamespace(name="trio")

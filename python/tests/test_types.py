@@ -1,4 +1,4 @@
-"""The types that users see are true, and they are in the package."""
+"""The package's type annotations are correct and are shipped in the wheel."""
 
 from __future__ import annotations
 
@@ -12,25 +12,29 @@ import leasehold
 import pytest
 from conftest import SOAK
 
-PYTHON = Path(__file__).parent.parent
+PROJECT_DIR = Path(__file__).parent.parent
 
 
-def check(*arguments: str) -> None:
+def run_module(*arguments: str) -> None:
     done = subprocess.run(
-        [sys.executable, "-m", *arguments], cwd=PYTHON, capture_output=True, text=True, timeout=300
+        [sys.executable, "-m", *arguments],
+        cwd=PROJECT_DIR,
+        capture_output=True,
+        text=True,
+        timeout=300,
     )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_the_package_is_typed_throughout() -> None:
-    check("mypy", "--strict", "python/leasehold", "tests/typed.py")
+def test_package_passes_strict_mypy() -> None:
+    run_module("mypy", "--strict", "python/leasehold", "tests/typed.py")
 
 
-def test_the_stub_of_the_native_half_is_true() -> None:
-    check("mypy.stubtest", "leasehold._native", "--mypy-config-file", "pyproject.toml")
+def test_native_stub_matches_module() -> None:
+    run_module("mypy.stubtest", "leasehold._native", "--mypy-config-file", "pyproject.toml")
 
 
-def test_the_marker_is_there() -> None:
+def test_py_typed_marker_is_present() -> None:
     assert resources.files(leasehold).joinpath("py.typed").is_file()
 
 
@@ -45,8 +49,8 @@ def test_every_public_name_is_documented() -> None:
                 assert value.__doc__, f"{name}.{attribute}"
 
 
-def test_asyncio_is_not_imported_without_need() -> None:
-    """A script that takes one lock need not pay for it."""
+def test_asyncio_is_imported_lazily() -> None:
+    """A synchronous script should not pay for importing asyncio."""
     program = """
 import sys, leasehold
 with leasehold.connect("memory://").lock("a"): pass
@@ -55,11 +59,11 @@ assert "asyncio" not in sys.modules
     subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
 
 
-@pytest.mark.skipif(not SOAK, reason="maturin builds everything again: left to `make soak`")
-def test_the_wheel_has_everything(tmp_path: Path) -> None:
+@pytest.mark.skipif(not SOAK, reason="needs a full rebuild, so it runs only in `make soak`")
+def test_wheel_contents(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "maturin", "build", "--profile", "dev", "--out", str(tmp_path)],
-        cwd=PYTHON,
+        cwd=PROJECT_DIR,
         capture_output=True,
         text=True,
         timeout=900,

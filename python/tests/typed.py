@@ -1,4 +1,4 @@
-"""What a type checker must see. Checked by test_types.py, never run."""
+"""Type assertions for the public API. test_types.py type-checks this file; it is never run."""
 
 from datetime import timedelta
 from typing import assert_type
@@ -14,7 +14,7 @@ def sync() -> None:
         assert_type(lease.fencing_token, int)
         assert_type(lease.remaining, float)
         assert_type(lease.lost_reason, leasehold.LostReason | None)
-    # Neither kind of scope swallows an error: what follows is reachable.
+    # No context manager suppresses exceptions, so the following code is reachable.
     assert_type(client.lock("a").acquire(), leasehold.Lease)
     assert_type(client.lock("a").acquire(blocking=False), leasehold.Lease | None)
     assert_type(client.lock("a").acquire().release(), leasehold.ReleaseStatus)
@@ -23,15 +23,15 @@ def sync() -> None:
     assert_type(client.close(), bool)
 
 
-def parties() -> None:
-    with client.election("e").campaign("x") as lead:
-        assert_type(lead, leasehold.Leadership)
-        assert_type(lead.resign(), leasehold.ReleaseStatus)
+def recipes() -> None:
+    with client.election("e").campaign("x") as leadership:
+        assert_type(leadership, leasehold.Leadership)
+        assert_type(leadership.resign(), leasehold.ReleaseStatus)
     assert_type(client.election("e").campaign().acquire(False), leasehold.Leadership | None)
     for leader in client.election("e").observe():
         assert_type(leader, leasehold.Leader | None)
-    with client.double_barrier("b", 2) as inside:
-        assert_type(inside, leasehold.BarrierGuard)
+    with client.double_barrier("b", 2) as guard:
+        assert_type(guard, leasehold.BarrierGuard)
     assert_type(client.count_down_latch("l", 2).count_down(), int)
     with client.try_acquire_each(["a"]) as each:
         assert_type(each[0], leasehold.Lease | leasehold.LockError | None)
@@ -42,8 +42,8 @@ def parties() -> None:
 async def with_asyncio() -> None:
     async for leader in client.election("e").observe():
         assert_type(leader, leasehold.Leader | None)
-    async with client.double_barrier("b", 2) as inside:
-        assert_type(inside, leasehold.BarrierGuard)
+    async with client.double_barrier("b", 2) as guard:
+        assert_type(guard, leasehold.BarrierGuard)
     async with client.lock("a") as lease:
         assert_type(lease, leasehold.Lease)
     assert_type(await client.lock("a").acquire_async(blocking=False), leasehold.Lease | None)
@@ -57,12 +57,12 @@ def returns() -> int:
 
 
 @client.locked("nightly")
-def job(number: int, *, word: str = "") -> bytes:
-    return word.encode() * number
+def job(number: int, *, text: str = "") -> bytes:
+    return text.encode() * number
 
 
 @client.locked(lambda number: f"job:{number}", ttl=5)
-async def later(number: int) -> str:
+async def async_job(number: int) -> str:
     return str(number)
 
 
@@ -72,16 +72,16 @@ def skipped(number: int) -> int:
 
 
 @client.locked("job:{number}", if_busy="skip")
-async def skipped_later(number: int) -> int:
+async def async_skipped(number: int) -> int:
     return number
 
 
 async def calls() -> None:
     assert_type(skipped(1), int | None)
-    assert_type(await skipped_later(1), int | None)
+    assert_type(await async_skipped(1), int | None)
     assert_type(client.lock(b"a", ttl="30s").acquire(timeout=1), leasehold.Lease | None)
-    assert_type(job(1, word="x"), bytes)
-    assert_type(await later(1), str)
+    assert_type(job(1, text="x"), bytes)
+    assert_type(await async_job(1), str)
     job("1")  # type: ignore[arg-type]
     client.lock("a", ttl=[30])  # type: ignore[arg-type]
     client.lock(1)  # type: ignore[arg-type]

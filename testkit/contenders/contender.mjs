@@ -1,8 +1,8 @@
 /**
- * contender.mjs URL NAME COUNT DIR WHO [--wasm]: takes the lock COUNT times, with a section for the oracle under
- * each lease. JavaScript can't read the oracle's clock, so that a program ($STEP) does the section.
+ * `contender.mjs URL NAME COUNT DIR ID [--wasm]` acquires a lock COUNT times. JavaScript cannot read the boot
+ * clock, so under each lease it runs the program $STEP, which logs a critical section for the oracle.
  *
- * Prints `ready`, waits for a line on its input, and prints `done` at the end.
+ * It prints `ready`, waits for a line on stdin, and prints `done` at the end.
  */
 
 import { spawnSync } from "node:child_process";
@@ -11,21 +11,21 @@ import process from "node:process";
 
 import { connect } from "../../examples/connect.mjs";
 
-const [url, name, count, folder, who, flag] = process.argv.slice(2);
+const [url, name, count, dir, id, flag] = process.argv.slice(2);
 const client = await connect(url, flag === "--wasm");
 
 function section(lease) {
   const env = { ...process.env, LEASEHOLD_FENCING_TOKEN: String(lease.fencingToken) };
-  const step = spawnSync(process.env.STEP, [folder, who], { env, stdio: "inherit" });
+  const step = spawnSync(process.env.STEP, [dir, id], { env, stdio: "inherit" });
   if (step.status !== 0) {
-    throw step.error ?? new Error(`the section ended with ${step.status}`);
+    throw step.error ?? new Error(`$STEP exited with ${step.status}`);
   }
 }
 
 console.log("ready");
 await once(process.stdin, "data");
 process.stdin.pause();
-for (let turn = 0; turn < Number(count); turn++) {
+for (let i = 0; i < Number(count); i++) {
   await client.withLock(name, { ttl: "30s" }, section);
 }
 console.log("done");

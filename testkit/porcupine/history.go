@@ -11,55 +11,55 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// line is one operation as testkit/src/history writes it.
-type line struct {
+// record is one operation, as written by testkit/src/history.
+type record struct {
 	Client  *int    `json:"client"`
 	Lock    *string `json:"lock"`
 	Op      string  `json:"op"`
 	Outcome string  `json:"outcome"`
-	Fence   uint64  `json:"fence"`
+	Token   uint64  `json:"token"`
 	Call    *int64  `json:"call"`
-	// Nothing for what may take place at any time after the call.
+	// Return is nil if the operation may take effect at any time after the call.
 	Return *int64 `json:"return"`
 }
 
-// read takes a history from its lines. Also answers how many operations had an unknown outcome.
-func read(from io.Reader) (history []porcupine.Operation, unknown int, err error) {
-	lines := bufio.NewScanner(from)
+// readHistory parses JSON lines. It also counts the operations whose outcome is unknown.
+func readHistory(r io.Reader) (history []porcupine.Operation, unknown int, err error) {
+	lines := bufio.NewScanner(r)
 	for number := 1; lines.Scan(); number++ {
-		var it line
-		if err := json.Unmarshal(lines.Bytes(), &it); err != nil {
+		var rec record
+		if err := json.Unmarshal(lines.Bytes(), &rec); err != nil {
 			return nil, 0, fmt.Errorf("line %d: %w", number, err)
 		}
-		if it.Client == nil || it.Lock == nil || it.Call == nil {
+		if rec.Client == nil || rec.Lock == nil || rec.Call == nil {
 			return nil, 0, fmt.Errorf("line %d: client, lock or call is missing", number)
 		}
-		if it.Outcome == "unknown" {
+		if rec.Outcome == "unknown" {
 			unknown++
 		}
-		if it.Op == "acquire" && it.Outcome != "ok" {
-			// Whatever became of it, nobody saw it.
+		if rec.Op == "acquire" && rec.Outcome != "ok" {
+			// No client received this lease, so the model can ignore it.
 			continue
 		}
-		switch it.Op {
+		switch rec.Op {
 		case "acquire", "held", "release", "lost":
 		default:
-			return nil, 0, fmt.Errorf("line %d: %q is no operation", number, it.Op)
+			return nil, 0, fmt.Errorf("line %d: unknown operation %q", number, rec.Op)
 		}
-		if it.Fence == 0 {
-			return nil, 0, fmt.Errorf("line %d: a tenure without a fence", number)
+		if rec.Token == 0 {
+			return nil, 0, fmt.Errorf("line %d: the fencing token is missing", number)
 		}
-		end, known := int64(math.MaxInt64), it.Return != nil
+		end, known := int64(math.MaxInt64), rec.Return != nil
 		if known {
-			end = *it.Return
+			end = *rec.Return
 		}
-		if end < *it.Call {
-			return nil, 0, fmt.Errorf("line %d: returned before it was called", number)
+		if end < *rec.Call {
+			return nil, 0, fmt.Errorf("line %d: the return time precedes the call time", number)
 		}
 		history = append(history, porcupine.Operation{
-			ClientId: *it.Client,
-			Input:    input{op: it.Op, lock: *it.Lock, fence: it.Fence, known: known},
-			Call:     *it.Call,
+			ClientId: *rec.Client,
+			Input:    input{op: rec.Op, lock: *rec.Lock, token: rec.Token, known: known},
+			Call:     *rec.Call,
 			Return:   end,
 		})
 	}
@@ -67,7 +67,7 @@ func read(from io.Reader) (history []porcupine.Operation, unknown int, err error
 		return nil, 0, err
 	}
 	if len(history) == 0 {
-		return nil, 0, errors.New("an empty history shows nothing")
+		return nil, 0, errors.New("the history is empty")
 	}
 	return history, unknown, nil
 }

@@ -1,5 +1,9 @@
-// porcupine FILE...: whether the histories that the fault tests recorded are those of a lock that one
-// holds at a time, with fences that grow. Exit: 1 where one is not, with a picture beside it.
+// Command porcupine checks that the histories recorded by the fault tests are linearizable with
+// respect to a mutex with increasing fencing tokens.
+//
+// Usage: porcupine FILE...
+//
+// If a check fails, it writes an HTML visualization next to the file and exits with status 1.
 package main
 
 import (
@@ -11,49 +15,49 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// A history that takes longer is not checked, and that is a failure too.
-const patience = 2 * time.Minute
+// checkTimeout limits the time spent on one history. A timeout counts as a failure.
+const checkTimeout = 2 * time.Minute
 
 func main() {
 	if len(os.Args) < 2 {
 		fmt.Fprintln(os.Stderr, "usage: porcupine FILE...")
 		os.Exit(64)
 	}
-	bad := 0
-	for _, file := range os.Args[1:] {
-		if err := check(file); err != nil {
-			fmt.Fprintf(os.Stderr, "%s: %v\n", file, err)
-			bad++
+	failures := 0
+	for _, path := range os.Args[1:] {
+		if err := check(path); err != nil {
+			fmt.Fprintf(os.Stderr, "%s: %v\n", path, err)
+			failures++
 		}
 	}
-	if bad > 0 {
+	if failures > 0 {
 		os.Exit(1)
 	}
 }
 
-func check(file string) error {
-	from, err := os.Open(file)
+func check(path string) error {
+	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer from.Close()
-	history, unknown, err := read(from)
+	defer f.Close()
+	history, unknown, err := readHistory(f)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
-	result, info := porcupine.CheckOperationsVerbose(fencedMutex, history, patience)
+	start := time.Now()
+	result, info := porcupine.CheckOperationsVerbose(fencedMutex, history, checkTimeout)
 	if result == porcupine.Ok {
-		fmt.Printf("%s: %d operations on %d locks, %d of unknown outcome: one holder at a time (%.1f s)\n",
-			file, len(history), len(fencedMutex.Partition(history)), unknown, time.Since(began).Seconds())
+		fmt.Printf("%s: %d operations on %d locks, %d of unknown outcome: linearizable (%.1f s)\n",
+			path, len(history), len(fencedMutex.Partition(history)), unknown, time.Since(start).Seconds())
 		return nil
 	}
-	picture := strings.TrimSuffix(file, ".jsonl") + ".html"
-	if err := porcupine.VisualizePath(fencedMutex, info, picture); err != nil {
-		picture = err.Error()
+	report := strings.TrimSuffix(path, ".jsonl") + ".html"
+	if err := porcupine.VisualizePath(fencedMutex, info, report); err != nil {
+		report = err.Error()
 	}
 	if result == porcupine.Unknown {
-		return fmt.Errorf("not decided within %v; %s", patience, picture)
+		return fmt.Errorf("the check timed out after %v: see %s", checkTimeout, report)
 	}
-	return fmt.Errorf("NOT the history of a lock: see %s", picture)
+	return fmt.Errorf("NOT linearizable: see %s", report)
 }

@@ -6,23 +6,23 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// input is what a client did.
+// input is one client operation.
 type input struct {
 	op    string
 	lock  string
-	fence uint64
-	// known is whether the client heard that it took place, and so when it did at the latest.
+	token uint64
+	// known is true if the client saw the operation complete, which bounds when it took effect.
 	known bool
 }
 
-// state is one lock's: who holds it, by its fence, 0 for nobody; and the last fence given out.
+// state holds a lock's current fencing token (0 if it is free) and the last token issued.
 type state struct {
-	holder, last uint64
+	holder, lastToken uint64
 }
 
-// fencedMutex is a lock with tenures that may end by themselves. Every grant has a fence larger than
-// any before. What nobody can have seen changes nothing: an acquire that failed, or whose outcome is
-// unknown, leaves at most a tenure that ends by itself.
+// fencedMutex models a mutex whose leases can expire. Every grant has a greater fencing token than
+// all earlier grants. Failed and indeterminate acquires are omitted, because at most they create a
+// lease that no client uses and that later expires.
 var fencedMutex = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		var order []string
@@ -42,31 +42,31 @@ var fencedMutex = porcupine.Model{
 	},
 	Init: func() any { return state{} },
 	Step: func(before, in, _ any) (bool, any) {
-		now, did := before.(state), in.(input)
-		switch did.op {
+		current, event := before.(state), in.(input)
+		switch event.op {
 		case "acquire":
-			if now.holder != 0 || did.fence <= now.last {
-				return false, now
+			if current.holder != 0 || event.token <= current.lastToken {
+				return false, current
 			}
-			return true, state{holder: did.fence, last: did.fence}
+			return true, state{holder: event.token, lastToken: event.token}
 		case "held":
-			return now.holder == did.fence, now
+			return current.holder == event.token, current
 		case "release", "lost":
-			if now.holder == did.fence {
-				return true, state{last: now.last}
+			if current.holder == event.token {
+				return true, state{lastToken: current.lastToken}
 			}
-			return !did.known, now
+			return !event.known, current
 		}
-		return false, now
+		return false, current
 	},
 	DescribeOperation: func(in, _ any) string {
-		did := in.(input)
-		if did.known {
-			return fmt.Sprintf("%s %d", did.op, did.fence)
+		event := in.(input)
+		if event.known {
+			return fmt.Sprintf("%s %d", event.op, event.token)
 		}
-		return fmt.Sprintf("%s %d?", did.op, did.fence)
+		return fmt.Sprintf("%s %d?", event.op, event.token)
 	},
-	DescribeState: func(now any) string {
-		return fmt.Sprintf("holder %d", now.(state).holder)
+	DescribeState: func(current any) string {
+		return fmt.Sprintf("holder %d", current.(state).holder)
 	},
 }

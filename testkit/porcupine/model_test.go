@@ -8,14 +8,15 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Each is "op fence call return", with "-" for a return that nobody saw.
-func judge(t *testing.T, operations ...string) bool {
+// isLinearizable checks operations of the form "op token call return". A return time of "-" means
+// that the outcome is unknown.
+func isLinearizable(t *testing.T, operations ...string) bool {
 	t.Helper()
 	var lines []string
 	for client, operation := range operations {
 		var op, end string
-		var fence, call int
-		if _, err := fmt.Sscan(operation, &op, &fence, &call, &end); err != nil {
+		var token, call int
+		if _, err := fmt.Sscan(operation, &op, &token, &call, &end); err != nil {
 			t.Fatal(err)
 		}
 		outcome := "ok"
@@ -23,62 +24,62 @@ func judge(t *testing.T, operations ...string) bool {
 			end, outcome = "null", "unknown"
 		}
 		lines = append(lines, fmt.Sprintf(
-			`{"client":%d,"lock":"a","op":%q,"outcome":%q,"fence":%d,"call":%d,"return":%s}`,
-			client, op, outcome, fence, call, end))
+			`{"client":%d,"lock":"a","op":%q,"outcome":%q,"token":%d,"call":%d,"return":%s}`,
+			client, op, outcome, token, call, end))
 	}
-	history, _, err := read(strings.NewReader(strings.Join(lines, "\n")))
+	history, _, err := readHistory(strings.NewReader(strings.Join(lines, "\n")))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return porcupine.CheckOperations(fencedMutex, history)
 }
 
-func TestWhatALockDoes(t *testing.T) {
+func TestAcceptsValidHistories(t *testing.T) {
 	for name, history := range map[string][]string{
-		"in turn":             {"acquire 1 0 1", "held 1 2 3", "release 1 4 5", "acquire 2 6 7"},
-		"handed over":         {"acquire 1 0 1", "acquire 2 2 9", "release 1 4 6", "held 2 10 11"},
-		"expired":             {"acquire 1 0 1", "held 1 2 3", "lost 1 3 -", "acquire 2 4 9"},
-		"released unheard":    {"acquire 1 0 1", "release 1 2 -", "acquire 2 3 9", "held 2 10 11"},
-		"released very late":  {"acquire 1 0 1", "acquire 2 2 20", "release 1 3 -", "held 1 4 5"},
-		"held until granted":  {"acquire 1 0 1", "held 1 2 6", "lost 1 6 -", "acquire 2 1 9"},
-		"stopped and expired": {"acquire 1 0 9", "lost 1 0 -", "acquire 2 4 6", "held 2 7 8"},
-		"a fence was lost":    {"acquire 1 0 1", "release 1 2 3", "acquire 9 4 5"},
+		"sequential":           {"acquire 1 0 1", "held 1 2 3", "release 1 4 5", "acquire 2 6 7"},
+		"hand-off":             {"acquire 1 0 1", "acquire 2 2 9", "release 1 4 6", "held 2 10 11"},
+		"expired":              {"acquire 1 0 1", "held 1 2 3", "lost 1 3 -", "acquire 2 4 9"},
+		"release reply lost":   {"acquire 1 0 1", "release 1 2 -", "acquire 2 3 9", "held 2 10 11"},
+		"delayed release":      {"acquire 1 0 1", "acquire 2 2 20", "release 1 3 -", "held 1 4 5"},
+		"check overlaps grant": {"acquire 1 0 1", "held 1 2 6", "lost 1 6 -", "acquire 2 1 9"},
+		"paused and expired":   {"acquire 1 0 9", "lost 1 0 -", "acquire 2 4 6", "held 2 7 8"},
+		"gap in tokens":        {"acquire 1 0 1", "release 1 2 3", "acquire 9 4 5"},
 	} {
-		if !judge(t, history...) {
-			t.Errorf("%s: refused", name)
+		if !isLinearizable(t, history...) {
+			t.Errorf("%s: valid history was rejected", name)
 		}
 	}
 }
 
-func TestWhatNoLockDoes(t *testing.T) {
+func TestRejectsInvalidHistories(t *testing.T) {
 	for name, history := range map[string][]string{
 		"two holders":           {"acquire 1 0 1", "acquire 2 2 3"},
-		"two holders, both see": {"acquire 1 0 1", "lost 1 1 -", "acquire 2 2 3", "held 1 4 5"},
-		"believes after it":     {"acquire 1 0 1", "release 1 2 3", "held 1 4 5"},
-		"granted before it":     {"acquire 1 0 1", "acquire 2 2 3", "release 1 4 5", "held 2 6 7"},
-		"fences go back":        {"acquire 2 0 1", "release 2 2 3", "acquire 1 4 5"},
-		"one fence twice":       {"acquire 1 0 1", "release 1 2 3", "acquire 1 4 5"},
-		"held by nobody":        {"held 1 0 1"},
-		"lost before it ended":  {"acquire 1 0 1", "lost 1 5 -", "acquire 2 2 3", "held 2 6 7"},
-		"released another's":    {"acquire 1 0 1", "release 1 2 3", "acquire 2 4 5", "release 1 6 7"},
+		"held after next grant": {"acquire 1 0 1", "lost 1 1 -", "acquire 2 2 3", "held 1 4 5"},
+		"held after release":    {"acquire 1 0 1", "release 1 2 3", "held 1 4 5"},
+		"grant before release":  {"acquire 1 0 1", "acquire 2 2 3", "release 1 4 5", "held 2 6 7"},
+		"decreasing tokens":     {"acquire 2 0 1", "release 2 2 3", "acquire 1 4 5"},
+		"duplicate token":       {"acquire 1 0 1", "release 1 2 3", "acquire 1 4 5"},
+		"held without grant":    {"held 1 0 1"},
+		"grant before loss":     {"acquire 1 0 1", "lost 1 5 -", "acquire 2 2 3", "held 2 6 7"},
+		"stale release":         {"acquire 1 0 1", "release 1 2 3", "acquire 2 4 5", "release 1 6 7"},
 	} {
-		if judge(t, history...) {
-			t.Errorf("%s: taken for a lock", name)
+		if isLinearizable(t, history...) {
+			t.Errorf("%s: invalid history was accepted", name)
 		}
 	}
 }
 
-func TestWhatIsNoHistory(t *testing.T) {
+func TestRejectsMalformedInput(t *testing.T) {
 	for _, text := range []string{
 		"",
 		"{",
 		`{"client":1,"lock":"a","op":"acquire","outcome":"ok","call":0,"return":1}`,
-		`{"client":1,"lock":"a","op":"steal","outcome":"ok","fence":1,"call":0,"return":1}`,
-		`{"client":1,"lock":"a","op":"held","outcome":"ok","fence":1,"call":2,"return":1}`,
-		`{"client":1,"op":"held","outcome":"ok","fence":1,"call":2,"return":3}`,
+		`{"client":1,"lock":"a","op":"steal","outcome":"ok","token":1,"call":0,"return":1}`,
+		`{"client":1,"lock":"a","op":"held","outcome":"ok","token":1,"call":2,"return":1}`,
+		`{"client":1,"op":"held","outcome":"ok","token":1,"call":2,"return":3}`,
 	} {
-		if _, _, err := read(strings.NewReader(text)); err == nil {
-			t.Errorf("%s: taken for a history", text)
+		if _, _, err := readHistory(strings.NewReader(text)); err == nil {
+			t.Errorf("%s: malformed input was accepted", text)
 		}
 	}
 }

@@ -25,5 +25,9 @@ pub fn redis_at(url: &str, adjust: impl FnOnce(&mut RedisConfig)) -> Arc<dyn Que
     let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(url) else { panic!("not a Redis URL") };
     let mut config = RedisUrl::config(&url);
     adjust(&mut config);
-    redis_on(TcpConnector::new(url), &leasehold::runtime::default_env().expect("threads"), &config)
+    redis_on(
+        TcpConnector::new(url),
+        &leasehold::runtime::default_env().expect("start the runtime"),
+        &config,
+    )
 }

@@ -1,31 +1,34 @@
-//! Contract suite, oracles, virtual time and real processes for testing leasehold.
+//! Test support for leasehold: the store contract suite, checkers, virtual time, and real servers
+//! and processes.
 //!
-//! For tests of the library, of its bindings and of a store that someone else writes; never part of
-//! a product.
+//! The tests of the library, its bindings and third-party stores use this crate. Do not use it in
+//! production code.
 
-mod face;
-mod folder;
+mod binaries;
+mod language;
 pub mod oracle;
-mod program;
+pub mod permit_checker;
+mod tempdir;
 
-pub use face::{Face, Runner, swift_program};
-pub use folder::{folder, folder_in_memory};
-pub use program::program;
+pub use binaries::binary;
+pub use language::{Language, Runner, swift_program};
+pub use tempdir::{tempdir, tempdir_in_memory};
 
 // The demo uses only the items above.
 #[cfg(feature = "full")]
 pub mod backend;
-pub mod beliefs;
 #[cfg(feature = "full")]
 pub mod contract;
 #[cfg(feature = "full")]
-mod guarded;
+mod fenced_resource;
 #[cfg(feature = "full")]
 pub mod history;
 #[cfg(feature = "full")]
-pub mod model;
+pub mod interop;
 #[cfg(feature = "full")]
-pub mod peer;
+mod manual_poller;
+#[cfg(feature = "full")]
+pub mod model;
 #[cfg(feature = "full")]
 mod process;
 #[cfg(feature = "full")]
@@ -35,26 +38,24 @@ pub mod proxy;
 #[cfg(feature = "full")]
 mod random;
 #[cfg(feature = "full")]
+mod scale;
+#[cfg(feature = "full")]
 pub mod server;
 #[cfg(feature = "full")]
 pub mod sim;
 #[cfg(feature = "full")]
-mod soak;
+mod virtual_time;
 #[cfg(feature = "full")]
-mod stepper;
-#[cfg(feature = "full")]
-mod turn;
-#[cfg(feature = "full")]
-mod world;
+mod writer_lock;
 
 #[cfg(feature = "full")]
 pub use {
-    guarded::Guarded,
+    fenced_resource::FencedResource,
+    manual_poller::ManualPoller,
     process::Process,
     property::property,
     random::SeededRandom,
-    soak::{size, soak},
-    stepper::Stepper,
-    turn::{Turn, stop_between_steps, turn_is_free},
-    world::World,
+    scale::{scaled, soak},
+    virtual_time::VirtualRuntime,
+    writer_lock::{WriterLockGuard, pause_between_transactions},
 };

@@ -1,21 +1,27 @@
-//! The judge of overlaps, outside the library: it believes files and the kernel's clock only.
+//! Checks mutual exclusion independently of the library, using only files and the kernel's clock.
 //!
-//! Whoever holds the lock does one *section*: an unlocked read-modify-write of a shared counter,
-//! with a line in a log of its own at each end. Two sections that overlap show in the log, and
-//! usually lose an update of the counter too.
+//! Each lock holder runs a critical *section*: an unsynchronized read-modify-write of a shared
+//! counter, with a log line at the start and at the end. Overlapping sections show up in the logs,
+//! and usually also lose a counter update.
 //!
-//! # The files, for contenders in other languages
-//! In one folder, per process a log that it alone appends to, `<anything>.log`, and one `counter`:
+//! # File format
+//! Contenders in any language share one directory. It contains a `counter` file, and one
+//! append-only `<name>.log` per contender:
 //! ```text
-//! S <start> <pid> <fence> <who>
-//! E <start> <end> <pid> <fence> <who>
+//! S <start> <pid> <token> <contender>
+//! E <start> <end> <pid> <token> <contender>
 //! ```
-//! One line per write, fields separated by one space, `who` without spaces; times are nanoseconds
-//! of CLOCK_BOOTTIME (`time.clock_gettime_ns(time.CLOCK_BOOTTIME)`; CLOCK_MONOTONIC on macOS). A
-//! section is: append the S line; read the decimal number in `counter` (0 where it is missing); do
-//! the work; write the number plus one; append the E line, whose `<end>` was read before the write
-//! of the line; and only then give the lock back. A section without its E line is one whose
-//! process was killed: it may or may not have counted.
+//! Each line is written with a single `write`. Fields are separated by one space and contain no
+//! spaces. Times are nanoseconds of `CLOCK_BOOTTIME` (`CLOCK_MONOTONIC` on macOS).
+//!
+//! A section consists of these steps:
+//! 1. Append the S line.
+//! 2. Read the decimal number in `counter`, or use 0 if the file is missing.
+//! 3. Do the work, and write the number plus one.
+//! 4. Read the clock, and append the E line.
+//!
+//! The contender releases the lock only after that. A section without an E line belongs to a killed
+//! process, which may or may not have incremented the counter.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,61 +30,61 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// One contender's log.
+/// The log of one contender.
 #[derive(Debug)]
 pub struct Log {
-    folder: PathBuf,
+    dir: PathBuf,
     file: File,
-    who: String,
+    contender: String,
 }
 
-/// One section under way.
+/// A critical section in progress.
 #[derive(Debug)]
 pub struct Section<'l> {
     log: &'l mut Log,
     start: u64,
-    fence: u64,
+    token: u64,
     count: u64,
 }
 
 impl Log {
-    /// The log of the contender `who` (no spaces) in `folder`.
+    /// Opens the log of `contender` in `dir`.
     ///
     /// # Errors
-    /// As the file system refuses.
-    pub fn open(folder: &Path, who: &str) -> io::Result<Self> {
-        let path = folder.join(format!("{who}-{}.log", std::process::id()));
+    /// If the file cannot be opened.
+    pub fn open(dir: &Path, contender: &str) -> io::Result<Self> {
+        let path = dir.join(format!("{contender}-{}.log", std::process::id()));
         let file = OpenOptions::new().create(true).append(true).open(path)?;
-        Ok(Self { folder: folder.to_owned(), file, who: who.replace(' ', "_") })
+        Ok(Self { dir: dir.to_owned(), file, contender: contender.replace(' ', "_") })
     }
 
-    /// Starts a section under `fence`.
+    /// Starts a section under a lease with the fencing token `token`.
     ///
     /// # Errors
-    /// As the file system refuses, or where `counter` is no number.
-    pub fn enter(&mut self, fence: u64) -> io::Result<Section<'_>> {
+    /// If a file operation fails, or the counter is not a number.
+    pub fn enter(&mut self, token: u64) -> io::Result<Section<'_>> {
         let start = boot_nanos();
-        let line = format!("S {start} {} {fence} {}\n", std::process::id(), self.who);
+        let line = format!("S {start} {} {token} {}\n", std::process::id(), self.contender);
         self.file.write_all(line.as_bytes())?;
-        let count = read_count(&self.folder)?;
-        Ok(Section { log: self, start, fence, count })
+        let count = read_count(&self.dir)?;
+        Ok(Section { log: self, start, token, count })
     }
 }
 
 impl Section<'_> {
-    /// Ends the section. Before the lock is given back.
+    /// Ends the section. Call this before releasing the lock.
     ///
     /// # Errors
-    /// As the file system refuses.
+    /// If a write fails.
     pub fn leave(self) -> io::Result<()> {
-        fs::write(self.log.folder.join("counter"), (self.count + 1).to_string())?;
+        fs::write(self.log.dir.join("counter"), (self.count + 1).to_string())?;
         let (start, end, pid) = (self.start, boot_nanos(), std::process::id());
-        let line = format!("E {start} {end} {pid} {} {}\n", self.fence, self.log.who);
+        let line = format!("E {start} {end} {pid} {} {}\n", self.token, self.log.contender);
         self.log.file.write_all(line.as_bytes())
     }
 }
 
-/// Nanoseconds of the boot clock, from the kernel itself.
+/// Reads the boot clock directly from the kernel, in nanoseconds.
 #[must_use]
 pub fn boot_nanos() -> u64 {
     #[cfg(target_os = "linux")]
@@ -89,115 +95,117 @@ pub fn boot_nanos() -> u64 {
     at.tv_sec.unsigned_abs() * 1_000_000_000 + at.tv_nsec.unsigned_abs()
 }
 
-/// A section as the logs tell it.
+/// A section parsed from the logs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Held {
-    /// When it started.
+pub struct LoggedSection {
+    /// The start time.
     pub start: u64,
-    /// When it ended; none where its process was killed in it.
+    /// The end time, or `None` if the process was killed during the section.
     pub end: Option<u64>,
-    /// Its process.
+    /// The process ID.
     pub pid: u32,
-    /// The fence of its tenure.
-    pub fence: u64,
-    /// Its contender.
-    pub who: String,
+    /// The lease's fencing token.
+    pub token: u64,
+    /// The contender's name.
+    pub contender: String,
 }
 
-/// What the logs and the counter say.
+/// The result of checking the logs and the counter.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Verdict {
-    /// All sections, by their start.
-    pub sections: Vec<Held>,
-    /// Pairs of sections that overlap.
-    pub overlaps: Vec<(Held, Held)>,
-    /// Pairs of sections, one after the other, whose fences don't grow.
-    pub disorder: Vec<(Held, Held)>,
-    /// The counter.
+pub struct CheckResult {
+    /// All sections, ordered by start time.
+    pub sections: Vec<LoggedSection>,
+    /// Pairs of overlapping sections.
+    pub overlaps: Vec<(LoggedSection, LoggedSection)>,
+    /// Pairs of consecutive sections whose fencing token did not increase.
+    pub token_regressions: Vec<(LoggedSection, LoggedSection)>,
+    /// The final value of the counter.
     pub counter: u64,
-    /// Sections that ended.
+    /// The number of completed sections.
     pub ended: u64,
-    /// Sections whose process was killed.
+    /// The number of sections whose process was killed.
     pub killed: u64,
 }
 
-/// Reads all logs in `folder` and judges them.
+/// Reads and checks all logs in `dir`.
 ///
 /// # Errors
-/// As the file system refuses, and for a line that is none of the two.
-pub fn judge(folder: &Path) -> io::Result<Verdict> {
-    let mut sections: BTreeMap<(u64, u32), Held> = BTreeMap::new();
-    for entry in fs::read_dir(folder)? {
+/// If a file cannot be read or is malformed.
+pub fn check_logs(dir: &Path) -> io::Result<CheckResult> {
+    let mut sections: BTreeMap<(u64, u32), LoggedSection> = BTreeMap::new();
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.extension().is_none_or(|extension| extension != "log") {
             continue;
         }
         let text = fs::read_to_string(&path)?;
-        // A process killed in its write leaves half a line at the end.
-        let whole = text.rfind('\n').map_or("", |end| &text[..end]);
-        for line in whole.lines() {
-            let held = parse(line).ok_or_else(|| {
-                io::Error::other(format!("{}: {line:?} is not a line of a log", path.display()))
+        // A process that was killed during a write can leave a partial last line.
+        let complete = text.rfind('\n').map_or("", |end| &text[..end]);
+        for line in complete.lines() {
+            let section = parse(line).ok_or_else(|| {
+                io::Error::other(format!("{}: {line:?} is not a valid log line", path.display()))
             })?;
-            let slot = sections.entry((held.start, held.pid)).or_insert_with(|| held.clone());
-            slot.end = slot.end.or(held.end);
+            let slot =
+                sections.entry((section.start, section.pid)).or_insert_with(|| section.clone());
+            slot.end = slot.end.or(section.end);
         }
     }
-    let sections: Vec<Held> = sections.into_values().collect();
-    let mut verdict = Verdict { counter: read_count(folder)?, ..Verdict::default() };
-    let mut open: Option<&Held> = None;
+    let sections: Vec<LoggedSection> = sections.into_values().collect();
+    let mut result = CheckResult { counter: read_count(dir)?, ..CheckResult::default() };
+    let mut latest: Option<&LoggedSection> = None;
     for section in &sections {
-        if let Some(before) = open {
-            if before.end.is_some_and(|end| end > section.start) {
-                verdict.overlaps.push((before.clone(), section.clone()));
+        if let Some(previous) = latest {
+            if previous.end.is_some_and(|end| end > section.start) {
+                result.overlaps.push((previous.clone(), section.clone()));
             }
-            if section.fence <= before.fence {
-                verdict.disorder.push((before.clone(), section.clone()));
+            if section.token <= previous.token {
+                result.token_regressions.push((previous.clone(), section.clone()));
             }
         }
-        // Of two that overlap, the longer is still in the way of the next.
-        open = match open {
-            Some(before) if before.end > section.end.max(Some(section.start)) => Some(before),
+        // Compare the next section with whichever of the two ends later.
+        latest = match latest {
+            Some(previous) if previous.end > section.end.max(Some(section.start)) => Some(previous),
             _ => Some(section),
         };
     }
-    // A process is killed once, so two of its contenders were inside at that moment. Where it is one contender, it
-    // had given the first section up, as it must when its lease is lost.
-    let mut killed: BTreeMap<u32, &Held> = BTreeMap::new();
+    // A process is killed only once, so unfinished sections of two of its contenders overlapped at
+    // that moment. A single contender can leave several, because it abandons a section when its
+    // lease is lost.
+    let mut killed: BTreeMap<u32, &LoggedSection> = BTreeMap::new();
     for section in sections.iter().filter(|section| section.end.is_none()) {
-        if let Some(before) = killed.insert(section.pid, section)
-            && before.who != section.who
+        if let Some(previous) = killed.insert(section.pid, section)
+            && previous.contender != section.contender
         {
-            verdict.overlaps.push((before.clone(), section.clone()));
+            result.overlaps.push((previous.clone(), section.clone()));
         }
     }
-    verdict.ended = sections.iter().filter(|section| section.end.is_some()).count() as u64;
-    verdict.killed = sections.len() as u64 - verdict.ended;
-    verdict.sections = sections;
-    Ok(verdict)
+    result.ended = sections.iter().filter(|section| section.end.is_some()).count() as u64;
+    result.killed = sections.len() as u64 - result.ended;
+    result.sections = sections;
+    Ok(result)
 }
 
-impl Verdict {
-    /// Whether nothing speaks against exclusion: no overlap, fences in grant order, and no update
-    /// of the counter lost.
+impl CheckResult {
+    /// Returns whether no sections overlap, fencing tokens increase, and no counter update was
+    /// lost.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        let counted = (self.ended..=self.ended + self.killed).contains(&self.counter);
-        self.overlaps.is_empty() && self.disorder.is_empty() && counted
+        let counter_matches = (self.ended..=self.ended + self.killed).contains(&self.counter);
+        self.overlaps.is_empty() && self.token_regressions.is_empty() && counter_matches
     }
 
-    /// Sections that ended, by contender.
+    /// Returns the number of completed sections of each contender.
     #[must_use]
-    pub fn shares(&self) -> BTreeMap<&str, u64> {
-        let mut shares = BTreeMap::new();
+    pub fn counts_by_contender(&self) -> BTreeMap<&str, u64> {
+        let mut counts = BTreeMap::new();
         for section in self.sections.iter().filter(|section| section.end.is_some()) {
-            *shares.entry(section.who.as_str()).or_default() += 1;
+            *counts.entry(section.contender.as_str()).or_default() += 1;
         }
-        shares
+        counts
     }
 
-    /// The longest time from the end of a section to the start of the next: how long the lock can
-    /// have been nobody's, or an orphan's, while others waited (oracle O5).
+    /// Returns the longest time between the end of a section and the start of the next. This bounds
+    /// how long the lock was free or orphaned while others were waiting.
     #[must_use]
     pub fn longest_gap(&self) -> Duration {
         let ends = self.sections.iter().map(|section| section.end.unwrap_or(section.start));
@@ -206,37 +214,40 @@ impl Verdict {
         Duration::from_nanos(gaps.max().unwrap_or_default())
     }
 
-    /// Jain's fairness index over the contenders' sections that started until the first contender
-    /// had its last: 1 is fair, 1/n is one contender alone. (Over the whole run it would be 1 for
-    /// any order, where all do the same number.)
+    /// Returns Jain's fairness index of the section counts: 1 is fair, and 1/n means that one
+    /// contender got every grant.
+    ///
+    /// Only sections up to the point when the first contender finishes are counted. All contenders
+    /// run the same number of sections, so the index of a whole run would always be 1.
     #[must_use]
     pub fn fairness(&self) -> f64 {
         let mut last: BTreeMap<&str, u64> = BTreeMap::new();
         for section in &self.sections {
-            last.insert(&section.who, section.start);
+            last.insert(&section.contender, section.start);
         }
         let until = last.values().copied().min().unwrap_or_default();
-        let mut shares: BTreeMap<&str, f64> = last.keys().map(|who| (*who, 0.0)).collect();
+        let mut counts: BTreeMap<&str, f64> =
+            last.keys().map(|contender| (*contender, 0.0)).collect();
         for section in self.sections.iter().take_while(|section| section.start <= until) {
-            *shares.entry(&section.who).or_default() += 1.0;
+            *counts.entry(&section.contender).or_default() += 1.0;
         }
         let (sum, squares) =
-            shares.values().fold((0.0, 0.0), |(sum, squares), x| (sum + x, squares + x * x));
-        if squares == 0.0 { 1.0 } else { sum * sum / (shares.len() as f64 * squares) }
+            counts.values().fold((0.0, 0.0), |(sum, squares), x| (sum + x, squares + x * x));
+        if squares == 0.0 { 1.0 } else { sum * sum / (counts.len() as f64 * squares) }
     }
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for CheckResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} sections by {} contenders, {} killed; overlaps {}, fences out of order {}, \
+            "{} sections by {} contenders, {} killed; overlaps {}, tokens out of order {}, \
              counter {} of {}, fairness (Jain) {:.3}, longest gap {:.3?}",
             self.sections.len(),
-            self.shares().len(),
+            self.counts_by_contender().len(),
             self.killed,
             self.overlaps.len(),
-            self.disorder.len(),
+            self.token_regressions.len(),
             self.counter,
             self.ended,
             self.fairness(),
@@ -245,34 +256,34 @@ impl fmt::Display for Verdict {
     }
 }
 
-fn parse(line: &str) -> Option<Held> {
+fn parse(line: &str) -> Option<LoggedSection> {
     let fields: Vec<&str> = line.split(' ').collect();
-    let held = |end: Option<&str>, pid: &str, fence: &str, who: &str| {
+    let section = |end: Option<&str>, pid: &str, token: &str, contender: &str| {
         let end = match end {
             Some(text) => Some(text.parse().ok()?),
             None => None,
         };
-        Some(Held {
+        Some(LoggedSection {
             start: fields[1].parse().ok()?,
             end,
             pid: pid.parse().ok()?,
-            fence: fence.parse().ok()?,
-            who: who.to_owned(),
+            token: token.parse().ok()?,
+            contender: contender.to_owned(),
         })
     };
     match fields[..] {
-        ["S", _, pid, fence, who] => held(None, pid, fence, who),
-        ["E", _, end, pid, fence, who] => held(Some(end), pid, fence, who),
+        ["S", _, pid, token, contender] => section(None, pid, token, contender),
+        ["E", _, end, pid, token, contender] => section(Some(end), pid, token, contender),
         _ => None,
     }
 }
 
-fn read_count(folder: &Path) -> io::Result<u64> {
-    match fs::read_to_string(folder.join("counter")) {
-        // Empty: read between the truncation and the write of a section that overlaps this one.
+fn read_count(dir: &Path) -> io::Result<u64> {
+    match fs::read_to_string(dir.join("counter")) {
+        // An overlapping section has truncated the file and not written it yet.
         Ok(text) if text.is_empty() => Ok(0),
         Ok(text) => text.trim().parse().map_err(|_| {
-            io::Error::other(format!("the counter is {text:?}: it was written by two at once"))
+            io::Error::other(format!("the counter {text:?} was corrupted by concurrent writes"))
         }),
         Err(missing) if missing.kind() == io::ErrorKind::NotFound => Ok(0),
         Err(other) => Err(other),
@@ -283,77 +294,77 @@ fn read_count(folder: &Path) -> io::Result<u64> {
 mod tests {
     use super::*;
 
-    fn folder_with(lines: &[&str], counter: u64) -> tempfile::TempDir {
-        let folder = crate::folder("oracle").expect("a folder");
+    fn dir_with(lines: &[&str], counter: u64) -> tempfile::TempDir {
+        let dir = crate::tempdir("oracle").unwrap();
         for (index, line) in lines.iter().enumerate() {
-            fs::write(folder.path().join(format!("{index}.log")), line).expect("a log");
+            fs::write(dir.path().join(format!("{index}.log")), line).unwrap();
         }
-        fs::write(folder.path().join("counter"), counter.to_string()).expect("a counter");
-        folder
+        fs::write(dir.path().join("counter"), counter.to_string()).unwrap();
+        dir
     }
 
     #[test]
-    fn sections_apart_are_clean() {
+    fn disjoint_sections_are_clean() {
         let lines = ["S 10 1 5 a\nE 10 20 1 5 a\nS 40 1 7 a\nE 40 50 1 7 a\n", "E 20 40 2 6 b\n"];
-        let verdict = judge(folder_with(&lines, 3).path()).expect("a verdict");
-        assert!(verdict.is_clean(), "{verdict}");
-        assert_eq!(verdict.shares(), BTreeMap::from([("a", 2), ("b", 1)]));
+        let result = check_logs(dir_with(&lines, 3).path()).unwrap();
+        assert!(result.is_clean(), "{result}");
+        assert_eq!(result.counts_by_contender(), BTreeMap::from([("a", 2), ("b", 1)]));
     }
 
     #[test]
-    fn an_overlap_is_seen_across_a_long_section() {
+    fn long_section_overlaps_all_sections_inside_it() {
         let lines = ["E 10 100 1 5 a\n", "E 20 30 2 6 b\n", "E 40 50 3 7 c\n"];
-        let verdict = judge(folder_with(&lines, 3).path()).expect("a verdict");
-        assert_eq!(verdict.overlaps.len(), 2, "{verdict}");
-        assert!(!verdict.is_clean());
+        let result = check_logs(dir_with(&lines, 3).path()).unwrap();
+        assert_eq!(result.overlaps.len(), 2, "{result}");
+        assert!(!result.is_clean());
     }
 
     #[test]
-    fn a_fence_that_repeats_or_falls_is_seen() {
+    fn repeated_or_decreasing_token_is_detected() {
         let lines = ["E 10 20 1 5 a\nE 30 40 1 5 a\nE 50 60 1 4 a\n"];
-        let verdict = judge(folder_with(&lines, 3).path()).expect("a verdict");
-        assert_eq!(verdict.disorder.len(), 2, "{verdict}");
+        let result = check_logs(dir_with(&lines, 3).path()).unwrap();
+        assert_eq!(result.token_regressions.len(), 2, "{result}");
     }
 
     #[test]
-    fn a_lost_update_is_seen() {
+    fn lost_update_is_detected() {
         let lines = ["E 10 20 1 5 a\nE 30 40 1 6 a\n"];
-        assert!(!judge(folder_with(&lines, 1).path()).expect("a verdict").is_clean());
-        assert!(!judge(folder_with(&lines, 3).path()).expect("a verdict").is_clean());
+        assert!(!check_logs(dir_with(&lines, 1).path()).unwrap().is_clean());
+        assert!(!check_logs(dir_with(&lines, 3).path()).unwrap().is_clean());
     }
 
     #[test]
-    fn a_killed_section_may_have_counted_or_not() {
+    fn killed_section_may_or_may_not_increment_the_counter() {
         let lines = ["E 10 20 1 5 a\nS 30 1 6 a\n", "E 60 70 2 7 b\nS 80 2"];
         for counter in [2, 3] {
-            let verdict = judge(folder_with(&lines, counter).path()).expect("a verdict");
-            assert!(verdict.is_clean() && verdict.killed == 1, "{verdict}");
+            let result = check_logs(dir_with(&lines, counter).path()).unwrap();
+            assert!(result.is_clean() && result.killed == 1, "{result}");
         }
         let inside = ["E 10 100 1 5 a\n", "S 50 2 6 b\n"];
-        let verdict = judge(folder_with(&inside, 1).path()).expect("a verdict");
-        assert_eq!(verdict.overlaps.len(), 1, "it started inside another's section: {verdict}");
+        let result = check_logs(dir_with(&inside, 1).path()).unwrap();
+        assert_eq!(result.overlaps.len(), 1, "the killed section started inside another: {result}");
     }
 
     #[test]
-    fn a_process_that_is_killed_in_two_sections_was_let_into_both() {
+    fn two_unfinished_sections_in_one_process_overlap() {
         let both = ["S 10 1 5 a\n", "S 20 1 6 b\n", "S 30 2 7 c\n"];
-        let verdict = judge(folder_with(&both, 0).path()).expect("a verdict");
-        assert_eq!(verdict.overlaps.len(), 1, "{verdict}");
-        let given_up = ["S 10 1 5 a\nS 20 1 6 a\n"];
-        let verdict = judge(folder_with(&given_up, 0).path()).expect("a verdict");
-        assert!(verdict.is_clean(), "{verdict}");
+        let result = check_logs(dir_with(&both, 0).path()).unwrap();
+        assert_eq!(result.overlaps.len(), 1, "{result}");
+        let abandoned = ["S 10 1 5 a\nS 20 1 6 a\n"];
+        let result = check_logs(dir_with(&abandoned, 0).path()).unwrap();
+        assert!(result.is_clean(), "{result}");
     }
 
     #[test]
-    fn one_contender_alone_is_unfair() {
+    fn dominant_contender_lowers_fairness() {
         let many: String = (0..100).map(|i| format!("E {i}0 {i}1 1 {i} a\n")).collect();
         let lines = [many.as_str(), "E 5 6 2 0 b\nE 2000 2001 2 200 b\n"];
-        let verdict = judge(folder_with(&lines, 102).path()).expect("a verdict");
-        assert!(verdict.fairness() < 0.6, "{verdict}");
+        let result = check_logs(dir_with(&lines, 102).path()).unwrap();
+        assert!(result.fairness() < 0.6, "{result}");
     }
 
     #[test]
-    fn a_strange_line_is_an_error() {
-        assert!(judge(folder_with(&["X 1 2 3\n"], 0).path()).is_err());
+    fn malformed_line_is_an_error() {
+        assert!(check_logs(dir_with(&["X 1 2 3\n"], 0).path()).is_err());
     }
 }

@@ -1,5 +1,4 @@
-//! Child processes of a test: what they print is awaited, they can be killed, stopped and woken,
-//! and none outlives the test, however it ends.
+//! Child processes that a test can control, signal and read output from.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
@@ -8,14 +7,14 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
-/// A wait for a line this long is a child that hangs.
-const HANG: Duration = Duration::from_secs(120);
+/// A child that prints nothing for this long is considered hung.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A running child. Killed and reaped when dropped.
+/// A running child process. Dropping it kills and reaps the process.
 #[derive(Debug)]
 pub struct Process {
     child: Child,
-    input: Option<ChildStdin>,
+    stdin: Option<ChildStdin>,
     output: Arc<Output>,
     label: String,
 }
@@ -23,138 +22,144 @@ pub struct Process {
 #[derive(Debug, Default)]
 struct Output {
     state: Mutex<Lines>,
-    bell: Condvar,
+    changed: Condvar,
 }
 
 #[derive(Debug, Default)]
 struct Lines {
     lines: Vec<String>,
-    /// Lines that were waited for already.
-    read: usize,
-    ended: bool,
+    /// The number of lines that `wait_for` has consumed.
+    consumed: usize,
+    eof: bool,
 }
 
 impl Process {
-    /// Starts `command` with its input and output in our hands; its errors go to ours.
+    /// Starts `command` with piped stdin and stdout. It inherits stderr.
     ///
     /// # Panics
-    /// Where it can't be started.
+    /// If the command cannot be started.
     #[must_use]
-    #[allow(clippy::disallowed_methods, reason = "a thread reads the child's output")]
+    #[allow(clippy::disallowed_methods, reason = "a thread reads the child's stdout")]
     pub fn start(command: &mut Command) -> Self {
         let label = format!("{command:?}");
         let mut child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
-            .unwrap_or_else(|error| panic!("{label} can't be started: {error}"));
+            .unwrap_or_else(|error| panic!("{label} failed to start: {error}"));
         let output = Arc::<Output>::default();
-        let reader = BufReader::new(child.stdout.take().expect("its output is a pipe"));
+        let reader = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let shared = Arc::clone(&output);
         std::thread::spawn(move || {
             for line in reader.lines().map_while(Result::ok) {
-                shared.change(|lines| lines.lines.push(line));
+                shared.update(|lines| lines.lines.push(line));
             }
-            shared.change(|lines| lines.ended = true);
+            shared.update(|lines| lines.eof = true);
         });
-        let input = child.stdin.take();
-        Self { child, input, output, label }
+        let stdin = child.stdin.take();
+        Self { child, stdin, output, label }
     }
 
-    /// The process id.
+    /// Returns the process ID.
     #[must_use]
     pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    /// Waits for the next line that starts with `prefix`; what follows the prefix.
+    /// Waits for the next line that starts with `prefix`, and returns the rest of that line.
     ///
     /// # Panics
-    /// Where the child ends or hangs without it.
+    /// If the child exits or hangs first.
     pub fn wait_for(&self, prefix: &str) -> String {
         let output = &self.output;
         let mut state = output.state.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            while let Some(line) = state.lines.get(state.read) {
+            while let Some(line) = state.lines.get(state.consumed) {
                 let found = line.strip_prefix(prefix).map(|rest| rest.trim().to_owned());
-                state.read += 1;
+                state.consumed += 1;
                 if let Some(rest) = found {
                     return rest;
                 }
             }
             let all = &state.lines;
-            assert!(!state.ended, "{} ended without {prefix:?}; it said {all:?}", self.label);
-            let (next, waited) =
-                output.bell.wait_timeout(state, HANG).unwrap_or_else(PoisonError::into_inner);
+            assert!(
+                !state.eof,
+                "{} exited without printing {prefix:?}; output: {all:?}",
+                self.label
+            );
+            let (next, waited) = output
+                .changed
+                .wait_timeout(state, OUTPUT_TIMEOUT)
+                .unwrap_or_else(PoisonError::into_inner);
             state = next;
-            assert!(!waited.timed_out(), "{} never said {prefix:?}", self.label);
+            assert!(!waited.timed_out(), "{} did not print {prefix:?} in time", self.label);
         }
     }
 
-    /// All lines so far.
+    /// Returns all lines printed so far.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         self.output.state.lock().unwrap_or_else(PoisonError::into_inner).lines.clone()
     }
 
-    /// Writes a line to its input.
+    /// Writes a line to the child's stdin.
     ///
     /// # Panics
-    /// Where it has ended.
-    pub fn say(&mut self, line: &str) {
-        let input = self.input.as_mut().expect("its input is open");
-        writeln!(input, "{line}").and_then(|()| input.flush()).expect("the child reads its input");
+    /// If the child has exited.
+    pub fn send_line(&mut self, line: &str) {
+        let stdin = self.stdin.as_mut().expect("stdin is open");
+        writeln!(stdin, "{line}").and_then(|()| stdin.flush()).expect("write to the child's stdin");
     }
 
-    /// Kills it (SIGKILL) and waits for its end.
+    /// Kills the child (SIGKILL) and waits for it to exit.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// Sends a signal.
+    /// Sends a signal to the child.
     ///
     /// # Panics
-    /// Where it has ended.
+    /// If the child has exited.
     pub fn signal(&self, signal: Signal) {
-        kill_process(self.pid(), signal).expect("the child runs");
+        kill_process(self.pid(), signal).expect("signal the child");
     }
 
-    /// Stops it (SIGSTOP), and waits until every thread of it stands still.
+    /// Sends SIGSTOP, and waits until all of the child's threads have stopped.
     ///
     /// # Panics
-    /// Where it has ended.
-    pub fn stop(&self) {
+    /// If the child has exited.
+    pub fn pause(&self) {
         self.signal(Signal::STOP);
         let (_, status) = waitpid(Some(self.pid()), WaitOptions::UNTRACED)
-            .expect("the child can be waited for")
-            .expect("it changed its state");
-        assert!(status.stopped(), "{} ended instead of stopping", self.label);
+            .expect("wait for the child")
+            .expect("the child changed state");
+        assert!(status.stopped(), "{} exited instead of stopping", self.label);
     }
 
-    /// Wakes it (SIGCONT).
+    /// Sends SIGCONT.
     ///
     /// # Panics
-    /// Where it has ended.
-    pub fn wake(&self) {
+    /// If the child has exited.
+    pub fn resume(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// Closes its input and waits for its end, and for that of its output.
+    /// Closes the child's stdin, and waits until it has exited and all its output has been read.
     ///
     /// # Panics
-    /// Where it can't be waited for.
+    /// If waiting fails or times out.
     pub fn finish(&mut self) -> ExitStatus {
-        self.input = None;
+        self.stdin = None;
         let status = self.child.wait().unwrap_or_else(|error| panic!("{}: {error}", self.label));
-        // The thread that reads may not have got to its last lines yet.
+        // The reader thread may not have read the last lines yet.
         let state = self.output.state.lock().unwrap_or_else(PoisonError::into_inner);
         let (_state, waited) = self
             .output
-            .bell
-            .wait_timeout_while(state, HANG, |lines| !lines.ended)
+            .changed
+            .wait_timeout_while(state, OUTPUT_TIMEOUT, |lines| !lines.eof)
             .unwrap_or_else(PoisonError::into_inner);
-        assert!(!waited.timed_out(), "{} left its output to a child of its own", self.label);
+        assert!(!waited.timed_out(), "a descendant of {} keeps its stdout open", self.label);
         status
     }
 
@@ -164,15 +169,15 @@ impl Process {
 }
 
 impl Output {
-    fn change(&self, change: impl FnOnce(&mut Lines)) {
-        change(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
-        self.bell.notify_all();
+    fn update(&self, update: impl FnOnce(&mut Lines)) {
+        update(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
+        self.changed.notify_all();
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // A stopped child is killed all the same.
+        // SIGKILL also terminates a stopped process.
         self.kill();
     }
 }

@@ -1,16 +1,16 @@
-//! Runs a property over random inputs, and says on failure how to play the same run again.
+//! Runs a property test, and prints the seed that reproduces a failure.
 //!
-//! proptest's own files of failures are off: a run is named by its seed, which fits into a report.
+//! proptest's regression files are disabled, because the seed is enough to replay a run.
 
 use proptest::strategy::Strategy;
 use proptest::test_runner::{Config, RngSeed, TestCaseError, TestError, TestRunner};
 
-/// Demands `property` of `cases` inputs (`PROPTEST_CASES` overrides the number, `PROPTEST_RNG_SEED`
-/// the seed).
+/// Checks `property` on `cases` random inputs. `PROPTEST_CASES` overrides the count, and
+/// `PROPTEST_RNG_SEED` sets the seed.
 ///
 /// # Panics
-/// With the seed and the smallest input found for which `property` fails.
-#[allow(clippy::disallowed_methods, reason = "a seed of each run's own, printed on failure")]
+/// If `property` fails. The message contains the seed and the minimal failing input.
+#[allow(clippy::disallowed_methods, reason = "each run gets a new seed, printed on failure")]
 pub fn property<S: Strategy>(
     cases: u32,
     inputs: &S,
@@ -30,10 +30,10 @@ pub fn property<S: Strategy>(
     let result =
         TestRunner::new(config).run(inputs, |input| property(&input).map_err(TestCaseError::fail));
     match result {
-        Ok(()) => println!("{cases} cases held; seed {seed}"),
-        Err(TestError::Fail(why, input)) => panic!(
-            "{why}\n\nsmallest input found: {input:#?}\n\nplay it again with PROPTEST_RNG_SEED={seed}"
+        Ok(()) => println!("{cases} cases passed; seed {seed}"),
+        Err(TestError::Fail(reason, input)) => panic!(
+            "{reason}\n\nminimal failing input: {input:#?}\n\nreplay with PROPTEST_RNG_SEED={seed}"
         ),
-        Err(TestError::Abort(why)) => panic!("given up: {why} (PROPTEST_RNG_SEED={seed})"),
+        Err(TestError::Abort(reason)) => panic!("aborted: {reason} (PROPTEST_RNG_SEED={seed})"),
     }
 }

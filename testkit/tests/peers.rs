@@ -1,57 +1,59 @@
-//! The peers put to the test, against the bare commands that their locks come down to and against
-//! each other: what the table says of each library is so, and they exclude who locks the same key.
-//! Without that, a test of ours against them could pass for having locked another key.
+//! Verifies the descriptions in `interop::LIBRARIES` by running each library against plain Redis
+//! commands and against the other libraries. With a wrong description, an interoperability test
+//! could pass only because leasehold locked a different key.
 //!
-//! Each runs in a process of its own on a real server. Where a library can't be had its tests are
-//! ignored, unless `REQUIRE` names `peers`.
+//! A library's tests are ignored if it is unavailable, unless `REQUIRE` lists `peers`.
 
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold_testkit::folder;
-use leasehold_testkit::oracle::{Log, boot_nanos, judge};
-use leasehold_testkit::peer::{
-    ALL, Layout, Library, Outcome, Peer, Raw, Released, Wakes, Want, Watch, on_peers,
+use leasehold_testkit::interop::{
+    AcquireArgs, AcquireOutcome, LIBRARIES, Layout, Library, Monitor, Peer, RawClient,
+    ReleaseOutcome, WakeStrategy, on_peers,
 };
-use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup, Reply, on_redis};
+use leasehold_testkit::oracle::{Log, boot_nanos, check_logs};
+use leasehold_testkit::server::{RedisServer, RedisSetup, Reply, ServerKind, on_redis};
+use leasehold_testkit::tempdir;
 use libtest_mimic::{Arguments, Trial};
 
-/// A lock that nothing here outlives.
-const LONG: Duration = Duration::from_secs(60);
-/// One whose expiry is waited for: some libraries count in seconds, and a loaded machine must get
-/// between grant and expiry what a test does there.
-const SHORT: Duration = Duration::from_secs(2);
-/// How much longer than its poll a peer may take to see that a lock is free.
+/// A ttl that does not expire during a test.
+const LONG_TTL: Duration = Duration::from_secs(60);
+/// A ttl that tests wait out. Some libraries support only whole seconds, and a loaded machine needs
+/// time for the steps between the grant and the expiry.
+const SHORT_TTL: Duration = Duration::from_secs(2);
+/// Allowance for scheduling delays on a loaded machine.
 const SLACK: Duration = Duration::from_secs(2);
-/// Two clocks that count milliseconds, and a server that reads its own once per event.
-const ROUNDING: Duration = Duration::from_millis(20);
+/// Allowance for millisecond rounding, and for the server's cached clock.
+const CLOCK_TOLERANCE: Duration = Duration::from_millis(20);
 const NAME: &str = "contended";
-/// How often each contender of a mix holds the lock.
-const SECTIONS: usize = 8;
-/// For how long it looks each time whether it is alone: longer than it takes that another tries.
-const HOLD: Duration = Duration::from_millis(30);
+/// How many times each client acquires the lock in a contention test.
+const ROUNDS: usize = 8;
+/// How long each critical section lasts, so that other clients try to acquire during it.
+const HOLD_TIME: Duration = Duration::from_millis(30);
 
+/// A test's name, a filter for the libraries that it applies to, and its body.
 type Case = (&'static str, fn(&Library) -> bool, fn(&RedisServer, &'static Library));
 
 const CASES: [Case; 9] = [
-    ("locks_the_key_of_the_table", |_| true, locks_the_key),
-    ("extends_only_its_own", |library| library.extends, extends),
-    ("never_expires_when_told_so", |library| library.eternal, never_expires),
-    ("waits_for_another", |_| true, waits),
-    ("needs_its_bell", |library| library.poll().is_none(), needs_its_bell),
-    ("keeps_another_waiting", |_| true, keeps_waiting),
-    ("dies_with_the_lock", |_| true, dies),
-    ("does_not_release_what_it_lost", |_| true, loses),
-    ("renews_until_it_is_stopped", |library| library.renews, renews),
+    ("uses_described_key", |_| true, uses_described_key),
+    ("extends_only_own_lock", |library| library.supports_extend, extends_only_own_lock),
+    ("zero_ttl_never_expires", |library| library.supports_no_ttl, zero_ttl_never_expires),
+    ("waits_for_holder", |_| true, waits_for_holder),
+    ("does_not_poll", |library| library.poll_interval().is_none(), does_not_poll),
+    ("excludes_other_clients", |_| true, excludes_other_clients),
+    ("lock_expires_after_crash", |_| true, lock_expires_after_crash),
+    ("late_release_keeps_new_holder", |_| true, late_release_keeps_new_holder),
+    ("renews_until_paused", |library| library.supports_renewal, renews_until_paused),
 ];
 
 fn main() {
-    // These test other libraries, at pinned versions. core/tests/system/interop tests leasehold with them.
+    // These tests cover only pinned third-party code, so they run only in soak mode.
+    // core/tests/system/interop tests leasehold against the same libraries.
     if !leasehold_testkit::soak() {
         return;
     }
     let mut trials = Vec::new();
-    for library in ALL {
+    for library in LIBRARIES {
         for (case, applies, body) in CASES {
             if applies(library) {
                 let run = move |server: &RedisServer| body(server, library);
@@ -59,26 +61,29 @@ fn main() {
             }
         }
     }
-    // Who locks the name itself can lock every other's key too.
-    let mut prefixes: Vec<&str> = ALL.iter().map(|library| library.prefix).collect();
+    // A library without a prefix can lock any key, so it takes part in every group.
+    let mut prefixes: Vec<&str> = LIBRARIES.iter().map(|library| library.prefix).collect();
     prefixes.sort_unstable();
     prefixes.dedup();
     for prefix in prefixes {
-        let text = ALL.iter().filter(|library| library.layout == Layout::Text);
-        let who: Vec<_> = text.filter(|library| ["", prefix].contains(&library.prefix)).collect();
+        let group: Vec<_> = LIBRARIES
+            .iter()
+            .filter(|library| library.layout == Layout::String)
+            .filter(|library| ["", prefix].contains(&library.prefix))
+            .collect();
         let key = format!("{prefix}{NAME}");
-        trials.push(trial(&format!("mix::{key}"), who.clone(), move |server| {
-            mix(server, &who, &key);
+        trials.push(trial(&format!("contention::{key}"), group.clone(), move |server| {
+            check_mutual_exclusion(server, &group, &key);
         }));
     }
-    let redisson = vec![Library::of("redisson"); 3];
-    trials.push(trial("mix::redisson", redisson.clone(), move |server| {
-        mix(server, &redisson, NAME);
+    let redisson = vec![Library::by_name("redisson"); 3];
+    trials.push(trial("contention::redisson", redisson.clone(), move |server| {
+        check_mutual_exclusion(server, &redisson, NAME);
     }));
-    let layouts = vec![Library::of("redis-py"), Library::of("redisson")];
-    trials.push(trial("layouts::refuse_each_other", layouts, layouts_refuse_each_other));
+    let layouts = vec![Library::by_name("redis-py"), Library::by_name("redisson")];
+    trials.push(trial("layouts_exclude_each_other", layouts, layouts_exclude_each_other));
     let mut arguments = Arguments::from_args();
-    // They wait most of the time, for expiries and for peers that poll.
+    // The tests mostly wait for expiries and polls.
     arguments.test_threads.get_or_insert(6);
     libtest_mimic::run(&arguments, trials).exit();
 }
@@ -89,220 +94,224 @@ fn trial(
     body: impl FnOnce(&RedisServer) + Send + 'static,
 ) -> Trial {
     Trial::ignorable_test(name, move || {
-        on_peers(&libraries, || on_redis(&RedisSetup::new(Flavour::Redis), body))
+        on_peers(&libraries, || on_redis(&RedisSetup::new(ServerKind::Redis), body))
     })
 }
 
-fn start(server: &RedisServer, library: &'static Library) -> Peer {
-    library.start(&server.url()).expect("on_peers asked for it")
+fn start_peer(server: &RedisServer, library: &'static Library) -> Peer {
+    library.start(&server.url()).expect("on_peers checked that the library is available")
 }
 
-fn held(server: &RedisServer, library: &'static Library, ttl: Duration) -> Peer {
-    let mut peer = start(server, library);
-    assert_eq!(peer.acquire(Want::now(NAME, ttl)), Outcome::Held);
+fn start_holder(server: &RedisServer, library: &'static Library, ttl: Duration) -> Peer {
+    let mut peer = start_peer(server, library);
+    assert_eq!(peer.acquire(AcquireArgs::new(NAME, ttl)), AcquireOutcome::Held);
     peer
 }
 
-/// What a library says that has just given back a lock of its own.
-fn done(library: &Library) -> Released {
-    if library.tells { Released::Done } else { Released::Untold }
+/// Returns the expected outcome of releasing a held lock.
+fn released(library: &Library) -> ReleaseOutcome {
+    if library.reports_release { ReleaseOutcome::Done } else { ReleaseOutcome::Unknown }
 }
 
-/// What it says where the lock was another's.
-fn lost(library: &Library) -> Released {
-    if library.tells { Released::NotHeld } else { Released::Untold }
+/// Returns the expected outcome of releasing a lost lock.
+fn not_held(library: &Library) -> ReleaseOutcome {
+    if library.reports_release { ReleaseOutcome::NotHeld } else { ReleaseOutcome::Unknown }
 }
 
-fn time_to_live(server: &RedisServer, key: &str) -> Duration {
+fn remaining_ttl(server: &RedisServer, key: &str) -> Duration {
     let millis = server.admin(&["PTTL", key]).integer();
     Duration::from_millis(u64::try_from(millis).unwrap_or_else(|_| panic!("PTTL {millis}")))
 }
 
-fn locks_the_key(server: &RedisServer, library: &'static Library) {
-    let mut peer = held(server, library, LONG);
+fn uses_described_key(server: &RedisServer, library: &'static Library) {
+    let mut peer = start_holder(server, library, LONG_TTL);
     let key = library.key(NAME);
     let keys: Vec<String> =
         server.admin(&["KEYS", "*"]).list().iter().map(|key| key.text()).collect();
     assert_eq!(keys, std::slice::from_ref(&key));
-    assert_eq!(library.name_of(&key), Some(NAME));
-    let kind = match library.layout {
-        Layout::Text => "string",
+    assert_eq!(library.name_for_key(&key), Some(NAME));
+    let key_type = match library.layout {
+        Layout::String => "string",
         Layout::Hash => "hash",
     };
-    assert_eq!(server.admin(&["TYPE", &key]).text(), kind);
-    let left = time_to_live(server, &key);
-    assert!(left <= LONG && left > LONG / 2, "{left:?}");
-    assert_eq!(peer.release(), done(library));
+    assert_eq!(server.admin(&["TYPE", &key]).text(), key_type);
+    let remaining = remaining_ttl(server, &key);
+    assert!(remaining <= LONG_TTL && remaining > LONG_TTL / 2, "{remaining:?}");
+    assert_eq!(peer.release(), released(library));
     assert_eq!(server.admin(&["EXISTS", &key]).integer(), 0);
 }
 
-fn extends(server: &RedisServer, library: &'static Library) {
-    let mut peer = held(server, library, LONG);
+fn extends_only_own_lock(server: &RedisServer, library: &'static Library) {
+    let mut peer = start_holder(server, library, LONG_TTL);
     let key = library.key(NAME);
-    assert_eq!(peer.extend(LONG * 2), Released::Done);
-    let left = time_to_live(server, &key);
-    assert!(left > LONG && left <= LONG * 2, "{left:?}");
+    assert_eq!(peer.extend(LONG_TTL * 2), ReleaseOutcome::Done);
+    let remaining = remaining_ttl(server, &key);
+    assert!(remaining > LONG_TTL && remaining <= LONG_TTL * 2, "{remaining:?}");
     assert_eq!(server.admin(&["DEL", &key]).integer(), 1);
-    let other = Raw::new(server, library, NAME, "other");
-    assert!(other.take(LONG));
-    assert_eq!(peer.extend(LONG * 2), Released::NotHeld);
-    assert!(other.holds() && time_to_live(server, &key) <= LONG);
+    let other = RawClient::new(server, library, NAME, "other");
+    assert!(other.try_acquire(LONG_TTL));
+    assert_eq!(peer.extend(LONG_TTL * 2), ReleaseOutcome::NotHeld);
+    assert!(other.is_held() && remaining_ttl(server, &key) <= LONG_TTL);
 }
 
-fn never_expires(server: &RedisServer, library: &'static Library) {
-    let mut peer = held(server, library, Duration::ZERO);
+fn zero_ttl_never_expires(server: &RedisServer, library: &'static Library) {
+    let mut peer = start_holder(server, library, Duration::ZERO);
     let key = library.key(NAME);
     assert_eq!(server.admin(&["PTTL", &key]).integer(), -1);
-    assert_eq!(peer.release(), done(library));
+    assert_eq!(peer.release(), released(library));
     assert_eq!(server.admin(&["EXISTS", &key]).integer(), 0);
 }
 
-fn waits(server: &RedisServer, library: &'static Library) {
-    let other = Raw::new(server, library, NAME, "other");
-    let mut peer = start(server, library);
-    assert!(other.take(LONG));
-    assert_eq!(peer.acquire(Want::now(NAME, LONG)), Outcome::Busy);
-    let mut watch = Watch::commands(server);
-    peer.ask(Want::now(NAME, LONG).wait(LONG / 2));
-    watch.waiter(library, NAME);
-    assert!(other.holds());
-    let released = boot_nanos();
-    assert!(other.give_back());
-    other.call();
-    assert_eq!(peer.outcome(), Outcome::Held);
-    let took = Duration::from_nanos(boot_nanos() - released);
-    println!("{} took {took:.1?} to see that the lock was free", library.name);
-    let bound = library.poll().unwrap_or_default() + SLACK;
-    assert!(took <= bound, "{took:?}");
-    assert!(!other.take(LONG));
+fn waits_for_holder(server: &RedisServer, library: &'static Library) {
+    let other = RawClient::new(server, library, NAME, "other");
+    let mut peer = start_peer(server, library);
+    assert!(other.try_acquire(LONG_TTL));
+    assert_eq!(peer.acquire(AcquireArgs::new(NAME, LONG_TTL)), AcquireOutcome::Busy);
+    let mut monitor = Monitor::commands(server);
+    peer.start_acquire(AcquireArgs::new(NAME, LONG_TTL).wait(LONG_TTL / 2));
+    monitor.wait_for_waiter(library, NAME);
+    assert!(other.is_held());
+    let released_at = boot_nanos();
+    assert!(other.release());
+    other.notify_waiters();
+    assert_eq!(peer.finish_acquire(), AcquireOutcome::Held);
+    let elapsed = Duration::from_nanos(boot_nanos() - released_at);
+    println!("{} acquired the lock {elapsed:.1?} after the release", library.name);
+    let bound = library.poll_interval().unwrap_or_default() + SLACK;
+    assert!(elapsed <= bound, "{elapsed:?}");
+    assert!(!other.try_acquire(LONG_TTL));
 }
 
-/// Nothing but the bell wakes it: an exclusion test without it would take the library's own time.
-fn needs_its_bell(server: &RedisServer, library: &'static Library) {
-    let other = Raw::new(server, library, NAME, "other");
-    let mut peer = start(server, library);
-    assert!(other.take(LONG));
-    let mut watch = Watch::commands(server);
-    peer.ask(Want::now(NAME, LONG).wait(SHORT));
-    watch.waiter(library, NAME);
-    let released = boot_nanos();
-    assert!(other.give_back());
-    let outcome = peer.outcome();
-    let took = Duration::from_nanos(boot_nanos() - released);
-    println!("{} without its bell: {outcome:?} after {took:.1?}", library.name);
-    assert!(took > SHORT / 2, "{took:?}: something else woke it");
+/// A library that relies on notifications misses a silent release, so leasehold must notify it.
+fn does_not_poll(server: &RedisServer, library: &'static Library) {
+    let other = RawClient::new(server, library, NAME, "other");
+    let mut peer = start_peer(server, library);
+    assert!(other.try_acquire(LONG_TTL));
+    let mut monitor = Monitor::commands(server);
+    peer.start_acquire(AcquireArgs::new(NAME, LONG_TTL).wait(SHORT_TTL));
+    monitor.wait_for_waiter(library, NAME);
+    let released_at = boot_nanos();
+    assert!(other.release());
+    let outcome = peer.finish_acquire();
+    let elapsed = Duration::from_nanos(boot_nanos() - released_at);
+    println!("{} without a notification: {outcome:?} after {elapsed:.1?}", library.name);
+    assert!(elapsed > SHORT_TTL / 2, "the peer woke after {elapsed:?} without a notification");
 }
 
-fn keeps_waiting(server: &RedisServer, library: &'static Library) {
-    let mut peer = held(server, library, LONG);
-    let other = Raw::new(server, library, NAME, "other");
-    assert!(!other.take(LONG) && !other.holds() && !other.give_back());
-    assert_eq!(peer.release(), done(library));
-    assert!(other.take(LONG) && other.holds());
+fn excludes_other_clients(server: &RedisServer, library: &'static Library) {
+    let mut peer = start_holder(server, library, LONG_TTL);
+    let other = RawClient::new(server, library, NAME, "other");
+    assert!(!other.try_acquire(LONG_TTL) && !other.is_held() && !other.release());
+    assert_eq!(peer.release(), released(library));
+    assert!(other.try_acquire(LONG_TTL) && other.is_held());
 }
 
-fn dies(server: &RedisServer, library: &'static Library) {
-    let mut expiries = Watch::expiries(server);
-    let started = boot_nanos();
-    let mut peer = held(server, library, SHORT);
+fn lock_expires_after_crash(server: &RedisServer, library: &'static Library) {
+    let mut expiries = Monitor::expiries(server);
+    let started_at = boot_nanos();
+    let mut peer = start_holder(server, library, SHORT_TTL);
     peer.kill();
-    let other = Raw::new(server, library, NAME, "other");
-    assert!(!other.take(LONG), "the lock died with its holder");
-    expiries.expiry(&library.key(NAME));
-    let after = Duration::from_nanos(boot_nanos() - started);
-    assert!(after + ROUNDING >= SHORT, "expired after {after:?}");
-    // A peer that was killed in its wait is in nobody's way either.
-    let mut waiter = start(server, library);
-    assert!(other.take(SHORT));
-    let taken = boot_nanos();
-    let mut watch = Watch::commands(server);
-    waiter.ask(Want::now(NAME, LONG).wait(LONG));
-    watch.waiter(library, NAME);
+    let other = RawClient::new(server, library, NAME, "other");
+    assert!(!other.try_acquire(LONG_TTL), "the lock was freed before its ttl");
+    expiries.wait_for_expiry(&library.key(NAME));
+    let elapsed = Duration::from_nanos(boot_nanos() - started_at);
+    assert!(elapsed + CLOCK_TOLERANCE >= SHORT_TTL, "expired after {elapsed:?}");
+
+    // A killed waiter does not block later waiters.
+    let mut waiter = start_peer(server, library);
+    assert!(other.try_acquire(SHORT_TTL));
+    let acquired_at = boot_nanos();
+    let mut monitor = Monitor::commands(server);
+    let args = AcquireArgs::new(NAME, LONG_TTL).wait(LONG_TTL);
+    waiter.start_acquire(args);
+    monitor.wait_for_waiter(library, NAME);
     waiter.kill();
-    let mut next = start(server, library);
-    assert_eq!(next.acquire(Want::now(NAME, LONG).wait(LONG)), Outcome::Held);
-    let after = Duration::from_nanos(boot_nanos() - taken);
-    assert!(after + ROUNDING >= SHORT, "it took over after {after:?}");
+    let mut next = start_peer(server, library);
+    assert_eq!(next.acquire(args), AcquireOutcome::Held);
+    let elapsed = Duration::from_nanos(boot_nanos() - acquired_at);
+    assert!(elapsed + CLOCK_TOLERANCE >= SHORT_TTL, "acquired after only {elapsed:?}");
 }
 
-fn loses(server: &RedisServer, library: &'static Library) {
-    let mut expiries = Watch::expiries(server);
-    let mut peer = held(server, library, SHORT);
-    expiries.expiry(&library.key(NAME));
-    let other = Raw::new(server, library, NAME, "other");
-    assert!(other.take(LONG));
-    assert_eq!(peer.release(), lost(library));
-    assert!(other.holds());
+fn late_release_keeps_new_holder(server: &RedisServer, library: &'static Library) {
+    let mut expiries = Monitor::expiries(server);
+    let mut peer = start_holder(server, library, SHORT_TTL);
+    expiries.wait_for_expiry(&library.key(NAME));
+    let other = RawClient::new(server, library, NAME, "other");
+    assert!(other.try_acquire(LONG_TTL));
+    assert_eq!(peer.release(), not_held(library));
+    assert!(other.is_held());
 }
 
-fn renews(server: &RedisServer, library: &'static Library) {
+fn renews_until_paused(server: &RedisServer, library: &'static Library) {
     let key = library.key(NAME);
-    let mut expiries = Watch::expiries(server);
-    let mut peer = start(server, library);
-    let mut watch = Watch::commands(server);
-    assert_eq!(peer.acquire(Want::now(NAME, SHORT).renewed()), Outcome::Held);
-    // Its scripts tell what they do, as commands without a client.
+    let mut expiries = Monitor::expiries(server);
+    let mut peer = start_peer(server, library);
+    let mut monitor = Monitor::commands(server);
+    assert_eq!(peer.acquire(AcquireArgs::new(NAME, SHORT_TTL).renewed()), AcquireOutcome::Held);
+    // MONITOR shows the commands that a script runs with "lua" in place of the client address.
     for _ in 0..3 {
-        watch.command(|line| {
+        monitor.wait_for_command(|line| {
             let lower = line.to_ascii_lowercase();
             lower.contains(" lua] ") && lower.contains("expire\"") && line.contains(&key)
         });
     }
-    peer.stop();
-    expiries.expiry(&key);
-    let other = Raw::new(server, library, NAME, "other");
-    assert!(other.take(LONG));
-    peer.wake();
-    let released = peer.release();
-    assert!([lost(library), Released::NotHeld].contains(&released), "{released:?}");
-    assert!(other.holds());
+    peer.pause();
+    expiries.wait_for_expiry(&key);
+    let other = RawClient::new(server, library, NAME, "other");
+    assert!(other.try_acquire(LONG_TTL));
+    peer.resume();
+    let outcome = peer.release();
+    assert!([not_held(library), ReleaseOutcome::NotHeld].contains(&outcome), "{outcome:?}");
+    assert!(other.is_held());
 }
 
-/// All of `libraries` at once on `key`, by the word of an oracle outside all of them.
-fn mix(server: &RedisServer, libraries: &[&'static Library], key: &str) {
-    let folder = folder("mix").expect("a folder");
-    let mut peers: Vec<Peer> = libraries.iter().map(|library| start(server, library)).collect();
+/// Makes all `libraries` contend for `key`, and checks with the oracle that no two holders overlap.
+fn check_mutual_exclusion(server: &RedisServer, libraries: &[&'static Library], key: &str) {
+    let dir = tempdir("contention").expect("create a temporary directory");
+    let mut peers: Vec<Peer> =
+        libraries.iter().map(|library| start_peer(server, library)).collect();
     std::thread::scope(|scope| {
         for (index, peer) in peers.iter_mut().enumerate() {
-            let who = format!("{}-{index}", peer.library().name);
-            #[allow(clippy::disallowed_methods, reason = "one thread leads each contender")]
+            let label = format!("{}-{index}", peer.library().name);
+            #[allow(clippy::disallowed_methods, reason = "one thread controls each peer")]
             scope.spawn({
-                let folder = folder.path();
-                move || contend(server, peer, key, folder, &who)
+                let dir = dir.path();
+                move || contend(server, peer, key, dir, &label)
             });
         }
     });
-    let verdict = judge(folder.path()).expect("the oracle's files");
-    println!("{key}: {verdict}; {:?}", verdict.shares());
-    assert!(verdict.is_clean(), "{:?} {:?}", verdict.overlaps, verdict.disorder);
-    assert_eq!(verdict.ended, (SECTIONS * libraries.len()) as u64);
+    let result = check_logs(dir.path()).expect("read the oracle's logs");
+    println!("{key}: {result}; {:?}", result.counts_by_contender());
+    assert!(result.is_clean(), "{:?} {:?}", result.overlaps, result.token_regressions);
+    assert_eq!(result.ended, (ROUNDS * libraries.len()) as u64);
 }
 
-fn contend(server: &RedisServer, peer: &mut Peer, key: &str, folder: &Path, who: &str) {
+fn contend(server: &RedisServer, peer: &mut Peer, key: &str, dir: &Path, label: &str) {
     let library = peer.library();
-    let name = library.name_of(key).expect("a name for the key");
-    // A waiter that nobody rings for tries again after its lock's own time.
-    let ring = matches!(library.wakes, Wakes::List(_));
-    let ttl = if ring { SHORT * 2 } else { LONG };
-    let mut log = Log::open(folder, who).expect("a log");
-    for _ in 0..SECTIONS {
-        assert_eq!(peer.acquire(Want::now(name, ttl).wait(LONG * 2)), Outcome::Held, "{who}");
-        // None of them has a fence: the time takes its place.
-        let section = log.enter(boot_nanos()).expect("a log");
-        let token = token(server, library, key);
-        let until = boot_nanos() + HOLD.as_nanos() as u64;
-        while boot_nanos() < until {
-            assert_eq!(self::token(server, library, key), token, "{who} was not alone");
+    let name = library.name_for_key(key).expect("the key has the library's prefix");
+    // Other libraries do not notify a waiter that blocks on a list, so it retries after its ttl.
+    let blocks_on_list = matches!(library.wake_strategy, WakeStrategy::List(_));
+    let ttl = if blocks_on_list { SHORT_TTL * 2 } else { LONG_TTL };
+    let args = AcquireArgs::new(name, ttl).wait(LONG_TTL * 2);
+    let mut log = Log::open(dir, label).expect("open the oracle log");
+    for _ in 0..ROUNDS {
+        assert_eq!(peer.acquire(args), AcquireOutcome::Held, "{label}");
+        // These libraries have no fencing tokens, so log the time instead.
+        let section = log.enter(boot_nanos()).expect("write the oracle log");
+        let token = holder_token(server, library, key);
+        let end = boot_nanos() + HOLD_TIME.as_nanos() as u64;
+        while boot_nanos() < end {
+            assert_eq!(holder_token(server, library, key), token, "{label} lost the lock");
         }
-        section.leave().expect("a log");
-        assert_eq!(peer.release(), done(library), "{who}");
+        section.leave().expect("write the oracle log");
+        assert_eq!(peer.release(), released(library), "{label}");
     }
 }
 
-/// Who holds `key`, as the server has it.
-fn token(server: &RedisServer, library: &Library, key: &str) -> Reply {
+/// Reads the current holder's token from the server.
+fn holder_token(server: &RedisServer, library: &Library, key: &str) -> Reply {
     let command = match library.layout {
-        Layout::Text => "GET",
+        Layout::String => "GET",
         Layout::Hash => "HKEYS",
     };
     let token = server.admin(&[command, key]);
@@ -310,17 +319,20 @@ fn token(server: &RedisServer, library: &Library, key: &str) -> Reply {
     token
 }
 
-/// A key of the other layout is another's lock, never a free one.
-fn layouts_refuse_each_other(server: &RedisServer) {
-    let (text, hash) = (Library::of("redis-py"), Library::of("redisson"));
-    let mut holder = held(server, text, LONG);
-    let mut other = start(server, hash);
-    let outcome = other.acquire(Want::now(NAME, LONG));
-    println!("Redisson on a string: {outcome:?}");
-    assert!(matches!(&outcome, Outcome::Failed(why) if why.contains("WRONGTYPE")), "{outcome:?}");
-    assert_eq!(holder.release(), Released::Done);
-    let mut holder = held(server, hash, LONG);
-    let mut other = start(server, text);
-    assert_eq!(other.acquire(Want::now(NAME, LONG)), Outcome::Busy);
-    assert_eq!(holder.release(), Released::Done);
+/// A library never treats a key of the other data type as a free lock.
+fn layouts_exclude_each_other(server: &RedisServer) {
+    let (string, hash) = (Library::by_name("redis-py"), Library::by_name("redisson"));
+    let mut holder = start_holder(server, string, LONG_TTL);
+    let mut other = start_peer(server, hash);
+    let outcome = other.acquire(AcquireArgs::new(NAME, LONG_TTL));
+    println!("Redisson on a string key: {outcome:?}");
+    assert!(
+        matches!(&outcome, AcquireOutcome::Failed(error) if error.contains("WRONGTYPE")),
+        "{outcome:?}"
+    );
+    assert_eq!(holder.release(), ReleaseOutcome::Done);
+    let mut holder = start_holder(server, hash, LONG_TTL);
+    let mut other = start_peer(server, string);
+    assert_eq!(other.acquire(AcquireArgs::new(NAME, LONG_TTL)), AcquireOutcome::Busy);
+    assert_eq!(holder.release(), ReleaseOutcome::Done);
 }

@@ -1,4 +1,4 @@
-//! The servers that tests are run against, themselves put to the test: each is the real one.
+//! Tests of the harness that starts real servers.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -8,57 +8,58 @@ use std::time::Duration;
 
 use leasehold_testkit::Process;
 use leasehold_testkit::server::{
-    Flavour, OneServer, RedisServer, RedisSetup, Reply, Resp, SqlFlavour, SqlServer, on_redis,
+    RedisConnection, RedisServer, RedisSetup, Reply, ServerKind, SharedSqlServer, SqlKind,
+    SqlServer, on_redis,
 };
 use libtest_mimic::{Arguments, Trial};
 
-/// Long enough for an answer that comes, short enough for one that doesn't.
-const SOON: Duration = Duration::from_millis(300);
-const PATIENCE: Duration = Duration::from_secs(30);
-const SERVE: &str = "LEASEHOLD_SERVE";
+/// A timeout for replies that are not expected to arrive.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
+const TIMEOUT: Duration = Duration::from_secs(30);
+const SERVE_VAR: &str = "LEASEHOLD_SERVE";
 
 type Setup = fn(RedisSetup) -> RedisSetup;
 type Body = fn(&RedisServer);
 
 const TESTS: [(&str, Setup, Body); 12] = [
-    ("is_the_flavour_that_was_asked_for", plain, is_its_flavour),
-    ("keeps_nothing_through_a_crash", plain, keeps_nothing),
-    ("keeps_what_it_was_told_through_a_crash", RedisSetup::kept, keeps),
-    ("answers_nothing_while_paused", plain, pauses),
-    ("counts_commands", plain, counts),
-    ("speaks_tls_to_who_trusts_it", RedisSetup::tls, speaks_tls),
-    ("lets_a_user_do_what_the_rules_say", with_user, obeys_rules),
-    ("wants_its_password", |setup| setup.password("sesame"), wants_password),
-    ("listens_on_a_socket", RedisSetup::socket, has_socket),
-    ("takes_a_line_of_configuration", |setup| setup.line("maxclients 77"), takes_line),
-    ("runs_beside_others", plain, beside_others),
-    ("dies_with_the_test", plain, dies_with_the_test),
+    ("runs_the_requested_product", default_setup, runs_requested_product),
+    ("loses_data_on_restart_by_default", default_setup, loses_data),
+    ("persistent_server_keeps_data_on_restart", RedisSetup::persistent, keeps_data),
+    ("does_not_reply_while_paused", default_setup, pauses),
+    ("counts_commands", default_setup, counts),
+    ("tls_requires_trusting_its_ca", RedisSetup::tls, serves_tls),
+    ("enforces_acl_rules", with_user, enforces_acl),
+    ("requires_its_password", |setup| setup.password("sesame"), requires_password),
+    ("listens_on_a_unix_socket", RedisSetup::socket, has_socket),
+    ("applies_configuration_lines", |setup| setup.line("maxclients 77"), applies_line),
+    ("servers_are_independent", default_setup, are_independent),
+    ("exits_when_the_test_is_killed", default_setup, redis_exits_with_test),
 ];
 
 fn main() {
-    // The test that is killed: see dies_with_the_test.
-    if let Ok(flavour) = std::env::var(SERVE) {
-        return serve(&flavour);
+    // The `exits_when_the_test_is_killed` tests run this executable as the child that they kill.
+    if let Ok(kind) = std::env::var(SERVE_VAR) {
+        return serve(&kind);
     }
     let mut trials = Vec::new();
-    for flavour in Flavour::ALL {
+    for kind in ServerKind::ALL {
         for (name, setup, body) in TESTS {
-            let setup = setup(RedisSetup::new(flavour));
-            let name = format!("{}::{name}", flavour.name());
+            let setup = setup(RedisSetup::new(kind));
+            let name = format!("{}::{name}", kind.name());
             trials.push(Trial::ignorable_test(name, move || on_redis(&setup, body)));
         }
     }
-    for flavour in SqlFlavour::ALL {
-        // What a database keeps is shown in core/tests/system/guards_sql.
-        let name = format!("{}::ends_with_the_test", flavour.name());
+    for kind in SqlKind::ALL {
+        // core/tests/system covers persistence across restarts.
+        let name = format!("{}::exits_when_the_test_is_killed", kind.name());
         trials.push(Trial::ignorable_test(name, move || {
-            OneServer::new(flavour).run(|_| ends_with_the_test(flavour))
+            SharedSqlServer::new(kind).run(|_| sql_exits_with_test(kind))
         }));
     }
     libtest_mimic::run(&Arguments::from_args(), trials).exit();
 }
 
-fn plain(setup: RedisSetup) -> RedisSetup {
+fn default_setup(setup: RedisSetup) -> RedisSetup {
     setup
 }
 
@@ -66,22 +67,22 @@ fn with_user(setup: RedisSetup) -> RedisSetup {
     setup.user("locker", "sesame", "~lock:* +get +set")
 }
 
-fn is_its_flavour(server: &RedisServer) {
+fn runs_requested_product(server: &RedisServer) {
     let info = server.admin(&["INFO", "server"]).text();
     let valkey = info.lines().any(|line| line.starts_with("valkey_version:"));
     let redis = info.lines().any(|line| line.starts_with("redis_version:")) && !valkey;
-    let wanted = match server.flavour() {
-        Flavour::Redis | Flavour::Redis6 | Flavour::Redis8 => (true, false),
-        Flavour::Valkey | Flavour::Valkey9 => (false, true),
+    let expected = match server.kind() {
+        ServerKind::Redis | ServerKind::Redis6 | ServerKind::Redis8 => (true, false),
+        ServerKind::Valkey | ServerKind::Valkey9 => (false, true),
     };
-    assert_eq!((redis, valkey), wanted, "{info}");
+    assert_eq!((redis, valkey), expected, "{info}");
 }
 
-fn keeps_nothing(server: &RedisServer) {
+fn loses_data(server: &RedisServer) {
     let (port, before) = (server.port(), server.id());
     assert_eq!(server.admin(&["SET", "key", "value"]).text(), "OK");
     server.kill();
-    let error = server.try_admin(&["PING"], SOON).unwrap_err();
+    let error = server.try_admin(&["PING"], SHORT_TIMEOUT).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotConnected);
     let error = TcpStream::connect(server.address()).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
@@ -91,24 +92,24 @@ fn keeps_nothing(server: &RedisServer) {
     assert_ne!(server.id(), before);
 }
 
-fn keeps(server: &RedisServer) {
+fn keeps_data(server: &RedisServer) {
     assert_eq!(server.admin(&["SET", "key", "value"]).text(), "OK");
     server.restart();
     assert_eq!(server.admin(&["GET", "key"]).text(), "value");
 }
 
 fn pauses(server: &RedisServer) {
-    let mut client = server.connect(SOON).unwrap();
+    let mut client = server.connect(SHORT_TIMEOUT).unwrap();
     server.pause();
     client.send(&["PING"]).unwrap();
     let error = client.read().unwrap_err();
     assert!(matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{error}");
-    server.try_admin(&["PING"], SOON).unwrap_err();
-    server.wake();
-    // The connection outlived it.
+    server.try_admin(&["PING"], SHORT_TIMEOUT).unwrap_err();
+    server.resume();
+    // The connection survives the pause.
     assert_eq!(client.read().unwrap().text(), "PONG");
     assert_eq!(server.admin(&["PING"]).text(), "PONG");
-    // One that stands still can be killed too, or the end of a test would hang here.
+    // Killing a paused server must not hang.
     server.pause();
     server.kill();
 }
@@ -128,62 +129,62 @@ fn counts(server: &RedisServer) {
     assert!(!server.commandstats().contains_key("get"));
 }
 
-fn speaks_tls(server: &RedisServer) {
-    let ping = ask_tls(server, server);
+fn serves_tls(server: &RedisServer) {
+    let ping = ping_over_tls(server, server);
     assert_eq!(ping, Ok("PONG".into()));
-    // Another server's authority doesn't vouch for this one.
-    let setup = RedisSetup::new(server.flavour()).tls();
-    let stranger = RedisServer::start(&setup).unwrap();
-    let refused = ask_tls(server, &stranger).unwrap_err();
-    assert!(refused.contains("certificate"), "{refused}");
+    // Another server's CA must not validate this server's certificate.
+    let setup = RedisSetup::new(server.kind()).tls();
+    let other = RedisServer::start(&setup).unwrap();
+    let rejected = ping_over_tls(server, &other).unwrap_err();
+    assert!(rejected.contains("certificate"), "{rejected}");
 }
 
-/// PING over TLS, trusting the authority of `trusted`.
-fn ask_tls(server: &RedisServer, trusted: &RedisServer) -> Result<String, String> {
+/// Sends PING over TLS, trusting the CA of `trusted`.
+fn ping_over_tls(server: &RedisServer, trusted: &RedisServer) -> Result<String, String> {
     let mut cli = server.cli();
     cli.args(["--no-auth-warning", "-u", &server.tls_url(), "--cacert"]).arg(trusted.ca_path());
-    let done = cli.arg("PING").output().expect("its command-line client");
-    let (out, err) = (String::from_utf8(done.stdout), String::from_utf8(done.stderr));
-    if done.status.success() {
+    let output = cli.arg("PING").output().expect("run the CLI");
+    let (out, err) = (String::from_utf8(output.stdout), String::from_utf8(output.stderr));
+    if output.status.success() {
         return Ok(out.unwrap().trim().to_owned());
     }
     Err(err.unwrap())
 }
 
-fn obeys_rules(server: &RedisServer) {
+fn enforces_acl(server: &RedisServer) {
     assert!(server.user_url("locker").starts_with("redis://locker:sesame@127.0.0.1:"));
-    let mut user = server.connect(PATIENCE).unwrap();
-    assert_eq!(user.ask(&["AUTH", "locker", "sesame"]).unwrap().text(), "OK");
-    assert_eq!(user.ask(&["SET", "lock:1", "mine"]).unwrap().text(), "OK");
-    for refused in [&["SET", "other", "mine"][..], &["DEL", "lock:1"]] {
-        let reply = user.ask(refused).unwrap();
+    let mut user = server.connect(TIMEOUT).unwrap();
+    assert_eq!(user.query(&["AUTH", "locker", "sesame"]).unwrap().text(), "OK");
+    assert_eq!(user.query(&["SET", "lock:1", "mine"]).unwrap().text(), "OK");
+    for rejected in [&["SET", "other", "mine"][..], &["DEL", "lock:1"]] {
+        let reply = user.query(rejected).unwrap();
         assert!(reply.is_error() && reply.text().starts_with("NOPERM"), "{reply:?}");
     }
     assert_eq!(server.admin(&["GET", "lock:1"]).text(), "mine");
 }
 
-fn wants_password(server: &RedisServer) {
-    let mut stranger = Resp::connect(server.address(), PATIENCE).unwrap();
-    assert!(stranger.ask(&["PING"]).unwrap().text().starts_with("NOAUTH"));
+fn requires_password(server: &RedisServer) {
+    let mut other = RedisConnection::connect(server.address(), TIMEOUT).unwrap();
+    assert!(other.query(&["PING"]).unwrap().text().starts_with("NOAUTH"));
     assert_eq!(server.admin(&["PING"]).text(), "PONG");
     assert_eq!(server.url(), format!("redis://:sesame@127.0.0.1:{}", server.port()));
 }
 
 fn has_socket(server: &RedisServer) {
     let mut socket = UnixStream::connect(server.socket_path()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket.write_all(b"PING\r\n").unwrap();
     let mut reply = [0; 7];
     socket.read_exact(&mut reply).unwrap();
     assert_eq!(&reply, b"+PONG\r\n");
 }
 
-fn takes_line(server: &RedisServer) {
+fn applies_line(server: &RedisServer) {
     assert_eq!(server.admin(&["CONFIG", "GET", "maxclients"]).list()[1].text(), "77");
 }
 
-fn beside_others(server: &RedisServer) {
-    let setup = RedisSetup::new(server.flavour());
+fn are_independent(server: &RedisServer) {
+    let setup = RedisSetup::new(server.kind());
     let others: Vec<_> = (0..4).map(|_| RedisServer::start(&setup).unwrap()).collect();
     for (number, other) in others.iter().enumerate() {
         assert_eq!(other.admin(&["SET", "number", &number.to_string()]).text(), "OK");
@@ -194,57 +195,61 @@ fn beside_others(server: &RedisServer) {
     assert_eq!(server.admin(&["GET", "number"]), Reply::Nil);
 }
 
-/// A test that is killed runs no destructor: the kernel has to end its servers.
-fn dies_with_the_test(server: &RedisServer) {
+/// A killed test runs no destructors, so the kernel must terminate its servers.
+fn redis_exits_with_test(server: &RedisServer) {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    let mut test = Process::start(command.env(SERVE, server.flavour().name()));
+    let mut test = Process::start(command.env(SERVE_VAR, server.kind().name()));
     let port: u16 = test.wait_for("port ").parse().unwrap();
-    let folder = test.wait_for("folder ");
-    let mut client = Resp::connect(([127, 0, 0, 1], port).into(), PATIENCE).unwrap();
-    assert_eq!(client.ask(&["PING"]).unwrap().text(), "PONG");
+    let dir = test.wait_for("dir ");
+    let mut client = RedisConnection::connect(([127, 0, 0, 1], port).into(), TIMEOUT).unwrap();
+    assert_eq!(client.query(&["PING"]).unwrap().text(), "PONG");
     test.kill();
     let error = client.read().unwrap_err();
     assert!(matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset));
-    std::fs::remove_dir_all(folder).unwrap();
+    std::fs::remove_dir_all(dir).unwrap();
 }
 
-/// With all its processes, of which PostgreSQL has one for each connection.
-#[allow(clippy::disallowed_methods, reason = "a port tells nobody when it closes")]
-fn ends_with_the_test(flavour: SqlFlavour) {
+/// All server processes must exit, including PostgreSQL's per-connection backends.
+#[allow(clippy::disallowed_methods, reason = "there is no notification when a port closes")]
+fn sql_exits_with_test(kind: SqlKind) {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    let mut test = Process::start(command.env(SERVE, flavour.name()));
+    let mut test = Process::start(command.env(SERVE_VAR, kind.name()));
     let port: u16 = test.wait_for("port ").parse().unwrap();
-    let folder = test.wait_for("folder ");
+    let dir = test.wait_for("dir ");
     let connect = || TcpStream::connect((Ipv4Addr::LOCALHOST, port));
     let mut client = connect().unwrap();
-    client.set_read_timeout(Some(PATIENCE)).unwrap();
-    if flavour == SqlFlavour::Postgres {
-        // It speaks first only to who asks for TLS. (One that is silent has a minute for that, at its end too.)
+    client.set_read_timeout(Some(TIMEOUT)).unwrap();
+    if kind == SqlKind::Postgres {
+        // Send an SSLRequest, because PostgreSQL sends no greeting. It would also wait up to a
+        // minute for a silent client, even during shutdown.
         client.write_all(&[0, 0, 0, 8, 4, 210, 22, 47]).unwrap();
     }
     client.read_exact(&mut [0]).unwrap();
     test.kill();
-    // Whoever had the connection is gone, and then who took connections: that it was the last nobody tells.
+    // The connection's process exits first. The listener exits later without notice, so poll it.
     let _ = client.read_to_end(&mut Vec::new());
-    let closed = (0..PATIENCE.as_millis() / 20).any(|_| {
+    let closed = (0..TIMEOUT.as_millis() / 20).any(|_| {
         std::thread::sleep(Duration::from_millis(20));
         connect().is_err()
     });
-    assert!(closed, "it still takes connections");
-    std::fs::remove_dir_all(folder).unwrap();
+    assert!(closed, "the server still accepts connections");
+    std::fs::remove_dir_all(dir).unwrap();
 }
 
-fn serve(flavour: &str) {
-    if let Some(flavour) = SqlFlavour::ALL.into_iter().find(|one| one.name() == flavour) {
-        let server = SqlServer::start(flavour).expect("a server");
+fn serve(kind: &str) {
+    if let Some(kind) = SqlKind::ALL.into_iter().find(|candidate| candidate.name() == kind) {
+        let server = SqlServer::start(kind).expect("start the server");
         server.restart();
-        println!("port {}\nfolder {}", server.port(), server.folder().display());
+        println!("port {}\ndir {}", server.port(), server.dir().display());
         let _ = std::io::stdin().read(&mut [0]);
         return;
     }
-    let flavour = Flavour::ALL.into_iter().find(|one| one.name() == flavour).expect("a flavour");
-    let server = RedisServer::start(&RedisSetup::new(flavour)).expect("a server");
-    println!("port {}\nfolder {}", server.port(), server.folder().display());
-    // Until it is killed.
+    let kind = ServerKind::ALL
+        .into_iter()
+        .find(|candidate| candidate.name() == kind)
+        .expect("a known server kind");
+    let server = RedisServer::start(&RedisSetup::new(kind)).expect("start the server");
+    println!("port {}\ndir {}", server.port(), server.dir().display());
+    // Block until killed.
     let _ = std::io::stdin().read(&mut [0]);
 }

@@ -1,4 +1,4 @@
-//! What a language cannot lose, whatever it drops or cancels.
+//! A binding never leaks a lease or loses an event, whichever handles it drops or cancels.
 
 mod common;
 
@@ -27,7 +27,7 @@ fn await_free(client: &Handle, name: &str) {
     await_counts(client, name, |holders, waiters| holders + waiters == 0);
 }
 
-/// Runs `test` with a finished acquisition of each kind, which has not been taken.
+/// Runs `test` with each kind of acquisition, after it has finished but before `Operation::take`.
 fn for_each_acquisition(test: impl Fn(&Handle, Operation)) {
     for (name, message) in [
         ("AcquireLock", json!({ "lock": lock("a") })),
@@ -204,7 +204,7 @@ fn actions_are_rejected_while_the_audit_buffer_is_full() {
     let events = subscribe(&client, "AuditEvents", json!({}));
     let force_release =
         || call(&client, "ForceRelease", json!({ "name": "a", "reason": "", "foreign": false }));
-    // Each records two events.
+    // Each call records two events.
     (0..5000).for_each(|_| assert_eq!(force_release().unwrap(), Value::Null));
     let lease = held(&acquire(&client, "a"));
     assert_eq!(force_release().unwrap_err().kind(), ErrorKind::StoreFailed);
@@ -223,8 +223,8 @@ fn a_loss_is_logged_as_a_warning() {
     held(&acquire(&client, "logged"));
     assert_eq!(call(&store, "Lose", json!({ "name": "logged" })).unwrap(), true);
     // Other tests of this process log too.
-    let is_ours = |event: &Value| event["message"].as_str().unwrap().contains("logged");
-    let event = std::iter::repeat_with(|| next_event(&logs)).find(is_ours).unwrap();
+    let is_from_this_test = |event: &Value| event["message"].as_str().unwrap().contains("logged");
+    let event = std::iter::repeat_with(|| next_event(&logs)).find(is_from_this_test).unwrap();
     assert_eq!(event["level"], "warn");
     assert!(
         event["message"].as_str().unwrap().starts_with("lease lost name=\"logged\""),

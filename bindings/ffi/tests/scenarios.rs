@@ -14,8 +14,8 @@ use common::*;
 use leasehold::Result;
 use leasehold_ffi::{CompletionQueue, Handle, LeaseHandle, Operation, Subscription};
 use leasehold_testkit::proxy::{Fault, Proxy};
-use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
-use leasehold_testkit::{Process, program};
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::{Process, binary};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -70,12 +70,12 @@ struct Step {
     expect: Value,
 }
 
-/// The state of one scenario. All maps are by `who`.
+/// The state of one scenario. All maps are keyed by the step's `who`.
 #[derive(Default)]
 struct Runner {
     urls: [String; 2],
-    /// The network between the first client and the store.
-    network: Option<Proxy>,
+    /// The fault proxy between the first client and the store.
+    proxy: Option<Proxy>,
     clients: [Handle; 2],
     processes: HashMap<String, Process>,
     /// Each call, and whether it is an acquisition.
@@ -86,10 +86,12 @@ struct Runner {
 }
 
 fn main() -> ExitCode {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../testkit/scenarios");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../testkit/scenarios");
     let mut trials = Vec::new();
-    let played = played();
-    for path in fs::read_dir(folder).expect("the scenarios").map(|entry| entry.expect("one").path())
+    let report = create_report();
+    for path in fs::read_dir(directory)
+        .expect("the scenarios")
+        .map(|entry| entry.expect("a directory entry").path())
     {
         let stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         if stem == "schema" || stem == "README" {
@@ -101,61 +103,61 @@ fn main() -> ExitCode {
         for scenario in file.scenarios.into_iter().map(Arc::new) {
             for store in scenario.stores.clone() {
                 let name = format!("{store}: {stem}: {}", scenario.name);
-                let (scenario, played) = (Arc::clone(&scenario), played.clone());
+                let (scenario, report) = (Arc::clone(&scenario), report.clone());
                 let line = format!("{stem}\t{}\t{store}\n", scenario.name);
                 trials.push(Trial::ignorable_test(name, move || {
-                    let done = on(&store, &scenario)?;
-                    if matches!(done, Completion::Completed) {
-                        let mut file = fs::File::options().append(true).open(&played)?;
+                    let completion = run_on_store(&store, &scenario)?;
+                    if matches!(completion, Completion::Completed) {
+                        let mut file = fs::File::options().append(true).open(&report)?;
                         file.write_all(line.as_bytes())?;
                     }
-                    Ok(done)
+                    Ok(completion)
                 }));
             }
         }
     }
     assert!(trials.len() >= 3 * 40, "only {} scenarios", trials.len());
     let mut arguments = Arguments::from_args();
-    // Scenarios mostly wait.
+    // Scenarios spend most of their time waiting, so use more threads than CPUs.
     arguments.test_threads.get_or_insert(6);
     libtest_mimic::run(&arguments, trials).exit_code()
 }
 
-/// The file for what this run plays, from which the table in FEATURES.md is made (scripts/scenarios).
-fn played() -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../scenarios");
-    fs::create_dir_all(&folder).expect("a folder");
-    fs::write(folder.join("rust.tsv"), "").expect("a file");
-    folder.join("rust.tsv")
+/// Creates the file that lists the passed scenarios, for the table in FEATURES.md.
+fn create_report() -> PathBuf {
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../scenarios");
+    fs::create_dir_all(&directory).expect("the report directory");
+    fs::write(directory.join("rust.tsv"), "").expect("the report file");
+    directory.join("rust.tsv")
 }
 
 fn all_stores() -> Vec<String> {
     ["memory", "sqlite", "redis"].map(str::to_owned).into()
 }
 
-fn on(store: &str, scenario: &Scenario) -> Result<Completion, Failed> {
+fn run_on_store(store: &str, scenario: &Scenario) -> Result<Completion, Failed> {
     if store == "redis" {
-        return on_redis(&RedisSetup::new(Flavour::Redis), |server| {
-            let network = Proxy::start(server.address());
-            let urls = [network.url(&server.url()), server.url()];
-            play(urls, Some(network), scenario);
+        return on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
+            let proxy = Proxy::start(server.address());
+            let urls = [proxy.url(&server.url()), server.url()];
+            run_scenario(urls, Some(proxy), scenario);
         });
     }
-    let folder = tempfile::tempdir()?;
-    let path = folder.path().join("locks.db");
-    // The folder's name is of this run only, and so is the memory store's.
-    let name = folder.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("locks.db");
+    // The directory name is unique, so it also serves as the name of the memory store.
+    let name = directory.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
     let url = match store {
         "memory" => format!("memory://{name}"),
         _ => format!("sqlite://{}", path.display()),
     };
-    play([url.clone(), url], None, scenario);
+    run_scenario([url.clone(), url], None, scenario);
     Ok(Completion::Completed)
 }
 
-fn play(urls: [String; 2], network: Option<Proxy>, scenario: &Scenario) {
+fn run_scenario(urls: [String; 2], proxy: Option<Proxy>, scenario: &Scenario) {
     let clients = urls.each_ref().map(|url| connect(url).expect("a client"));
-    let mut runner = Runner { urls, network, clients, ..Runner::default() };
+    let mut runner = Runner { urls, proxy, clients, ..Runner::default() };
     for (number, step) in (1..).zip(&scenario.steps) {
         let result = runner.run(step).unwrap_or_else(|error| match error.kind().code() {
             "CANCELLED" => "cancelled".into(),
@@ -275,8 +277,8 @@ impl Runner {
             }
             "inspect" | "holders" => self.check_snapshot(step, holder),
             "fencing_tokens" => assert!(self.tokens(step).is_sorted_by(|a, b| a < b)),
-            "partition" => self.network.as_ref().expect("a network").set_all(Fault::BlackHole),
-            "heal" => self.network.as_ref().expect("a network").heal(),
+            "partition" => self.proxy.as_ref().expect("a proxy").set_all(Fault::BlackHole),
+            "heal" => self.proxy.as_ref().expect("a proxy").heal(),
             "process" => self.start_process(step),
             "kill" => self.processes.get_mut(&who).expect("a process").kill(),
             "shutdown" => drop(call(&client, "Close", json!({ "timeout": "5" }))?),
@@ -365,7 +367,7 @@ impl Runner {
     }
 
     fn start_process(&mut self, step: &Step) {
-        let mut command = Command::new(program("leasehold-testkit", "holder"));
+        let mut command = Command::new(binary("leasehold-testkit", "holder"));
         let ttl = step.ttl.unwrap_or(30_000.0).to_string();
         let process = Process::start(command.args([&self.urls[1], &step.lock, &ttl]));
         if step.expect == "held" {

@@ -5,7 +5,7 @@ import { describe, test } from "node:test";
 
 import { type RedisConnection, type RedisTransport, connect } from "leasehold-wasm";
 
-import { aborted, eventually, noRedis, nothingLeft, redis } from "./helpers.mjs";
+import { waitForAbort, eventually, noRedis, waitUntilFree, redis } from "./helpers.mjs";
 import { TRANSPORTS } from "./stores.mjs";
 
 type Send = (...args: Parameters<RedisConnection["send"]>) => unknown;
@@ -84,8 +84,8 @@ describe("a transport that", { concurrency: true }, () => {
       };
     const client = connect(faulty((real) => (hung ? undefined : hang(real))));
     await assert.rejects(client.acquire(lock, { ttl: "1h", signal: abort.signal }), /cancelled/);
-    await aborted(hung!);
-    await nothingLeft(client, lock);
+    await waitForAbort(hung!);
+    await waitUntilFree(client, lock);
   });
 
   test("calls the client from `send` does not corrupt it", { skip: noRedis }, async () => {

@@ -6,7 +6,7 @@ import { type TestContext, test } from "node:test";
 import { type LogEvent, connect, onLog } from "leasehold-wasm";
 import { TestStore } from "leasehold-wasm/testing";
 
-import { block, eventually } from "./helpers.mjs";
+import { blockEventLoop, eventually } from "./helpers.mjs";
 
 const HOUR = 3_600_000;
 
@@ -19,9 +19,9 @@ function freezeClocks(context: TestContext): { wall: number; monotonic: number }
   return offsets;
 }
 
-test("a blocked event loop loses the lease, and isHeld says so without a timer", async () => {
+test("a blocked event loop loses the lease, and isHeld reports it without a timer", async () => {
   const lease = await connect("memory://").acquire("x", { ttl: "200ms" });
-  block(250);
+  blockEventLoop(250);
   assert.equal(lease.isHeld, false);
   await eventually(() => lease.signal.aborted, "the loss");
 });

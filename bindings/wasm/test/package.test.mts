@@ -13,12 +13,20 @@ import { connect } from "leasehold-wasm";
 import { Miniflare } from "miniflare";
 import { type Page, chromium } from "playwright-core";
 
-import { HERE, TEST_TIMEOUT, ROOT, folder, noRedis, queued, redis } from "./helpers.mjs";
+import {
+  PACKAGE_DIR,
+  TEST_TIMEOUT,
+  REPO_ROOT,
+  tempDir,
+  noRedis,
+  waitForWaiters,
+  redis,
+} from "./helpers.mjs";
 import { TOKEN, TRANSPORTS, bridgeOf } from "./stores.mjs";
 
 const direct = redis?.direct ?? "redis://localhost";
 const env = { REDIS_REST_URL: bridgeOf(direct), REDIS_REST_TOKEN: TOKEN };
-const project = folder();
+const project = tempDir();
 
 async function exec(program: string, ...args: string[]): Promise<string> {
   const options = { cwd: project, env: { ...process.env, ...env }, timeout: 2 * TEST_TIMEOUT };
@@ -31,11 +39,13 @@ function onPath(name: string): string | undefined {
 }
 
 writeFileSync(join(project, "package.json"), '{ "type": "module" }');
-const tarball = await exec("npm", "pack", "--silent", HERE);
+const tarball = await exec("npm", "pack", "--silent", PACKAGE_DIR);
 await exec("npm", "install", "--offline", "--no-audit", "--no-fund", `./${tarball}`);
-symlinkSync(join(HERE, "node_modules/ioredis"), join(project, "node_modules/ioredis"));
+symlinkSync(join(PACKAGE_DIR, "node_modules/ioredis"), join(project, "node_modules/ioredis"));
 
-const firstExample = readFileSync(join(HERE, "README.md"), "utf8").match(/```js\n(.*?)```/s)?.[1];
+const firstExample = readFileSync(join(PACKAGE_DIR, "README.md"), "utf8").match(
+  /```js\n(.*?)```/s,
+)?.[1];
 writeFileSync(join(project, "readme.js"), firstExample ?? "");
 const ACQUIRED = /^fencing token \d+$/;
 
@@ -47,7 +57,7 @@ for (const [runtime, ...args] of [["node"], ["bun"], ["deno", "run", "-A"]] as c
 }
 
 test("a minified bundle needs no other file", { skip: noRedis }, async () => {
-  const outfile = join(folder(), "bundle.mjs");
+  const outfile = join(tempDir(), "bundle.mjs");
   const entryPoints = [join(project, "readme.js")];
   await build({ entryPoints, outfile, bundle: true, minify: true, format: "esm" });
   assert.match(await exec("node", outfile), ACQUIRED);
@@ -63,12 +73,12 @@ test("the types resolve in a project that has neither Node's types nor a Redis c
     lease.signal.throwIfAborted();`;
   writeFileSync(join(project, "types.ts"), source);
   const options = ["--noEmit", "--strict", "--module", "nodenext", "--lib", "esnext,dom"];
-  await exec(join(HERE, "node_modules/.bin/tsc"), ...options, "types.ts");
+  await exec(join(PACKAGE_DIR, "node_modules/.bin/tsc"), ...options, "types.ts");
 });
 
 /** Bundles a worker as Wrangler does, starts it in workerd, and returns its `fetch`. */
 async function startWorker(context: TestContext, source: string) {
-  const directory = folder();
+  const directory = tempDir();
   await build({
     stdin: { contents: source, resolveDir: project },
     outfile: join(directory, "worker.js"),
@@ -77,7 +87,7 @@ async function startWorker(context: TestContext, source: string) {
     conditions: ["workerd"],
     loader: { ".wasm": "copy" },
   });
-  const config = readFileSync(join(ROOT, "examples/cloudflare-worker/wrangler.toml"), "utf8");
+  const config = readFileSync(join(REPO_ROOT, "examples/cloudflare-worker/wrangler.toml"), "utf8");
   const worker = new Miniflare({
     modules: true,
     modulesRoot: directory,
@@ -95,12 +105,12 @@ test(
   "the example worker waits for a lock that another process holds",
   { skip: noRedis },
   async (context) => {
-    const source = readFileSync(join(ROOT, "examples/cloudflare-worker/worker.js"), "utf8");
+    const source = readFileSync(join(REPO_ROOT, "examples/cloudflare-worker/worker.js"), "utf8");
     const fetch = await startWorker(context, source.replace('wait: "10s"', 'wait: "2m"'));
     await using client = connect(TRANSPORTS.ioredis(direct));
     const lease = await client.acquire("path:/a");
     const responses = Promise.all([fetch("/a"), fetch("/a"), fetch("/a")]);
-    await queued(client, "path:/a", 3);
+    await waitForWaiters(client, "path:/a", 3);
     await lease.release();
     const tokens: number[] = (await responses).map((body) => JSON.parse(body).fencingToken);
     assert.equal(new Set(tokens.filter((token) => token > lease.fencingToken)).size, 3);
@@ -145,7 +155,7 @@ test(
   { skip: noBrowser },
   async (context) => {
     const filter = (path: string) => !/node_modules|package(-lock)?\.json/.test(path);
-    cpSync(join(ROOT, "examples/browser"), project, { recursive: true, filter });
+    cpSync(join(REPO_ROOT, "examples/browser"), project, { recursive: true, filter });
     const server = spawn("node", ["server.mjs", direct, "0"], {
       cwd: project,
       stdio: ["ignore", "pipe", "inherit"],
@@ -155,7 +165,7 @@ test(
 
     const browser = await chromium.launch({
       executablePath,
-      env: { HOME: folder() },
+      env: { HOME: tempDir() },
       timeout: 3 * TEST_TIMEOUT,
     });
     context.after(() => browser.close());
@@ -169,7 +179,7 @@ test(
     const firstToken = await token(first);
     await second.goto(url);
     await using client = connect(TRANSPORTS.ioredis(direct));
-    await queued(client, "tabs");
+    await waitForWaiters(client, "tabs");
     await first.close();
     assert.ok((await token(second)) > firstToken);
   },

@@ -10,9 +10,9 @@ import { ioredisTransport, nodeRedisTransport, restTransport } from "leasehold-w
 import type { RedisTransport } from "leasehold-wasm";
 import { createClient } from "redis";
 
-import { ROOT, type Store, noRedis, redis } from "./helpers.mjs";
+import { REPO_ROOT, type Store, noRedis, redis } from "./helpers.mjs";
 
-const { restBridge } = await import(join(ROOT, "examples/browser/rest-bridge.mjs"));
+const { restBridge } = await import(join(REPO_ROOT, "examples/browser/rest-bridge.mjs"));
 
 export const TOKEN = "secret-token";
 

@@ -9,7 +9,15 @@ import { Manager, connect, ioredisTransport, nodeRedisTransport } from "leasehol
 import { type RedisTransport, restTransport } from "leasehold-wasm";
 import { createClient, createCluster } from "redis";
 
-import { eventually, noRedis, nothingLeft, queued, randomness, redis, run } from "./helpers.mjs";
+import {
+  eventually,
+  noRedis,
+  waitUntilFree,
+  waitForWaiters,
+  seededRandom,
+  redis,
+  runScript,
+} from "./helpers.mjs";
 import { TOKEN, TRANSPORTS, bridgeOf, serve } from "./stores.mjs";
 
 const { direct = "", url: proxied = "" } = redis ?? {};
@@ -24,16 +32,16 @@ for (const [name, create] of Object.entries(TRANSPORTS)) {
       await using second = connect(transport);
       const lease = await first.acquire(lock);
       const next = second.acquire(lock);
-      await queued(first, lock);
+      await waitForWaiters(first, lock);
       assert.equal((await first.inspect(lock)).holders[0]?.client.language, "wasm");
       await lease.release();
       assert.ok((await next).fencingToken > lease.fencingToken);
     });
 
-    test("scripts are loaded again after the server has forgotten them", async () => {
+    test("scripts are reloaded after SCRIPT FLUSH", async () => {
       await using client = connect(create(direct));
       const lease = await client.acquire(unique());
-      await redis?.do("admin SCRIPT FLUSH");
+      await redis?.command("admin SCRIPT FLUSH");
       assert.equal(await lease.release(), "released");
     });
 
@@ -51,17 +59,17 @@ for (const [name, create] of Object.entries(TRANSPORTS)) {
       const lock = unique();
       const lease = await holder.acquire(lock);
       const next = waiter.acquire(lock);
-      await queued(holder, lock);
-      await redis?.do("unplug");
+      await waitForWaiters(holder, lock);
+      await redis?.command("unplug");
       await assert.rejects(waiter.ping(), { code: "STORE_UNAVAILABLE" });
       await lease.release();
-      await redis?.do("plug");
+      await redis?.command("plug");
       assert.ok((await next).isHeld);
     });
 
     test("cancelling at the moment of the grant leaves nothing held", async () => {
       await using client = connect(create(direct));
-      const random = randomness();
+      const random = seededRandom();
       await client.withLock(unique(), () => {});
       const outcomes = new Set<string>();
       // The delay moves towards the grant: it grows after a cancellation and shrinks after a grant.
@@ -78,7 +86,7 @@ for (const [name, create] of Object.entries(TRANSPORTS)) {
         const outcome = await attempt;
         outcomes.add(outcome);
         turns = outcome === "cancelled" ? Math.min(turns * 1.5, 1e5) : turns / 1.5;
-        await nothingLeft(client, lock);
+        await waitUntilFree(client, lock);
       }
       assert.deepEqual([...outcomes].sort(), ["cancelled", "released"]);
     });
@@ -95,10 +103,10 @@ for (const name of ["ioredis", "node-redis"] as const) {
         onSubscribed: () => events.push("subscribed"),
       });
       await eventually(() => events.length === 1, "the subscription");
-      await redis?.do("unplug");
-      await redis?.do("plug");
+      await redis?.command("unplug");
+      await redis?.command("plug");
       await eventually(() => events.length === 2, "the second subscription");
-      await redis?.do(`admin PUBLISH ${channel} hello`);
+      await redis?.command(`admin PUBLISH ${channel} hello`);
       await eventually(() => events.length === 3, "the message");
       assert.deepEqual(events, ["subscribed", "subscribed", "hello"]);
       connection.close?.();
@@ -109,15 +117,18 @@ for (const name of ["ioredis", "node-redis"] as const) {
       const send = (...commands: string[][]) =>
         connection.send(commands, new AbortController().signal);
       const blocked = assert.rejects(send(["INCR", key], ["BLPOP", unique(), "0"]));
-      await eventually(async () => (await redis?.do(`admin EXISTS ${key}`)) === "1", "the INCR");
-      await redis?.do("unplug");
-      await redis?.do("plug");
+      await eventually(
+        async () => (await redis?.command(`admin EXISTS ${key}`)) === "1",
+        "the INCR",
+      );
+      await redis?.command("unplug");
+      await redis?.command("plug");
       await blocked;
       assert.deepEqual(await send(["INCR", key]), [2]);
       connection.close?.();
     });
 
-    test("a silent socket is replaced", async () => {
+    test("an unresponsive socket is replaced", async () => {
       const [connection, abort] = [TRANSPORTS[name](direct).open(), new AbortController()];
       connection.send([["BLPOP", unique(), "0"]], abort.signal).catch(() => {});
       await sleep(1600);
@@ -133,7 +144,7 @@ for (const name of ["ioredis", "node-redis"] as const) {
       await using missing = connect(TRANSPORTS[name](`${direct.replace(/\/\d*$/, "")}/99`));
       await third.acquire(lock);
       await assert.rejects(missing.acquire(lock), { code: "STORE_FAILED", message: /DB index/ });
-      assert.equal(await redis?.do(`admin EXISTS ${lock}`), "0");
+      assert.equal(await redis?.command(`admin EXISTS ${lock}`), "0");
     });
 
     test("a wrong password fails without being shown", async () => {
@@ -155,7 +166,7 @@ for (const name of ["ioredis", "node-redis"] as const) {
         await client.acquire(lock, { ttl: "1s", renew: false });
         await client.acquire(lock);
         console.log("acquired");`;
-      assert.deepEqual(await run(program, [name, direct, unique()]), {
+      assert.deepEqual(await runScript(program, [name, direct, unique()]), {
         code: 0,
         out: "acquired\n",
         err: "",
@@ -168,7 +179,7 @@ for (const name of ["ioredis", "node-redis"] as const) {
 const keepAlive = setInterval(() => {}, 1000);
 
 describe("options", { skip: noRedis }, () => {
-  const exists = (key: string) => redis?.do(`admin EXISTS ${key}`);
+  const exists = (key: string) => redis?.command(`admin EXISTS ${key}`);
 
   test("the prefix defaults to the keyPrefix of ioredis", async () => {
     const [lock, app] = [unique(), new Redis(direct, { lazyConnect: true, keyPrefix: "a&b:" })];
@@ -220,7 +231,7 @@ describe("options", { skip: noRedis }, () => {
     await assert.rejects(client.election("binary").campaign({ value: BINARY }), {
       code: "UNSUPPORTED",
     });
-    await nothingLeft(client, "binary");
+    await waitUntilFree(client, "binary");
     const echo = await serve((request, response) => response.end(request.headers.authorization));
     await assert.rejects(open(echo).ping(), (error: Error) => {
       assert.match(error.message, /not in the REST protocol/);

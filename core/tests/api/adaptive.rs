@@ -8,7 +8,7 @@ use leasehold::{AdaptiveTtl, ErrorKind};
 
 /// Holds the lock for `span`; what the store kept it for.
 fn hold(stage: &Stage, adaptive: &AdaptiveTtl, span: Duration) -> Duration {
-    let sys = stage.world.sys();
+    let sys = stage.world.env();
     let done = stage.world.run(adaptive.run(stage.client.lock("report"), async |lease| {
         let left = lease.remaining();
         sys.sleep_until(sys.now() + span).await;

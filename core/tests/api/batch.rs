@@ -13,12 +13,12 @@ use leasehold::Runtime;
 use leasehold::store::queue::QueueBackend;
 
 use leasehold::{Batcher, Client, ClientOptions, ErrorKind, Lease, Lock, Result};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 
 const FLUSH: Duration = millis(5);
 
 struct Stage {
-    world: World,
+    world: VirtualRuntime,
     store: Arc<Counting>,
     client: Client,
     batcher: Batcher,
@@ -28,9 +28,9 @@ type Trying = Pin<Box<dyn Future<Output = Result<Option<Lease>>>>>;
 
 impl Stage {
     fn new(size: usize) -> Self {
-        let world = World::new(0);
+        let world = VirtualRuntime::new(0);
         let store = Arc::new(Counting::new(&world));
-        let runtime = Some(Arc::new(Runtime::new(world.sys())));
+        let runtime = Some(Arc::new(Runtime::new(world.env())));
         let options = ClientOptions { runtime, ..ClientOptions::default() };
         let client =
             Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
@@ -198,9 +198,9 @@ fn the_client_s_end_ends_a_batch() {
 fn a_wait_in_a_batch_has_its_limit() {
     let stage = Stage::new(50);
     stage.store.silent.store(true, Ordering::Relaxed);
-    let (began, batcher) = (stage.world.sys().now(), stage.batcher.clone());
+    let (began, batcher) = (stage.world.env().now(), stage.batcher.clone());
     let lock = stage.client.lock("a").wait(millis(300));
     let error = stage.world.run(async move { batcher.acquire(lock).await }).expect_err("silent");
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
-    assert_eq!(stage.world.sys().now().since(began), FLUSH + millis(300));
+    assert_eq!(stage.world.env().now().since(began), FLUSH + millis(300));
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::common::{Stage, await_view, is_free, seconds};
 use leasehold::{Client, Lease, Lock, Result, block_on};
-use leasehold_testkit::{Stepper, Turn, folder};
+use leasehold_testkit::{ManualPoller, WriterLockGuard, tempdir};
 
 /// What happens between two polls.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -211,7 +211,7 @@ impl Drop for File {
 
 impl File {
     fn new() -> Self {
-        let folder = folder("cancel").expect("a folder");
+        let folder = tempdir("cancel").expect("a folder");
         let url = format!("sqlite://{}", folder.path().join("locks.db").display());
         let connect = || Client::connect(&url).expect("a client");
         let file = Self { client: connect(), other: connect(), folder };
@@ -219,8 +219,8 @@ impl File {
         file
     }
 
-    fn turn(&self) -> Turn {
-        Turn::take(&self.folder.path().join("locks.db"))
+    fn turn(&self) -> WriterLockGuard {
+        WriterLockGuard::acquire(&self.folder.path().join("locks.db"))
     }
 
     /// Nothing is held or queued, soon, and stays so.
@@ -235,12 +235,12 @@ impl File {
 fn an_acquire_dropped_anywhere_leaves_nothing_on_sqlite() {
     for polls in 0..3 {
         let file = File::new();
-        let mut stepper = Stepper::new(acquire(&file.client));
+        let mut stepper = ManualPoller::new(acquire(&file.client));
         for _ in 0..polls {
             if stepper.poll().is_ready() {
                 break;
             }
-            assert!(stepper.woken(STUCK), "nothing woke the acquire");
+            assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
         }
         drop(stepper);
         file.assert_free(&format!("free, {polls} polls"));
@@ -253,13 +253,13 @@ fn an_acquire_dropped_while_the_file_is_busy_leaves_nothing() {
     for polls in 1..3 {
         let file = File::new();
         let turn = file.turn();
-        let mut stepper = Stepper::new(acquire(&file.client));
+        let mut stepper = ManualPoller::new(acquire(&file.client));
         assert!(stepper.poll().is_pending(), "the file is another's");
         let turn = match polls {
             1 => Some(turn),
             _ => {
                 drop(turn);
-                assert!(stepper.woken(STUCK), "nothing woke the acquire");
+                assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
                 None
             }
         };
@@ -276,21 +276,21 @@ fn a_waiter_dropped_anywhere_leaves_nothing_on_sqlite() {
     {
         let file = File::new();
         let lease = block_on(what.other(&file.other).acquire()).expect("free");
-        let mut stepper = Stepper::new(what.of(&file.client).acquire());
+        let mut stepper = ManualPoller::new(what.of(&file.client).acquire());
         while stepper.poll().is_pending() {
             let waiting = block_on(file.other.inspect("explored")).expect("a view").waiter_count;
             if waiting == 1 {
                 break;
             }
-            assert!(stepper.woken(STUCK), "nothing woke the acquire");
+            assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
         }
         if dropped != "queued" {
             block_on(lease.release());
-            assert!(stepper.woken(STUCK), "nobody told the waiter");
+            assert!(stepper.wait_for_wake(STUCK), "nobody told the waiter");
         }
         if dropped == "granted" {
             while stepper.poll().is_pending() {
-                assert!(stepper.woken(STUCK), "nothing woke the acquire");
+                assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
             }
         }
         drop(stepper);
@@ -301,16 +301,16 @@ fn a_waiter_dropped_anywhere_leaves_nothing_on_sqlite() {
 
 #[test]
 fn a_dropped_client_leaves_no_socket() {
-    let folder = folder("socket").expect("a folder");
+    let folder = tempdir("socket").expect("a folder");
     let url = format!("sqlite://{}", folder.path().join("locks.db").display());
     let [client, other] = [0; 2].map(|_| Client::connect(&url).expect("a client"));
     let lease = block_on(acquire(&other)).expect("free");
-    let mut waiting = Stepper::new(acquire(&client));
+    let mut waiting = ManualPoller::new(acquire(&client));
     while waiting.poll().is_pending() {
         if block_on(other.inspect("explored")).expect("a view").waiter_count == 1 {
             break;
         }
-        assert!(waiting.woken(STUCK), "nothing woke the acquire");
+        assert!(waiting.wait_for_wake(STUCK), "nothing woke the acquire");
     }
     drop(waiting);
     drop(lease);
@@ -328,7 +328,7 @@ fn an_abandoned_attempt_does_not_block_the_next_call() {
     for round in 0..300 {
         let lock = client.lock(format!("job-{round}"));
         let holder = lock.clone().acquire_blocking().expect("free");
-        let mut waiter = leasehold_testkit::Stepper::new(lock.clone().acquire());
+        let mut waiter = leasehold_testkit::ManualPoller::new(lock.clone().acquire());
         assert!(waiter.poll().is_pending());
         drop(waiter);
         if round % 2 == 0 {

@@ -326,7 +326,7 @@ fn the_end_of_the_client_ends_all_of_them() {
 #[test]
 fn the_end_of_the_process_ends_the_holder_and_refuses_the_rest() {
     let stage = Stage::new();
-    let runtime = Arc::new(Runtime::new(stage.world.sys()));
+    let runtime = Arc::new(Runtime::new(stage.world.env()));
     let options = ClientOptions { runtime: Some(Arc::clone(&runtime)), ..ClientOptions::default() };
     let url = stage.client.url().expect("one").to_string();
     let client = Client::with_options(&url, options).expect("a client");

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::common::{Stage, millis, seconds, seed};
 use leasehold::{Client, ClientOptions, DeadlockStats, ErrorKind, Lease, Lock, Owner, Result};
-use leasehold_testkit::{SeededRandom, folder};
+use leasehold_testkit::{SeededRandom, tempdir};
 
 type Taking = Pin<Box<dyn Future<Output = Result<Lease>>>>;
 
@@ -393,7 +393,7 @@ fn chains_that_are_no_cycle_are_never_taken_for_one() {
 
 #[test]
 fn rings_of_two_to_eight_processes_on_one_file() {
-    let folder = folder("rings").expect("a folder");
+    let folder = tempdir("rings").expect("a folder");
     crate::common::ring::close_all(&format!(
         "sqlite://{}",
         folder.path().join("locks.db").display()
@@ -402,7 +402,7 @@ fn rings_of_two_to_eight_processes_on_one_file() {
 
 #[test]
 fn chains_on_one_file_are_never_taken_for_a_cycle() {
-    let folder = folder("chains").expect("a folder");
+    let folder = tempdir("chains").expect("a folder");
     crate::common::chains::no_phantoms(
         &format!("sqlite://{}", folder.path().join("locks.db").display()),
         seed(),

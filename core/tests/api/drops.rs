@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::{await_view, is_free};
 use leasehold::{Client, Lease, block_on};
-use leasehold_testkit::{Process, folder, program};
+use leasehold_testkit::{Process, binary, tempdir};
 use tempfile::TempDir;
 
 /// Dropping must not wait for the store: far more than it takes, far less than a ttl.
@@ -21,7 +21,7 @@ fn each_store(test: impl Fn(&Client)) {
 }
 
 fn file() -> (TempDir, String) {
-    let folder = folder("drops").expect("a folder");
+    let folder = tempdir("drops").expect("a folder");
     let url = format!("sqlite://{}", folder.path().join("locks.db").display());
     (folder, url)
 }
@@ -145,7 +145,7 @@ fn in_a_listener_of_its_own_loss() {
 }
 
 fn holder(url: &str) -> Process {
-    let mut command = Command::new(program("leasehold-testkit", "holder"));
+    let mut command = Command::new(binary("leasehold-testkit", "holder"));
     let holder = Process::start(command.args([url, "dropped", "30000"]));
     holder.wait_for("granted");
     holder
@@ -165,7 +165,7 @@ fn by_an_exit_hook() {
     let (_folder, url) = file();
     let client = Client::connect(&url).expect("a client");
     let mut child = holder(&url);
-    child.say("exit");
+    child.send_line("exit");
     assert_eq!(child.wait_for("released"), "true Some(Shutdown)", "told, then given back");
     // Given back before the hook returned: nothing to wait for.
     let view = block_on(client.inspect("dropped")).expect("a view");

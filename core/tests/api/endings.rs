@@ -17,7 +17,7 @@ use leasehold::store::{
 };
 use leasehold::sys::{BoxFuture, Env};
 use leasehold::{Client, ClientOptions, Error, ErrorKind, LostReason, Name, ReleaseStatus, Result};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 
 /// A store that counts the renewals of leases, and may be out of reach.
 struct Counting {
@@ -122,10 +122,10 @@ impl QueueBackend for Counting {
 }
 
 /// A client of such a store, and what it runs on.
-fn stage() -> (World, Arc<Counting>, Client, Arc<Runtime>) {
-    let world = World::new(0);
+fn stage() -> (VirtualRuntime, Arc<Counting>, Client, Arc<Runtime>) {
+    let world = VirtualRuntime::new(0);
     let store = Arc::new(Counting {
-        store: MemoryStore::new(Arc::new(Shared::default()), world.sys().clock()),
+        store: MemoryStore::new(Arc::new(Shared::default()), world.env().clock()),
         renewals: AtomicUsize::new(0),
         silent: AtomicBool::new(false),
         away: AtomicBool::new(false),
@@ -135,9 +135,9 @@ fn stage() -> (World, Arc<Counting>, Client, Arc<Runtime>) {
         twice: AtomicBool::new(false),
         late: AtomicU64::new(0),
         meanwhile: Mutex::default(),
-        sys: world.sys(),
+        sys: world.env(),
     });
-    let runtime = Arc::new(Runtime::new(world.sys()));
+    let runtime = Arc::new(Runtime::new(world.env()));
     let options = ClientOptions { runtime: Some(Arc::clone(&runtime)), ..ClientOptions::default() };
     let client = Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
         .expect("a client");
@@ -508,7 +508,7 @@ fn no_client_of_a_process_that_ends_gets_a_lock() {
     assert!(!holder(&world, &store, "a"), "it is held by nobody");
 }
 
-fn holder(world: &World, store: &Counting, name: &str) -> bool {
+fn holder(world: &VirtualRuntime, store: &Counting, name: &str) -> bool {
     let query = InspectQuery::Name(Name::new(name).expect("a name"));
     world.run(store.inspect(&query)).expect("a view")[0].holder.is_some()
 }

@@ -9,7 +9,7 @@ use crate::common::millis;
 use leasehold::fencing::sql::{Dialect, FencingColumn, FencingTable, ParamStyle};
 use leasehold::fencing::{Fenced, FencingValidator, http};
 use leasehold::{Client, ErrorKind, LostReason, Name, block_on};
-use leasehold_testkit::{folder, property};
+use leasehold_testkit::{property, tempdir};
 use proptest::prelude::*;
 use rusqlite::{Connection, TransactionBehavior, params};
 
@@ -39,7 +39,7 @@ fn append(database: &mut Connection, fences: &FencingTable, fence: u64) -> bool 
 fn a_table_of_fences_takes_no_write_after_a_newer_one() {
     const THREADS: u64 = 6;
     const WRITES: u64 = 60;
-    let folder = folder("guards").expect("a folder");
+    let folder = tempdir("guards").expect("a folder");
     let (path, fences) = (
         folder.path().join("data.db"),
         FencingTable::new(Dialect::Sqlite, "fences").expect("a name"),
@@ -77,7 +77,7 @@ fn a_table_of_fences_takes_no_write_after_a_newer_one() {
 /// The whole story: the lease of one ends while it is about to write, another takes the lock and writes.
 #[test]
 fn a_holder_that_slept_too_long_is_refused() {
-    let folder = folder("guards").expect("a folder");
+    let folder = tempdir("guards").expect("a folder");
     let url = format!("sqlite://{}", folder.path().join("locks.db").display());
     let (first, second) = [0, 1].map(|_| Client::connect(&url).expect("a client")).into();
     let fences = FencingTable::new(Dialect::Sqlite, "fences").expect("a name");

@@ -43,7 +43,7 @@ fn one_of_each(stage: &Stage) -> [Lease; 3] {
 /// Takes `lock` again and again, each time for `hold`, until told to stop. How many hold it is
 /// counted in `holding`.
 fn stream(stage: &Stage, lock: Lock, hold: Duration, until: &Arc<AtomicBool>) -> Arc<AtomicU32> {
-    let (sys, stop) = (stage.world.sys(), Arc::clone(until));
+    let (sys, stop) = (stage.world.env(), Arc::clone(until));
     let holding = Arc::<AtomicU32>::default();
     let count = Arc::clone(&holding);
     let task_sys = sys.clone();
@@ -480,7 +480,7 @@ fn an_owner_does_not_wait_for_itself() {
     let leases = Arc::<Mutex<Vec<Lease>>>::default();
     for _ in 0..5 {
         let (mine, lock) = (Arc::clone(&leases), owned(&stage.client, owner));
-        stage.world.sys().spawn(Box::pin(async move {
+        stage.world.env().spawn(Box::pin(async move {
             let lease = lock.acquire().await.expect("granted");
             mine.lock().unwrap().push(lease);
         }));

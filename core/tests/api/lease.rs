@@ -375,7 +375,7 @@ fn a_shutdown_tells_holders_refuses_waiters_and_frees_locks() {
     let waiting = stage.client.lock("foreign").acquire();
     let refused = Arc::<Mutex<Option<ErrorKind>>>::default();
     let kind = Arc::clone(&refused);
-    stage.world.sys().spawn(Box::pin(async move {
+    stage.world.env().spawn(Box::pin(async move {
         let error = waiting.await.expect_err("shut down");
         *kind.lock().unwrap() = Some(error.kind());
     }));

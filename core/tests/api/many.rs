@@ -5,12 +5,12 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use leasehold::{Client, Lease, block_on};
-use leasehold_testkit::size;
+use leasehold_testkit::scaled;
 
 #[test]
 fn many_leases_are_kept() {
-    let (count, ttl) = (size(5_000, 50_000), Duration::from_secs(size(3, 6) as u64));
-    let ttls = size(3, 10) as u32;
+    let (count, ttl) = (scaled(5_000, 50_000), Duration::from_secs(scaled(3, 6) as u64));
+    let ttls = scaled(3, 10) as u32;
     let client = Client::connect("memory://").expect("a client");
     let (tell, told) = mpsc::channel();
     let start = Instant::now();

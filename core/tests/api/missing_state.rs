@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use leasehold::store::{ForceReleaseOptions, KvEntry, KvStore};
 use leasehold::{ErrorKind, Name};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 
 use crate::common::counting::{Counting, counted, over};
 use crate::common::seconds;
 
 const TTL: Duration = seconds(10);
 
-fn record(world: &World, store: &Counting, name: &str) -> Option<KvEntry> {
+fn record(world: &VirtualRuntime, store: &Counting, name: &str) -> Option<KvEntry> {
     world.run(store.get(&Name::new(name).expect("a name"))).expect("a response")
 }
 
 /// Deletes a record, as a store does that loses its data.
-fn lose(world: &World, store: &Counting, name: &str) {
+fn lose(world: &VirtualRuntime, store: &Counting, name: &str) {
     let version = record(world, store, name).expect("a record").version;
     let name = Name::new(name).expect("a name");
     let deleted = world.run(store.compare_and_set(&name, version, b"", Some(Duration::ZERO)));
@@ -27,7 +27,7 @@ fn lose(world: &World, store: &Counting, name: &str) {
 }
 
 /// Polls `call` until it has done everything that it can without waiting.
-fn start<T>(world: &World, call: &mut (impl Future<Output = T> + Unpin)) {
+fn start<T>(world: &VirtualRuntime, call: &mut (impl Future<Output = T> + Unpin)) {
     for _ in 0..20 {
         assert!(world.poll_once(std::pin::Pin::new(&mut *call)).is_pending());
         world.advance(Duration::from_millis(5));
@@ -132,7 +132,7 @@ fn an_observer_does_not_take_a_lost_record_for_a_resignation() {
 
 #[test]
 fn records_last_as_long_as_a_participant_and_then_expire() {
-    let (world, shared) = (World::new(0), Arc::default());
+    let (world, shared) = (VirtualRuntime::new(0), Arc::default());
     let [store, admin] = [(); 2].map(|()| Arc::new(Counting::with(&world, &shared)));
     let client = over(&world, &store);
     let _leader = world.run(client.election("led").campaign().ttl(TTL).acquire()).expect("free");

@@ -113,7 +113,7 @@ fn one_that_is_lost_during_the_wait_is_no_part_of_all() {
 #[test]
 fn a_term_that_is_shorter_than_anothers_queue_starves_nobody() {
     let stage = Stage::new();
-    let sys = stage.world.sys();
+    let sys = stage.world.env();
     for _ in 0..3 {
         let (task, lock) = (sys.clone(), stage.other.lock("b"));
         sys.spawn(Box::pin(async move {
@@ -237,9 +237,9 @@ fn lists_in_any_order_wait_for_each_other_in_no_circle() {
         let done = Arc::<AtomicU32>::default();
         for (number, list) in lists.iter().enumerate() {
             let client = if number % 2 == 0 { &stage.client } else { &stage.other };
-            let (taking, sys) = (all(client, list), stage.world.sys());
+            let (taking, sys) = (all(client, list), stage.world.env());
             let (inside, done, list) = (Arc::clone(&inside), Arc::clone(&done), list.clone());
-            stage.world.sys().spawn(Box::pin(async move {
+            stage.world.env().spawn(Box::pin(async move {
                 let places =
                     || list.iter().filter_map(|name| NAMES.iter().position(|other| other == name));
                 for _ in 0..5 {

@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::{Batcher, Client, ErrorKind, Result};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 
 use crate::common::counting::{Counting, counted};
 use crate::common::{millis, seconds};
@@ -41,7 +41,7 @@ fn calls(client: &Client, wait: Duration) -> Vec<(&'static str, Call)> {
 }
 
 /// Polls `call` while `span` passes.
-fn poll_for(world: &World, call: &mut Call, span: Duration) -> Poll<Result<()>> {
+fn poll_for(world: &VirtualRuntime, call: &mut Call, span: Duration) -> Poll<Result<()>> {
     let end = world.now() + span;
     loop {
         let polled = world.poll_once(call.as_mut());

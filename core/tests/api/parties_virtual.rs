@@ -106,7 +106,7 @@ fn a_call_that_came_late_does_not_fail_with_the_others() {
 #[test]
 fn who_leaves_while_the_store_is_silent_is_seen_to_go() {
     let (world, store, client) = counted();
-    let (barrier, sys) = (client.double_barrier("step", 2).ttl(TTL), world.sys());
+    let (barrier, sys) = (client.double_barrier("step", 2).ttl(TTL), world.env());
     let both = async { tokio::join!(barrier.enter(None), barrier.enter(None)) };
     let (first, second) = world.run(both);
     let (first, second) = (first.expect("both came"), second.expect("both came"));

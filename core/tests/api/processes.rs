@@ -12,8 +12,10 @@ use std::time::{Duration, Instant};
 
 use leasehold::{Client, block_on};
 use leasehold_testkit::contract::required;
-use leasehold_testkit::oracle::{Verdict, boot_nanos, judge};
-use leasehold_testkit::{Face, Guarded, Process, folder, program, size, stop_between_steps};
+use leasehold_testkit::oracle::{CheckResult, boot_nanos, check_logs};
+use leasehold_testkit::{
+    FencedResource, Language, Process, binary, pause_between_transactions, scaled, tempdir,
+};
 use tempfile::TempDir;
 
 /// One at a time: each test measures, or loads the machine.
@@ -29,7 +31,7 @@ struct Arena {
 
 impl Arena {
     fn new(test: &str) -> Self {
-        let folder = folder(test).expect("a folder");
+        let folder = tempdir(test).expect("a folder");
         let url = format!("sqlite://{}", folder.path().join("locks.db").display());
         Self { folder, url }
     }
@@ -43,32 +45,32 @@ impl Arena {
     }
 
     fn holder(&self, name: &str, ttl_ms: u64) -> Process {
-        let mut command = Command::new(program("leasehold-testkit", "holder"));
+        let mut command = Command::new(binary("leasehold-testkit", "holder"));
         let holder = Process::start(command.args([&self.url, name, &ttl_ms.to_string()]));
         holder.wait_for("ready");
         holder
     }
 
-    fn contender(&self, face: Face, who: &str, count: usize) -> Process {
+    fn contender(&self, face: Language, who: &str, count: usize) -> Process {
         let words = [&self.url, "contended", who];
         let command = face.contender(words, count, self.folder.path());
         Process::start(&mut command.expect("it is here"))
     }
 
     /// Lets all start at once, and waits for their ends.
-    fn run(&self, mut contenders: Vec<Process>) -> (Verdict, Duration) {
+    fn run(&self, mut contenders: Vec<Process>) -> (CheckResult, Duration) {
         for contender in &contenders {
             contender.wait_for("ready");
         }
         let start = Instant::now();
         for contender in &mut contenders {
-            contender.say("go");
+            contender.send_line("go");
         }
         for mut contender in contenders {
             contender.wait_for("done");
             assert!(contender.finish().success(), "{:?}", contender.lines());
         }
-        (judge(self.folder.path()).expect("the oracle's files"), start.elapsed())
+        (check_logs(self.folder.path()).expect("the oracle's files"), start.elapsed())
     }
 
     /// Waits until `count` wait for `name`. Polls: nobody is told when another queues.
@@ -82,7 +84,7 @@ impl Arena {
 }
 
 /// A lost wake-up costs at most a heartbeat, and an orphan would cost a ttl of 30 s.
-fn assert_progress(verdict: &Verdict) {
+fn assert_progress(verdict: &CheckResult) {
     let bound = leasehold::options::HEARTBEAT_INTERVAL + Duration::from_secs(5);
     assert!(verdict.longest_gap() <= bound, "nobody held the lock for long: {verdict}");
 }
@@ -102,34 +104,34 @@ fn seconds(nanos: u64) -> f64 {
 fn a_mix_of_eight_processes_never_overlaps() {
     let _alone = alone();
     let arena = Arena::new("mix");
-    let python = Face::Python.runner();
+    let python = Language::Python.runner();
     assert!(python.is_ok() || !required("python"), "REQUIRE names python: {python:?}");
-    let third = if python.is_ok() { Face::Python } else { Face::Rust };
-    let mix = [(Face::Rust, "rust", 3), (Face::Cli, "shell", 2), (third, "third", 3)];
+    let third = if python.is_ok() { Language::Python } else { Language::Rust };
+    let mix = [(Language::Rust, "rust", 3), (Language::Cli, "shell", 2), (third, "third", 3)];
     let each = mix.into_iter().flat_map(|(face, who, crowd)| {
         (0..crowd).map(move |index| (face, format!("{who}-{index}")))
     });
-    let rounds = size(30, 200);
+    let rounds = scaled(30, 200);
     let contenders = each.map(|(face, who)| arena.contender(face, &who, rounds)).collect();
     let (verdict, took) = arena.run(contenders);
     println!("{verdict}; {:.1} s", took.as_secs_f64());
-    assert!(verdict.is_clean(), "{:?} {:?}", verdict.overlaps, verdict.disorder);
+    assert!(verdict.is_clean(), "{:?} {:?}", verdict.overlaps, verdict.token_regressions);
     assert_progress(&verdict);
     assert_eq!((verdict.ended, verdict.killed), (8 * rounds as u64, 0));
-    assert_eq!(verdict.shares().len(), 8);
+    assert_eq!(verdict.counts_by_contender().len(), 8);
 }
 
 #[test]
 fn sixteen_processes_never_see_busy() {
     let _alone = alone();
     let arena = Arena::new("sixteen");
-    let rounds = size(60, 1000);
-    let contender = |index| arena.contender(Face::Rust, &format!("rust-{index}"), rounds);
+    let rounds = scaled(60, 1000);
+    let contender = |index| arena.contender(Language::Rust, &format!("rust-{index}"), rounds);
     let contenders = (0..16).map(contender).collect();
     let (verdict, took) = arena.run(contenders);
     let rate = 16.0 * rounds as f64 / took.as_secs_f64();
     println!("{verdict}; {:.1} s, {rate:.0} hand-offs per second", took.as_secs_f64());
-    assert!(verdict.is_clean(), "{:?} {:?}", verdict.overlaps, verdict.disorder);
+    assert!(verdict.is_clean(), "{:?} {:?}", verdict.overlaps, verdict.token_regressions);
     assert_progress(&verdict);
     assert_eq!((verdict.ended, verdict.killed), (16 * rounds as u64, 0));
     assert!(verdict.fairness() > 0.9, "first come, first served: {verdict}");
@@ -180,7 +182,7 @@ fn a_holder_whose_log_was_deleted_is_told_at_its_next_renewal() {
     let next = arena.client().lock("log").acquire_blocking().expect("nobody has it now");
     let patience = Instant::now() + Duration::from_secs(60);
     let told = loop {
-        holder.say("held");
+        holder.send_line("held");
         match holder.wait_for("held") {
             held if held == "true" => assert!(Instant::now() < patience, "never told"),
             told => break told,
@@ -250,7 +252,7 @@ fn a_stopped_first_waiter_delays_the_rest_by_its_claim_and_comes_back() {
     arena.await_queue(&client, "waiters", 1);
     let mut second = arena.holder("waiters", 30_000);
     arena.await_queue(&client, "waiters", 2);
-    stop_between_steps(&first, &arena.database());
+    pause_between_transactions(&first, &arena.database());
     let released = boot_nanos();
     block_on(lease.release());
     let (fence, at) = granted(&second);
@@ -259,9 +261,9 @@ fn a_stopped_first_waiter_delays_the_rest_by_its_claim_and_comes_back() {
     let bound = leasehold::options::WAITER_TTL + leasehold::options::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
     // Its claim is over; it must wait again instead of believing the hand-off in its socket.
-    first.wake();
+    first.resume();
     arena.await_queue(&client, "waiters", 1);
-    second.say("release");
+    second.send_line("release");
     second.wait_for("released");
     let (again, _) = granted(&first);
     assert!(again > fence, "fence {again} after {fence}");
@@ -272,26 +274,26 @@ fn a_holder_stopped_beyond_its_ttl_knows_and_is_refused() {
     let _alone = alone();
     let arena = Arena::new("stop-holder");
     let guarded = arena.folder.path().join("guarded.db");
-    let table = Guarded::create(&guarded);
+    let table = FencedResource::create(&guarded);
     let mut stopped = arena.holder("stopped", 1000);
     let (old, _) = granted(&stopped);
-    stopped.say("held");
+    stopped.send_line("held");
     assert_eq!(stopped.wait_for("held"), "true");
-    stop_between_steps(&stopped, &arena.database());
+    pause_between_transactions(&stopped, &arena.database());
     let start = Instant::now();
     let mut next = arena.holder("stopped", 30_000);
     let (fence, _) = granted(&next);
     assert!(fence > old, "fence {fence} after {old}");
     println!("the next was granted {:.3} s after the stop", start.elapsed().as_secs_f64());
-    next.say(&format!("write {}", guarded.display()));
+    next.send_line(&format!("write {}", guarded.display()));
     assert_eq!(next.wait_for("w"), "ritten");
     // It reads these as soon as it wakes, before any thread of the library has told it anything.
-    stopped.say("held");
-    stopped.say(&format!("write {}", guarded.display()));
-    stopped.wake();
+    stopped.send_line("held");
+    stopped.send_line(&format!("write {}", guarded.display()));
+    stopped.resume();
     assert_eq!(stopped.wait_for("held"), "false expired", "at the very first look");
     stopped.wait_for("refused");
-    next.say("held");
+    next.send_line("held");
     assert_eq!(next.wait_for("held"), "true");
     assert_eq!(table.row(), (fence, 1), "only the newer holder's write took place");
 }

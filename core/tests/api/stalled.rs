@@ -13,7 +13,7 @@ use leasehold::store::queue::QueueBackend;
 use leasehold::store::sqlite::SqliteStore;
 use leasehold::store::{AcquireRequest, BatchMode, LockMode};
 use leasehold::{Client, ErrorKind, Lease, LostReason, block_on};
-use leasehold_testkit::{Stepper, Turn, folder};
+use leasehold_testkit::{ManualPoller, WriterLockGuard, tempdir};
 use tempfile::TempDir;
 
 /// What a busy machine may add to any of the times below.
@@ -41,7 +41,7 @@ impl File {
 
     /// The two clients come by the paths that `paths` makes within a folder.
     fn at(paths: impl FnOnce(&Path) -> [PathBuf; 2]) -> Self {
-        let folder = folder("stalled").expect("a folder");
+        let folder = tempdir("stalled").expect("a folder");
         let [client, other] = paths(folder.path()).map(|path| connect(&path));
         let file = Self { client, other, folder };
         block_on(file.client.ping()).expect("the store answers");
@@ -49,8 +49,8 @@ impl File {
         file
     }
 
-    fn turn(&self) -> Turn {
-        Turn::take(&self.folder.path().join("locks.db"))
+    fn turn(&self) -> WriterLockGuard {
+        WriterLockGuard::acquire(&self.folder.path().join("locks.db"))
     }
 }
 
@@ -58,18 +58,18 @@ fn connect(path: &Path) -> Client {
     Client::connect(&format!("sqlite://{}", path.display())).expect("a client")
 }
 
-type Waiting = Stepper<'static, leasehold::Result<Lease>>;
+type Waiting = ManualPoller<'static, leasehold::Result<Lease>>;
 
 /// An acquire by `client` that stands in the queue, behind those that are there.
 fn in_line(client: &Client, name: &str) -> Waiting {
     let before = block_on(client.inspect(name)).expect("a view").waiter_count;
-    let mut waiting = Stepper::new(client.lock(name).acquire());
+    let mut waiting = ManualPoller::new(client.lock(name).acquire());
     loop {
         assert!(waiting.poll().is_pending(), "it should have to wait");
         if block_on(client.inspect(name)).expect("a view").waiter_count > before {
             return waiting;
         }
-        assert!(waiting.woken(seconds(30)), "nothing woke the acquire");
+        assert!(waiting.wait_for_wake(seconds(30)), "nothing woke the acquire");
     }
 }
 
@@ -81,7 +81,7 @@ fn hand_over(lease: Lease, queue: &mut [Waiting; 2]) {
             break first.expect("handed over");
         }
         assert!(queue[1].poll().is_pending(), "the first was passed over");
-        assert!(queue[0].woken(seconds(30)), "never granted");
+        assert!(queue[0].wait_for_wake(seconds(30)), "never granted");
     };
     assert!(queue[1].poll().is_pending(), "two holders");
     block_on(first.release());
@@ -113,7 +113,7 @@ fn a_wait_ends_in_time_though_the_store_is_silent() {
 fn an_answer_that_comes_after_its_lease_yields_none() {
     let file = File::new();
     let turn = file.turn();
-    let mut late = Stepper::new(file.client.lock("late").ttl(millis(100)).try_acquire());
+    let mut late = ManualPoller::new(file.client.lock("late").ttl(millis(100)).try_acquire());
     assert!(late.poll().is_pending(), "the file is another's");
     // The deadline counts from when the request was sent: let it pass.
     std::thread::sleep(millis(200));
@@ -121,7 +121,7 @@ fn an_answer_that_comes_after_its_lease_yields_none() {
     let answer = loop {
         match late.poll() {
             std::task::Poll::Ready(answer) => break answer,
-            std::task::Poll::Pending => assert!(late.woken(seconds(30)), "never answered"),
+            std::task::Poll::Pending => assert!(late.wait_for_wake(seconds(30)), "never answered"),
         }
     };
     let error = answer.expect_err("its lease was over before it was known");
@@ -148,9 +148,9 @@ fn an_acquire_that_was_given_up_does_not_take_place_late() {
         owner: None,
         client_info: std::sync::Arc::default(),
     }];
-    assert!(Stepper::new(store.acquire(&request, BatchMode::Independent)).poll().is_pending());
+    assert!(ManualPoller::new(store.acquire(&request, BatchMode::Independent)).poll().is_pending());
     let mut ping = store.ping();
-    assert!(Stepper::new(&mut ping).poll().is_pending());
+    assert!(ManualPoller::new(&mut ping).poll().is_pending());
     drop(turn);
     // Requests that had to wait are executed in order, so the abandoned one comes before the ping.
     block_on(ping).expect("it answers");
@@ -168,7 +168,7 @@ fn a_deleted_side_file_is_made_anew() {
         block_on(client.ping()).expect("it answers");
     }
     let turn = file.turn();
-    let mut pings = clients.map(|client| Stepper::new(client.ping()));
+    let mut pings = clients.map(|client| ManualPoller::new(client.ping()));
     assert!(pings.iter_mut().all(|ping| ping.poll().is_pending()), "the file is another's");
     drop(turn);
 }
@@ -240,14 +240,14 @@ fn sockets_that_were_deleted_are_made_anew_also_where_their_path_is_long() {
 fn a_waiter_whose_answer_came_too_late_tries_again() {
     let file = File::new();
     let turn = file.turn();
-    let mut late = Stepper::new(file.client.lock("again").ttl(seconds(1)).acquire());
+    let mut late = ManualPoller::new(file.client.lock("again").ttl(seconds(1)).acquire());
     assert!(late.poll().is_pending(), "the file is another's");
     std::thread::sleep(millis(1100));
     drop(turn);
     let lease = loop {
         match late.poll() {
             std::task::Poll::Ready(lease) => break lease.expect("granted in the end"),
-            std::task::Poll::Pending => assert!(late.woken(seconds(30)), "never granted"),
+            std::task::Poll::Pending => assert!(late.wait_for_wake(seconds(30)), "never granted"),
         }
     };
     assert!(lease.is_held() && lease.remaining() > Duration::ZERO);
@@ -295,7 +295,7 @@ fn a_holder_outlives_a_short_silence() {
 #[cfg(target_os = "linux")]
 fn who_opens_the_database_again_takes_no_locks_from_those_who_have_it_open() {
     use std::os::unix::fs::MetadataExt;
-    let folder = folder("opened").expect("a folder");
+    let folder = tempdir("opened").expect("a folder");
     let path = folder.path().join("locks.db");
     let open = || {
         let client = Client::connect(&format!("sqlite://{}", path.display())).expect("a client");
@@ -326,13 +326,13 @@ fn a_waiter_whose_socket_was_deleted_is_heard_again() {
     let file = File::new();
     let lease = file.other.lock("deaf").acquire_blocking().expect("free");
     let mut queue = [&file.client, &file.other].map(|client| {
-        let mut waiting = Stepper::new(client.lock("deaf").acquire());
+        let mut waiting = ManualPoller::new(client.lock("deaf").acquire());
         let before = block_on(file.other.inspect("deaf")).expect("a view").waiter_count;
         while waiting.poll().is_pending() {
             if block_on(file.other.inspect("deaf")).expect("a view").waiter_count > before {
                 break;
             }
-            assert!(waiting.woken(seconds(30)), "nothing woke the acquire");
+            assert!(waiting.wait_for_wake(seconds(30)), "nothing woke the acquire");
         }
         waiting
     });
@@ -342,7 +342,7 @@ fn a_waiter_whose_socket_was_deleted_is_heard_again() {
         std::fs::read_dir(&sockets).map_or(0, Iterator::count) == 2
     });
     block_on(lease.release());
-    assert!(queue[0].woken(seconds(30)), "it was passed over");
+    assert!(queue[0].wait_for_wake(seconds(30)), "it was passed over");
     let std::task::Poll::Ready(first) = queue[0].poll() else { panic!("woken for nothing") };
     let first = first.expect("handed over");
     assert!(queue[1].poll().is_pending(), "two holders");
@@ -354,12 +354,12 @@ fn a_waiter_whose_socket_was_deleted_is_heard_again() {
 fn strange_datagrams_make_nobody_a_holder() {
     let file = File::new();
     let lease = file.other.lock("stray").acquire_blocking().expect("free");
-    let mut waiting = Stepper::new(file.client.lock("stray").acquire());
+    let mut waiting = ManualPoller::new(file.client.lock("stray").acquire());
     while waiting.poll().is_pending() {
         if block_on(file.other.inspect("stray")).expect("a view").waiter_count == 1 {
             break;
         }
-        assert!(waiting.woken(seconds(30)), "nothing woke the acquire");
+        assert!(waiting.wait_for_wake(seconds(30)), "nothing woke the acquire");
     }
     let sender = UnixDatagram::unbound().expect("a socket");
     let sockets = file.folder.path().join("locks.db-wake");
@@ -373,13 +373,15 @@ fn strange_datagrams_make_nobody_a_holder() {
         }
     }
     assert!(sent > 0, "no socket took a message");
-    assert!(!waiting.woken(millis(500)) || waiting.poll().is_pending(), "two holders");
+    assert!(!waiting.wait_for_wake(millis(500)) || waiting.poll().is_pending(), "two holders");
     assert!(lease.is_held());
     block_on(lease.release());
     let next = loop {
         match waiting.poll() {
             std::task::Poll::Ready(next) => break next.expect("handed over"),
-            std::task::Poll::Pending => assert!(waiting.woken(seconds(30)), "never granted"),
+            std::task::Poll::Pending => {
+                assert!(waiting.wait_for_wake(seconds(30)), "never granted")
+            }
         }
     };
     assert!(next.fencing_token() > lease.fencing_token());

@@ -15,7 +15,7 @@ use leasehold::store::queue::QueueBackend;
 use leasehold::store::memory::{MemoryStore, Shared};
 use leasehold::sys::BootClock;
 use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, LostReason, WaitTimeout, block_on};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 
 #[test]
 fn a_wait_ends_when_it_was_said_to() {
@@ -68,7 +68,7 @@ fn no_patience_takes_no_place() {
 /// Hazard 41. To the moment here; with real connections that are cut in core/tests/system/faults/pushes.rs.
 #[test]
 fn a_push_that_is_lost_costs_a_heartbeat_at_most() {
-    let (world, shared) = (World::new(0), Arc::default());
+    let (world, shared) = (VirtualRuntime::new(0), Arc::default());
     let [speaks, mute] = [(); 2].map(|()| Arc::new(Counting::with(&world, &shared)));
     mute.mute.store(true, Ordering::Relaxed);
     let [holder, waiter] = [speaks, mute].map(|store| over(&world, &store));
@@ -205,9 +205,9 @@ fn a_lease_that_was_extended_in_time_ends_as_any_other() {
 /// The machine slept for an hour, and the connection did not outlive that: no hour of silence.
 #[test]
 fn a_wait_outlives_a_suspended_machine() {
-    let world = World::new(0);
+    let world = VirtualRuntime::new(0);
     let store = Arc::new(Counting::new(&world));
-    let runtime = Some(Arc::new(Runtime::new(world.sys())));
+    let runtime = Some(Arc::new(Runtime::new(world.env())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
     let client = Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
         .expect("a client");
@@ -346,9 +346,9 @@ fn a_hand_off_outlives_a_renewal_that_is_not_answered() {
 /// Leases that run out leave nothing behind, though nobody asks for their names again.
 #[test]
 fn names_that_ran_out_are_forgotten() {
-    let world = World::new(0);
-    let store = Arc::new(MemoryStore::new(Arc::default(), world.sys().clock()));
-    let runtime = Some(Arc::new(Runtime::new(world.sys())));
+    let world = VirtualRuntime::new(0);
+    let store = Arc::new(MemoryStore::new(Arc::default(), world.env().clock()));
+    let runtime = Some(Arc::new(Runtime::new(world.env())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
     let client = Client::from_queue_backend(Arc::clone(&store) as _, options).expect("a client");
     for job in 0..1000 {

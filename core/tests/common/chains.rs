@@ -5,14 +5,14 @@
 use std::time::Duration;
 
 use leasehold::{Client, Lease, Owner, block_on};
-use leasehold_testkit::{SeededRandom, size};
+use leasehold_testkit::{SeededRandom, scaled};
 
 const OWNERS: u64 = 16;
 const LEVELS: u64 = 10;
 
 /// So many looks along chains of waits on the store at `url` find nothing.
 pub fn no_phantoms(url: &str, seed: u64) {
-    let looks = size(300, 10_000) as u64;
+    let looks = scaled(300, 10_000) as u64;
     let clients = [0; 2].map(|_| Client::connect(url).expect("a client"));
     let counts = || clients.each_ref().map(|client| client.deadlock_stats().expect("counts"));
     let enough = || counts().iter().map(|count| count.checks).sum::<u64>() >= looks;

@@ -13,7 +13,7 @@ use leasehold::store::{
 };
 use leasehold::sys::{BoxFuture, Env};
 use leasehold::{Client, ClientOptions, Error, ErrorKind, Name, Result};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 
 /// What an answer about a cell takes, as a server's.
 const MOMENT: Duration = Duration::from_millis(1);
@@ -36,15 +36,15 @@ pub struct Counting {
 }
 
 impl Counting {
-    pub fn new(world: &World) -> Self {
+    pub fn new(world: &VirtualRuntime) -> Self {
         Self::with(world, &Arc::default())
     }
 
     /// One whose locks others share.
-    pub fn with(world: &World, shared: &Arc<Shared>) -> Self {
-        let store = MemoryStore::new(Arc::clone(shared), world.sys().clock());
+    pub fn with(world: &VirtualRuntime, shared: &Arc<Shared>) -> Self {
+        let store = MemoryStore::new(Arc::clone(shared), world.env().clock());
         Self {
-            sys: world.sys(),
+            sys: world.env(),
             store,
             requests: Mutex::default(),
             away: AtomicBool::new(false),
@@ -116,16 +116,16 @@ impl KvStore for Counting {
 }
 
 /// A client of such a store, with a runtime of its own.
-pub fn counted() -> (World, Arc<Counting>, Client) {
-    let world = World::new(0);
+pub fn counted() -> (VirtualRuntime, Arc<Counting>, Client) {
+    let world = VirtualRuntime::new(0);
     let store = Arc::new(Counting::new(&world));
     let client = over(&world, &store);
     (world, store, client)
 }
 
 /// A client of this store, with a runtime of its own.
-pub fn over(world: &World, store: &Arc<Counting>) -> Client {
-    let runtime = Some(Arc::new(Runtime::new(world.sys())));
+pub fn over(world: &VirtualRuntime, store: &Arc<Counting>) -> Client {
+    let runtime = Some(Arc::new(Runtime::new(world.env())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
     Client::from_queue_backend(Arc::clone(store) as _, options).expect("a client")
 }

@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 use leasehold::Runtime;
 use leasehold::store::{HolderInfo, LockInfo};
 use leasehold::{Client, ClientOptions, Lease, Lock, Result, block_on};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::contract::sim_redis;
 
 /// Two clients of one memory store in virtual time. Each has a runtime of its own, as two processes
 /// would.
 pub struct Stage {
-    pub world: World,
+    pub world: VirtualRuntime,
     pub client: Client,
     pub other: Client,
 }
@@ -29,7 +29,7 @@ impl Stage {
     pub fn new() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let (world, url) = (World::new(number), format!("memory://stage-{number}"));
+        let (world, url) = (VirtualRuntime::new(number), format!("memory://stage-{number}"));
         let client = || Self::client(&world, &url, ClientOptions::default());
         let (client, other) = (client(), client());
         Self { world, client, other }
@@ -37,10 +37,10 @@ impl Stage {
 
     /// The same of a store to which each request is a round trip: Redis, simulated.
     pub fn far() -> Self {
-        let world = World::new(0);
+        let world = VirtualRuntime::new(0);
         let store = sim_redis(&world);
         let client = || {
-            let runtime = Some(Arc::new(Runtime::new(world.sys())));
+            let runtime = Some(Arc::new(Runtime::new(world.env())));
             let options = ClientOptions { runtime, ..ClientOptions::default() };
             Client::from_queue_backend(store(), options).expect("a client")
         };
@@ -48,8 +48,8 @@ impl Stage {
         Self { world, client, other }
     }
 
-    fn client(world: &World, url: &str, options: ClientOptions) -> Client {
-        let runtime = Some(Arc::new(Runtime::new(world.sys())));
+    fn client(world: &VirtualRuntime, url: &str, options: ClientOptions) -> Client {
+        let runtime = Some(Arc::new(Runtime::new(world.env())));
         Client::with_options(url, ClientOptions { runtime, ..options }).expect("a client")
     }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use leasehold::{Client, block_on};
-use leasehold_testkit::{Process, program, size};
+use leasehold_testkit::{Process, binary, scaled};
 
 /// How late a wait that closes a cycle may end on a machine that is busy with other tests. Far below
 /// the time after which it would end without the search.
@@ -17,7 +17,7 @@ pub fn close_all(url: &str) {
     let client = Client::connect(url).expect("a client");
     let mut crowd: Vec<Process> = (0..8)
         .map(|number: u32| {
-            let mut command = Command::new(program("leasehold-testkit", "owner"));
+            let mut command = Command::new(binary("leasehold-testkit", "owner"));
             Process::start(command.args([url, &number.to_string()]))
         })
         .collect();
@@ -26,7 +26,7 @@ pub fn close_all(url: &str) {
     }
     let mut all = Vec::new();
     for owners in 2..=crowd.len() {
-        let rounds = 0..size(5, 100);
+        let rounds = 0..scaled(5, 100);
         let took: Vec<Duration> =
             rounds.map(|round| close(&client, &mut crowd[..owners], round)).collect();
         println!("    a cycle of {owners} processes: {}", spread(&took));
@@ -43,11 +43,11 @@ fn close(client: &Client, ring: &mut [Process], round: usize) -> Duration {
     let name = |index: usize| format!("ring {round} of {owners}: {}", index % owners);
     let before: Vec<usize> = ring.iter().map(ended).collect();
     for (index, owner) in ring.iter_mut().enumerate() {
-        owner.say(&format!("take {}", name(index)));
+        owner.send_line(&format!("take {}", name(index)));
         owner.wait_for("took");
     }
     for (index, owner) in ring[..owners - 1].iter_mut().enumerate() {
-        owner.say(&format!("want {}", name(index + 1)));
+        owner.send_line(&format!("want {}", name(index + 1)));
         owner.wait_for("wants");
         // In the queue before the next one begins, so that the last is the youngest.
         while block_on(client.inspect(&name(index + 1))).expect("a view").waiter_count == 0 {
@@ -55,7 +55,7 @@ fn close(client: &Client, ring: &mut [Process], round: usize) -> Duration {
         }
     }
     let last = &mut ring[owners - 1];
-    last.say(&format!("want {}", name(owners)));
+    last.send_line(&format!("want {}", name(owners)));
     let begun = last_word(&last.wait_for("wants"));
     let said = last.wait_for("ended");
     let words: Vec<&str> = said.split(' ').collect();
@@ -63,12 +63,12 @@ fn close(client: &Client, ring: &mut [Process], round: usize) -> Duration {
     let took = Duration::from_nanos(words[1].parse::<u64>().expect("a time") - begun);
     assert!(took < BOUND, "it took {took:?}");
     // The victim obeys the error: what it holds goes to who waits for it, and so on round.
-    last.say(&format!("drop {}", name(owners - 1)));
+    last.send_line(&format!("drop {}", name(owners - 1)));
     last.wait_for("dropped");
     for index in (0..owners - 1).rev() {
         ring[index].wait_for("got");
         for held in [index, index + 1] {
-            ring[index].say(&format!("drop {}", name(held)));
+            ring[index].send_line(&format!("drop {}", name(held)));
             ring[index].wait_for("dropped");
         }
     }

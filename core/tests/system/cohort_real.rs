@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use crate::common::{await_view, is_free, millis};
 use leasehold::{Client, Lock, block_on};
-use leasehold_testkit::oracle::judge;
-use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
-use leasehold_testkit::{Process, folder, program};
+use leasehold_testkit::oracle::check_logs;
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::{Process, binary, tempdir};
 use libtest_mimic::Trial;
 
 type Test = (&'static str, fn(&str, &Path));
@@ -41,14 +41,16 @@ pub(crate) fn trials() -> Vec<Trial> {
     }
     for (name, test) in THREADS.iter().chain(PROCESSES) {
         trials.push(Trial::test(format!("sqlite::{name}"), move || {
-            let folder = folder("cohort").expect("a folder");
+            let folder = tempdir("cohort").expect("a folder");
             let url = format!("sqlite://{}", folder.path().join("locks.db").display());
             test(&url, folder.path());
             Ok(())
         }));
         trials.push(Trial::ignorable_test(format!("redis::{name}"), move || {
-            let folder = folder("cohort").expect("a folder");
-            on_redis(&RedisSetup::new(Flavour::Redis), |server| test(&server.url(), folder.path()))
+            let folder = tempdir("cohort").expect("a folder");
+            on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
+                test(&server.url(), folder.path())
+            })
         }));
     }
     trials
@@ -198,7 +200,7 @@ fn ten_thousand_names_are_as_many_locks(url: &str, _: &Path) {
 }
 
 fn crowd(url: &str, folder: &Path, who: &str, count: u64, tasks: u64) -> Process {
-    let mut command = Command::new(program("leasehold-testkit", "contender"));
+    let mut command = Command::new(binary("leasehold-testkit", "contender"));
     command.args([url, "hot", &count.to_string()]).arg(folder);
     command.args(["--who", who, "--tasks", &tasks.to_string(), "--ttl-ms", "2000"]);
     Process::start(&mut command)
@@ -212,18 +214,18 @@ fn processes_exclude_each_other(url: &str, folder: &Path) {
         (0..3).map(|index| crowd(url, folder, &format!("crowd-{index}"), TURNS, TASKS)).collect();
     for crowd in &mut crowds {
         crowd.wait_for("ready");
-        crowd.say("go");
+        crowd.send_line("go");
     }
     for mut crowd in crowds {
         crowd.wait_for("done");
         assert!(crowd.finish().success());
     }
-    let verdict = judge(folder).expect("the oracle's files");
+    let verdict = check_logs(folder).expect("the oracle's files");
     assert!(verdict.is_clean(), "{verdict}");
     assert_eq!(verdict.ended, 3 * TASKS * TURNS, "{verdict}");
     let pairs = || verdict.sections.iter().zip(&verdict.sections[1..]);
     let moved = pairs().filter(|(one, next)| one.pid != next.pid).count();
-    let passed = pairs().filter(|(one, next)| one.fence + 1 == next.fence).count();
+    let passed = pairs().filter(|(one, next)| one.token + 1 == next.token).count();
     println!("{verdict}; {passed} went from hand to hand, {moved} to another process");
     assert!(passed as u64 > verdict.ended / 4 && moved > 2, "{passed} and {moved}");
 }
@@ -233,7 +235,7 @@ fn processes_exclude_each_other(url: &str, folder: &Path) {
 fn a_killed_cohort_costs_one_lease(url: &str, folder: &Path) {
     let mut dead = crowd(url, folder, "dead", 1_000_000, 4);
     dead.wait_for("ready");
-    dead.say("go");
+    dead.send_line("go");
     for _ in 0..3 {
         dead.wait_for("granted");
     }
@@ -246,8 +248,8 @@ fn a_killed_cohort_costs_one_lease(url: &str, folder: &Path) {
     println!("granted after {took:.2?}");
     // Its ttl, what the store keeps beyond it, the claim of the one who asked, and room.
     assert!(took < millis(2000 + 500 + 1500) + Duration::from_secs(10), "{took:?}");
-    let verdict = judge(folder).expect("the oracle's files");
-    assert!(verdict.overlaps.is_empty() && verdict.disorder.is_empty(), "{verdict}");
-    let last = verdict.sections.iter().map(|section| section.fence).max().unwrap_or_default();
+    let verdict = check_logs(folder).expect("the oracle's files");
+    assert!(verdict.overlaps.is_empty() && verdict.token_regressions.is_empty(), "{verdict}");
+    let last = verdict.sections.iter().map(|section| section.token).max().unwrap_or_default();
     assert!(lease.fencing_token() > last, "{} after {last}", lease.fencing_token());
 }

@@ -16,7 +16,7 @@ use leasehold::store::queue::QueueBackend;
 use leasehold::store::sqlite::SqliteStore;
 use leasehold::{Client, ClientOptions, ErrorKind, block_on};
 use leasehold_testkit::contract::required;
-use leasehold_testkit::{Process, folder, program};
+use leasehold_testkit::{Process, binary, tempdir};
 use libtest_mimic::{Completion, Failed, Trial};
 
 pub(crate) fn trials() -> Vec<Trial> {
@@ -73,12 +73,12 @@ fn use_once(url: &str) {
 }
 
 fn a_directory_is_refused() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     assert_refused(folder.path(), "is a directory");
 }
 
 fn another_programs_database_is_refused() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     let path = folder.path().join("other.db");
     let other = rusqlite::Connection::open(&path).expect("a database");
     other.execute_batch("CREATE TABLE theirs (x); INSERT INTO theirs VALUES (1)").expect("a table");
@@ -90,7 +90,7 @@ fn another_programs_database_is_refused() {
 }
 
 fn what_is_no_database_is_refused() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     let path = folder.path().join("notes.txt");
     let text = "a text file, longer than the header of a database ".repeat(100);
     std::fs::write(&path, &text).expect("a file");
@@ -99,7 +99,7 @@ fn what_is_no_database_is_refused() {
 }
 
 fn a_damaged_database_is_refused() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     let path = folder.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
     use_once(&url);
@@ -122,14 +122,14 @@ fn a_device_is_refused() {
 }
 
 fn a_file_in_the_way_is_refused() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     let file = folder.path().join("file");
     std::fs::write(&file, "x").expect("a file");
     assert_refused(&file.join("locks.db"), "cannot be");
 }
 
 fn a_newer_format_is_refused() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     let path = folder.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
     block_on(Client::connect(&url).expect("a client").ping()).expect("it answers");
@@ -140,7 +140,7 @@ fn a_newer_format_is_refused() {
 
 /// The programs that say the old number come back with the machine.
 fn a_reboot_keeps_a_changed_number() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     let path = folder.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
     let client = Client::connect(&url).expect("a client");
@@ -161,7 +161,7 @@ fn a_reboot_keeps_a_changed_number() {
 
 /// Two paths to one database: what belongs to it lies beside the file itself.
 fn a_link_is_followed() {
-    let folder = folder("disk").expect("a folder");
+    let folder = tempdir("disk").expect("a folder");
     let [link, file] = ["link.db", "data/locks.db"].map(|name| folder.path().join(name));
     std::os::unix::fs::symlink("data/locks.db", &link).expect("a link");
     let client = |path: &Path| Client::connect(&format!("sqlite://{}", path.display()));
@@ -175,12 +175,12 @@ fn a_link_is_followed() {
 
 /// The most that a file may have is told like a quota: there is room, but not for this program.
 fn a_full_quota_ends_no_lease() {
-    let folder = folder("quota").expect("a folder");
+    let folder = tempdir("quota").expect("a folder");
     // 40 KB: the index of the log has 32.
     let script = "trap '' XFSZ; ulimit -f 80; exec \"$HOLDER\" \"sqlite://$DISK/locks.db\" x 3000";
     let mut command = Command::new("/bin/sh");
     command.args(["-c", script]).env("DISK", folder.path());
-    let mut holder = Process::start(command.env("HOLDER", program("leasehold-testkit", "holder")));
+    let mut holder = Process::start(command.env("HOLDER", binary("leasehold-testkit", "holder")));
     holder.wait_for("granted");
     let path = folder.path().join("locks.db");
     let client = Client::connect(&format!("sqlite://{}", path.display())).expect("a client");
@@ -191,7 +191,7 @@ fn a_full_quota_ends_no_lease() {
     // Two ttls of the holder's.
     let term = client.lock("z").ttl(std::time::Duration::from_secs(6)).auto_renew(false);
     block_on(term.acquire_blocking().expect("free").lost());
-    holder.say("held");
+    holder.send_line("held");
     assert_eq!(holder.wait_for("held"), "true");
 }
 
@@ -229,12 +229,12 @@ fn a_mounted_file_is_refused() -> Result<Completion, Failed> {
 /// Runs `script` in a mount namespace of its own, with $DISK a folder to mount on and $HOLDER the
 /// holder program; what it printed.
 fn in_namespace(script: &str) -> Result<Result<Vec<String>, String>, Failed> {
-    let folder = folder("mount").expect("a folder");
+    let folder = tempdir("mount").expect("a folder");
     let mut command = Command::new("unshare");
     command.args(["--mount", "--map-root-user", "/bin/sh", "-c"]);
     command.arg(format!("mount -t tmpfs -o size=256k none \"$DISK\" || exit 77\n{script}"));
     command.env("DISK", folder.path());
-    command.env("HOLDER", program("leasehold-testkit", "holder"));
+    command.env("HOLDER", binary("leasehold-testkit", "holder"));
     let missing = |why: String| match required("mount") {
         true => Err(Failed::from(format!("REQUIRE names mount: {why}"))),
         false => Ok(Err(why)),
@@ -293,7 +293,7 @@ fn a_disk_that_fills_up_is_refused() -> Result<Completion, Failed> {
 /// Who is the first to wait, or finds a database without the files beside it, makes them for its owner.
 fn root_locks_no_owner_out() -> Result<Completion, Failed> {
     const NOBODY: u32 = 65_534;
-    let folder = folder("disk")?;
+    let folder = tempdir("disk")?;
     let path = folder.path().join("locks.db");
     let url = format!("sqlite://{}", path.display());
     let take = || drop(Client::connect(&url).expect("a client").lock("x").acquire_blocking());
@@ -347,7 +347,7 @@ fn files_in(directory: &Path) -> Vec<std::ffi::OsString> {
 
 /// The reader may be root, whose files would lock the real user out.
 fn reads_create_no_files() {
-    let folder = folder("reads").expect("a directory");
+    let folder = tempdir("reads").expect("a directory");
     let url = format!("sqlite://{}/state/locks.db", folder.path().display());
     let client = Client::connect(&url).expect("a client");
     block_on(async {
@@ -366,7 +366,7 @@ fn reads_create_no_files() {
 
 /// Applications and tests delete the directory as soon as they have closed the client.
 fn a_closed_client_touches_no_files() {
-    let folder = folder("closed").expect("a directory");
+    let folder = tempdir("closed").expect("a directory");
     let (state, sys) = (folder.path().join("state"), default_env().expect("a runtime"));
     let store = Arc::new(SqliteStore::open(&state.join("locks.db"), &sys).expect("a store"));
     let client = Client::from_queue_backend(Arc::clone(&store) as _, ClientOptions::default())

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use crate::common::{await_view, is_free, millis, seed};
 use leasehold::store::{LockInfo, LockMode};
 use leasehold::{Client, Lease, Lock, block_on};
-use leasehold_testkit::beliefs::{Believed, believed};
-use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
-use leasehold_testkit::{Process, SeededRandom, folder, program, size};
+use leasehold_testkit::permit_checker::{PermitUsage, permit_usage};
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::{Process, SeededRandom, binary, scaled, tempdir};
 use libtest_mimic::Trial;
 
 type Test = (&'static str, fn(&str));
@@ -54,12 +54,12 @@ pub(crate) fn trials() -> Vec<Trial> {
     }
     for (name, test) in THREADS.iter().chain(PROCESSES) {
         trials.push(Trial::test(format!("sqlite::{name}"), move || {
-            let folder = folder("kinds").expect("a folder");
+            let folder = tempdir("kinds").expect("a folder");
             test(&format!("sqlite://{}", folder.path().join("locks.db").display()));
             Ok(())
         }));
         trials.push(Trial::ignorable_test(format!("redis::{name}"), move || {
-            on_redis(&RedisSetup::new(Flavour::Redis), |server| test(&server.url()))
+            on_redis(&RedisSetup::new(ServerKind::Redis), |server| test(&server.url()))
         }));
         #[cfg(feature = "etcd")]
         if !QUEUE_STORES_ONLY.contains(name) {
@@ -194,7 +194,7 @@ fn threads_of_one_owner_share_a_tenure(url: &str) {
 fn a_writer_gets_through_a_stream_of_readers(url: &str) {
     const READERS: usize = 6;
     let clients = two(url);
-    let rounds = size(20, 500);
+    let rounds = scaled(20, 500);
     let (over, reads) = (AtomicBool::new(false), [0; READERS].map(AtomicU64::new));
     std::thread::scope(|scope| {
         for (thread, reads) in reads.iter().enumerate() {
@@ -232,7 +232,7 @@ fn a_writer_gets_through_a_stream_of_readers(url: &str) {
 fn a_reader_gets_through_a_stream_of_writers(url: &str) {
     const WRITERS: usize = 4;
     let clients = two(url);
-    let rounds = size(20, 500);
+    let rounds = scaled(20, 500);
     let (over, writes) = (AtomicBool::new(false), [0; WRITERS].map(AtomicU64::new));
     std::thread::scope(|scope| {
         for (thread, writes) in writes.iter().enumerate() {
@@ -372,7 +372,7 @@ fn in_order([client, other]: &[Client; 2], waiters: usize) -> bool {
 fn grants_follow_arrival_from_several_clients(url: &str) {
     const WAITERS: usize = 50;
     let clients: Vec<Client> = (0..4).map(|_| Client::connect(url).expect("a client")).collect();
-    let rounds = size(1_000, 10_000) / WAITERS;
+    let rounds = scaled(1_000, 10_000) / WAITERS;
     for _ in 0..rounds {
         assert!((0..3).any(|_| in_turn(&clients, WAITERS)), "a later one was granted first");
     }
@@ -424,7 +424,7 @@ fn in_turn(clients: &[Client], waiters: usize) -> bool {
 }
 
 fn holder(url: &str, ttl: &str, how: &str) -> Process {
-    let mut command = Command::new(program("leasehold-testkit", "holder"));
+    let mut command = Command::new(binary("leasehold-testkit", "holder"));
     Process::start(command.args([url, "killed", ttl, how]))
 }
 
@@ -441,10 +441,10 @@ fn a_killed_reader_leaves_and_the_other_reads_on(url: &str) {
     let took = start.elapsed();
     println!("the killed reader was gone after {took:.2?}");
     assert!(took < Duration::from_secs(20), "{took:?}");
-    live.say("held");
+    live.send_line("held");
     assert_eq!(live.wait_for("held"), "true");
     let writer = client.rwlock("killed").write().wait(Duration::from_secs(60));
-    live.say("release");
+    live.send_line("release");
     live.wait_for("released");
     let lease = writer.acquire_blocking().expect("the last reader has left");
     assert!(lease.is_held());
@@ -455,13 +455,13 @@ fn a_killed_reader_leaves_and_the_other_reads_on(url: &str) {
 fn permits_are_conserved_through_random_kills(url: &str) {
     const CAPACITY: u32 = 24;
     const CROWD: usize = 10;
-    let kills = size(60, 1_000);
-    let (client, folder) = (Client::connect(url).expect("a client"), folder("permits"));
+    let kills = scaled(60, 1_000);
+    let (client, folder) = (Client::connect(url).expect("a client"), tempdir("permits"));
     let folder = folder.expect("a folder");
     let random = SeededRandom::new(seed());
     let start = || {
         let (capacity, seed) = (CAPACITY.to_string(), random.next().to_string());
-        let mut command = Command::new(program("leasehold-testkit", "permits"));
+        let mut command = Command::new(binary("leasehold-testkit", "permits"));
         command.args([url, "killed", &capacity]).arg(folder.path()).arg(seed);
         Process::start(&mut command)
     };
@@ -490,7 +490,8 @@ fn permits_are_conserved_through_random_kills(url: &str) {
     assert!(lease.is_held());
     block_on(lease.release());
     await_view(&client, "killed", "free", is_free);
-    let Believed { tenures, most } = believed(folder.path()).expect("their files");
+    let PermitUsage { leases: tenures, peak: most } =
+        permit_usage(folder.path()).expect("their files");
     println!(
         "{kills} kills, {tenures} tenures, at most {most} permits of {CAPACITY} believed in; all \
          free {took:.2?} after the last kill"

@@ -23,7 +23,7 @@ mod parties;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use leasehold_testkit::server::{OneServer, SqlFlavour};
+use leasehold_testkit::server::{SharedSqlServer, SqlKind};
 use libtest_mimic::Arguments;
 
 const THREADS: usize = 8;
@@ -33,13 +33,13 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     // Dropped when `main` returns, which stops the servers and deletes their directories.
-    let databases = SqlFlavour::ALL.map(|flavour| Arc::new(OneServer::new(flavour)));
-    let interop_table = Box::leak(Box::default());
+    let databases = SqlKind::ALL.map(|kind| Arc::new(SharedSqlServer::new(kind)));
+    let interop_report = Box::leak(Box::default());
     let suites = [
         #[cfg(feature = "etcd")]
         ("etcd", etcd::trials()),
         ("faults", faults::trials()),
-        ("interop", interop::trials(interop_table)),
+        ("interop", interop::trials(interop_report)),
         ("manager", manager::trials()),
         ("parties", parties::trials()),
         ("guards_sql", guards_sql::trials(&databases)),
@@ -56,7 +56,7 @@ fn main() -> ExitCode {
     arguments.test_threads.get_or_insert(THREADS);
     let conclusion = libtest_mimic::run(&arguments, trials.collect());
     if conclusion.num_filtered_out == 0 && conclusion.num_passed > 0 {
-        interop_table.write();
+        interop_report.write();
     }
     conclusion.exit_code()
 }

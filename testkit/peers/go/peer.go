@@ -1,5 +1,5 @@
-// peer LIBRARY URL: holds one lock at a time with a published library, as told on its input. The
-// protocol is in ../README.md.
+// peer LIBRARY URL: runs a third-party lock library, and executes commands from standard input. The
+// protocol is described in ../README.md.
 package main
 
 import (
@@ -28,32 +28,32 @@ type peer struct {
 
 func (p *peer) acquire(name string, ttl, wait time.Duration) (bool, error) {
 	if ttl == 0 {
-		return false, errors.New("every lock of redsync expires")
+		return false, errors.New("redsync requires a ttl")
 	}
 	p.mutex = p.redsync.NewMutex(name,
 		redsync.WithExpiry(ttl),
 		redsync.WithTries(math.MaxInt),
-		// A try may take a twentieth of the ttl by default: less than a loaded test machine needs.
+		// The default timeout per attempt, 5% of the ttl, is too short for a loaded test machine.
 		redsync.WithTimeoutFactor(0.5))
 	if wait == 0 {
-		return outcome(p.mutex.TryLock())
+		return acquireResult(p.mutex.TryLock())
 	}
-	until, cancel := context.WithTimeout(context.Background(), wait)
+	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
-	return outcome(p.mutex.LockContext(until))
+	return acquireResult(p.mutex.LockContext(ctx))
 }
 
 func (p *peer) release() (bool, error) {
-	return answer(p.mutex.Unlock())
+	return holderResult(p.mutex.Unlock())
 }
 
 func (p *peer) extend(ttl time.Duration) (bool, error) {
 	redsync.WithExpiry(ttl).Apply(p.mutex)
-	return answer(p.mutex.Extend())
+	return holderResult(p.mutex.Extend())
 }
 
-// Whether the lock was granted; an error only where that could not be asked.
-func outcome(err error) (bool, error) {
+// acquireResult reports whether the lock was granted. A busy lock is not an error.
+func acquireResult(err error) (bool, error) {
 	var taken *redsync.ErrTaken
 	if errors.As(err, &taken) || errors.Is(err, redsync.ErrFailed) {
 		return false, nil
@@ -61,16 +61,17 @@ func outcome(err error) (bool, error) {
 	return err == nil, err
 }
 
-// Whether the lock was still ours. Redsync says both "not ours" and "not there" by an error.
-func answer(ours bool, err error) (bool, error) {
+// holderResult reports whether the lock was still held. Redsync returns an error both if another
+// client holds the lock and if it has expired.
+func holderResult(held bool, err error) (bool, error) {
 	var taken *redsync.ErrTaken
 	if errors.As(err, &taken) || errors.Is(err, redsync.ErrLockAlreadyExpired) {
 		return false, nil
 	}
-	return ours, err
+	return held, err
 }
 
-func (p *peer) obey(words []string) (string, error) {
+func (p *peer) execute(args []string) (string, error) {
 	choose := func(yes, no string) func(bool, error) (string, error) {
 		return func(ok bool, err error) (string, error) {
 			if ok {
@@ -80,28 +81,28 @@ func (p *peer) obey(words []string) (string, error) {
 		}
 	}
 	switch {
-	case words[0] == "acquire" && len(words) == 4:
-		ttl, err := milliseconds(words[2])
+	case args[0] == "acquire" && len(args) == 4:
+		ttl, err := milliseconds(args[2])
 		if err != nil {
 			return "", err
 		}
-		wait, err := milliseconds(words[3])
+		wait, err := milliseconds(args[3])
 		if err != nil {
 			return "", err
 		}
-		return choose("held", "busy")(p.acquire(words[1], ttl, wait))
-	case words[0] == "acquire" && len(words) == 5:
-		return "", errors.New("redsync has no renewal of its own")
-	case words[0] == "release" && len(words) == 1:
+		return choose("held", "busy")(p.acquire(args[1], ttl, wait))
+	case args[0] == "acquire" && len(args) == 5:
+		return "", errors.New("redsync does not support automatic renewal")
+	case args[0] == "release" && len(args) == 1:
 		return choose("released", "not-held")(p.release())
-	case words[0] == "extend" && len(words) == 2:
-		ttl, err := milliseconds(words[1])
+	case args[0] == "extend" && len(args) == 2:
+		ttl, err := milliseconds(args[1])
 		if err != nil {
 			return "", err
 		}
 		return choose("extended", "not-held")(p.extend(ttl))
 	}
-	return "", fmt.Errorf("unknown: %q", words)
+	return "", fmt.Errorf("unknown command: %q", args)
 }
 
 func milliseconds(text string) (time.Duration, error) {
@@ -135,11 +136,11 @@ func run() error {
 	peer := peer{redsync: redsync.New(goredis.NewPool(client))}
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		said, err := peer.obey(strings.Fields(lines.Text()))
+		response, err := peer.execute(strings.Fields(lines.Text()))
 		if err != nil {
-			said = "error " + strings.ReplaceAll(err.Error(), "\n", " ")
+			response = "error " + strings.ReplaceAll(err.Error(), "\n", " ")
 		}
-		fmt.Println(said)
+		fmt.Println(response)
 	}
 	return lines.Err()
 }

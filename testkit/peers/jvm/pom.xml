@@ -11,7 +11,7 @@
       <artifactId>redisson</artifactId>
       <version>4.7.0</version>
     </dependency>
-    <!-- Redisson logs through slf4j; without a binding it would complain on every start. -->
+    <!-- Redisson logs through slf4j; without a binding it prints a warning at startup. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>

@@ -1,23 +1,23 @@
-// `peer.js LIBRARY URL`: holds one lock at a time with a published library, as told on its input.
-// The protocol is in ../README.md.
+// `peer.js LIBRARY URL`: runs a third-party lock library, and executes commands from standard input.
+// The protocol is described in ../README.md.
 
 import { createRequire } from 'node:module'
 import { createInterface } from 'node:readline'
 
-// All of them through CommonJS: the ES module of redlock 5 can't be imported by name.
+// Use CommonJS, because the ES module of redlock 5 cannot be imported by name.
 const require = createRequire(import.meta.url)
 const { Redis } = require('ioredis')
 const { Mutex } = require('redis-semaphore')
 
-// For how long a try that failed is followed by a pause, in redlock's own default.
+// Redlock's default delay between attempts, in milliseconds.
 const RETRY = { delay: 200, jitter: 100 }
 
-function refuse(ttl, renewed) {
-  if (!ttl) throw new Error('every lock of the library expires')
-  if (renewed) throw new Error('the library renews only around a function')
+function rejectUnsupported(ttl, renewed) {
+  if (!ttl) throw new Error('the library requires a ttl')
+  if (renewed) throw new Error('the library renews automatically only while it runs a callback')
 }
 
-// A wait as the number of tries that redlock counts in.
+// Converts a wait to a retry count, because redlock has no timeout.
 const retries = wait => Math.ceil(wait / RETRY.delay)
 
 class Redlock5 {
@@ -31,26 +31,26 @@ class Redlock5 {
   }
 
   async acquire(name, ttl, wait, renewed) {
-    refuse(ttl, renewed)
+    rejectUnsupported(ttl, renewed)
     const settings = { retryCount: retries(wait), retryDelay: RETRY.delay, retryJitter: RETRY.jitter }
     try {
       this.#lock = await this.#redlock.acquire([name], ttl, settings)
     } catch (error) {
-      await refusal(error)
+      await rethrowUnlessConflict(error)
       return false
     }
     return true
   }
 
   async release() {
-    return await said(this.#redlock.release(this.#lock, { retryCount: 0 }))
+    return await wasStillHeld(this.#redlock.release(this.#lock, { retryCount: 0 }))
   }
 
   async extend(ttl) {
     try {
       this.#lock = await this.#redlock.extend(this.#lock, ttl, { retryCount: 0 })
     } catch (error) {
-      await refusal(error)
+      await rethrowUnlessConflict(error)
       return false
     }
     return true
@@ -67,10 +67,10 @@ class Redlock4 {
   }
 
   async acquire(name, ttl, wait, renewed) {
-    refuse(ttl, renewed)
+    rejectUnsupported(ttl, renewed)
     const Redlock = require('redlock-4')
-    const tries = { retryCount: retries(wait), retryDelay: RETRY.delay, retryJitter: RETRY.jitter }
-    const redlock = new Redlock([this.#client], tries)
+    const settings = { retryCount: retries(wait), retryDelay: RETRY.delay, retryJitter: RETRY.jitter }
+    const redlock = new Redlock([this.#client], settings)
     let failure
     redlock.on('clientError', error => (failure = error))
     try {
@@ -83,11 +83,11 @@ class Redlock4 {
   }
 
   async release() {
-    return await said(this.#lock.unlock())
+    return await wasStillHeld(this.#lock.unlock())
   }
 
   async extend(ttl) {
-    return await said(this.#lock.extend(ttl))
+    return await wasStillHeld(this.#lock.extend(ttl))
   }
 }
 
@@ -101,45 +101,45 @@ class RedisSemaphore {
   }
 
   async acquire(name, ttl, wait, renewed) {
-    if (!ttl) throw new Error('every lock of the library expires')
+    if (!ttl) throw new Error('the library requires a ttl')
     this.#mutex = new Mutex(this.#client, name, {
       lockTimeout: ttl,
-      // A limit of tries ends a wait of none; `acquireTimeout` 0 would not try at all.
+      // For a wait of 0, limit the attempts instead, because `acquireTimeout: 0` makes no attempt.
       acquireTimeout: wait || 60_000,
       acquireAttemptsLimit: wait ? Number.POSITIVE_INFINITY : 1,
       ...(renewed ? {} : { refreshInterval: 0 }),
-      // Not an unhandled rejection, the default: a lost lock is an answer here.
+      // By default a lost lock causes an unhandled rejection, but the tests expect losses.
       onLockLost: () => {},
     })
     return await this.#mutex.tryAcquire()
   }
 
-  // It says nothing about whether the lock was still its own.
+  // Returns undefined unless a renewal has detected a loss, because `release` reports no result.
   async release() {
-    const known = this.#mutex.isAcquired
+    const wasAcquired = this.#mutex.isAcquired
     await this.#mutex.release()
-    return known ? undefined : false
+    return wasAcquired ? undefined : false
   }
 
   async extend() {
-    throw new Error('the library extends only by its own renewal')
+    throw new Error('the library does not support manual extension')
   }
 }
 
-// Whether the library's promise, which rejects for a lock that isn't ours, was kept.
-async function said(promise) {
+// Returns true if the promise resolves, and false if it rejects because the lock is not held.
+async function wasStillHeld(promise) {
   try {
     await promise
   } catch (error) {
-    await refusal(error)
+    await rethrowUnlessConflict(error)
     return false
   }
   return true
 }
 
-// Throws what is no refusal by the server's word but a failure to ask it. Redlock 5 wraps both alike
-// and keeps the reasons in the votes of the attempts.
-async function refusal(error) {
+// Rethrows the error unless it means that the lock is busy or not held. Redlock 5 wraps connection
+// errors in the same error type, and keeps the causes in the votes of each attempt.
+async function rethrowUnlessConflict(error) {
   if (!['ExecutionError', 'LockError'].includes(error.name)) throw error
   if (!Array.isArray(error.attempts)) return
   for (const attempt of error.attempts) {
@@ -149,19 +149,19 @@ async function refusal(error) {
   }
 }
 
-async function obey(peer, [command, ...rest]) {
+async function execute(peer, [command, ...rest]) {
   if (command === 'acquire') {
     const [name, ttl, wait, renewed] = rest
     return (await peer.acquire(name, +ttl, +wait, renewed === 'renewed')) ? 'held' : 'busy'
   }
   if (command === 'release') {
-    const ours = await peer.release()
-    return ours === undefined ? 'told' : ours ? 'released' : 'not-held'
+    const wasHeld = await peer.release()
+    return wasHeld === undefined ? 'unknown' : wasHeld ? 'released' : 'not-held'
   }
   if (command === 'extend') {
     return (await peer.extend(+rest[0])) ? 'extended' : 'not-held'
   }
-  throw new Error(`unknown: ${command}`)
+  throw new Error(`unknown command: ${command}`)
 }
 
 const libraries = {
@@ -177,12 +177,12 @@ const peer = new Library(client)
 const { dependencies } = require('./package.json')
 console.log(`ready ${dependencies[Library.package].replace(/.*@/, '')}`)
 for await (const line of createInterface({ input: process.stdin })) {
-  let answer
+  let response
   try {
-    answer = await obey(peer, line.split(' '))
+    response = await execute(peer, line.split(' '))
   } catch (error) {
-    answer = `error ${error.name}: ${error.message}`.replaceAll('\n', ' ')
+    response = `error ${error.name}: ${error.message}`.replaceAll('\n', ' ')
   }
-  console.log(answer)
+  console.log(response)
 }
 process.exit(0)

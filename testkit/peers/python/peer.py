@@ -1,6 +1,6 @@
-"""`peer.py LIBRARY URL`: holds one lock at a time with a published library, as told on its input.
+"""`peer.py LIBRARY URL`: runs a third-party lock library, and executes commands from stdin.
 
-The protocol is in ../README.md.
+The protocol is described in ../README.md.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ import redis
 
 
 class Peer(Protocol):
-    """What a library must be able to do. Times are in milliseconds; a ttl of 0 is none."""
+    """An adapter for one library. Times are in milliseconds, and a ttl of 0 never expires."""
 
     def acquire(self, name: str, ttl: int, wait: int, renewed: bool) -> bool:
-        """Whether the lock is held now."""
+        """Returns whether the lock was acquired."""
 
     def release(self) -> bool:
-        """Whether it was still ours, by the library's word."""
+        """Returns whether the library reports that the lock was still held."""
 
     def extend(self, ttl: int) -> bool:
-        """Whether it was still ours, by the library's word."""
+        """Returns whether the library reports that the lock was still held."""
 
 
 class RedisPy:
@@ -37,23 +37,23 @@ class RedisPy:
         self.lock: Any = None
 
     def acquire(self, name: str, ttl: int, wait: int, renewed: bool) -> bool:
-        refuse_renewal(renewed)
-        # A blocking timeout below `sleep` would give up before its first try again.
+        reject_renewal(renewed)
+        # With a blocking timeout below the poll interval (`sleep`), redis-py does not retry.
         self.lock = self.client.lock(name, timeout=ttl / 1000 if ttl else None)
         return bool(self.lock.acquire(blocking=wait > 0, blocking_timeout=wait / 1000))
 
     def release(self) -> bool:
-        return said(self.lock.release, redis.exceptions.LockNotOwnedError)
+        return was_still_held(self.lock.release, redis.exceptions.LockNotOwnedError)
 
     def extend(self, ttl: int) -> bool:
         def extend() -> None:
             self.lock.extend(ttl / 1000, replace_ttl=True)
 
-        return said(extend, redis.exceptions.LockNotOwnedError)
+        return was_still_held(extend, redis.exceptions.LockNotOwnedError)
 
 
 class PythonRedisLock:
-    """`redis_lock.Lock`. It counts in whole seconds."""
+    """`redis_lock.Lock`. Its times are whole seconds."""
 
     package = "python-redis-lock"
 
@@ -68,30 +68,30 @@ class PythonRedisLock:
         self.lock = redis_lock.Lock(self.client, name, expire=expire, auto_renewal=renewed)
         if not wait:
             return bool(self.lock.acquire(blocking=False))
-        until = time.monotonic() + wait / 1000
+        deadline = time.monotonic() + wait / 1000
         while True:
-            # It refuses to wait for longer than its own expiry, unless it renews.
-            left = max(1, round(until - time.monotonic()))
+            # The library rejects a timeout longer than the ttl, unless it renews automatically.
+            timeout = max(1, round(deadline - time.monotonic()))
             if expire and not renewed:
-                left = min(left, expire)
-            if self.lock.acquire(timeout=left):
+                timeout = min(timeout, expire)
+            if self.lock.acquire(timeout=timeout):
                 return True
-            if time.monotonic() >= until:
+            if time.monotonic() >= deadline:
                 return False
 
     def release(self) -> bool:
         import redis_lock
 
-        return said(self.lock.release, redis_lock.NotAcquired)
+        return was_still_held(self.lock.release, redis_lock.NotAcquired)
 
     def extend(self, ttl: int) -> bool:
         import redis_lock
 
-        return said(lambda: self.lock.extend(seconds(ttl)), redis_lock.NotAcquired)
+        return was_still_held(lambda: self.lock.extend(seconds(ttl)), redis_lock.NotAcquired)
 
 
 class Pottery:
-    """`pottery.Redlock` over one server."""
+    """`pottery.Redlock` on a single server."""
 
     package = "pottery"
 
@@ -102,9 +102,9 @@ class Pottery:
     def acquire(self, name: str, ttl: int, wait: int, renewed: bool) -> bool:
         import pottery
 
-        refuse_renewal(renewed)
+        reject_renewal(renewed)
         if not ttl:
-            raise ValueError("every lock of pottery expires")
+            raise ValueError("pottery requires a ttl")
         self.lock = pottery.Redlock(key=name, masters={self.client}, auto_release_time=ttl / 1000)
         if wait:
             return bool(self.lock.acquire(timeout=wait / 1000))
@@ -113,61 +113,61 @@ class Pottery:
     def release(self) -> bool:
         import pottery
 
-        return said(self.lock.release, pottery.ReleaseUnlockedLock)
+        return was_still_held(self.lock.release, pottery.ReleaseUnlockedLock)
 
     def extend(self, ttl: int) -> bool:
         import pottery
 
         self.lock.auto_release_time = ttl / 1000
-        return said(self.lock.extend, pottery.ExtendUnlockedLock)
+        return was_still_held(self.lock.extend, pottery.ExtendUnlockedLock)
 
 
 def seconds(ttl: int) -> int | None:
     if ttl % 1000:
-        raise ValueError("python-redis-lock counts in whole seconds")
+        raise ValueError("python-redis-lock supports only whole seconds")
     return ttl // 1000 or None
 
 
-def refuse_renewal(renewed: bool) -> None:
+def reject_renewal(renewed: bool) -> None:
     if renewed:
-        raise ValueError("the library has no renewal of its own")
+        raise ValueError("the library does not support automatic renewal")
 
 
-def said(ask: Callable[[], object], not_ours: type[Exception]) -> bool:
-    """Whether the library didn't raise that the lock is not ours."""
+def was_still_held(operation: Callable[[], object], not_held: type[Exception]) -> bool:
+    """Calls `operation`, and returns False if it raises `not_held`."""
     try:
-        ask()
-    except not_ours:
+        operation()
+    except not_held:
         return False
     return True
 
 
-def obey(peer: Peer, words: list[str]) -> str:
-    match words:
+def execute(peer: Peer, args: list[str]) -> str:
+    match args:
         case ["acquire", name, ttl, wait, *rest] if rest in ([], ["renewed"]):
             return "held" if peer.acquire(name, int(ttl), int(wait), bool(rest)) else "busy"
         case ["release"]:
             return "released" if peer.release() else "not-held"
         case ["extend", ttl]:
             return "extended" if peer.extend(int(ttl)) else "not-held"
-    raise ValueError(f"unknown: {words}")
+    raise ValueError(f"unknown command: {args}")
 
 
 def main() -> None:
     libraries = {"redis-py": RedisPy, "python-redis-lock": PythonRedisLock, "pottery": Pottery}
     library, url = sys.argv[1:]
-    make = libraries[library]
-    # Without its limit on the time that an answer takes, 5 s: python-redis-lock waits in BLPOP.
+    adapter = libraries[library]
+    # Disable the default socket timeout of 5 s, because python-redis-lock blocks in BLPOP.
     client = redis.Redis.from_url(url, socket_timeout=None)
     client.ping()
-    peer: Peer = make(client)
-    print(f"ready {version(make.package)}", flush=True)
+    peer: Peer = adapter(client)
+    print(f"ready {version(adapter.package)}", flush=True)
     for line in sys.stdin:
         try:
-            answer = obey(peer, line.split())
-        except Exception as error:  # whatever the library raises is its answer
-            answer = f"error {type(error).__name__}: {error}".replace("\n", " ")
-        print(answer, flush=True)
+            response = execute(peer, line.split())
+        except Exception as error:  # report any library error to the test
+            response = f"error {type(error).__name__}: {error}".replace("\n", " ")
+        print(response, flush=True)
 
 
 if __name__ == "__main__":

@@ -1,9 +1,9 @@
-//! `contender URL NAME COUNT DIR [--hold-us N] [--ttl-ms N] [--who WHO] [--tasks N]`: takes the lock COUNT
-//! times and does a section for the oracle under each lease. With `--tasks` so many threads do that, with
-//! `fair(false)`.
+//! `contender URL NAME COUNT DIR [--hold-us N] [--ttl-ms N] [--who ID] [--tasks N]` acquires a lock
+//! COUNT times, and logs each critical section in DIR for the oracle. With `--tasks`, N threads
+//! each do that with `fair(false)`.
 //!
-//! Prints `ready`, waits for a line on its input, then prints `granted FENCE` for each grant and
-//! `done` at the end. Any error ends it with `error CODE MESSAGE`.
+//! It prints `ready` and waits for a line on stdin. It then prints `granted TOKEN` for each grant,
+//! and `done` at the end. On failure, it prints `error CODE MESSAGE` and exits.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,15 +16,15 @@ struct Arguments {
     url: String,
     name: String,
     count: u64,
-    folder: PathBuf,
+    dir: PathBuf,
     hold: Duration,
     ttl: Duration,
-    who: String,
+    id: String,
     tasks: Option<u64>,
 }
 
 fn main() -> ExitCode {
-    let arguments = match arguments(std::env::args().skip(1)) {
+    let arguments = match parse_arguments(std::env::args().skip(1)) {
         Ok(arguments) => arguments,
         Err(error) => {
             eprintln!("contender: {error}");
@@ -33,33 +33,33 @@ fn main() -> ExitCode {
     };
     let client = match Client::connect(&arguments.url) {
         Ok(client) => client,
-        Err(error) => return failed(&error),
+        Err(error) => return report_error(&error),
     };
     println!("ready");
     let mut line = String::new();
     if std::io::stdin().read_line(&mut line).is_err() {
         return ExitCode::from(2);
     }
-    let done = match arguments.tasks {
+    let result = match arguments.tasks {
         None => contend(&arguments, &client, 0),
-        Some(tasks) => together(&arguments, &client, tasks),
+        Some(tasks) => contend_in_threads(&arguments, &client, tasks),
     };
-    match done {
+    match result {
         Ok(()) => {
             println!("done");
             ExitCode::SUCCESS
         }
-        Err(error) => failed(&error),
+        Err(error) => report_error(&error),
     }
 }
 
-fn failed(error: &leasehold::Error) -> ExitCode {
+fn report_error(error: &leasehold::Error) -> ExitCode {
     println!("error {} {error:?}", error.kind().code());
     ExitCode::FAILURE
 }
 
-/// Contends in `tasks` threads of one client.
-fn together(arguments: &Arguments, client: &Client, tasks: u64) -> leasehold::Result<()> {
+/// Runs `tasks` contending threads that share one client.
+fn contend_in_threads(arguments: &Arguments, client: &Client, tasks: u64) -> leasehold::Result<()> {
     std::thread::scope(|scope| {
         let threads: Vec<_> =
             (0..tasks).map(|task| scope.spawn(move || contend(arguments, client, task))).collect();
@@ -71,55 +71,56 @@ fn together(arguments: &Arguments, client: &Client, tasks: u64) -> leasehold::Re
     })
 }
 
-#[allow(clippy::disallowed_methods, reason = "stands for the work that is done under a lock")]
+#[allow(clippy::disallowed_methods, reason = "simulates work under the lock")]
 fn contend(arguments: &Arguments, client: &Client, task: u64) -> leasehold::Result<()> {
-    let broken = |cause: std::io::Error| {
-        leasehold::Error::new(ErrorKind::Internal, "the oracle's files").with_source(cause)
+    let log_error = |cause: std::io::Error| {
+        leasehold::Error::new(ErrorKind::Internal, "report_error to write the oracle's log")
+            .with_source(cause)
     };
     let lock = client.lock(&arguments.name).ttl(arguments.ttl).fair(arguments.tasks.is_none());
-    let who = match arguments.tasks {
-        Some(_) => format!("{}-{task}", arguments.who),
-        None => arguments.who.clone(),
+    let id = match arguments.tasks {
+        Some(_) => format!("{}-{task}", arguments.id),
+        None => arguments.id.clone(),
     };
-    let mut log = Log::open(&arguments.folder, &who).map_err(broken)?;
+    let mut log = Log::open(&arguments.dir, &id).map_err(log_error)?;
     for _ in 0..arguments.count {
         let lease = lock.clone().acquire_blocking()?;
         println!("granted {}", lease.fencing_token());
-        let section = log.enter(lease.fencing_token()).map_err(broken)?;
+        let section = log.enter(lease.fencing_token()).map_err(log_error)?;
         if !arguments.hold.is_zero() {
             std::thread::sleep(arguments.hold);
         }
-        // A lease that was lost meanwhile is another's: nothing may be written under it.
+        // Do not write if the lease was lost, because another contender may hold the lock.
         lease.check(Duration::ZERO)?;
-        section.leave().map_err(broken)?;
+        section.leave().map_err(log_error)?;
         leasehold::block_on(lease.release());
     }
     Ok(())
 }
 
-fn arguments(mut given: impl Iterator<Item = String>) -> Result<Arguments, String> {
+fn parse_arguments(mut args: impl Iterator<Item = String>) -> Result<Arguments, String> {
     const USAGE: &str =
-        "usage: contender URL NAME COUNT DIR [--hold-us N] [--ttl-ms N] [--who WHO] [--tasks N]";
-    let mut next = || given.next().ok_or(USAGE);
-    let (url, name, count, folder) = (next()?, next()?, next()?, next()?);
+        "usage: contender URL NAME COUNT DIR [--hold-us N] [--ttl-ms N] [--who ID] [--tasks N]";
+    let mut next = || args.next().ok_or(USAGE);
+    let (url, name, count, dir) = (next()?, next()?, next()?, next()?);
     let mut arguments = Arguments {
         url,
         name,
         count: number(&count)?,
-        folder: folder.into(),
+        dir: dir.into(),
         hold: Duration::ZERO,
         ttl: Duration::from_secs(30),
-        who: format!("rust-{}", std::process::id()),
+        id: format!("rust-{}", std::process::id()),
         tasks: None,
     };
-    while let Some(option) = given.next() {
-        let value = given.next().ok_or(USAGE)?;
+    while let Some(option) = args.next() {
+        let value = args.next().ok_or(USAGE)?;
         match option.as_str() {
             "--hold-us" => arguments.hold = Duration::from_micros(number(&value)?),
             "--ttl-ms" => arguments.ttl = Duration::from_millis(number(&value)?),
-            "--who" => arguments.who = value,
+            "--who" => arguments.id = value,
             "--tasks" => arguments.tasks = Some(number(&value)?),
-            _ => return Err(format!("{option} is unknown; {USAGE}")),
+            _ => return Err(format!("unknown option {option}; {USAGE}")),
         }
     }
     Ok(arguments)

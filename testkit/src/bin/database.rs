@@ -1,21 +1,23 @@
-//! `database postgresql|mariadb`: a server for tests in other languages. Prints `ready URL`, or `absent
-//! WHY` where there is no such server. It ends with its input.
+//! `database postgresql|mariadb` runs a database server for tests in other languages.
+//!
+//! It prints `ready URL`, or `absent REASON` if the server is not available. It exits when stdin is
+//! closed.
 
 use std::io::Read;
 use std::process::ExitCode;
 
-use leasehold_testkit::server::{SqlFlavour, SqlServer};
+use leasehold_testkit::server::{SqlKind, SqlServer};
 
 fn main() -> ExitCode {
     let name = std::env::args().nth(1).unwrap_or_default();
-    let Some(flavour) = SqlFlavour::ALL.into_iter().find(|it| it.name() == name) else {
+    let Some(kind) = SqlKind::ALL.into_iter().find(|kind| kind.name() == name) else {
         eprintln!("usage: database postgresql|mariadb");
         return ExitCode::from(64);
     };
-    let server = match SqlServer::start(flavour) {
+    let server = match SqlServer::start(kind) {
         Ok(server) => server,
-        Err(why) => {
-            println!("absent {}", why.replace('\n', " "));
+        Err(reason) => {
+            println!("absent {}", reason.replace('\n', " "));
             return ExitCode::from(2);
         }
     };

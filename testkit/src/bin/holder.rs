@@ -1,14 +1,15 @@
-//! `holder URL NAME TTL_MS [read | COUNT/CAPACITY]`: takes the lock, alone, to read or so many
-//! permits; prints `granted FENCE BOOT_NANOS`, and obeys the lines on its input, one answer each:
+//! `holder URL NAME TTL_MS [read | COUNT/CAPACITY]` acquires an exclusive lock, a read lock or
+//! semaphore permits, and prints `granted TOKEN BOOT_NANOS`. It then reads commands from stdin, and
+//! prints one line for each:
 //!
-//! * `held`: `held true` or `held false REASON`;
-//! * `write PATH`: a write guarded by the fence, in the SQLite table `guarded` of the database at
-//!   PATH: `written` or `refused`;
-//! * `listen`: `listening`; from then on each request to give it back prints `asked PID WHY`;
-//! * `release`: `released OUTCOME`;
-//! * `exit`: ends as a program with an exit hook does: `released` once its leases are given back.
+//! * `held` prints `held true` or `held false REASON`.
+//! * `write PATH` makes a fenced write to the `FencedResource` at PATH, and prints `written` or
+//!   `refused`.
+//! * `listen` prints `listening`. Each later release request prints `asked PID REASON`.
+//! * `release` prints `released OUTCOME`.
+//! * `exit` releases all leases as an exit hook would, prints `released` and exits.
 //!
-//! At the end of its input it just ends, with the lease in its hands.
+//! When stdin is closed, it exits without an explicit release.
 
 use std::io::BufRead;
 use std::process::ExitCode;
@@ -23,7 +24,7 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             match error.downcast_ref::<leasehold::Error>() {
-                Some(known) => println!("error {} {known:?}", known.kind().code()),
+                Some(error) => println!("error {} {error:?}", error.kind().code()),
                 None => println!("error {error}"),
             }
             ExitCode::FAILURE
@@ -33,17 +34,16 @@ fn main() -> ExitCode {
 
 fn hold() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [url, name, ttl, how @ ..] = &arguments[..] else {
+    let [url, name, ttl, mode @ ..] = &arguments[..] else {
         return Err("usage: holder URL NAME TTL_MS [read | COUNT/CAPACITY]".into());
     };
     let client = Client::connect(url)?;
     println!("ready");
-    let lock = match how.first().map(String::as_str) {
+    let lock = match mode.first().map(String::as_str) {
         None => client.lock(name),
         Some("read") => client.rwlock(name).read(),
         Some(permits) => {
-            let (count, capacity) =
-                permits.split_once('/').ok_or("how many permits of how many?")?;
+            let (count, capacity) = permits.split_once('/').ok_or("expected COUNT/CAPACITY")?;
             client.semaphore(name, capacity.parse()?).permits(count.parse()?)
         }
     };
@@ -52,20 +52,20 @@ fn hold() -> Result<(), Box<dyn std::error::Error>> {
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         if line == "exit" {
-            let all = leasehold::release_all(Duration::from_secs(5));
-            println!("released {all} {:?}", lease.lost_reason());
+            let released_all = leasehold::release_all(Duration::from_secs(5));
+            println!("released {released_all} {:?}", lease.lost_reason());
             return Ok(());
         }
-        println!("{}", obey(&line, &lease)?);
+        println!("{}", handle_command(&line, &lease)?);
     }
     Ok(())
 }
 
-fn obey(line: &str, lease: &Lease) -> Result<String, Box<dyn std::error::Error>> {
+fn handle_command(line: &str, lease: &Lease) -> Result<String, Box<dyn std::error::Error>> {
     if line == "held" {
         let held = lease.is_held();
-        let why = lease.lost_reason().map_or(String::new(), |reason| format!(" {reason}"));
-        return Ok(format!("held {held}{why}"));
+        let reason = lease.lost_reason().map_or(String::new(), |reason| format!(" {reason}"));
+        return Ok(format!("held {held}{reason}"));
     }
     if line == "listen" {
         lease.on_release_requested(|request| {
@@ -76,10 +76,10 @@ fn obey(line: &str, lease: &Lease) -> Result<String, Box<dyn std::error::Error>>
     if line == "release" {
         return Ok(format!("released {:?}", leasehold::block_on(lease.release())));
     }
-    let path = line.strip_prefix("write ").ok_or_else(|| format!("{line} is unknown"))?;
-    let guarded = Connection::open(path)?;
-    guarded.busy_timeout(Duration::from_secs(10))?;
-    let written = guarded.execute(
+    let path = line.strip_prefix("write ").ok_or_else(|| format!("unknown command: {line}"))?;
+    let database = Connection::open(path)?;
+    database.busy_timeout(Duration::from_secs(10))?;
+    let written = database.execute(
         "UPDATE guarded SET fence = ?1, writes = writes + 1 WHERE fence <= ?1",
         params![lease.fencing_token() as i64],
     )?;

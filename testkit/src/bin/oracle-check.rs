@@ -1,27 +1,27 @@
-//! `oracle-check DIR`: the oracle's verdict on the logs in DIR, in one line; exit code 1 where
-//! something speaks against exclusion.
+//! `oracle-check DIR` checks the oracle logs in DIR and prints a summary. It exits with 1 if mutual
+//! exclusion was violated.
 
 use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let Some(folder) = std::env::args().nth(1) else {
+    let Some(dir) = std::env::args().nth(1) else {
         eprintln!("usage: oracle-check DIR");
         return ExitCode::from(2);
     };
-    match leasehold_testkit::oracle::judge(Path::new(&folder)) {
-        Ok(verdict) => {
-            println!("{verdict}");
-            for (first, second) in verdict.overlaps.iter().take(5) {
+    match leasehold_testkit::oracle::check_logs(Path::new(&dir)) {
+        Ok(result) => {
+            println!("{result}");
+            for (first, second) in result.overlaps.iter().take(5) {
                 println!("overlap: {first:?} and {second:?}");
             }
-            for (first, second) in verdict.disorder.iter().take(5) {
-                println!("fences out of order: {first:?}, then {second:?}");
+            for (first, second) in result.token_regressions.iter().take(5) {
+                println!("tokens out of order: {first:?}, then {second:?}");
             }
-            if verdict.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+            if result.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }
         Err(error) => {
-            eprintln!("oracle-check: {folder}: {error}");
+            eprintln!("oracle-check: {dir}: {error}");
             ExitCode::from(2)
         }
     }

@@ -1,5 +1,5 @@
-//! `oracle-step DIR WHO [--hold-ms N]`: one section for the oracle, for a shell script that
-//! `leasehold run` started: the fencing token comes from LEASEHOLD_FENCING_TOKEN.
+//! `oracle-step DIR ID [--hold-ms N]` logs one critical section for the oracle. It reads the
+//! fencing token from `LEASEHOLD_FENCING_TOKEN`, which `leasehold run` sets.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -17,18 +17,18 @@ fn main() -> ExitCode {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "stands for the work that a script does")]
+#[allow(clippy::disallowed_methods, reason = "simulates work under the lock")]
 fn step() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let (folder, who, hold) = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [folder, who] => (folder, who, 0),
-        [folder, who, "--hold-ms", hold] => (folder, who, hold.parse()?),
-        _ => return Err("usage: oracle-step DIR WHO [--hold-ms N]".into()),
+    let (dir, id, hold) = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [dir, id] => (dir, id, 0),
+        [dir, id, "--hold-ms", hold] => (dir, id, hold.parse()?),
+        _ => return Err("usage: oracle-step DIR ID [--hold-ms N]".into()),
     };
-    let fence = std::env::var("LEASEHOLD_FENCING_TOKEN")
+    let token = std::env::var("LEASEHOLD_FENCING_TOKEN")
         .map_err(|_| "LEASEHOLD_FENCING_TOKEN is not set")?;
-    let mut log = Log::open(Path::new(folder), who)?;
-    let section = log.enter(fence.parse()?)?;
+    let mut log = Log::open(Path::new(dir), id)?;
+    let section = log.enter(token.parse()?)?;
     std::thread::sleep(Duration::from_millis(hold));
     Ok(section.leave()?)
 }

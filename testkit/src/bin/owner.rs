@@ -1,9 +1,9 @@
-//! `owner URL NUMBER`: one owner in a process of its own. Obeys the lines on its input:
+//! `owner URL ID` acts as one lock owner in deadlock tests. It reads commands from stdin:
 //!
-//! * `take NAME`: takes the lock and keeps it: `took NAME`;
-//! * `want NAME`: begins to wait for it: `wants NAME BOOT_NANOS`, and later either `got NAME` or
-//!   `ended CODE BOOT_NANOS WAITS`, where WAITS is the length of the cycle that was named;
-//! * `drop NAME`: gives it back: `dropped NAME`.
+//! * `take NAME` acquires the lock, and prints `took NAME`.
+//! * `want NAME` prints `wants NAME BOOT_NANOS`, and waits for the lock in the background. It later
+//!   prints `got NAME`, or `ended CODE BOOT_NANOS CYCLE_LENGTH MESSAGE` on failure.
+//! * `drop NAME` releases the lock, and prints `dropped NAME`.
 
 use std::collections::HashMap;
 use std::io::BufRead;
@@ -17,7 +17,7 @@ use leasehold_testkit::oracle::boot_nanos;
 type Leases = Arc<Mutex<HashMap<String, Lease>>>;
 
 fn main() -> ExitCode {
-    match obey() {
+    match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             println!("error {error}");
@@ -26,22 +26,22 @@ fn main() -> ExitCode {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "a thread of a user's program for each wait")]
-fn obey() -> Result<(), Box<dyn std::error::Error>> {
+#[allow(clippy::disallowed_methods, reason = "each wait blocks an application thread")]
+fn run() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [url, number] = &arguments[..] else { return Err("usage: owner URL NUMBER".into()) };
-    let (client, owner) = (Client::connect(url)?, Owner::from_id(number.parse()?));
+    let [url, id] = &arguments[..] else { return Err("usage: owner URL ID".into()) };
+    let (client, owner) = (Client::connect(url)?, Owner::from_id(id.parse()?));
     block_on(client.ping())?;
     let leases = Leases::default();
     println!("ready");
     for line in std::io::stdin().lock().lines() {
         let line = line?;
-        let (verb, name) = line.split_once(' ').ok_or("a verb and a name, please")?;
+        let (command, name) = line.split_once(' ').ok_or("expected COMMAND NAME")?;
         let lock = client.lock(name).owner(owner).ttl(Duration::from_secs(60));
         let keep = |lease| {
             leases.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), lease)
         };
-        match verb {
+        match command {
             "take" => {
                 drop(keep(lock.acquire_blocking()?));
                 println!("took {name}");
@@ -56,17 +56,17 @@ fn obey() -> Result<(), Box<dyn std::error::Error>> {
                         println!("got {name}");
                     }
                     Err(error) => {
-                        let (code, waits) = (error.kind().code(), error.cycle().len());
-                        println!("ended {code} {} {waits} {error}", boot_nanos());
+                        let (code, cycle_len) = (error.kind().code(), error.cycle().len());
+                        println!("ended {code} {} {cycle_len} {error}", boot_nanos());
                     }
                 });
             }
             "drop" => {
                 let lease = leases.lock().unwrap_or_else(PoisonError::into_inner).remove(name);
-                block_on(lease.ok_or("it does not hold that")?.release());
+                block_on(lease.ok_or("the lock is not held")?.release());
                 println!("dropped {name}");
             }
-            _ => return Err(format!("{verb} is unknown").into()),
+            _ => return Err(format!("unknown command: {command}").into()),
         }
     }
     Ok(())

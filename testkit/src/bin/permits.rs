@@ -1,7 +1,8 @@
-//! `permits URL NAME CAPACITY DIR SEED`: takes a random number of permits, keeps them for a random time
-//! and gives them back, again and again until it is killed or its input ends; some waits it gives up.
-//! In the folder DIR it writes down what it believes. Prints `ready`, then a line `granted COUNT` for
-//! each grant, and `done` at the end.
+//! `permits URL NAME CAPACITY DIR SEED` repeatedly acquires a random number of permits, holds them
+//! for a random time, and releases them. Some waits time out. It runs until it is killed or stdin
+//! is closed, and writes a `HoldLog` to DIR.
+//!
+//! It prints `ready`, then `granted COUNT` for each grant, and `done` at the end.
 
 use std::io::Read;
 use std::path::Path;
@@ -12,13 +13,13 @@ use std::time::{Duration, Instant};
 
 use leasehold::{Client, ErrorKind, block_on};
 use leasehold_testkit::SeededRandom;
-use leasehold_testkit::beliefs::Beliefs;
+use leasehold_testkit::permit_checker::HoldLog;
 
-/// Long enough for a busy machine to renew in time, most times.
+/// Long enough that renewals usually succeed on a busy machine.
 const TTL: Duration = Duration::from_millis(250);
 
 fn main() -> ExitCode {
-    match go_round() {
+    match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             println!("error {error}");
@@ -27,34 +28,33 @@ fn main() -> ExitCode {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "stands for the work that is done under permits")]
-fn go_round() -> Result<(), Box<dyn std::error::Error>> {
+#[allow(clippy::disallowed_methods, reason = "simulates work under the permits")]
+fn run() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [url, name, capacity, folder, seed] = &arguments[..] else {
+    let [url, name, capacity, dir, seed] = &arguments[..] else {
         return Err("usage: permits URL NAME CAPACITY DIR SEED".into());
     };
     let (client, capacity) = (Client::connect(url)?, capacity.parse::<u32>()?);
-    let (random, mut beliefs) =
-        (SeededRandom::new(seed.parse()?), Beliefs::open(Path::new(folder))?);
+    let (random, mut log) = (SeededRandom::new(seed.parse()?), HoldLog::open(Path::new(dir))?);
     println!("ready");
-    let over = Arc::new(AtomicBool::new(false));
-    let ends = Arc::clone(&over);
+    let stop = Arc::new(AtomicBool::new(false));
+    let stop_on_eof = Arc::clone(&stop);
     std::thread::spawn(move || {
         let _ = std::io::stdin().read_to_end(&mut Vec::new());
-        ends.store(true, Ordering::SeqCst);
+        stop_on_eof.store(true, Ordering::SeqCst);
     });
-    while !over.load(Ordering::SeqCst) {
+    while !stop.load(Ordering::SeqCst) {
         let count = 1 + random.below(u64::from(capacity) / 4) as u32;
-        let patience = Duration::from_millis(50 + random.below(2000));
-        let permits = client.semaphore(name, capacity).permits(count).ttl(TTL).wait(patience);
+        let timeout = Duration::from_millis(50 + random.below(2000));
+        let permits = client.semaphore(name, capacity).permits(count).ttl(TTL).wait(timeout);
         let lease = match block_on(permits.acquire()) {
             Err(error) if error.kind() == ErrorKind::Timeout => continue,
             lease => lease?,
         };
         println!("granted {count}");
         let until = Instant::now() + Duration::from_millis(random.below(120));
-        let go_on = || Instant::now() < until && !over.load(Ordering::SeqCst);
-        beliefs.hold(&lease, count, go_on, || std::thread::sleep(Duration::from_millis(1)))?;
+        let keep_holding = || Instant::now() < until && !stop.load(Ordering::SeqCst);
+        log.hold(&lease, count, keep_holding, || std::thread::sleep(Duration::from_millis(1)))?;
         block_on(lease.release());
     }
     println!("done");

@@ -1,42 +1,38 @@
-//! One case of the contract: a name that says what must hold, and the steps that show it.
+//! The type of a queue case, and the macro that lists cases.
 
-use super::{Rig, Scene};
+use super::Fixture;
 
-/// One case.
+/// A test case for a queue backend.
 #[derive(Clone, Copy, Debug)]
 pub struct Case {
-    /// What must hold.
+    /// The name of the test function.
     pub name: &'static str,
-    /// The part of the contract that it is about: the module that it is written in.
-    pub part: &'static str,
-    /// Whether time must pass in it: too slow to run in real time.
-    pub waits: bool,
-    pub(super) run: fn(&mut Scene<'_>),
+    /// Whether the case changes the clock, which prevents it from running in real time.
+    pub advances_clock: bool,
+    pub(super) module: &'static str,
+    pub(super) run: fn(&mut Fixture<'_>),
 }
 
 impl Case {
-    /// The last word of its part: `shared`, `permits`, …
-    #[must_use]
-    pub fn about(&self) -> &'static str {
-        self.part.rsplit(':').next().unwrap_or(self.part)
-    }
-
-    /// Runs the case on a fresh rig.
-    ///
-    /// # Panics
-    /// Where the store does not keep the contract.
-    pub fn run(&self, rig: &mut dyn Rig) {
-        (self.run)(&mut Scene::new(rig));
+    /// Returns the name of the case's module directly under `cases`, such as `shared` or `permits`.
+    pub(super) fn topic(&self) -> &'static str {
+        let mut path = self.module.split("::").skip_while(|segment| *segment != "cases");
+        path.nth(1).expect("cases are defined in submodules of `cases`")
     }
 }
 
-/// A list of cases: those that need no time to pass, then those that do.
+/// Lists a module's cases. `timed` cases may change the clock, and `immediate` cases do not need to.
 macro_rules! cases {
-    (now: $($now:ident),* $(,)?; later: $($later:ident),* $(,)? $(;)?) => {
-        &[
-            $($crate::contract::Case { name: stringify!($now), part: module_path!(), waits: false, run: $now },)*
-            $($crate::contract::Case { name: stringify!($later), part: module_path!(), waits: true, run: $later },)*
-        ]
+    (immediate: $($immediate:ident),* $(,)?; timed: $($timed:ident),* $(,)? $(;)?) => {
+        &[$(cases!(@case $immediate, false),)* $(cases!(@case $timed, true),)*]
+    };
+    (@case $run:ident, $advances_clock:literal) => {
+        $crate::contract::Case {
+            name: stringify!($run),
+            advances_clock: $advances_clock,
+            module: module_path!(),
+            run: $run,
+        }
     };
 }
 

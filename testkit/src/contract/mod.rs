@@ -1,24 +1,23 @@
-//! The contract of a store.
+//! The contract suite: test cases that store implementations must pass.
 //!
-//! Every store must pass [`UNIVERSAL_CASES`]. A queue backend must also pass the cases of the queue
-//! protocol: implement [`Rig`] for it and pass it to [`trials`].
+//! Every store must pass [`UNIVERSAL_CASES`]. A queue backend must also pass the queue cases,
+//! [`all_cases`]: implement [`StoreHarness`] for it and pass the harness to [`trials`].
 
 mod case;
 mod cases;
-mod inbox;
-mod rig;
-mod rigs;
-mod scene;
+mod fixture;
+mod harness;
+mod listener;
 mod trials;
 mod universal;
 
 pub use case::Case;
-pub use cases::{all, of_a_bare_lock};
-pub use inbox::Inbox;
-pub use rig::{Rig, Seat};
-pub use rigs::{
-    MINIMAL_ACL, MemoryRig, RedisRig, SimRedisRig, SqliteRig, Way, dialect_acl, sim_redis,
+pub use cases::{all_cases, basic_cases};
+pub use fixture::{Fixture, HANDOFF_TTL, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL, WAITER_TTL};
+pub use harness::{
+    ClientId, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness,
+    SqliteHarness, StoreHarness, dialect_acl, sim_redis,
 };
-pub use scene::{ALIVE, CLAIM, GRACE, HEARTBEAT, Scene, TTL};
-pub use trials::{Make, passed, required, trials};
+pub use listener::RecordingListener;
+pub use trials::{HarnessFactory, required, results_tsv, trials};
 pub use universal::{UNIVERSAL_CASES, UniversalCase};

@@ -1,5 +1,5 @@
-//! The cases as tests, one for each case and store. A store that can't be had here is ignored, and
-//! counted as such, unless the environment's `REQUIRE` names it: then it is a failure.
+//! Turns the queue cases into tests. The tests of an unavailable store are ignored, unless the
+//! `REQUIRE` environment variable lists that store, in which case they fail.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -7,83 +7,85 @@ use leasehold::ErrorKind;
 use leasehold::store::{AcquireRequest, BatchMode, LockMode};
 use libtest_mimic::{Completion, Failed, Trial};
 
-use super::{Case, Rig, Scene, Seat};
+use super::{Case, ClientId, Fixture, StoreHarness};
 
-/// Makes a fresh rig, or says why there is none here.
-pub type Make = fn() -> Result<Box<dyn Rig>, String>;
+/// Creates a harness, or returns the reason why the store is unavailable.
+pub type HarnessFactory = fn() -> Result<Box<dyn StoreHarness>, String>;
 
-/// One test per case in `cases`, named `<store>::<case>`.
+static RESULTS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// Returns one test per case, named `<store>::<case>`.
 #[must_use]
-pub fn trials(store: &'static str, make: Make, cases: &[&'static Case]) -> Vec<Trial> {
+pub fn trials(store: &'static str, factory: HarnessFactory, cases: &[&'static Case]) -> Vec<Trial> {
     let trial = |case: &'static Case| {
-        Trial::ignorable_test(format!("{store}::{}", case.name), move || run(store, make, case))
+        Trial::ignorable_test(format!("{store}::{}", case.name), move || run(store, factory, case))
     };
     cases.iter().copied().map(trial).collect()
 }
 
-/// Whether the environment's `REQUIRE` (names, separated by commas or spaces) has `what`.
+/// Returns whether the `REQUIRE` environment variable, a list separated by commas or spaces,
+/// contains `name`.
 #[must_use]
-pub fn required(what: &str) -> bool {
-    let all = std::env::var("REQUIRE").unwrap_or_default();
-    all.split([',', ' ']).any(|name| name == what)
+pub fn required(name: &str) -> bool {
+    let list = std::env::var("REQUIRE").unwrap_or_default();
+    list.split([',', ' ']).any(|item| item == name)
 }
 
-fn run(store: &str, make: Make, case: &Case) -> Result<Completion, Failed> {
-    let mut rig = match make() {
-        Ok(rig) => rig,
-        Err(why) if required(store) => {
-            return Err(format!("REQUIRE names {store}, which can't be had: {why}").into());
-        }
-        Err(why) => return Ok(Completion::ignored_with(why)),
-    };
-    let refusal = refusal(case, &mut *rig);
-    // There is nothing to play these on; the others see for themselves what is declared.
-    if refusal.is_none() || !matches!(case.about(), "cell" | "wants") {
-        case.run(&mut *rig);
-    }
-    let state = refusal.map_or("kept".to_owned(), |why| format!("refused\t{why}"));
-    PASSED.lock().unwrap_or_else(PoisonError::into_inner).push(format!(
-        "{}\t{}\t{store}\t{state}\n",
-        case.about(),
-        case.name
-    ));
-    Ok(Completion::Completed)
-}
-
-/// A line "part, case, store, kept" for each trial that passed so far, or "part, case, store, refused, why" where
-/// the store does not declare what the case is about and was seen to refuse it.
+/// Returns a tab-separated line for each test that has passed so far: `topic, case, store, passed`,
+/// or `topic, case, store, unsupported, reason` if the store lacks the feature.
 #[must_use]
-pub fn passed() -> String {
-    let mut lines = PASSED.lock().unwrap_or_else(PoisonError::into_inner).clone();
+pub fn results_tsv() -> String {
+    let mut lines = RESULTS.lock().unwrap_or_else(PoisonError::into_inner).clone();
     lines.sort_unstable();
     lines.concat()
 }
 
-static PASSED: Mutex<Vec<String>> = Mutex::new(Vec::new());
-
-/// How the store refuses what the case is about; none where it declares that.
-fn refusal(case: &Case, rig: &mut dyn Rig) -> Option<String> {
-    let store = rig.store(Seat::First);
-    let (cells, waits_for) = (store.kv().is_some(), store.wait_graph().is_some());
-    let (kinds, together) = (store.capabilities().modes, store.capabilities().max_atomic_batch > 1);
-    let (kind, names, how): (_, &[&str], _) = match case.about() {
-        "shared" if !kinds.shared => (LockMode::Shared, &["refused"], BatchMode::Independent),
-        "permits" | "resize" if !kinds.permits => {
-            (LockMode::Permits { count: 1, capacity: 2 }, &["refused"], BatchMode::Independent)
+fn run(store: &str, factory: HarnessFactory, case: &Case) -> Result<Completion, Failed> {
+    let mut harness = match factory() {
+        Ok(harness) => harness,
+        Err(reason) if required(store) => {
+            return Err(format!("REQUIRE lists {store}, but it is unavailable: {reason}").into());
         }
-        "batch" if !together => (LockMode::Exclusive, &["one", "other"], BatchMode::Atomic),
-        // What is built on these asks for them first, and is refused where there are none.
-        "cell" if !cells => return Some("it keeps no cells".to_owned()),
-        "wants" if !waits_for => {
-            return Some("it has no queue, so it cannot list the waiters".to_owned());
+        Err(reason) => return Ok(Completion::ignored_with(reason)),
+    };
+    let topic = case.topic();
+    let unsupported = unsupported_reason(topic, &mut *harness);
+    // These topics check the capabilities themselves, because some of their cases apply regardless.
+    if unsupported.is_none() || matches!(topic, "batch" | "resize") {
+        (case.run)(&mut Fixture::new(&mut *harness));
+    }
+    let status = unsupported.map_or("passed".to_owned(), |reason| format!("unsupported\t{reason}"));
+    let line = format!("{topic}\t{}\t{store}\t{status}\n", case.name);
+    RESULTS.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+    Ok(Completion::Completed)
+}
+
+/// Returns the reason why the store does not support `topic`, or `None` if it does. For a lock mode
+/// or batch mode, also asserts that the store rejects it. The reasons appear in FEATURES.md.
+fn unsupported_reason(topic: &str, harness: &mut dyn StoreHarness) -> Option<String> {
+    let store = harness.store(ClientId::First);
+    let capabilities = store.capabilities();
+    let (mode, names, batch_mode): (_, &[&str], _) = match topic {
+        "shared" if !capabilities.modes.shared => {
+            (LockMode::Shared, &["rejected"], BatchMode::Independent)
+        }
+        "permits" | "resize" if !capabilities.modes.permits => {
+            (LockMode::Permits { count: 1, capacity: 2 }, &["rejected"], BatchMode::Independent)
+        }
+        "batch" if capabilities.max_atomic_batch <= 1 => {
+            (LockMode::Exclusive, &["one", "other"], BatchMode::Atomic)
+        }
+        "kv" if store.kv().is_none() => return Some("the store has no key-value API".to_owned()),
+        "wait_graph" if store.wait_graph().is_none() => {
+            return Some("the store has no queue, so it cannot list waiters".to_owned());
         }
         _ => return None,
     };
-    let mut scene = Scene::new(rig);
-    let asks: Vec<AcquireRequest> =
-        names.iter().map(|name| AcquireRequest { mode: kind, ..scene.ask(name) }).collect();
-    let error = scene.try_acquire_many(Seat::First, &asks, how);
-    let error = error.expect_err("what is not declared is refused");
+    let mut fixture = Fixture::new(harness);
+    let requests: Vec<AcquireRequest> =
+        names.iter().map(|name| AcquireRequest { mode, ..fixture.request(name) }).collect();
+    let result = fixture.try_acquire_many(ClientId::First, &requests, batch_mode);
+    let error = result.expect_err("an unsupported request is rejected");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
     Some(error.message().to_owned())
 }

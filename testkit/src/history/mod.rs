@@ -1,5 +1,5 @@
-//! What clients saw of locks, for the checker in testkit/porcupine.
+//! Records lock operations for the linearizability checker in `testkit/porcupine`.
 
 mod recorder;
 
-pub use recorder::{History, Seen};
+pub use recorder::{History, LeaseRecorder};

@@ -1,8 +1,8 @@
-//! A file with one line of JSON for each operation of each client: when it was called and when its
-//! caller heard what came of it, by the boot clock.
+//! Writes one JSON line per client operation, with its call and return times on the boot clock.
 //!
-//! The trap is what nobody heard of. It may take place at any later time, or never, so its line has
-//! no return; a checker that took the error's time for the operation's would refuse good histories.
+//! An operation with an unknown outcome may take effect at any later time, or never, so it has no
+//! return time. If the time of the error were used instead, the checker would reject valid
+//! histories.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -13,83 +13,85 @@ use leasehold::ReleaseStatus;
 
 use crate::oracle::boot_nanos;
 
-/// A history that is being written.
+/// An open history file.
 #[derive(Debug)]
 pub struct History(Mutex<BufWriter<File>>);
 
-/// One client's tenure as it sees it.
+/// Records the operations on one lease.
 #[derive(Debug)]
-pub struct Seen<'h> {
+pub struct LeaseRecorder<'h> {
     history: &'h History,
     client: usize,
     lock: String,
-    fence: u64,
-    /// It was held at this time or later: when the last question was put that found it so.
-    held_at: u64,
+    token: u64,
+    /// The call time of the last operation that showed the lease to be held.
+    last_held_at: u64,
 }
 
 impl History {
-    /// Begins one at `path`, whose folder is made.
+    /// Creates the file at `path`, and its parent directory if necessary.
     ///
     /// # Errors
-    /// As the file system refuses.
+    /// Fails if the directory or file cannot be created.
     pub fn create(path: &Path) -> io::Result<Self> {
-        if let Some(folder) = path.parent() {
-            std::fs::create_dir_all(folder)?;
+        if let Some(dir) = path.parent() {
+            std::fs::create_dir_all(dir)?;
         }
         Ok(Self(Mutex::new(BufWriter::new(File::create(path)?))))
     }
 
-    /// `client`, a number of its own, asks for `lock`; `take` does it, and answers the fence, or
-    /// nothing where the lock was refused. An error leaves unknown whether it was taken.
+    /// Calls `acquire` and records the outcome for `client`, a unique client number.
+    ///
+    /// `acquire` returns the lease, or `None` if the lock was definitely not granted. An error is
+    /// recorded as an unknown outcome. `token_of` returns the lease's fencing token.
     ///
     /// # Errors
-    /// As `take` fails.
+    /// Returns the error from `acquire`.
     ///
     /// # Panics
-    /// Where the file can't be written.
+    /// Panics if the file cannot be written.
     pub fn acquire<L, E>(
         &self,
         client: usize,
         lock: &str,
-        take: impl FnOnce() -> Result<Option<L>, E>,
-        fence: impl FnOnce(&L) -> u64,
-    ) -> Result<Option<(L, Seen<'_>)>, E> {
+        acquire: impl FnOnce() -> Result<Option<L>, E>,
+        token_of: impl FnOnce(&L) -> u64,
+    ) -> Result<Option<(L, LeaseRecorder<'_>)>, E> {
         assert!(
             lock.bytes().all(|byte| byte.is_ascii_alphanumeric()),
-            "a name that needs no escape"
+            "lock names must be alphanumeric because they are not JSON-escaped"
         );
         let call = boot_nanos();
-        let taken = take();
+        let result = acquire();
         let end = boot_nanos();
-        let (outcome, number) = match &taken {
-            Ok(Some(lease)) => ("ok", fence(lease)),
+        let (outcome, token) = match &result {
+            Ok(Some(lease)) => ("ok", token_of(lease)),
             Ok(None) => ("fail", 0),
             Err(_) => ("unknown", 0),
         };
-        let heard = (outcome != "unknown").then_some(end);
-        self.write(client, lock, "acquire", outcome, number, call, heard);
+        let returned = (outcome != "unknown").then_some(end);
+        self.write(client, lock, "acquire", outcome, token, call, returned);
         let lock = lock.to_owned();
-        let seen = Seen { history: self, client, lock, fence: number, held_at: call };
-        Ok(taken?.map(|lease| (lease, seen)))
+        let recorder = LeaseRecorder { history: self, client, lock, token, last_held_at: call };
+        Ok(result?.map(|lease| (lease, recorder)))
     }
 
-    /// What is still to be written, is.
+    /// Flushes and closes the file.
     ///
     /// # Errors
-    /// As the file system refuses.
+    /// Fails if the file cannot be written.
     pub fn finish(self) -> io::Result<()> {
         self.0.into_inner().unwrap_or_else(PoisonError::into_inner).flush()
     }
 
-    #[allow(clippy::too_many_arguments, reason = "a line's fields")]
+    #[allow(clippy::too_many_arguments, reason = "one argument per JSON field")]
     fn write(
         &self,
         client: usize,
         lock: &str,
         op: &str,
         outcome: &str,
-        fence: u64,
+        token: u64,
         call: u64,
         end: Option<u64>,
     ) {
@@ -97,43 +99,44 @@ impl History {
         let mut file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         writeln!(
             file,
-            r#"{{"client":{client},"lock":"{lock}","op":"{op}","outcome":"{outcome}","fence":{fence},"call":{call},"return":{end}}}"#
+            r#"{{"client":{client},"lock":"{lock}","op":"{op}","outcome":"{outcome}","token":{token},"call":{call},"return":{end}}}"#
         )
-        .expect("the history is written");
+        .expect("write the history");
     }
 }
 
-impl Seen<'_> {
-    /// Looks whether it is held; what `look` said.
-    pub fn look(&mut self, look: impl FnOnce() -> bool) -> bool {
+impl LeaseRecorder<'_> {
+    /// Calls `is_held` and returns its result, recording it if it is true.
+    pub fn check_held(&mut self, is_held: impl FnOnce() -> bool) -> bool {
         let call = boot_nanos();
-        let held = look();
+        let held = is_held();
         if held {
-            self.held_at = call;
+            self.last_held_at = call;
             self.write("held", "ok", call, Some(boot_nanos()));
         }
         held
     }
 
-    /// Gives it back.
-    pub fn release(self, give_back: impl FnOnce() -> ReleaseStatus) -> ReleaseStatus {
+    /// Calls `release` and records the outcome.
+    pub fn release(self, release: impl FnOnce() -> ReleaseStatus) -> ReleaseStatus {
         let call = boot_nanos();
-        let release = give_back();
+        let status = release();
         let end = boot_nanos();
-        match release {
+        match status {
             ReleaseStatus::Released => self.write("release", "ok", call, Some(end)),
-            // It may have ended by itself, at any time since it was last seen: not since that was
-            // noted, for the thread may have been stopped in between.
+            // The lease may have expired at any time since the last successful check started. The
+            // check's return time is too late, because the thread may have been paused before it
+            // read the clock.
             ReleaseStatus::Pending | ReleaseStatus::AlreadyReleased => {
-                self.write("release", "unknown", self.held_at, None);
+                self.write("release", "unknown", self.last_held_at, None);
             }
-            ReleaseStatus::Lost(_) => self.write("lost", "ok", self.held_at, None),
+            ReleaseStatus::Lost(_) => self.write("lost", "ok", self.last_held_at, None),
         }
-        release
+        status
     }
 
     fn write(&self, op: &str, outcome: &str, call: u64, end: Option<u64>) {
-        self.history.write(self.client, &self.lock, op, outcome, self.fence, call, end);
+        self.history.write(self.client, &self.lock, op, outcome, self.token, call, end);
     }
 }
 
@@ -143,27 +146,30 @@ mod tests {
 
     use super::*;
 
-    /// What a question finds can end before its answer is noted: a loaded machine stops a thread for
-    /// longer than a short lease lasts.
+    /// A lease can expire between a successful check and its recorded return time, because a loaded
+    /// machine can pause a thread for longer than a short ttl.
     #[test]
-    fn a_tenure_may_have_ended_before_it_was_noted() {
+    fn loss_may_precede_return_of_last_check() {
         let file = std::env::temp_dir().join(format!("leasehold-history-{}", std::process::id()));
         let history = History::create(&file).unwrap();
-        let taken = history.acquire(1, "a", || Ok::<_, ()>(Some(())), |()| 7).unwrap();
-        let (_, mut seen) = taken.unwrap();
-        let mut found = 0;
-        assert!(seen.look(|| {
-            found = boot_nanos();
-            while boot_nanos() == found {}
+        let result = history.acquire(1, "a", || Ok::<_, ()>(Some(())), |()| 7).unwrap();
+        let (_, mut recorder) = result.unwrap();
+        let mut checked_at = 0;
+        assert!(recorder.check_held(|| {
+            checked_at = boot_nanos();
+            while boot_nanos() == checked_at {}
             true
         }));
-        seen.release(|| ReleaseStatus::Lost(LostReason::Expired));
+        recorder.release(|| ReleaseStatus::Lost(LostReason::Expired));
         history.finish().unwrap();
         let text = std::fs::read_to_string(&file).unwrap();
         std::fs::remove_file(&file).unwrap();
         let lost = text.lines().last().unwrap();
         let call = lost.split_once(r#""call":"#).and_then(|(_, rest)| rest.split_once(','));
         let call: u64 = call.unwrap().0.parse().unwrap();
-        assert!(lost.contains(r#""op":"lost""#) && call <= found, "{lost} after {found}");
+        assert!(
+            lost.contains(r#""op":"lost""#) && call <= checked_at,
+            "expected a loss that starts by {checked_at}, got {lost}"
+        );
     }
 }

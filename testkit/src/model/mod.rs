@@ -1,20 +1,20 @@
-//! Random histories of a store, and an oracle that knows the promises only.
+//! Model-based testing of stores with random histories.
 //!
-//! A history is a list of [`Op`]s; a [`Subject`] plays them (the rules by themselves, or a store),
-//! and [`Promises`] judges what was answered and what can be seen after each step. Time is an
-//! event like any other.
+//! A history is a list of [`Op`]s, which include clock changes. [`run_history`] applies it to a
+//! [`SystemUnderTest`]: either the lock state machine alone or a complete store. After each
+//! operation, [`Spec`] checks the response and the visible state against a reference model.
 
-mod draw;
-mod ledger;
+mod generator;
 mod op;
-mod promises;
-mod rules;
-mod subject;
-mod through;
+mod reference;
+mod rules_sut;
+mod spec;
+mod store_sut;
+mod sut;
 
-pub use draw::{Histories, history};
-pub use op::{Mix, Op, Try};
-pub use promises::Promises;
-pub use rules::Rules;
-pub use subject::{Outcome, Seen, SeenHolder, Subject, ask_of, name_of, play, who};
-pub use through::Through;
+pub use generator::{HistoryStrategy, histories};
+pub use op::{AcquireOp, ModeMix, Op};
+pub use rules_sut::RulesSut;
+pub use spec::Spec;
+pub use store_sut::StoreSut;
+pub use sut::{HolderSnapshot, LockSnapshot, Outcome, SystemUnderTest, attempt_of, run_history};

@@ -1,103 +1,104 @@
-//! The steps of a history.
+//! The operations in a history.
 
 use std::time::Duration;
 
 use leasehold::store::{BatchMode, LockMode, QueueOptions};
 
-/// Locks in a history.
-pub(super) const NAMES: usize = 2;
-/// Attempts for each lock. An attempt has one token for ever, as a buggy or slow client would.
-pub(super) const ATTEMPTS: usize = 7;
+/// The number of locks in a history.
+pub(super) const LOCK_COUNT: usize = 2;
+/// The number of attempts per lock. An attempt keeps its id for the whole history, which models
+/// buggy clients and delayed requests.
+pub(super) const ATTEMPT_COUNT: usize = 7;
 
-/// One attempt's ask.
+/// A request for one lock.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Try {
-    /// The lock.
+pub struct AcquireOp {
+    /// The index of the lock.
     pub name: usize,
-    /// The attempt.
+    /// The index of the attempt.
     pub attempt: usize,
-    /// How it wants to hold the lock.
-    pub kind: LockMode,
-    /// The ttl.
+    /// The requested mode.
+    pub mode: LockMode,
+    /// The requested ttl.
     pub ttl: Duration,
-    /// Kept beyond it.
-    pub grace: Duration,
-    /// Whether and how it waits.
+    /// Extra time for which the store keeps the lease.
+    pub lock_delay: Duration,
+    /// How to join the queue, or `None` to fail if the lock is busy.
     pub wait: Option<QueueOptions>,
 }
 
-/// One step.
+/// One operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Op {
-    /// Ask for one lock or several.
-    Ask(Vec<Try>, BatchMode),
-    /// Renew a tenure.
+    /// Acquire a batch of locks.
+    Acquire(Vec<AcquireOp>, BatchMode),
+    /// Renew a lease.
     Renew {
-        /// The lock.
+        /// The index of the lock.
         name: usize,
-        /// The attempt.
+        /// The index of the attempt.
         attempt: usize,
-        /// How it thinks that it holds the lock.
-        kind: LockMode,
-        /// For how long.
+        /// The mode that the caller claims to hold.
+        mode: LockMode,
+        /// The new ttl.
         ttl: Duration,
     },
-    /// Release or leave the queue, with a tombstone or without.
+    /// Release a lease or leave the queue.
     Release {
-        /// The lock.
+        /// The index of the lock.
         name: usize,
-        /// The attempt.
+        /// The index of the attempt.
         attempt: usize,
-        /// The tombstone's length.
-        tomb: Option<Duration>,
+        /// The ttl of the tombstone, if one should be written.
+        tombstone_ttl: Option<Duration>,
     },
-    /// End a tenure from outside; true demands the fence that was seen last.
-    Evict {
-        /// The lock.
+    /// Force-release a lock.
+    ForceRelease {
+        /// The index of the lock.
         name: usize,
-        /// Whether the last seen fence is demanded.
-        fence: bool,
+        /// Whether to release only leases with the latest fencing token.
+        check_token: bool,
     },
-    /// Change a semaphore's number of permits.
+    /// Change a semaphore's capacity.
     Resize {
-        /// The lock.
+        /// The index of the lock.
         name: usize,
-        /// So many there must be.
+        /// The expected current capacity.
         from: u32,
-        /// So many there will be.
+        /// The new capacity.
         to: u32,
-        /// Whether it names the change before it.
-        fresh: bool,
+        /// Whether to send the version of the latest resize. Otherwise a wrong version is sent.
+        latest_version: bool,
     },
-    /// Let time pass.
+    /// Advance both clocks.
     Advance(Duration),
-    /// Step the wall clock, in seconds.
-    StepWall(i64),
+    /// Step only the wall clock, by this many seconds.
+    StepWallClock(i64),
 }
 
 impl Op {
-    /// Whether it may change what is seen of the lock `name`.
+    /// Returns whether the operation can change the visible state of the lock `name`.
     pub(super) fn touches(&self, name: usize) -> bool {
         match self {
-            Self::Ask(tries, _) => tries.iter().any(|one| one.name == name),
-            Self::Renew { name: own, .. }
-            | Self::Release { name: own, .. }
-            | Self::Evict { name: own, .. }
-            | Self::Resize { name: own, .. } => *own == name,
-            Self::Advance(_) | Self::StepWall(_) => true,
+            Self::Acquire(requests, _) => requests.iter().any(|request| request.name == name),
+            Self::Renew { name: target, .. }
+            | Self::Release { name: target, .. }
+            | Self::ForceRelease { name: target, .. }
+            | Self::Resize { name: target, .. } => *target == name,
+            Self::Advance(_) | Self::StepWallClock(_) => true,
         }
     }
 }
 
-/// Which kinds of lock a history is about.
+/// The lock modes that a history uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mix {
-    /// Exclusive locks alone.
+pub enum ModeMix {
+    /// Exclusive locks only.
     Exclusive,
-    /// Readers and writers, which now and then change from one to the other.
+    /// Readers and writers, with occasional upgrades and downgrades.
     ReadWrite,
-    /// Permits, now and then of another capacity, which is changed now and then.
+    /// Semaphores, with occasional resizes and mismatched capacities.
     Permits,
-    /// All kinds on the same names: what one attempt uses as a semaphore another asks to write.
+    /// All modes on the same names, which causes mode conflicts.
     All,
 }

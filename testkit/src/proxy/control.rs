@@ -1,4 +1,4 @@
-//! What a test does to the network.
+//! The API with which tests control the proxy.
 
 use std::fmt;
 use std::io::{Read, Write};
@@ -8,111 +8,112 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use super::engine::{Bell, Engine, Order, listen};
-use super::rules::LONGEST;
-use super::{Action, Direction, Fault, Stats, Which};
+use super::engine::{ChangeSignal, Command, Engine, listen};
+use super::rules::MAX_PATTERN_LEN;
+use super::{Action, Direction, Fault, Selector, Stats};
 use crate::server::ports::free_port;
 
-/// A wait that takes longer is for something that never comes.
-const HANG: Duration = Duration::from_secs(60);
-const TRIES: u32 = 20;
+/// A wait that takes this long is considered hung.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_BIND_TRIES: u32 = 20;
 
-/// A proxy on a port of its own. Its connections end with it.
+/// A fault-injecting TCP proxy. Dropping it closes all its connections.
 pub struct Proxy {
     port: u16,
     wake: UnixStream,
-    orders: Sender<Order>,
-    bell: Arc<Bell>,
-    // In a mutex so that threads may share the proxy.
-    ended: Mutex<Receiver<()>>,
+    commands: Sender<Command>,
+    changes: Arc<ChangeSignal>,
+    // The mutex makes `Proxy` `Sync`.
+    stopped: Mutex<Receiver<()>>,
 }
 
 impl Proxy {
-    /// One in front of `target`.
+    /// Starts a proxy for `target`.
     ///
     /// # Panics
-    /// Where no port is to be had.
+    /// If no port is free.
     #[must_use]
     pub fn start(target: SocketAddr) -> Self {
-        let (listener, port) = (0..TRIES)
+        let (listener, port) = (0..MAX_BIND_TRIES)
             .find_map(|_| {
                 let port = free_port();
                 listen(port).ok().map(|listener| (listener, port))
             })
-            .expect("a free port");
-        let (wake, woken) = UnixStream::pair().expect("a pair of sockets");
+            .expect("find a free port");
+        let (wake, woken) = UnixStream::pair().expect("create the wake socket pair");
         for end in [&wake, &woken] {
-            end.set_nonblocking(true).expect("a socket");
+            end.set_nonblocking(true).expect("make the wake socket non-blocking");
         }
-        let (orders, received) = channel();
-        let (alive, ended) = channel();
-        let bell = Arc::<Bell>::default();
-        let engine = Engine::new(listener, port, target, woken, received, Arc::clone(&bell));
+        let (commands, received) = channel();
+        let (alive, stopped) = channel();
+        let changes = Arc::<ChangeSignal>::default();
+        let engine = Engine::new(listener, port, target, woken, received, Arc::clone(&changes));
         leasehold::sys::thread("proxy", move || {
             let _alive: Sender<()> = alive;
             engine.run();
         })
-        .expect("a thread");
-        Self { port, wake, orders, bell, ended: Mutex::new(ended) }
+        .expect("start the proxy thread");
+        Self { port, wake, commands, changes, stopped: Mutex::new(stopped) }
     }
 
-    /// Where it listens.
+    /// Returns the proxy's port.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Where it listens.
+    /// Returns the proxy's address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port).into()
     }
 
-    /// `url` with its port in place of the server's.
+    /// Returns `url` with the server's port replaced by the proxy's.
     ///
     /// # Panics
-    /// Where the URL has no port.
+    /// If the URL has no port.
     #[must_use]
     pub fn url(&self, url: &str) -> String {
-        let (front, _) = url.rsplit_once(':').expect("a URL that ends in a port");
-        format!("{front}:{}", self.port)
+        let (prefix, _) = url.rsplit_once(':').expect("the URL ends in a port");
+        format!("{prefix}:{}", self.port)
     }
 
-    /// Puts a fault into force, for connections that are and that come. Where several fit one, the
-    /// last that was set is in force; one for [`Which::All`] takes the place of all before it, that
-    /// way. What is held and no longer has to be, goes on.
-    pub fn set(&self, which: Which, direction: Direction, fault: Fault) {
-        self.order(move |engine| {
-            engine.rules.set(which, direction, fault);
-            engine.refault();
+    /// Sets a fault for current and future connections. If multiple faults match a connection, the
+    /// latest applies. [`Selector::All`] replaces all earlier faults in that direction. Held bytes
+    /// are forwarded once no fault holds them.
+    pub fn set(&self, selector: Selector, direction: Direction, fault: Fault) {
+        self.execute(move |engine| {
+            engine.rules.set(selector, direction, fault);
+            engine.reapply_faults();
         });
     }
 
-    /// Both ways, for all.
+    /// Sets a fault for all connections, in both directions.
     pub fn set_all(&self, fault: Fault) {
         for direction in Direction::BOTH {
-            self.set(Which::All, direction, fault);
+            self.set(Selector::All, direction, fault);
         }
     }
 
-    /// Ends all faults and traps; what is held goes on, what lost bytes is reset, and new connections
-    /// are let in.
+    /// Removes all faults and triggers, and accepts new connections. Held bytes are forwarded, and
+    /// connections that lost bytes are reset.
     ///
     /// # Panics
-    /// Where its port was taken meanwhile.
+    /// If another process has taken the proxy's port.
     pub fn heal(&self) {
-        self.order(|engine| engine.rules.disarm());
-        self.admit();
+        self.execute(|engine| engine.rules.clear_triggers());
+        self.accept_connections();
         self.set_all(Fault::Pass);
     }
 
-    /// Sets a trap: the next `times` that `pattern` passes in this direction, `action` happens. The
-    /// trap's number is for [`Stats::sprung`].
+    /// Performs `action` the next `times` times that `pattern` is sent in `direction`. Returns the
+    /// trigger's ID for [`Stats::fired`].
     ///
     /// # Panics
-    /// Where the pattern is empty or longer than 256 bytes, or the action doesn't fit the direction.
+    /// If the pattern is empty or longer than 256 bytes, `times` is 0, or the action is invalid for
+    /// the direction.
     #[must_use]
-    pub fn trap(
+    pub fn add_trigger(
         &self,
         direction: Direction,
         pattern: impl AsRef<[u8]>,
@@ -120,119 +121,129 @@ impl Proxy {
         times: u64,
     ) -> u64 {
         let pattern = pattern.as_ref().to_owned();
-        assert!(!pattern.is_empty() && pattern.len() <= LONGEST && times > 0, "not a trap");
-        let fits = action != Action::DropReply || direction == Direction::ToServer;
-        assert!(fits, "only a request has a reply");
-        self.order(move |engine| engine.rules.set_trap(direction, pattern, action, times))
+        assert!(
+            !pattern.is_empty() && pattern.len() <= MAX_PATTERN_LEN && times > 0,
+            "invalid pattern length or count"
+        );
+        let valid = action != Action::DropReply || direction == Direction::ToServer;
+        assert!(valid, "DropReply requires Direction::ToServer");
+        self.execute(move |engine| engine.rules.add_trigger(direction, pattern, action, times))
     }
 
-    /// Ends connections at once: both sides see a reset. Requests that are held stay, for
-    /// [`Self::replay`].
-    pub fn reset(&self, which: Which) {
-        self.order(move |engine| engine.each(&which, |link, _| link.reset()));
+    /// Resets both sides of the selected connections. Held requests are kept for [`Self::replay`].
+    pub fn reset(&self, selector: Selector) {
+        self.execute(move |engine| engine.for_each(&selector, |connection, _| connection.reset()));
     }
 
-    /// Leaves connections half open: the client sees a reset, and the server nothing at all until
+    /// Resets only the client's side of the selected connections. The server is not notified until
     /// [`Self::heal`].
-    pub fn sever(&self, which: Which) {
-        self.order(move |engine| engine.each(&which, |link, rules| link.sever(rules)));
+    pub fn half_open(&self, selector: Selector) {
+        self.execute(move |engine| {
+            engine.for_each(&selector, |connection, rules| connection.half_open(rules))
+        });
     }
 
-    /// Refuses new connections: nobody listens.
-    pub fn refuse(&self) {
-        self.order(Engine::refuse);
+    /// Closes the listener, so that new connections are refused.
+    pub fn refuse_connections(&self) {
+        self.execute(Engine::refuse);
     }
 
-    /// Lets new connections in again.
+    /// Reopens the listener.
     ///
     /// # Panics
-    /// Where its port was taken meanwhile.
-    pub fn admit(&self) {
-        self.order(Engine::listen).expect("its port is free");
+    /// If another process has taken the proxy's port.
+    pub fn accept_connections(&self) {
+        self.execute(Engine::listen).expect("listen on the proxy's port again");
     }
 
-    /// Leads new connections to another server.
+    /// Sends new connections to another server.
     pub fn set_target(&self, target: SocketAddr) {
-        self.order(move |engine| engine.set_target(target));
+        self.execute(move |engine| engine.set_target(target));
     }
 
-    /// Sends what is held for the server over fresh connections, one for each that it came from,
-    /// whether or not that still is; what the server answered to each.
+    /// Sends the held requests of each selected connection to the server over a new connection,
+    /// even if the original has closed. Returns the server's replies for each.
     ///
     /// # Panics
-    /// Where the server can't be reached or never ends its answer.
+    /// If the server is unreachable or does not close the connection.
     #[must_use]
-    pub fn replay(&self, which: Which) -> Vec<Vec<u8>> {
-        let (target, all) = self.order(move |engine| {
+    pub fn replay(&self, selector: Selector) -> Vec<Vec<u8>> {
+        let (target, all) = self.execute(move |engine| {
             let mut all = Vec::new();
-            engine.each(&which, |link, _| all.push(link.take_held()));
+            engine.for_each(&selector, |connection, _| all.push(connection.take_held()));
             (engine.target(), all)
         });
-        let answer = |held: &Vec<u8>| -> std::io::Result<Vec<u8>> {
-            let mut server = TcpStream::connect_timeout(&target, HANG)?;
-            server.set_read_timeout(Some(HANG))?;
+        let send = |held: &Vec<u8>| -> std::io::Result<Vec<u8>> {
+            let mut server = TcpStream::connect_timeout(&target, TIMEOUT)?;
+            server.set_read_timeout(Some(TIMEOUT))?;
             server.write_all(held)?;
-            // It answers all, and then sees our end.
+            // The server replies to every request, then sees EOF and closes the connection.
             server.shutdown(Shutdown::Write)?;
-            let mut answer = Vec::new();
-            server.read_to_end(&mut answer)?;
-            Ok(answer)
+            let mut replies = Vec::new();
+            server.read_to_end(&mut replies)?;
+            Ok(replies)
         };
         let held = all.iter().filter(|held| !held.is_empty());
-        held.map(|held| answer(held).expect("an answer to the replay")).collect()
+        held.map(|held| send(held).expect("replay the held requests")).collect()
     }
 
-    /// What it saw so far.
+    /// Returns the current statistics.
     #[must_use]
     pub fn stats(&self) -> Stats {
-        self.order(|engine| engine.stats())
+        self.execute(|engine| engine.stats())
     }
 
-    /// Waits until what it saw is such.
+    /// Waits until the statistics satisfy `predicate`, and returns them.
     ///
     /// # Panics
-    /// Where that never comes.
-    pub fn wait_for(&self, is_such: impl Fn(&Stats) -> bool) -> Stats {
-        let rung = || self.bell.rung.lock().unwrap_or_else(PoisonError::into_inner);
+    /// On timeout.
+    pub fn wait_for(&self, predicate: impl Fn(&Stats) -> bool) -> Stats {
+        let generation = || self.changes.generation.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            // Before the look: what happens after it rings again.
-            let before = *rung();
+            // Read the generation before the statistics, so that no later change is missed.
+            let before = *generation();
             let stats = self.stats();
-            if is_such(&stats) {
+            if predicate(&stats) {
                 return stats;
             }
-            let waited = self.bell.condition.wait_timeout_while(rung(), HANG, |now| *now == before);
+            let waited = self
+                .changes
+                .condition
+                .wait_timeout_while(generation(), TIMEOUT, |now| *now == before);
             let waited = waited.unwrap_or_else(PoisonError::into_inner).1;
-            assert!(!waited.timed_out(), "this never came; the proxy saw {stats:#?}");
+            assert!(!waited.timed_out(), "timed out waiting for the condition: {stats:#?}");
         }
     }
 
-    /// Has the proxy's thread do it, and waits until it has.
-    fn order<T: Send + 'static>(&self, body: impl FnOnce(&mut Engine) -> T + Send + 'static) -> T {
-        let (done, answer) = channel();
-        let order: Order = Box::new(move |engine| {
-            let _ = done.send(body(engine));
+    /// Runs `body` on the proxy's thread, and waits for its result.
+    fn execute<T: Send + 'static>(
+        &self,
+        body: impl FnOnce(&mut Engine) -> T + Send + 'static,
+    ) -> T {
+        let (sender, result) = channel();
+        let command: Command = Box::new(move |engine| {
+            let _ = sender.send(body(engine));
         });
-        self.orders.send(order).expect("the proxy's thread lives");
-        // Full of earlier calls is as good.
+        self.commands.send(command).expect("the proxy thread is running");
+        // If the socket is full, a wake-up is already pending.
         let _ = (&self.wake).write(&[0]);
-        answer.recv().expect("the proxy's thread lives")
+        result.recv().expect("the proxy thread is running")
     }
 }
 
 impl fmt::Debug for Proxy {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(to, "Proxy({})", self.port)
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Proxy({})", self.port)
     }
 }
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        let order: Order = Box::new(Engine::stop);
-        if self.orders.send(order).is_ok() {
+        let command: Command = Box::new(Engine::stop);
+        if self.commands.send(command).is_ok() {
             let _ = (&self.wake).write(&[0]);
-            // Until its port and connections are gone.
-            let _ = self.ended.get_mut().unwrap_or_else(PoisonError::into_inner).recv();
+            // Wait until the port and all connections are closed.
+            let _ = self.stopped.get_mut().unwrap_or_else(PoisonError::into_inner).recv();
         }
     }
 }

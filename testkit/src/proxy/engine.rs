@@ -1,5 +1,5 @@
-//! The proxy's thread: it alone owns listener and connections, waits for all of them at once, and
-//! carries out what the test orders in between.
+//! The proxy's event loop. One thread owns the listener and all connections, polls them, and runs
+//! the test's commands between events.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -13,22 +13,21 @@ use leasehold::sys::{BootClock, BootTime, Clock};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::sockopt::set_socket_linger;
 
-use super::link::Link;
+use super::connection::Connection;
 use super::rules::Rules;
-use super::{Direction, Flow, Stats, Which};
+use super::{ByteCounts, Direction, Selector, Stats};
 
-/// On loopback a connection takes no time, unless the server's queue of them is full.
-const CONNECT: Duration = Duration::from_secs(5);
+/// Loopback connects are immediate unless the server's accept queue is full.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What one read takes at most.
-const READ: usize = 64 * 1024;
+const READ_BUFFER_BYTES: usize = 64 * 1024;
 
-pub(super) type Order = Box<dyn FnOnce(&mut Engine) + Send>;
+pub(super) type Command = Box<dyn FnOnce(&mut Engine) + Send>;
 
-/// Rings when something happened; the number tells whether it rang meanwhile.
+/// Notifies waiters of a state change. The generation counter prevents lost wake-ups.
 #[derive(Debug, Default)]
-pub(super) struct Bell {
-    pub(super) rung: Mutex<u64>,
+pub(super) struct ChangeSignal {
+    pub(super) generation: Mutex<u64>,
     pub(super) condition: Condvar,
 }
 
@@ -37,26 +36,26 @@ pub(super) struct Engine {
     target: SocketAddr,
     listener: Option<TcpListener>,
     wake: UnixStream,
-    orders: Receiver<Order>,
-    bell: Arc<Bell>,
+    commands: Receiver<Command>,
+    changes: Arc<ChangeSignal>,
     pub(super) rules: Rules,
-    links: BTreeMap<u64, Link>,
+    connections: BTreeMap<u64, Connection>,
     accepted: u64,
     unreachable: u64,
     cut: u64,
-    /// Of connections that are no more.
-    past: [Flow; 2],
+    /// The traffic of connections that have been removed.
+    closed_counts: [ByteCounts; 2],
     changed: bool,
     stopped: bool,
 }
 
-/// What a socket was waited for.
+/// Identifies a polled socket.
 #[derive(Clone, Copy)]
 enum Token {
     Wake,
     Listener,
-    /// The end of that link that sends in that direction.
-    End(u64, Direction),
+    /// The socket of this connection that sends in this direction.
+    Socket(u64, Direction),
 }
 
 impl Engine {
@@ -65,51 +64,53 @@ impl Engine {
         port: u16,
         target: SocketAddr,
         wake: UnixStream,
-        orders: Receiver<Order>,
-        bell: Arc<Bell>,
+        commands: Receiver<Command>,
+        changes: Arc<ChangeSignal>,
     ) -> Self {
         Self {
             port,
             target,
             listener: Some(listener),
             wake,
-            orders,
-            bell,
+            commands,
+            changes,
             rules: Rules::default(),
-            links: BTreeMap::new(),
+            connections: BTreeMap::new(),
             accepted: 0,
             unreachable: 0,
             cut: 0,
-            past: [Flow::default(); 2],
+            closed_counts: [ByteCounts::default(); 2],
             changed: false,
             stopped: false,
         }
     }
 
-    /// Works until it is told to stop.
+    /// Runs the event loop until [`Self::stop`] is called.
     pub(super) fn run(mut self) {
-        let mut buffer = vec![0; READ];
+        let mut buffer = vec![0; READ_BUFFER_BYTES];
         while !self.stopped {
             for token in self.wait() {
                 match token {
-                    Token::Wake => self.obey(),
+                    Token::Wake => self.run_commands(),
                     Token::Listener => self.accept(),
-                    Token::End(number, direction) => {
-                        let link = self.links.get_mut(&number).expect("it was waited for");
+                    Token::Socket(number, direction) => {
+                        let connection =
+                            self.connections.get_mut(&number).expect("a polled connection exists");
                         let now = BootClock.now();
-                        self.changed |= link.read(direction, &mut buffer, &mut self.rules, now);
+                        self.changed |=
+                            connection.read(direction, &mut buffer, &mut self.rules, now);
                     }
                 }
             }
             self.advance();
             if std::mem::take(&mut self.changed) {
-                *self.bell.rung.lock().unwrap_or_else(PoisonError::into_inner) += 1;
-                self.bell.condition.notify_all();
+                *self.changes.generation.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+                self.changes.condition.notify_all();
             }
         }
     }
 
-    /// Waits until something can be read, or something that waits can go on.
+    /// Waits until a socket is ready or a delayed chunk is due. Returns the readable sockets.
     fn wait(&self) -> Vec<Token> {
         let now = BootClock.now();
         let mut tokens = vec![Token::Wake];
@@ -118,36 +119,37 @@ impl Engine {
             tokens.push(Token::Listener);
             sockets.push(PollFd::new(listener, PollFlags::IN));
         }
-        let mut soonest: Option<BootTime> = None;
-        for (number, link) in &self.links {
+        let mut next_due: Option<BootTime> = None;
+        for (number, connection) in &self.connections {
             for direction in Direction::BOTH {
-                if let Some(Some(due)) = link.pipe(direction).due()
+                if let Some(Some(due)) = connection.pipe(direction).due()
                     && due > now
                 {
-                    soonest = Some(soonest.map_or(due, |soonest| soonest.min(due)));
+                    next_due = Some(next_due.map_or(due, |next_due| next_due.min(due)));
                 }
-                let Some(end) = link.sender(direction) else { continue };
+                let Some(socket) = connection.sender(direction) else { continue };
                 let mut flags = PollFlags::empty();
-                if link.pipe(direction).takes_more() {
+                if connection.pipe(direction).wants_read() {
                     flags |= PollFlags::IN;
                 }
-                if link.pipe(direction.back()).is_due(now) {
+                if connection.pipe(direction.reverse()).is_due(now) {
                     flags |= PollFlags::OUT;
                 }
-                // One that wants nothing is left out: its end would be reported again and again.
+                // Skip idle sockets, because poll would report their hang-up in a busy loop.
                 if !flags.is_empty() {
-                    tokens.push(Token::End(*number, direction));
-                    sockets.push(PollFd::new(end, flags));
+                    tokens.push(Token::Socket(*number, direction));
+                    sockets.push(PollFd::new(socket, flags));
                 }
             }
         }
-        let span =
-            soonest.map(|soonest| Timespec::try_from(soonest - now).expect("a span of seconds"));
-        match poll(&mut sockets, span.as_ref()) {
+        let delay = next_due.map(|next_due| {
+            Timespec::try_from(next_due - now).expect("the delay fits in a timespec")
+        });
+        match poll(&mut sockets, delay.as_ref()) {
             Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(error) => panic!("the proxy can't wait: {error}"),
+            Err(error) => panic!("poll failed: {error}"),
         }
-        // Who can only be written to now is served by `advance`.
+        // `advance` handles sockets that are only writable.
         let readable = PollFlags::IN | PollFlags::HUP | PollFlags::ERR;
         let ready = |(token, socket): (Token, &PollFd<'_>)| {
             socket.revents().intersects(readable).then_some(token)
@@ -155,13 +157,13 @@ impl Engine {
         tokens.into_iter().zip(&sockets).filter_map(ready).collect()
     }
 
-    fn obey(&mut self) {
-        // Emptied before the orders are taken: one that comes in between rings again.
+    fn run_commands(&mut self) {
+        // Drain the wake socket first, so that a command sent in between wakes the loop again.
         while matches!(self.wake.read(&mut [0; 64]), Ok(count) if count > 0) {}
-        while let Ok(order) = self.orders.try_recv() {
-            // Who is connected in the client's eyes has to be so in ours.
+        while let Ok(command) = self.commands.try_recv() {
+            // Accept first, so that the command applies to every client whose connect has returned.
             self.accept();
-            order(self);
+            command(self);
         }
     }
 
@@ -169,7 +171,7 @@ impl Engine {
         while let Some(Ok((client, _))) = self.listener.as_ref().map(TcpListener::accept) {
             self.accepted += 1;
             self.changed = true;
-            let server = TcpStream::connect_timeout(&self.target, CONNECT);
+            let server = TcpStream::connect_timeout(&self.target, CONNECT_TIMEOUT);
             let server = server.and_then(|server| {
                 server.set_nonblocking(true)?;
                 server.set_nodelay(true)?;
@@ -180,41 +182,49 @@ impl Engine {
                 let _ = set_socket_linger(&client, Some(Duration::ZERO));
                 continue;
             };
-            let set = client.set_nonblocking(true).and_then(|()| client.set_nodelay(true));
-            set.expect("an accepted connection");
-            self.links.insert(self.accepted, Link::new(self.accepted, client, server));
+            let configured = client.set_nonblocking(true).and_then(|()| client.set_nodelay(true));
+            configured.expect("configure the client socket");
+            self.connections.insert(self.accepted, Connection::new(self.accepted, client, server));
         }
     }
 
     fn advance(&mut self) {
         let now = BootClock.now();
-        for link in self.links.values_mut() {
-            while link.advance(&mut self.rules, now) {
+        for connection in self.connections.values_mut() {
+            while connection.advance(&mut self.rules, now) {
                 self.changed = true;
             }
         }
-        for (_, link) in self.links.extract_if(.., |_, link| link.is_over()) {
+        for (_, connection) in
+            self.connections.extract_if(.., |_, connection| connection.is_finished())
+        {
             self.changed = true;
-            self.cut += u64::from(link.cut);
+            self.cut += u64::from(connection.cut);
             for direction in Direction::BOTH {
-                self.past[direction.index()] += link.flow(direction);
+                self.closed_counts[direction.index()] += connection.counts(direction);
             }
         }
     }
 
-    /// Lets a change of the rules work on what is held.
-    pub(super) fn refault(&mut self) {
+    /// Applies changed rules to all connections.
+    pub(super) fn reapply_faults(&mut self) {
         let now = BootClock.now();
-        for link in self.links.values_mut() {
-            link.refault(&self.rules, now);
+        for connection in self.connections.values_mut() {
+            connection.reapply_faults(&self.rules, now);
         }
         self.changed = true;
     }
 
-    /// Does something to the connections that are meant.
-    pub(super) fn each(&mut self, which: &Which, mut body: impl FnMut(&mut Link, &mut Rules)) {
-        for link in self.links.values_mut().filter(|link| link.is(which)) {
-            body(link, &mut self.rules);
+    /// Calls `body` for each selected connection.
+    pub(super) fn for_each(
+        &mut self,
+        selector: &Selector,
+        mut body: impl FnMut(&mut Connection, &mut Rules),
+    ) {
+        for connection in
+            self.connections.values_mut().filter(|connection| connection.matches(selector))
+        {
+            body(connection, &mut self.rules);
         }
         self.changed = true;
     }
@@ -243,16 +253,21 @@ impl Engine {
     }
 
     pub(super) fn stats(&self) -> Stats {
-        let links = self.links.iter().map(|(number, link)| (*number, link.stats())).collect();
-        let cut = self.cut + self.links.values().map(|link| u64::from(link.cut)).sum::<u64>();
-        let [mut to_server, mut to_client] = self.past;
-        for link in self.links.values() {
-            to_server += link.flow(Direction::ToServer);
-            to_client += link.flow(Direction::ToClient);
+        let connections = self
+            .connections
+            .iter()
+            .map(|(number, connection)| (*number, connection.stats()))
+            .collect();
+        let cut = self.cut
+            + self.connections.values().map(|connection| u64::from(connection.cut)).sum::<u64>();
+        let [mut to_server, mut to_client] = self.closed_counts;
+        for connection in self.connections.values() {
+            to_server += connection.counts(Direction::ToServer);
+            to_client += connection.counts(Direction::ToClient);
         }
         let (accepted, unreachable) = (self.accepted, self.unreachable);
-        let sprung = self.rules.sprung();
-        Stats { accepted, unreachable, cut, to_server, to_client, links, sprung }
+        let fired = self.rules.fired();
+        Stats { accepted, unreachable, cut, to_server, to_client, connections, fired }
     }
 }
 

@@ -1,20 +1,20 @@
-//! What can go wrong, where, and for which connections.
+//! Faults, trigger actions and connection selectors.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One of the two ways.
+/// A direction of traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
-    /// From client to server.
+    /// From the client to the server.
     ToServer,
-    /// From server to client.
+    /// From the server to the client.
     ToClient,
 }
 
 impl Direction {
-    /// Both.
+    /// Both directions.
     pub const BOTH: [Self; 2] = [Self::ToServer, Self::ToClient];
 
     pub(super) fn index(self) -> usize {
@@ -24,7 +24,7 @@ impl Direction {
         }
     }
 
-    pub(super) fn back(self) -> Self {
+    pub(super) fn reverse(self) -> Self {
         match self {
             Self::ToServer => Self::ToClient,
             Self::ToClient => Self::ToServer,
@@ -32,85 +32,86 @@ impl Direction {
     }
 }
 
-/// What becomes of bytes that arrive, until told otherwise. The end of a connection is treated as
-/// the bytes are: where they don't pass, the other side doesn't hear of it.
+/// How the proxy treats incoming bytes. A fault that blocks bytes also blocks the notification that
+/// the sender has closed the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// They go on at once.
+    /// Forwards bytes immediately.
     Pass,
-    /// They vanish; the connection stays open, until the fault is another: then it is reset, for no
-    /// network delivers a stream without its middle. One that must not be told stays in it.
+    /// Discards bytes, and keeps the connection open. When the fault ends, a connection that lost
+    /// bytes is reset, because TCP never delivers a stream with a gap. To avoid that reset, keep
+    /// the fault set for the connection.
     BlackHole,
-    /// They are kept. Once the fault is another, they go on, in order, also where the client is
-    /// gone by then: see [`super::Proxy::replay`] for a server that is.
+    /// Buffers bytes. When the fault ends, they are forwarded in order, even if the client has
+    /// disconnected. If the server has disconnected, use [`super::Proxy::replay`].
     Hold,
-    /// So many more go on, of each connection; then the sender sees a reset, and the receiver the
-    /// end. With 0, that is when the next byte comes.
+    /// Forwards this many more bytes per connection. Then the sender sees a reset and the receiver
+    /// sees EOF. With 0, this happens when the next byte arrives.
     CutAfter(u64),
-    /// They go on so much later, in order.
+    /// Forwards bytes in order after this delay.
     Delay(Duration),
 }
 
-/// What happens when a pattern is seen. It may lie across two reads.
+/// What a trigger does when its pattern matches. A match may span two reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Nothing: it is counted, for [`super::Proxy::wait_for`].
-    Note,
-    /// What was read with it vanishes; both sides see a reset.
+    /// Only counts the match, for [`super::Proxy::wait_for`].
+    Count,
+    /// Discards the matching chunk, and resets both sides.
     Cut,
-    /// What was read with it, and all after it that way on that connection, is held.
+    /// Holds the matching chunk and all later bytes in that direction of the connection.
     Hold,
-    /// What was read with it, and all after it that way on that connection, vanishes.
+    /// Discards the matching chunk and all later bytes in that direction of the connection.
     BlackHole,
-    /// A request passes, and the server carries out all that came before its answer; the answer
-    /// vanishes, and then the client sees a reset. Only [`Direction::ToServer`].
+    /// Forwards the request and lets the server execute it. Then discards the reply, and resets the
+    /// client. Valid only for [`Direction::ToServer`].
     DropReply,
 }
 
-type Choice = dyn Fn(&[u8]) -> bool + Send + Sync;
+type HeadPredicate = dyn Fn(&[u8]) -> bool + Send + Sync;
 
-/// Which connections, of those that are and those that come.
+/// Selects among current and future connections.
 #[derive(Clone)]
-pub enum Which {
-    /// Every one.
+pub enum Selector {
+    /// All connections.
     All,
-    /// The n-th to be accepted, from 1.
+    /// The n-th accepted connection, counting from 1.
     Number(u64),
-    /// Those whose client's first bytes are such.
-    FirstBytes(Arc<Choice>),
+    /// Connections for which the predicate accepts the client's first bytes.
+    FirstBytes(Arc<HeadPredicate>),
 }
 
-/// So many bytes of a connection are remembered to choose it by.
-pub(super) const HEAD: usize = 16 * 1024;
+/// How many of a client's first bytes are kept for [`Selector::FirstBytes`].
+pub(super) const MAX_HEAD_LEN: usize = 16 * 1024;
 
-impl Which {
-    /// Those whose client sent `pattern` within its first 16 KiB.
+impl Selector {
+    /// Selects connections whose client sent `pattern` within its first 16 KiB.
     #[must_use]
-    pub fn carrying(pattern: impl AsRef<[u8]>) -> Self {
+    pub fn containing(pattern: impl AsRef<[u8]>) -> Self {
         let pattern = pattern.as_ref().to_owned();
         Self::FirstBytes(Arc::new(move |head| find(head, &pattern).is_some()))
     }
 
-    pub(super) fn has(&self, number: u64, head: &[u8]) -> bool {
+    pub(super) fn matches(&self, number: u64, head: &[u8]) -> bool {
         match self {
             Self::All => true,
-            Self::Number(wanted) => *wanted == number,
-            Self::FirstBytes(choose) => choose(head),
+            Self::Number(selected) => *selected == number,
+            Self::FirstBytes(predicate) => predicate(head),
         }
     }
 }
 
-impl fmt::Debug for Which {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl fmt::Debug for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::All => to.write_str("All"),
-            Self::Number(number) => write!(to, "Number({number})"),
-            Self::FirstBytes(_) => to.write_str("FirstBytes"),
+            Self::All => f.write_str("All"),
+            Self::Number(number) => write!(f, "Number({number})"),
+            Self::FirstBytes(_) => f.write_str("FirstBytes"),
         }
     }
 }
 
-/// Where `pattern` begins in `bytes`.
+/// Returns the offset of the first occurrence of `pattern` in `bytes`.
 pub(super) fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
     bytes.windows(pattern.len()).position(|window| window == pattern)
 }

@@ -1,4 +1,4 @@
-//! One direction of one connection: what is on its way, what is held, and how it ended.
+//! One direction of a connection: its queued bytes, held bytes and close state.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
@@ -6,17 +6,17 @@ use std::net::TcpStream;
 
 use leasehold::sys::BootTime;
 
-use super::Flow;
-use super::rules::LONGEST;
+use super::ByteCounts;
+use super::rules::MAX_PATTERN_LEN;
 
-/// No more is read from a sender whose receiver lags so far behind.
-const FULL: usize = 4 * 1024 * 1024;
+/// The proxy stops reading from a sender once this many bytes are queued for the receiver.
+const MAX_QUEUED_BYTES: usize = 4 * 1024 * 1024;
 
-/// How the sender left.
+/// Whether and how the sender closed its side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum SenderState {
     Open,
-    Ended,
+    Closed,
     Reset,
 }
 
@@ -25,16 +25,16 @@ pub(super) struct Pipe {
     queue: VecDeque<Chunk>,
     queued: usize,
     pub(super) held: Vec<u8>,
-    /// The last bytes that were looked at for a pattern.
+    /// The most recent bytes that were scanned for patterns.
     pub(super) tail: Vec<u8>,
-    pub(super) source: Source,
-    /// The receiver was told the end.
-    pub(super) told: bool,
-    /// Of the rule so named, so many bytes are left until the cut.
-    pub(super) left: Option<(u64, u64)>,
-    /// Bytes vanished in a black hole.
-    pub(super) torn: bool,
-    pub(super) flow: Flow,
+    pub(super) sender_state: SenderState,
+    /// Whether the sender's close was forwarded to the receiver.
+    pub(super) close_forwarded: bool,
+    /// The ID of the active `CutAfter` rule, and the number of bytes left before the cut.
+    pub(super) cut_budget: Option<(u64, u64)>,
+    /// Whether bytes are missing from the stream.
+    pub(super) has_gap: bool,
+    pub(super) counts: ByteCounts,
 }
 
 #[derive(Debug)]
@@ -51,15 +51,15 @@ impl Pipe {
             queued: 0,
             held: Vec::new(),
             tail: Vec::new(),
-            source: Source::Open,
-            told: false,
-            left: None,
-            torn: false,
-            flow: Flow::default(),
+            sender_state: SenderState::Open,
+            close_forwarded: false,
+            cut_budget: None,
+            has_gap: false,
+            counts: ByteCounts::default(),
         }
     }
 
-    /// Puts bytes on their way.
+    /// Queues bytes for delivery at `due`, or immediately if that is `None`.
     pub(super) fn send(&mut self, bytes: Vec<u8>, due: Option<BootTime>) {
         if !bytes.is_empty() {
             self.queued += bytes.len();
@@ -69,39 +69,39 @@ impl Pipe {
 
     pub(super) fn hold(&mut self, bytes: &[u8]) {
         self.held.extend_from_slice(bytes);
-        self.flow.held = self.held.len() as u64;
+        self.counts.held = self.held.len() as u64;
     }
 
     pub(super) fn take_held(&mut self) -> Vec<u8> {
-        self.flow.held = 0;
+        self.counts.held = 0;
         std::mem::take(&mut self.held)
     }
 
-    pub(super) fn swallow(&mut self, count: usize) {
-        self.flow.swallowed += count as u64;
+    pub(super) fn count_discarded(&mut self, count: usize) {
+        self.counts.discarded += count as u64;
     }
 
-    /// The receiver is gone: what was on its way vanishes.
-    pub(super) fn discard(&mut self) {
-        self.swallow(self.queued);
+    /// Discards the queued bytes after the receiver has disconnected.
+    pub(super) fn discard_queued(&mut self) {
+        self.count_discarded(self.queued);
         self.queue.clear();
         self.queued = 0;
     }
 
-    /// Keeps the end of what passed.
-    pub(super) fn remember(&mut self, seen: &[u8]) {
-        self.tail = seen[seen.len().saturating_sub(LONGEST)..].to_vec();
+    /// Keeps the last bytes of `seen` for the next pattern scan.
+    pub(super) fn keep_tail(&mut self, seen: &[u8]) {
+        self.tail = seen[seen.len().saturating_sub(MAX_PATTERN_LEN)..].to_vec();
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
 
-    pub(super) fn takes_more(&self) -> bool {
-        self.source == Source::Open && self.queued < FULL
+    pub(super) fn wants_read(&self) -> bool {
+        self.sender_state == SenderState::Open && self.queued < MAX_QUEUED_BYTES
     }
 
-    /// When the next bytes go on, if any wait; `None` within for at once.
+    /// Returns when the next queued chunk is due. `Some(None)` means immediately.
     pub(super) fn due(&self) -> Option<Option<BootTime>> {
         self.queue.front().map(|chunk| chunk.due)
     }
@@ -110,20 +110,20 @@ impl Pipe {
         self.due().is_some_and(|due| due.is_none_or(|due| due <= now))
     }
 
-    /// Writes what is due, as far as the receiver takes it; whether anything was written.
+    /// Writes due chunks until the socket would block. Returns whether anything was written.
     ///
     /// # Errors
-    /// Where the receiver is gone.
+    /// If the receiver has disconnected.
     pub(super) fn flush(&mut self, to: &mut TcpStream, now: BootTime) -> Result<bool, ()> {
         let mut wrote = false;
         while self.is_due(now) {
-            let chunk = self.queue.front_mut().expect("it is due");
+            let chunk = self.queue.front_mut().expect("a due chunk exists");
             match to.write(&chunk.bytes[chunk.written..]) {
                 Ok(0) => return Err(()),
                 Ok(count) => {
                     wrote = true;
                     chunk.written += count;
-                    self.flow.delivered += count as u64;
+                    self.counts.delivered += count as u64;
                     self.queued -= count;
                     if chunk.written == chunk.bytes.len() {
                         self.queue.pop_front();

@@ -1,98 +1,100 @@
-//! The faults in force, and the traps that are set.
+//! The active faults and triggers.
 
 use std::collections::BTreeMap;
 
 use super::fault::find;
-use super::{Action, Direction, Fault, Which};
+use super::{Action, Direction, Fault, Selector};
 
-/// Enough of what went before to find a pattern that lies across two reads.
-pub(super) const LONGEST: usize = 256;
+/// The maximum pattern length. This many bytes are kept to find a match that spans two reads.
+pub(super) const MAX_PATTERN_LEN: usize = 256;
 
 #[derive(Debug, Default)]
 pub(super) struct Rules {
     faults: Vec<Rule>,
-    traps: Vec<Trap>,
-    sprung: BTreeMap<u64, u64>,
-    last: u64,
+    triggers: Vec<Trigger>,
+    fired: BTreeMap<u64, u64>,
+    last_id: u64,
 }
 
 #[derive(Debug)]
 struct Rule {
     id: u64,
-    which: Which,
+    selector: Selector,
     direction: Direction,
     fault: Fault,
 }
 
 #[derive(Debug)]
-struct Trap {
+struct Trigger {
     id: u64,
     direction: Direction,
     pattern: Vec<u8>,
     action: Action,
-    left: u64,
+    remaining: u64,
 }
 
 impl Rules {
-    /// The last one that fits a connection is in force.
-    pub(super) fn set(&mut self, which: Which, direction: Direction, fault: Fault) {
-        if matches!(which, Which::All) {
+    /// Adds a fault. If multiple faults match a connection, the latest applies.
+    pub(super) fn set(&mut self, selector: Selector, direction: Direction, fault: Fault) {
+        if matches!(selector, Selector::All) {
             self.faults.retain(|rule| rule.direction != direction);
         }
-        let id = self.id();
-        self.faults.push(Rule { id, which, direction, fault });
+        let id = self.next_id();
+        self.faults.push(Rule { id, selector, direction, fault });
     }
 
-    pub(super) fn set_trap(
+    pub(super) fn add_trigger(
         &mut self,
         direction: Direction,
         pattern: Vec<u8>,
         action: Action,
         times: u64,
     ) -> u64 {
-        let id = self.id();
-        self.traps.push(Trap { id, direction, pattern, action, left: times });
+        let id = self.next_id();
+        self.triggers.push(Trigger { id, direction, pattern, action, remaining: times });
         id
     }
 
-    pub(super) fn disarm(&mut self) {
-        self.traps.clear();
+    pub(super) fn clear_triggers(&mut self) {
+        self.triggers.clear();
     }
 
-    /// What befalls a connection that way, and the name of the rule.
+    /// Returns the rule ID and the fault that apply to one direction of a connection.
     pub(super) fn fault(&self, number: u64, head: &[u8], direction: Direction) -> (u64, Fault) {
-        let fits = |rule: &&Rule| rule.direction == direction && rule.which.has(number, head);
-        self.faults.iter().rfind(fits).map_or((0, Fault::Pass), |rule| (rule.id, rule.fault))
+        let applies =
+            |rule: &&Rule| rule.direction == direction && rule.selector.matches(number, head);
+        self.faults.iter().rfind(applies).map_or((0, Fault::Pass), |rule| (rule.id, rule.fault))
     }
 
-    /// The trap that `bytes`, of which the first `old` were looked at before, walk into.
-    pub(super) fn trap(
+    /// Returns the first trigger that matches `bytes`, ignoring matches within the first `scanned`
+    /// bytes.
+    pub(super) fn match_trigger(
         &mut self,
         direction: Direction,
         bytes: &[u8],
-        old: usize,
+        scanned: usize,
     ) -> Option<(u64, Action)> {
-        let found = self.traps.iter_mut().find(|trap| {
-            let new = old.saturating_sub(trap.pattern.len() - 1);
-            trap.direction == direction && find(&bytes[new..], &trap.pattern).is_some()
+        let found = self.triggers.iter_mut().find(|trigger| {
+            let start = scanned.saturating_sub(trigger.pattern.len() - 1);
+            trigger.direction == direction && find(&bytes[start..], &trigger.pattern).is_some()
         })?;
-        found.left -= 1;
-        let walked_into = (found.id, found.action);
-        self.traps.retain(|trap| trap.left > 0);
-        Some(walked_into)
+        found.remaining -= 1;
+        let matched = (found.id, found.action);
+        self.triggers.retain(|trigger| trigger.remaining > 0);
+        Some(matched)
     }
 
-    /// Notes that a trap did its work.
-    pub(super) fn done(&mut self, trap: u64) {
-        *self.sprung.entry(trap).or_default() += 1;
+    /// Records that a trigger's action has taken effect.
+    pub(super) fn record_fired(&mut self, trigger: u64) {
+        *self.fired.entry(trigger).or_default() += 1;
     }
 
-    pub(super) fn sprung(&self) -> BTreeMap<u64, u64> {
-        self.sprung.clone()
+    pub(super) fn fired(&self) -> BTreeMap<u64, u64> {
+        self.fired.clone()
     }
 
-    fn id(&mut self) -> u64 {
-        self.last += 1;
-        self.last
+    fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
     }
 }

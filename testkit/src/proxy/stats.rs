@@ -1,71 +1,71 @@
-//! What the proxy saw: so that a test waits for what happened, and for no span of time.
+//! Traffic statistics, which let tests wait for an event instead of sleeping.
 
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
-/// The bytes of one direction.
+/// Byte counts for one direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Flow {
-    /// Read from the sender.
-    pub arrived: u64,
-    /// Written to the receiver.
+pub struct ByteCounts {
+    /// Bytes read from the sender.
+    pub received: u64,
+    /// Bytes written to the receiver.
     pub delivered: u64,
-    /// Vanished: by a fault, or as the receiver was gone.
-    pub swallowed: u64,
-    /// Held at this moment.
+    /// Bytes discarded by a fault, or because the receiver had disconnected.
+    pub discarded: u64,
+    /// Bytes currently held.
     pub held: u64,
 }
 
-impl AddAssign for Flow {
+impl AddAssign for ByteCounts {
     fn add_assign(&mut self, other: Self) {
-        self.arrived += other.arrived;
+        self.received += other.received;
         self.delivered += other.delivered;
-        self.swallowed += other.swallowed;
+        self.discarded += other.discarded;
         self.held += other.held;
     }
 }
 
-/// One connection.
+/// The state of one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LinkStats {
-    /// Whether the client has not closed it.
-    pub client: bool,
-    /// Whether the server has not closed it.
-    pub server: bool,
-    /// Its bytes to the server.
-    pub to_server: Flow,
-    /// Its bytes to the client.
-    pub to_client: Flow,
+pub struct ConnectionStats {
+    /// Whether the client's side is open.
+    pub client_open: bool,
+    /// Whether the server's side is open.
+    pub server_open: bool,
+    /// Traffic to the server.
+    pub to_server: ByteCounts,
+    /// Traffic to the client.
+    pub to_client: ByteCounts,
 }
 
-/// All that was seen so far.
+/// Statistics since the proxy started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Connections accepted from clients.
+    /// The number of accepted client connections.
     pub accepted: u64,
-    /// Of these, how many found no server.
+    /// The number of accepted connections for which the server was unreachable.
     pub unreachable: u64,
-    /// Connections that a fault ended.
+    /// The number of connections terminated by a fault.
     pub cut: u64,
-    /// Bytes to the server, of all connections ever.
-    pub to_server: Flow,
-    /// Bytes to the client, of all connections ever.
-    pub to_client: Flow,
-    /// The connections that are, by number, also those of which one end is left.
-    pub links: BTreeMap<u64, LinkStats>,
-    pub(super) sprung: BTreeMap<u64, u64>,
+    /// Traffic to the server, including closed connections.
+    pub to_server: ByteCounts,
+    /// Traffic to the client, including closed connections.
+    pub to_client: ByteCounts,
+    /// The current connections by number, including half-open ones.
+    pub connections: BTreeMap<u64, ConnectionStats>,
+    pub(super) fired: BTreeMap<u64, u64>,
 }
 
 impl Stats {
-    /// How often the trap did its work: see [`super::Proxy::trap`].
+    /// Returns how often a trigger has fired. See [`super::Proxy::add_trigger`].
     #[must_use]
-    pub fn sprung(&self, trap: u64) -> u64 {
-        self.sprung.get(&trap).copied().unwrap_or_default()
+    pub fn fired(&self, trigger: u64) -> u64 {
+        self.fired.get(&trigger).copied().unwrap_or_default()
     }
 
-    /// Connections that their clients have not closed.
+    /// Returns the number of connections whose client side is open.
     #[must_use]
     pub fn open(&self) -> usize {
-        self.links.values().filter(|link| link.client).count()
+        self.connections.values().filter(|connection| connection.client_open).count()
     }
 }

@@ -1,4 +1,4 @@
-//! A server's process: what it writes is awaited, so that nobody has to guess when it is ready.
+//! A server process whose log is captured, so that callers can wait for its readiness message.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -7,61 +7,62 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 
-/// A server that says nothing for so long hangs.
-const HANG: Duration = Duration::from_secs(60);
+/// A server that is not ready after this long is considered hung.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A running server. Ended and reaped when dropped, and by the kernel when this process dies.
+/// A running server. It is terminated on drop, or by the kernel if this process dies.
 #[derive(Debug)]
 pub(super) struct Daemon {
     child: Child,
-    farewell: Signal,
+    exit_signal: Signal,
     log: Arc<Log>,
 }
 
 #[derive(Debug, Default)]
 struct Log {
     state: Mutex<(Vec<String>, bool)>,
-    bell: Condvar,
+    changed: Condvar,
 }
 
 impl Daemon {
-    /// Starts `command`, whose log is its standard output; complaints go to the other one.
+    /// Starts `command`, and captures its stdout and stderr as the log.
     pub(super) fn start(command: Command) -> std::io::Result<Self> {
         Self::start_with(command, Signal::KILL)
     }
 
-    /// The same for a server that is ended by `farewell`: one that obeys it at once.
-    pub(super) fn start_with(mut command: Command, farewell: Signal) -> std::io::Result<Self> {
+    /// Like [`Self::start`], but terminates the server with `exit_signal` instead of SIGKILL. The
+    /// signal must make it exit immediately.
+    pub(super) fn start_with(mut command: Command, exit_signal: Signal) -> std::io::Result<Self> {
         let (output, writer) = std::io::pipe()?;
         command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
-        let child = super::nursery::start(command)?;
+        let child = super::spawner::spawn(command)?;
         let log = Arc::<Log>::default();
         let shared = Arc::clone(&log);
         leasehold::sys::thread("server-log", move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
-                shared.change(|(lines, _)| lines.push(line));
+                shared.update(|(lines, _)| lines.push(line));
             }
-            shared.change(|(_, ended)| *ended = true);
+            shared.update(|(_, eof)| *eof = true);
         })?;
-        Ok(Self { child, farewell, log })
+        Ok(Self { child, exit_signal, log })
     }
 
-    /// Waits for a line that contains `what`.
+    /// Waits for a log line that contains `pattern`.
     ///
     /// # Errors
-    /// What it wrote, where it ended or hung without.
-    pub(super) fn wait_for(&self, what: &str) -> Result<(), String> {
+    /// Returns the log if the server exits or hangs first.
+    pub(super) fn wait_for(&self, pattern: &str) -> Result<(), String> {
         let state = self.log.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let waits = |(lines, ended): &mut (Vec<String>, bool)| {
-            !*ended && !lines.iter().any(|line| line.contains(what))
+        let keep_waiting = |(lines, eof): &mut (Vec<String>, bool)| {
+            !*eof && !lines.iter().any(|line| line.contains(pattern))
         };
-        let waited = self.log.bell.wait_timeout_while(state, HANG, waits);
+        let waited = self.log.changed.wait_timeout_while(state, STARTUP_TIMEOUT, keep_waiting);
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         let (lines, _) = &*state;
-        if lines.iter().any(|line| line.contains(what)) { Ok(()) } else { Err(lines.join("\n")) }
+        if lines.iter().any(|line| line.contains(pattern)) { Ok(()) } else { Err(lines.join("\n")) }
     }
 
-    /// All that it wrote.
+    /// Returns the log so far.
     pub(super) fn log(&self) -> String {
         self.log.state.lock().unwrap_or_else(PoisonError::into_inner).0.join("\n")
     }
@@ -70,35 +71,36 @@ impl Daemon {
         self.child.id()
     }
 
-    /// Stops it (SIGSTOP), and waits until every thread of it stands still.
-    pub(super) fn stop(&self) {
+    /// Sends SIGSTOP, and waits until all of the server's threads have stopped.
+    pub(super) fn pause(&self) {
         let pid = Pid::from_child(&self.child);
-        kill_process(pid, Signal::STOP).expect("the server runs");
+        kill_process(pid, Signal::STOP).expect("signal the server");
         let (_, status) = waitpid(Some(pid), WaitOptions::UNTRACED)
-            .expect("the server can be waited for")
-            .expect("it changed its state");
-        assert!(status.stopped(), "the server ended instead of stopping:\n{}", self.log());
+            .expect("wait for the server")
+            .expect("the server changed state");
+        assert!(status.stopped(), "the server exited instead of stopping:\n{}", self.log());
     }
 
-    /// Wakes it (SIGCONT).
-    pub(super) fn wake(&self) {
-        kill_process(Pid::from_child(&self.child), Signal::CONT).expect("the server runs");
+    /// Sends SIGCONT.
+    pub(super) fn resume(&self) {
+        kill_process(Pid::from_child(&self.child), Signal::CONT).expect("signal the server");
     }
 }
 
 impl Log {
-    fn change(&self, change: impl FnOnce(&mut (Vec<String>, bool))) {
-        change(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
-        self.bell.notify_all();
+    fn update(&self, update: impl FnOnce(&mut (Vec<String>, bool))) {
+        update(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
+        self.changed.notify_all();
     }
 }
 
 impl Drop for Daemon {
     fn drop(&mut self) {
-        // A stopped one too. Once it is reaped, its port is free.
+        // A stopped process needs SIGCONT to handle any signal except SIGKILL. Reaping the process
+        // guarantees that its port is free.
         let pid = Pid::from_child(&self.child);
-        let _ = kill_process(pid, self.farewell);
-        if self.farewell != Signal::KILL {
+        let _ = kill_process(pid, self.exit_signal);
+        if self.exit_signal != Signal::KILL {
             let _ = kill_process(pid, Signal::CONT);
         }
         let _ = self.child.wait();

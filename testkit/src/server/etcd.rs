@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::daemon::Daemon;
 use super::ports::free_port;
 use super::trial::completion;
-use super::{certificates, programs};
+use super::{certificates, locate};
 
 /// Another process can take a port between the check and the server's start.
 const MAX_START_TRIES: u32 = 5;
@@ -34,8 +34,8 @@ pub enum EtcdSetup {
 pub struct EtcdCluster {
     members: Vec<Member>,
     setup: EtcdSetup,
-    programs: PathBuf,
-    folder: TempDir,
+    bin_dir: PathBuf,
+    dir: TempDir,
 }
 
 #[derive(Debug)]
@@ -63,10 +63,10 @@ impl EtcdCluster {
             };
             let members =
                 (0..if setup == EtcdSetup::Replicated { 3 } else { 1 }).map(member).collect();
-            let folder = crate::folder("etcd").map_err(|error| error.to_string())?;
-            let cluster = Self { members, setup, programs: programs::folder("etcd")?, folder };
+            let dir = crate::tempdir("etcd").map_err(|error| error.to_string())?;
+            let cluster = Self { members, setup, bin_dir: locate::bin_dir("etcd")?, dir };
             if setup == EtcdSetup::MutualTls {
-                certificates::write(cluster.folder.path(), &["127.0.0.1".to_owned()]);
+                certificates::write(cluster.dir.path(), &["127.0.0.1".to_owned()]);
             }
             match cluster.start_stopped_members() {
                 Ok(()) => return Ok(cluster),
@@ -79,19 +79,23 @@ impl EtcdCluster {
     fn start_stopped_members(&self) -> Result<(), String> {
         for index in 0..self.members.len() {
             self.process(index)
-                .get_or_insert_with(|| Daemon::start(self.command(index)).expect("etcd runs"));
+                .get_or_insert_with(|| Daemon::start(self.command(index)).expect("start etcd"));
         }
-        (0..self.members.len())
-            .try_for_each(|index| self.process(index).iter().try_for_each(|it| it.wait_for(READY)))
+        (0..self.members.len()).try_for_each(|index| {
+            self.process(index).iter().try_for_each(|daemon| daemon.wait_for(READY))
+        })
     }
 
     fn command(&self, index: usize) -> Command {
         let peer_url = |member: &Member| format!("http://127.0.0.1:{}", member.peer_port);
-        let peers =
-            self.members.iter().enumerate().map(|(index, it)| format!("m{index}={}", peer_url(it)));
+        let peers = self
+            .members
+            .iter()
+            .enumerate()
+            .map(|(index, member)| format!("m{index}={}", peer_url(member)));
         let (client, peer) = (self.client_url(index), peer_url(&self.members[index]));
-        let mut command = Command::new(self.programs.join("etcd"));
-        command.current_dir(self.folder.path()).args([
+        let mut command = Command::new(self.bin_dir.join("etcd"));
+        command.current_dir(self.dir.path()).args([
             format!("--name=m{index}"),
             format!("--listen-client-urls={client}"),
             format!("--advertise-client-urls={client}"),
@@ -149,7 +153,7 @@ impl EtcdCluster {
     /// Returns the path of `ca.crt`, `client.crt` or `client.key`.
     #[must_use]
     pub fn file(&self, name: &str) -> String {
-        self.folder.path().join(name).display().to_string()
+        self.dir.path().join(name).display().to_string()
     }
 
     /// Returns an `etcdctl` command for the running members.
@@ -157,7 +161,7 @@ impl EtcdCluster {
     pub fn etcdctl_command(&self) -> Command {
         let running = (0..self.members.len()).filter(|index| self.process(*index).is_some());
         let endpoints: Vec<_> = running.map(|index| self.client_url(index)).collect();
-        let mut command = Command::new(self.programs.join("etcdctl"));
+        let mut command = Command::new(self.bin_dir.join("etcdctl"));
         command.arg(format!("--endpoints={}", endpoints.join(",")));
         command
     }
@@ -167,7 +171,7 @@ impl EtcdCluster {
     /// # Panics
     /// If it fails.
     pub fn etcdctl(&self, arguments: &[&str]) -> String {
-        let output = self.etcdctl_command().args(arguments).output().expect("etcdctl runs");
+        let output = self.etcdctl_command().args(arguments).output().expect("run etcdctl");
         assert!(
             output.status.success(),
             "{arguments:?}: {}",
@@ -183,10 +187,12 @@ impl EtcdCluster {
     #[must_use]
     pub fn leader(&self) -> usize {
         let status = self.etcdctl(&["endpoint", "status"]);
-        let line =
-            status.lines().find(|line| line.split(", ").nth(4) == Some("true")).expect("a leader");
+        let line = status
+            .lines()
+            .find(|line| line.split(", ").nth(4) == Some("true"))
+            .expect("the cluster has a leader");
         let is_leader = |index: &usize| line.starts_with(&format!("{},", self.client_url(*index)));
-        (0..self.members.len()).find(is_leader).expect("a member")
+        (0..self.members.len()).find(is_leader).expect("the leader is a member")
     }
 
     /// Kills a member (SIGKILL).
@@ -204,7 +210,7 @@ impl EtcdCluster {
 
     /// Pauses a member (SIGSTOP). Its connections stay open.
     pub fn pause(&self, index: usize) {
-        self.process(index).iter().for_each(Daemon::stop);
+        self.process(index).iter().for_each(Daemon::pause);
     }
 }
 

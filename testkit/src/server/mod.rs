@@ -1,22 +1,22 @@
-//! Real servers for tests: started as children on ports of their own, in folders of their own, and
-//! gone with the test, however it ends.
+//! Real servers for tests. Each runs as a child process with its own ports and directory, and exits
+//! when the test process does, even if that is killed.
 
 mod certificates;
 mod daemon;
 mod etcd;
-mod nobody;
-mod nursery;
+mod locate;
 pub(crate) mod ports;
-mod programs;
 mod redis;
-mod resp;
+mod redis_connection;
 mod setup;
+mod spawner;
 mod sql;
 mod trial;
+mod unprivileged;
 
+pub use self::redis::RedisServer;
 pub use etcd::{EtcdCluster, EtcdSetup, on_etcd, on_own_etcd};
-pub use redis::RedisServer;
-pub use resp::{Reply, Resp};
-pub use setup::{Flavour, RedisSetup};
-pub use sql::{SqlFlavour, SqlServer};
-pub use trial::{OneServer, on_redis};
+pub use redis_connection::{RedisConnection, Reply};
+pub use setup::{RedisSetup, ServerKind};
+pub use sql::{SqlKind, SqlServer};
+pub use trial::{SharedSqlServer, on_redis};

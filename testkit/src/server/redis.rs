@@ -1,4 +1,4 @@
-//! A real Redis or Valkey.
+//! A real Redis or Valkey server.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,100 +11,103 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use super::daemon::Daemon;
+use super::locate;
 use super::ports::free_port;
-use super::programs;
-use super::{Flavour, RedisSetup, Reply, Resp};
+use super::{RedisConnection, RedisSetup, Reply, ServerKind};
 
-/// How long one answer to [`RedisServer::admin`] is awaited.
-const PATIENCE: Duration = Duration::from_secs(30);
-/// How often a port may be taken by another between our look and the server's start.
-const TRIES: u32 = 20;
+/// The reply timeout of [`RedisServer::admin`].
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Another process can take a port between the check and the server's start.
+const MAX_START_TRIES: u32 = 20;
 
-/// A server of a test's own. Killed when dropped, and by the kernel when the test dies.
+/// A server owned by one test. It is killed on drop, or by the kernel if the test process dies.
 #[derive(Debug)]
 pub struct RedisServer {
     setup: RedisSetup,
-    programs: PathBuf,
+    bin_dir: PathBuf,
     port: u16,
     tls_port: Option<u16>,
-    // Before the folder that it writes to: fields are dropped in this order.
+    // Declared before `dir`, so that the process exits before its directory is removed.
     running: Mutex<Option<Running>>,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 #[derive(Debug)]
 struct Running {
     daemon: Daemon,
-    admin: Option<Resp>,
+    admin: Option<RedisConnection>,
 }
 
 impl RedisServer {
-    /// Starts one and waits until it answers.
+    /// Starts a server and waits until it responds.
     ///
     /// # Errors
-    /// Where there is none on this machine and none can be fetched: why. The test is then to be
-    /// ignored: see [`super::on_redis`].
+    /// If the server is not available on this machine. [`super::on_redis`] then ignores the test.
     ///
     /// # Panics
-    /// Where it doesn't start: the set-up is wrong.
+    /// If the server fails to start, usually because the configuration is invalid.
     pub fn start(setup: &RedisSetup) -> Result<Self, String> {
-        let programs = programs::folder(setup.flavour.name())?;
-        let folder = crate::folder(setup.flavour.name()).map_err(|error| error.to_string())?;
+        let bin_dir = locate::bin_dir(setup.kind.name())?;
+        let dir = crate::tempdir(setup.kind.name()).map_err(|error| error.to_string())?;
         if let Some(names) = &setup.tls {
-            super::certificates::write(folder.path(), names);
+            super::certificates::write(dir.path(), names);
         }
         let (port, tls_port, running) = (0, None, Mutex::new(None));
-        let mut server = Self { setup: setup.clone(), programs, port, tls_port, running, folder };
-        for _ in 0..TRIES {
+        let mut server = Self { setup: setup.clone(), bin_dir, port, tls_port, running, dir };
+        for _ in 0..MAX_START_TRIES {
             server.port = free_port();
             server.tls_port = server.setup.tls.as_ref().map(|_| free_port());
-            match server.run() {
+            match server.spawn() {
                 Ok(running) => {
                     *server.lock() = Some(running);
                     return Ok(server);
                 }
                 Err(log) if log.contains("in use") => {}
-                Err(log) => panic!("{} doesn't start:\n{log}", server.setup.flavour.name()),
+                Err(log) => panic!("{} with_log to start:\n{log}", server.setup.kind.name()),
             }
         }
-        panic!("{TRIES} ports in turn were taken by others");
+        panic!("no free port after {MAX_START_TRIES} tries");
     }
 
-    /// Which of the two it is.
+    /// Returns the server product and version.
     #[must_use]
-    pub fn flavour(&self) -> Flavour {
-        self.setup.flavour
+    pub fn kind(&self) -> ServerKind {
+        self.setup.kind
     }
 
-    /// `redis://127.0.0.1:PORT`, for the default user.
+    /// Returns `redis://127.0.0.1:PORT`, with the default user's password if there is one.
     #[must_use]
     pub fn url(&self) -> String {
         self.url_for(
             "redis",
-            self.setup.password.as_deref().map(|word| format!(":{word}")),
+            self.setup.password.as_deref().map(|password| format!(":{password}")),
             self.port,
         )
     }
 
-    /// [`Self::url`] for a user of the set-up.
+    /// Returns the URL with the credentials of the user `name`.
     ///
     /// # Panics
-    /// Where the set-up has no such user.
+    /// If that user is not configured.
     #[must_use]
     pub fn user_url(&self, name: &str) -> String {
         let user = self.setup.users.iter().find(|(user, _)| user == name);
-        let (user, password) = user.unwrap_or_else(|| panic!("{name} is not in the set-up"));
+        let (user, password) = user.unwrap_or_else(|| panic!("user {name} is not configured"));
         self.url_for("redis", Some(format!("{user}:{password}")), self.port)
     }
 
-    /// `rediss://127.0.0.1:PORT`, for the default user.
+    /// Returns the `rediss://` URL for the default user.
     ///
     /// # Panics
-    /// Where the set-up has no TLS.
+    /// If TLS is not configured.
     #[must_use]
     pub fn tls_url(&self) -> String {
-        let port = self.tls_port.expect("a set-up with TLS");
-        self.url_for("rediss", self.setup.password.as_deref().map(|word| format!(":{word}")), port)
+        let port = self.tls_port.expect("TLS is not configured");
+        self.url_for(
+            "rediss",
+            self.setup.password.as_deref().map(|password| format!(":{password}")),
+            port,
+        )
     }
 
     fn url_for(&self, scheme: &str, user: Option<String>, port: u16) -> String {
@@ -112,156 +115,157 @@ impl RedisServer {
         format!("{scheme}://{user}127.0.0.1:{port}")
     }
 
-    /// The certificate of the authority that vouches for the server's: PEM.
+    /// Returns the path of the CA certificate, in PEM format.
     ///
     /// # Panics
-    /// Where the set-up has no TLS.
+    /// If TLS is not configured.
     #[must_use]
     pub fn ca_path(&self) -> PathBuf {
-        assert!(self.setup.tls.is_some(), "the set-up has no TLS");
-        self.folder.path().join("ca.crt")
+        assert!(self.setup.tls.is_some(), "TLS is not configured");
+        self.dir.path().join("ca.crt")
     }
 
-    /// The Unix socket.
+    /// Returns the path of the Unix socket.
     ///
     /// # Panics
-    /// Where the set-up has none.
+    /// If no socket is configured.
     #[must_use]
     pub fn socket_path(&self) -> PathBuf {
-        assert!(self.setup.socket, "the set-up has no socket");
-        self.folder.path().join("socket")
+        assert!(self.setup.socket, "no Unix socket is configured");
+        self.dir.path().join("socket")
     }
 
-    /// The port without TLS.
+    /// Returns the plaintext port.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Where it listens without TLS.
+    /// Returns the plaintext address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port).into()
     }
 
-    /// Its folder: configuration, certificates and, if it keeps any, data.
+    /// Returns the directory with the server's configuration, certificates and data.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
-    /// The process id.
+    /// Returns the process ID.
     ///
     /// # Panics
-    /// Where it was killed.
+    /// If the server was killed.
     #[must_use]
     pub fn id(&self) -> u32 {
-        self.lock().as_ref().expect("a running server").daemon.id()
+        self.lock().as_ref().expect("the server is running").daemon.id()
     }
 
-    /// Its command-line client, without arguments.
+    /// Returns a `redis-cli` or `valkey-cli` command without arguments.
     #[must_use]
     pub fn cli(&self) -> Command {
-        Command::new(self.programs.join(format!("{}-cli", self.setup.flavour.program())))
+        Command::new(self.bin_dir.join(format!("{}-cli", self.setup.kind.binary_prefix())))
     }
 
-    /// Asks it as an administrator, over a connection of our own that is kept.
+    /// Runs a command on a persistent connection of the default user. A rejected command returns
+    /// [`Reply::Error`].
     ///
     /// # Panics
-    /// Where it doesn't answer. What it refuses is a [`Reply::Error`].
+    /// If the server does not respond.
     pub fn admin(&self, command: &[&str]) -> Reply {
-        self.try_admin(command, PATIENCE)
-            .unwrap_or_else(|error| panic!("{command:?} got no answer: {error}"))
+        self.try_admin(command, ADMIN_TIMEOUT)
+            .unwrap_or_else(|error| panic!("{command:?} with_log: {error}"))
     }
 
-    /// As [`Self::admin`], for a server that may not answer.
+    /// Like [`Self::admin`], for a server that may be down or paused.
     ///
     /// # Errors
-    /// As the connection fails, or `patience` does.
-    pub fn try_admin(&self, command: &[&str], patience: Duration) -> io::Result<Reply> {
+    /// If the connection fails, or there is no reply within `timeout`.
+    pub fn try_admin(&self, command: &[&str], timeout: Duration) -> io::Result<Reply> {
         let mut running = self.lock();
         let Some(running) = running.as_mut() else {
             return Err(io::Error::new(io::ErrorKind::NotConnected, "the server was killed"));
         };
-        // Taken out: one that failed must not be asked again.
+        // The connection is put back only on success, because a late reply may still arrive.
         let mut admin = match running.admin.take() {
-            Some(admin) if patience == PATIENCE => admin,
-            _ => self.connect(patience)?,
+            Some(admin) if timeout == ADMIN_TIMEOUT => admin,
+            _ => self.connect(timeout)?,
         };
-        let reply = admin.ask(command)?;
-        if patience == PATIENCE {
+        let reply = admin.query(command)?;
+        if timeout == ADMIN_TIMEOUT {
             running.admin = Some(admin);
         }
         Ok(reply)
     }
 
-    /// A fresh connection of the default user.
+    /// Opens a new connection as the default user.
     ///
     /// # Errors
-    /// As the connection fails.
-    pub fn connect(&self, patience: Duration) -> io::Result<Resp> {
-        let mut resp = Resp::connect(self.address(), patience)?;
+    /// If the connection fails.
+    pub fn connect(&self, timeout: Duration) -> io::Result<RedisConnection> {
+        let mut connection = RedisConnection::connect(self.address(), timeout)?;
         if let Some(password) = &self.setup.password {
-            let reply = resp.ask(&["AUTH", password])?;
-            assert!(!reply.is_error(), "the password of the set-up is refused: {reply:?}");
+            let reply = connection.query(&["AUTH", password])?;
+            assert!(!reply.is_error(), "the configured password was rejected: {reply:?}");
         }
-        Ok(resp)
+        Ok(connection)
     }
 
-    /// Stops it (SIGSTOP): connections stay open, nothing is answered.
+    /// Pauses the server (SIGSTOP). Its connections stay open.
     ///
     /// # Panics
-    /// Where it was killed.
+    /// If the server was killed.
     pub fn pause(&self) {
-        self.lock().as_ref().expect("a running server").daemon.stop();
+        self.lock().as_ref().expect("the server is running").daemon.pause();
     }
 
-    /// Wakes it (SIGCONT).
+    /// Resumes the server (SIGCONT).
     ///
     /// # Panics
-    /// Where it was killed.
-    pub fn wake(&self) {
-        self.lock().as_ref().expect("a running server").daemon.wake();
+    /// If the server was killed.
+    pub fn resume(&self) {
+        self.lock().as_ref().expect("the server is running").daemon.resume();
     }
 
-    /// Kills it (SIGKILL) and waits for its end; nothing more happens where it was killed already.
+    /// Kills the server (SIGKILL) if it is running, and waits for it to exit.
     pub fn kill(&self) {
         *self.lock() = None;
     }
 
-    /// Starts it again on the same port, with whatever it kept; kills it first where it runs.
+    /// Kills the server if it is running, and starts it on the same port with any persisted data.
     ///
     /// # Panics
-    /// Where it doesn't start.
+    /// If the server fails to start.
     pub fn restart(&self) {
         let mut running = self.lock();
-        // Gone before the next is born: both want the port.
+        // The old process must release the port first.
         *running = None;
-        *running = Some(self.run().unwrap_or_else(|log| panic!("no second start:\n{log}")));
+        *running = Some(self.spawn().unwrap_or_else(|log| panic!("with_log to restart:\n{log}")));
     }
 
-    /// How often each command was called since the start or [`Self::reset_stats`], and the
-    /// microseconds that took. Our own are among them: `info`, `config|resetstat`.
+    /// Returns the call count and total microseconds of each command since the start or
+    /// [`Self::reset_stats`]. This includes the harness's own `info` and `config|resetstat`.
     ///
     /// # Panics
-    /// Where it doesn't answer.
+    /// If the server does not respond.
     #[must_use]
     pub fn commandstats(&self) -> BTreeMap<String, (u64, u64)> {
         let info = self.admin(&["INFO", "commandstats"]).text();
         let parse = |line: &str| {
-            let (name, figures) = line.strip_prefix("cmdstat_")?.split_once(':')?;
-            let figure = |key: &str| {
-                figures.split(',').find_map(|pair| pair.strip_prefix(key)?.parse::<u64>().ok())
+            let (name, fields) = line.strip_prefix("cmdstat_")?.split_once(':')?;
+            let field = |key: &str| {
+                fields.split(',').find_map(|pair| pair.strip_prefix(key)?.parse::<u64>().ok())
             };
-            Some((name.to_owned(), (figure("calls=")?, figure("usec=")?)))
+            Some((name.to_owned(), (field("calls=")?, field("usec=")?)))
         };
         info.lines().filter_map(parse).collect()
     }
 
-    /// Begins to count anew.
+    /// Resets the command statistics.
     ///
     /// # Panics
-    /// Where it doesn't answer.
+    /// If the server does not respond.
     pub fn reset_stats(&self) {
         assert_eq!(self.admin(&["CONFIG", "RESETSTAT"]).text(), "OK");
     }
@@ -270,15 +274,15 @@ impl RedisServer {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts the process and waits for its answer; what it wrote, where that doesn't come.
-    fn run(&self) -> Result<Running, String> {
-        let name = self.setup.flavour.name();
-        let file = self.folder.path().join("server.conf");
-        let content = self.setup.file(self.folder.path(), self.port, self.tls_port);
-        std::fs::write(&file, content).expect("a file in the server's folder");
+    /// Starts the process and waits until it responds. Returns its log on failure.
+    fn spawn(&self) -> Result<Running, String> {
+        let name = self.setup.kind.name();
+        let file = self.dir.path().join("server.conf");
+        let content = self.setup.config_file(self.dir.path(), self.port, self.tls_port);
+        std::fs::write(&file, content).expect("write the configuration file");
         let mut command =
-            Command::new(self.programs.join(format!("{}-server", self.setup.flavour.program())));
-        command.arg(&file).current_dir(self.folder.path());
+            Command::new(self.bin_dir.join(format!("{}-server", self.setup.kind.binary_prefix())));
+        command.arg(&file).current_dir(self.dir.path());
         let ready = match self.setup.sentinel {
             true => {
                 command.arg("--sentinel");
@@ -288,12 +292,13 @@ impl RedisServer {
         };
         let daemon = Daemon::start(command).map_err(|error| format!("{name}: {error}"))?;
         daemon.wait_for(ready)?;
-        let failed = |error: io::Error| format!("{error}; it said:\n{}", daemon.log());
-        let mut admin = self.connect(PATIENCE).map_err(failed)?;
-        // Not another's, who had the port first.
-        let info = admin.ask(&["INFO", "server"]).map_err(failed)?.text();
-        let ours = format!("process_id:{}", daemon.id());
-        if !info.lines().any(|line| line == ours) {
+        let with_log = |error: io::Error| format!("{error}; server log:\n{}", daemon.log());
+        let mut admin = self.connect(ADMIN_TIMEOUT).map_err(with_log)?;
+        // Check that the reply comes from this process, and not from another server on the same
+        // port.
+        let info = admin.query(&["INFO", "server"]).map_err(with_log)?.text();
+        let expected = format!("process_id:{}", daemon.id());
+        if !info.lines().any(|line| line == expected) {
             return Err(format!("the port is in use by another server: {info}"));
         }
         Ok(Running { daemon, admin: Some(admin) })

@@ -1,28 +1,28 @@
-//! How a server of a test is set up.
+//! Configuration of Redis test servers.
 
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// Which server: they share the protocol, and differ in versions, licence and details.
+/// A Redis-compatible server product and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flavour {
+pub enum ServerKind {
     /// Redis.
     Redis,
     /// Valkey.
     Valkey,
-    /// The oldest Redis that is supported: 6.2.
+    /// Redis 6.2, the oldest supported version.
     Redis6,
-    /// A Redis that compares before it deletes: 8.4 or newer.
+    /// Redis 8.4 or newer, which has a compare-and-delete command.
     Redis8,
-    /// A Valkey that does: 9 or newer.
+    /// Valkey 9 or newer, which has a compare-and-delete command.
     Valkey9,
 }
 
-impl Flavour {
-    /// The two as most have them.
+impl ServerKind {
+    /// The default versions of Redis and Valkey.
     pub const ALL: [Self; 2] = [Self::Redis, Self::Valkey];
 
-    /// As `REQUIRE`, scripts/servers and its programs call it.
+    /// Returns the name used by `REQUIRE` and `scripts/servers`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -34,8 +34,8 @@ impl Flavour {
         }
     }
 
-    /// How its programs' names begin.
-    pub(super) fn program(self) -> &'static str {
+    /// Returns the prefix of the `-server` and `-cli` binaries.
+    pub(super) fn binary_prefix(self) -> &'static str {
         match self {
             Self::Redis | Self::Redis6 | Self::Redis8 => "redis",
             Self::Valkey | Self::Valkey9 => "valkey",
@@ -43,10 +43,11 @@ impl Flavour {
     }
 }
 
-/// The set-up of a [`super::RedisServer`]: on 127.0.0.1 and keeping nothing, unless told otherwise.
+/// The configuration of a [`super::RedisServer`]. By default, it listens on 127.0.0.1 and does not
+/// persist data.
 #[derive(Clone, Debug)]
 pub struct RedisSetup {
-    pub(super) flavour: Flavour,
+    pub(super) kind: ServerKind,
     pub(super) lines: Vec<String>,
     pub(super) tls: Option<Vec<String>>,
     pub(super) users: Vec<(String, String)>,
@@ -56,87 +57,90 @@ pub struct RedisSetup {
 }
 
 impl RedisSetup {
-    /// One of this flavour.
+    /// Returns the default configuration for `kind`.
     #[must_use]
-    pub fn new(flavour: Flavour) -> Self {
+    pub fn new(kind: ServerKind) -> Self {
         let (lines, users) = (Vec::new(), Vec::new());
         let (socket, sentinel) = (false, false);
-        Self { flavour, lines, tls: None, users, password: None, socket, sentinel }
+        Self { kind, lines, tls: None, users, password: None, socket, sentinel }
     }
 
-    /// With a line of its configuration file; later ones win.
+    /// Appends a line to the configuration file. Later lines override earlier ones.
     #[must_use]
     pub fn line(mut self, line: &str) -> Self {
         self.lines.push(line.to_owned());
         self
     }
 
-    /// With what it was told written to a file before it answers, so that a restart finds it. Not
-    /// synced: what the kernel has outlives the process, and a disk of many tests may take seconds.
+    /// Enables the append-only file, so that data survives a restart. It is not synced, because the
+    /// page cache outlives the process, and a sync can take seconds on a busy disk.
     #[must_use]
-    pub fn kept(self) -> Self {
+    pub fn persistent(self) -> Self {
         self.line("appendonly yes").line("appendfsync no")
     }
 
-    /// With a second port for TLS, and a certificate for 127.0.0.1 and localhost.
+    /// Adds a TLS port, with a certificate for 127.0.0.1 and localhost.
     #[must_use]
     pub fn tls(self) -> Self {
         self.tls_for(&["127.0.0.1", "localhost"])
     }
 
-    /// As [`Self::tls`], with a certificate for other names.
+    /// Adds a TLS port, with a certificate for `names`.
     #[must_use]
     pub fn tls_for(mut self, names: &[&str]) -> Self {
         self.tls = Some(names.iter().map(ToString::to_string).collect());
         self
     }
 
-    /// With a user that may do what `rules` say, as in `ACL SETUSER`; on top of the default one.
+    /// Adds a user with ACL `rules`, in the syntax of `ACL SETUSER`.
     ///
     /// # Panics
-    /// Where name or password would have to be escaped in a URL.
+    /// If the name or password is not alphanumeric. They are used in URLs without escaping.
     #[must_use]
     pub fn user(mut self, name: &str, password: &str, rules: &str) -> Self {
-        assert!(is_plain(name) && is_plain(password), "a user of plain letters and digits");
+        assert!(
+            is_alphanumeric(name) && is_alphanumeric(password),
+            "the name and password must be alphanumeric"
+        );
         self.users.push((name.to_owned(), password.to_owned()));
         self.line(&format!("user {name} on >{password} {rules}"))
     }
 
-    /// With a password for the default user.
+    /// Sets the default user's password.
     ///
     /// # Panics
-    /// Where it would have to be escaped in a URL.
+    /// If the password is not alphanumeric. It is used in URLs without escaping.
     #[must_use]
     pub fn password(mut self, password: &str) -> Self {
-        assert!(is_plain(password), "a password of plain letters and digits");
+        assert!(is_alphanumeric(password), "the password must be alphanumeric");
         self.password = Some(password.to_owned());
         self.line(&format!("requirepass {password}"))
     }
 
-    /// Listening on a Unix socket too.
+    /// Also listens on a Unix socket.
     #[must_use]
     pub fn socket(mut self) -> Self {
         self.socket = true;
         self
     }
 
-    /// As a Sentinel, which watches over no server.
+    /// Runs the server as a Sentinel that monitors nothing.
     #[must_use]
     pub fn sentinel(mut self) -> Self {
         self.sentinel = true;
         self
     }
 
-    /// The configuration file.
-    pub(super) fn file(&self, folder: &Path, port: u16, tls_port: Option<u16>) -> String {
-        let at = |file: &str| folder.join(file).display().to_string();
+    /// Returns the contents of the configuration file.
+    pub(super) fn config_file(&self, dir: &Path, port: u16, tls_port: Option<u16>) -> String {
+        let path = |file: &str| dir.join(file).display().to_string();
         let mut file = format!(
             "bind 127.0.0.1\nport {port}\ndir {}\nsave \"\"\nappendonly no\ndaemonize no\n\
              logfile \"\"\n",
-            folder.display()
+            dir.display()
         );
         if let Some(port) = tls_port {
-            let (ca, certificate, key) = (at("ca.crt"), at("server.crt"), at("server.key"));
+            let (ca, certificate, key) = (path("ca.crt"), path("server.crt"), path("server.key"));
             let _ = write!(
                 file,
                 "tls-port {port}\ntls-ca-cert-file {ca}\ntls-cert-file {certificate}\n\
@@ -144,7 +148,7 @@ impl RedisSetup {
             );
         }
         if self.socket {
-            let _ = writeln!(file, "unixsocket {}", at("socket"));
+            let _ = writeln!(file, "unixsocket {}", path("socket"));
         }
         for line in &self.lines {
             let _ = writeln!(file, "{line}");
@@ -153,6 +157,6 @@ impl RedisSetup {
     }
 }
 
-fn is_plain(text: &str) -> bool {
+fn is_alphanumeric(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }

@@ -1,4 +1,4 @@
-//! A real PostgreSQL or MariaDB.
+//! A real PostgreSQL or MariaDB server.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,27 +8,27 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use super::daemon::Daemon;
-use super::nobody;
+use super::locate;
 use super::ports::free_port;
-use super::programs;
+use super::unprivileged;
 
-/// How often a port may be taken by another between our look and the server's start.
-const TRIES: u32 = 20;
+/// Another process can take a port between the check and the server's start.
+const MAX_START_TRIES: u32 = 20;
 
-/// Which database.
+/// A SQL database product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SqlFlavour {
+pub enum SqlKind {
     /// PostgreSQL.
     Postgres,
     /// MariaDB.
     MariaDb,
 }
 
-impl SqlFlavour {
-    /// Both.
+impl SqlKind {
+    /// All products.
     pub const ALL: [Self; 2] = [Self::Postgres, Self::MariaDb];
 
-    /// As `REQUIRE` and scripts/servers call it.
+    /// Returns the name used by `REQUIRE` and `scripts/servers`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -37,7 +37,6 @@ impl SqlFlavour {
         }
     }
 
-    /// How its protocol is called in a URL.
     fn scheme(self) -> &'static str {
         match self {
             Self::Postgres => "postgres",
@@ -45,17 +44,16 @@ impl SqlFlavour {
         }
     }
 
-    /// What it says when it takes connections.
-    fn ready(self) -> &'static str {
+    fn ready_message(self) -> &'static str {
         match self {
             Self::Postgres => "ready to accept connections",
             Self::MariaDb => "ready for connections",
         }
     }
 
-    /// What ends it at once with all that it started. PostgreSQL would leave processes behind, and shared
-    /// memory, if it were killed.
-    fn farewell(self) -> Signal {
+    /// Returns the signal that immediately terminates the server and its children. SIGKILL would
+    /// leave PostgreSQL's backend processes and shared memory behind.
+    fn exit_signal(self) -> Signal {
         match self {
             Self::Postgres => Signal::QUIT,
             Self::MariaDb => Signal::KILL,
@@ -63,141 +61,144 @@ impl SqlFlavour {
     }
 }
 
-/// A server of a test's own on 127.0.0.1, with the user `leasehold`, who may do everything and has no
-/// password, and the empty database `leasehold`. It waits for no disk, so what it keeps outlives its own
-/// end, not the machine's. Ended when dropped, and by the kernel when the test dies.
+/// A server on 127.0.0.1 with an empty database `leasehold`, and a superuser `leasehold` without a
+/// password.
+///
+/// It does not sync to disk, so its data survives a server crash but not a system crash. It is
+/// terminated on drop, or by the kernel if the test process dies.
 #[derive(Debug)]
 pub struct SqlServer {
-    flavour: SqlFlavour,
-    programs: PathBuf,
+    kind: SqlKind,
+    bin_dir: PathBuf,
     port: u16,
-    // Before the folders that it needs: fields are dropped in this order.
+    // Declared before the directories, so that the process exits before they are removed.
     running: Mutex<Option<Daemon>>,
-    folder: TempDir,
+    dir: TempDir,
     _copy: Option<TempDir>,
 }
 
 impl SqlServer {
-    /// Makes a database, starts its server and waits until that answers: one to three seconds.
+    /// Creates a database, starts the server and waits until it is ready. This takes 1 to 3
+    /// seconds.
     ///
     /// # Errors
-    /// Where there is none on this machine and none can be fetched: why. The test is then to be
-    /// ignored: see [`super::OneServer`].
+    /// If the server is not available on this machine. [`super::SharedSqlServer`] then ignores the
+    /// test.
     ///
     /// # Panics
-    /// Where it doesn't start: the set-up is wrong.
-    pub fn start(flavour: SqlFlavour) -> Result<Self, String> {
-        let (programs, copy) = nobody::reachable(programs::folder(flavour.name())?)?;
-        let folder = crate::folder_in_memory(flavour.name()).map_err(|error| error.to_string())?;
+    /// If the server fails to start.
+    pub fn start(kind: SqlKind) -> Result<Self, String> {
+        let (bin_dir, copy) = unprivileged::accessible_bin_dir(locate::bin_dir(kind.name())?)?;
+        let dir = crate::tempdir_in_memory(kind.name()).map_err(|error| error.to_string())?;
         let running = Mutex::new(None);
-        let mut server = Self { flavour, programs, port: 0, running, folder, _copy: copy };
-        server.make();
-        for _ in 0..TRIES {
+        let mut server = Self { kind, bin_dir, port: 0, running, dir, _copy: copy };
+        server.initialize();
+        for _ in 0..MAX_START_TRIES {
             server.port = free_port();
-            match server.run() {
+            match server.spawn() {
                 Ok(daemon) => {
                     *server.lock() = Some(daemon);
                     return Ok(server);
                 }
                 Err(log) if log.contains("in use") => {}
-                Err(log) => panic!("{} doesn't start:\n{log}", flavour.name()),
+                Err(log) => panic!("{} failed to start:\n{log}", kind.name()),
             }
         }
-        panic!("{TRIES} ports in turn were taken by others");
+        panic!("no free port after {MAX_START_TRIES} tries");
     }
 
-    /// Which of the two it is.
+    /// Returns the database product.
     #[must_use]
-    pub fn flavour(&self) -> SqlFlavour {
-        self.flavour
+    pub fn kind(&self) -> SqlKind {
+        self.kind
     }
 
-    /// `postgres://leasehold@127.0.0.1:PORT/leasehold`, or `mysql://…`.
+    /// Returns `postgres://leasehold@127.0.0.1:PORT/leasehold`, or the `mysql://` equivalent.
     #[must_use]
     pub fn url(&self) -> String {
-        format!("{}://leasehold@127.0.0.1:{}/leasehold", self.flavour.scheme(), self.port)
+        format!("{}://leasehold@127.0.0.1:{}/leasehold", self.kind.scheme(), self.port)
     }
 
-    /// The port.
+    /// Returns the port.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Its folder.
+    /// Returns the server's directory.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
-    /// Ends it at once, with what it has to do left as it is, and waits for that; nothing more happens
-    /// where that was done already.
+    /// Terminates the server without a clean shutdown if it is running, and waits for it to exit.
     pub fn kill(&self) {
         *self.lock() = None;
     }
 
-    /// Starts it again on the same port, with what it kept; ends it first where it runs.
+    /// Terminates the server if it is running, and starts it on the same port with the same data.
     ///
     /// # Panics
-    /// Where it doesn't start.
+    /// If the server fails to start.
     pub fn restart(&self) {
         let mut running = self.lock();
-        // Gone before the next is born: both want the port and the folder.
+        // The old process must release the port and the data directory first.
         *running = None;
-        *running = Some(self.run().unwrap_or_else(|log| panic!("no second start:\n{log}")));
+        *running = Some(self.spawn().unwrap_or_else(|log| panic!("failed to restart:\n{log}")));
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Daemon>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+    fn data_dir(&self) -> PathBuf {
+        self.dir.path().join("data")
     }
 
-    /// Makes the files of an empty database.
-    fn make(&self) {
-        let data = self.data();
-        std::fs::create_dir(&data).expect("a folder in the server's own");
-        nobody::own(self.folder.path());
-        nobody::own(&data);
-        match self.flavour {
-            SqlFlavour::Postgres => {
+    /// Creates the data directory with an empty database.
+    fn initialize(&self) {
+        let data = self.data_dir();
+        std::fs::create_dir(&data).expect("create the data directory");
+        unprivileged::chown(self.dir.path());
+        unprivileged::chown(&data);
+        match self.kind {
+            SqlKind::Postgres => {
                 let mut command = self.command("initdb");
                 command.args(["--username=leasehold", "--auth=trust", "--encoding=UTF8"]);
                 command.args(["--locale=C", "--no-sync", "--pgdata"]).arg(&data);
-                finish(command);
-                // `initdb` makes only its own databases.
+                run_to_completion(command);
+                // `initdb` creates only the default databases.
                 let mut command = self.command("postgres");
                 command.args(["--single", "-F", "-D"]).arg(&data).arg("postgres");
-                command.stdin(self.file("make.sql", "CREATE DATABASE leasehold\n"));
-                finish(command);
+                command.stdin(self.write_file("bootstrap.sql", "CREATE DATABASE leasehold\n"));
+                run_to_completion(command);
             }
-            SqlFlavour::MariaDb => {
-                // As mariadb-install-db does it, which needs more than the server's package.
-                std::fs::create_dir(data.join("mysql")).expect("a folder");
+            SqlKind::MariaDb => {
+                // This replicates mariadb-install-db, which needs more than the server package.
+                std::fs::create_dir(data.join("mysql"))
+                    .expect("create the system schema directory");
                 let mut sql = "USE mysql;\nSET @auth_root_socket = NULL;\n".to_owned();
                 sql += "SET @skip_auth_anonymous = 1;\n";
                 for part in ["mysql_system_tables.sql", "mysql_system_tables_data.sql"] {
-                    let path = self.base().join("share/mysql").join(part);
-                    sql += &std::fs::read_to_string(path).expect("a part of the package");
+                    let path = self.base_dir().join("share/mysql").join(part);
+                    sql += &std::fs::read_to_string(path).expect("read the bootstrap SQL");
                 }
-                nobody::own(&data.join("mysql"));
+                unprivileged::chown(&data.join("mysql"));
                 let mut command = self.command("mariadbd");
                 command.args(self.mariadb_options()).args(["--bootstrap", "--log-warnings=0"]);
-                command.stdin(self.file("make.sql", &sql));
-                finish(command);
+                command.stdin(self.write_file("bootstrap.sql", &sql));
+                run_to_completion(command);
             }
         }
     }
 
-    /// Starts the process and waits until it takes connections; what it wrote, where that doesn't come.
-    fn run(&self) -> Result<Daemon, String> {
+    /// Starts the process and waits until it accepts connections. Returns its log on failure.
+    fn spawn(&self) -> Result<Daemon, String> {
         let port = self.port;
-        let mut command = match self.flavour {
-            SqlFlavour::Postgres => {
+        let mut command = match self.kind {
+            SqlKind::Postgres => {
                 let mut command = self.command("postgres");
-                command.arg("-D").arg(self.data()).arg("-F").args(["-p", &port.to_string()]);
+                command.arg("-D").arg(self.data_dir()).arg("-F").args(["-p", &port.to_string()]);
                 for option in [
                     "listen_addresses=127.0.0.1",
                     "unix_socket_directories=",
@@ -209,38 +210,37 @@ impl SqlServer {
                 }
                 command
             }
-            SqlFlavour::MariaDb => {
+            SqlKind::MariaDb => {
                 let user = "CREATE DATABASE IF NOT EXISTS leasehold;\n\
                             CREATE USER IF NOT EXISTS leasehold@'127.0.0.1';\n\
                             GRANT ALL ON *.* TO leasehold@'127.0.0.1' WITH GRANT OPTION;\n";
-                drop(self.file("init.sql", user));
-                let socket = self.folder.path().join("socket");
+                drop(self.write_file("init.sql", user));
+                let socket = self.dir.path().join("socket");
                 let mut command = self.command("mariadbd");
                 command.args(self.mariadb_options()).arg(format!("--port={port}"));
                 command.args(["--bind-address=127.0.0.1", "--skip-name-resolve"]);
                 command.arg(format!("--socket={}", socket.display()));
-                command
-                    .arg(format!("--init-file={}", self.folder.path().join("init.sql").display()));
+                command.arg(format!("--init-file={}", self.dir.path().join("init.sql").display()));
                 command
             }
         };
-        command.current_dir(self.folder.path());
-        let daemon = Daemon::start_with(command, self.flavour.farewell())
-            .map_err(|error| format!("{}: {error}", self.flavour.name()))?;
-        daemon.wait_for(self.flavour.ready())?;
+        command.current_dir(self.dir.path());
+        let daemon = Daemon::start_with(command, self.kind.exit_signal())
+            .map_err(|error| format!("{}: {error}", self.kind.name()))?;
+        daemon.wait_for(self.kind.ready_message())?;
         Ok(daemon)
     }
 
-    fn base(&self) -> PathBuf {
-        self.programs.parent().unwrap_or(Path::new("/")).join("usr")
+    fn base_dir(&self) -> PathBuf {
+        self.bin_dir.parent().unwrap_or(Path::new("/")).join("usr")
     }
 
     fn mariadb_options(&self) -> Vec<String> {
         vec![
             "--no-defaults".to_owned(),
-            format!("--basedir={}", self.base().display()),
-            format!("--datadir={}", self.data().display()),
-            // Small, and without what a container may forbid.
+            format!("--basedir={}", self.base_dir().display()),
+            format!("--datadir={}", self.data_dir().display()),
+            // Use little memory, and avoid native AIO, which containers may forbid.
             "--innodb-log-file-size=8M".to_owned(),
             "--innodb-buffer-pool-size=16M".to_owned(),
             "--innodb-use-native-aio=0".to_owned(),
@@ -249,22 +249,22 @@ impl SqlServer {
     }
 
     fn command(&self, program: &str) -> Command {
-        nobody::command(&self.programs.join(program), self.flavour.farewell())
+        unprivileged::command(&self.bin_dir.join(program), self.kind.exit_signal())
     }
 
-    /// A file in the server's folder with this content, open for reading.
-    fn file(&self, name: &str, content: &str) -> std::fs::File {
-        let path = self.folder.path().join(name);
-        std::fs::write(&path, content).expect("a file in the server's folder");
-        nobody::own(&path);
-        std::fs::File::open(&path).expect("the same file")
+    /// Writes a file in the server's directory, and opens it for reading.
+    fn write_file(&self, name: &str, content: &str) -> std::fs::File {
+        let path = self.dir.path().join(name);
+        std::fs::write(&path, content).expect("write the file");
+        unprivileged::chown(&path);
+        std::fs::File::open(&path).expect("reopen the file")
     }
 }
 
-/// Runs `command` to its end.
-fn finish(mut command: Command) {
+fn run_to_completion(mut command: Command) {
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let done = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let [out, err] = [done.stdout, done.stderr].map(|it| String::from_utf8_lossy(&it).into_owned());
-    assert!(done.status.success(), "{command:?} failed:\n{out}{err}");
+    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let [out, err] =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    assert!(output.status.success(), "{command:?} failed:\n{out}{err}");
 }

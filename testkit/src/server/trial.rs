@@ -1,57 +1,57 @@
-//! A test that needs a server: ignored, and counted as such, where that can't be had.
+//! Runs tests that need a server. A test is reported as ignored if its server is not available.
 
 use std::sync::{Mutex, PoisonError};
 
 use libtest_mimic::{Completion, Failed};
 
-use super::{RedisServer, RedisSetup, SqlFlavour, SqlServer};
+use super::{RedisServer, RedisSetup, SqlKind, SqlServer};
 use crate::contract::required;
 
-/// Runs `body` with a server of its own; what a `libtest_mimic::Trial::ignorable_test` returns.
+/// Runs `body` with a new server, as the body of a `Trial::ignorable_test`.
 ///
 /// # Errors
-/// Where `REQUIRE` names a server that can't be had.
+/// If the server is not available and `REQUIRE` names it.
 pub fn on_redis(setup: &RedisSetup, body: impl FnOnce(&RedisServer)) -> Result<Completion, Failed> {
-    completion(setup.flavour.name(), RedisServer::start(setup).map(|server| body(&server)))
+    completion(setup.kind.name(), RedisServer::start(setup).map(|server| body(&server)))
 }
 
-/// A database that the tests of a program share, for it takes seconds to make one: started for the first
-/// that asks, and gone with this value. So keep it until the tests are over, and exit only then.
+/// A database server that tests share, because starting one takes seconds. It starts on first use,
+/// and stops when this value is dropped. Drop it before calling `process::exit`.
 #[derive(Debug)]
-pub struct OneServer {
-    flavour: SqlFlavour,
+pub struct SharedSqlServer {
+    kind: SqlKind,
     state: Mutex<Option<Result<SqlServer, String>>>,
 }
 
-impl OneServer {
-    /// One that nobody has asked for.
+impl SharedSqlServer {
+    /// Creates the handle without starting the server.
     #[must_use]
-    pub fn new(flavour: SqlFlavour) -> Self {
-        Self { flavour, state: Mutex::new(None) }
+    pub fn new(kind: SqlKind) -> Self {
+        Self { kind, state: Mutex::new(None) }
     }
 
-    /// Runs `body` with the server's URL, beside others that do; what a
-    /// `libtest_mimic::Trial::ignorable_test` returns.
+    /// Runs `body` with the server's URL, as the body of a `Trial::ignorable_test`. Calls may run
+    /// concurrently.
     ///
     /// # Errors
-    /// Where `REQUIRE` names a server that can't be had.
+    /// If the server is not available and `REQUIRE` names it.
     pub fn run(&self, body: impl FnOnce(&str)) -> Result<Completion, Failed> {
         let url = {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            let server = state.get_or_insert_with(|| SqlServer::start(self.flavour));
+            let server = state.get_or_insert_with(|| SqlServer::start(self.kind));
             server.as_ref().map(SqlServer::url).map_err(Clone::clone)
         };
-        completion(self.flavour.name(), url.map(|url| body(&url)))
+        completion(self.kind.name(), url.map(|url| body(&url)))
     }
 }
 
-/// What came of a test: ignored where its server could not be had, unless `REQUIRE` names that.
-pub(super) fn completion(name: &str, done: Result<(), String>) -> Result<Completion, Failed> {
-    match done {
+/// Converts an unavailable server into an ignored test, or into a failure if `REQUIRE` names it.
+pub(super) fn completion(name: &str, result: Result<(), String>) -> Result<Completion, Failed> {
+    match result {
         Ok(()) => Ok(Completion::Completed),
-        Err(why) if required(name) => {
-            Err(format!("REQUIRE names {name}, which can't be had: {why}").into())
+        Err(reason) if required(name) => {
+            Err(format!("{name} is listed in REQUIRE, but is not available: {reason}").into())
         }
-        Err(why) => Ok(Completion::ignored_with(why)),
+        Err(reason) => Ok(Completion::ignored_with(reason)),
     }
 }

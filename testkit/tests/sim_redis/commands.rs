@@ -1,12 +1,12 @@
-//! Commands, each with arguments that it takes and some that it refuses.
+//! Data commands, with valid and invalid arguments.
 
 use leasehold_testkit::SeededRandom;
 
-use crate::both::Both;
-use crate::request::{filled, pick, seed, words};
+use crate::pair::ServerPair;
+use crate::request::{fill_template, pick, seed, split_args};
 
-/// By bytes only where all scores are equal: else the answer is not defined.
-/// K a key, N a small number, R a span that does not end meanwhile, T a time far ahead, S a score, B a bound of scores, L one of bytes, V a value, F a field.
+/// Request templates; see [`fill_template`] for the placeholders. Lexicographic ranges use the key
+/// `z`, whose scores are all equal, because their result is undefined otherwise.
 pub(crate) const COMMANDS: &[&str] = &[
     "GET K",
     "SET K V",
@@ -133,17 +133,17 @@ pub(crate) const COMMANDS: &[&str] = &[
     "SUBSCRIBE",
 ];
 
-pub(crate) fn commands_answer_alike(both: &mut Both) {
+pub(crate) fn commands_match_real_server(servers: &mut ServerPair) {
     let random = SeededRandom::new(seed());
-    both.ask(1, &words("AUTH"));
-    let _ = both.real[1].ask(&words("HELLO 3"));
-    both.simulated(1, &words("HELLO 3"));
+    servers.compare(1, &split_args("AUTH"));
+    let _ = servers.real[1].request(&split_args("HELLO 3"));
+    servers.request_sim(1, &split_args("HELLO 3"));
     for _ in 0..300 {
-        both.reset(0);
+        servers.reset(0);
         for _ in 0..60 {
-            let on = usize::try_from(random.below(2)).expect("small");
-            let args = filled(&random, pick(&random, COMMANDS));
-            both.ask(on, &args);
+            let connection = usize::try_from(random.below(2)).expect("index fits in usize");
+            let args = fill_template(&random, pick(&random, COMMANDS));
+            servers.compare(connection, &args);
         }
     }
 }

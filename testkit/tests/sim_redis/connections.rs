@@ -1,13 +1,13 @@
-//! What belongs to a connection: its protocol, its name, its transaction, what is pushed to it.
+//! Connection state: protocol version, client name, transactions and subscriptions.
 
 use leasehold_testkit::SeededRandom;
 
-use crate::both::Both;
-use crate::request::{pick, seed, words};
+use crate::pair::ServerPair;
+use crate::request::{pick, seed, split_args};
 
-pub(crate) fn connections_answer_alike(both: &mut Both) {
+pub(crate) fn connections_match_real_server(servers: &mut ServerPair) {
     let random = SeededRandom::new(seed());
-    for (on, line) in [
+    for (connection, line) in [
         (0, "HELLO 4"),
         (0, "HELLO x"),
         (0, "HELLO 3 WHAT"),
@@ -36,36 +36,39 @@ pub(crate) fn connections_answer_alike(both: &mut Both) {
         (0, "SCRIPT NONSENSE"),
         (0, "SCRIPT LOAD"),
     ] {
-        both.ask(on, &words(line));
+        servers.compare(connection, &split_args(line));
     }
-    // One listens in the new protocol, one in the old.
-    let _ = both.real[1].ask(&words("HELLO 3 SETNAME ear"));
-    both.simulated(1, &words("HELLO 3 SETNAME ear"));
-    both.ask(1, &words("CLIENT GETNAME"));
+    // Connection 1 subscribes with RESP3, and connection 2 with RESP2.
+    let _ = servers.real[1].request(&split_args("HELLO 3 SETNAME subscriber"));
+    servers.request_sim(1, &split_args("HELLO 3 SETNAME subscriber"));
+    servers.compare(1, &split_args("CLIENT GETNAME"));
     for line in ["SUBSCRIBE c", "SUBSCRIBE d", "UNSUBSCRIBE c", "UNSUBSCRIBE", "SUBSCRIBE c"] {
-        both.ask(1, &words(line));
+        servers.compare(1, &split_args(line));
     }
-    both.ask(2, &words("SUBSCRIBE c"));
-    both.ask(2, &words("GET a"));
+    servers.compare(2, &split_args("SUBSCRIBE c"));
+    servers.compare(2, &split_args("GET a"));
     for _ in 0..200 {
-        let line = pick(&random, &["PUBLISH c hello", "PUBLISH d nobody", "PUBLISH c "]);
-        both.ask(0, &words(line));
+        let line = pick(&random, &["PUBLISH c hello", "PUBLISH d dropped", "PUBLISH c "]);
+        servers.compare(0, &split_args(line));
         let script = "return {redis.call('PUBLISH','c',ARGV[1]),redis.call('PUBLISH','c','again')}";
         let args = [b"EVAL".to_vec(), script.into(), b"0".to_vec(), b"first".to_vec()];
-        both.ask(0, &args);
-        both.pushed(1);
-        both.pushed(2);
+        servers.compare(0, &args);
+        servers.compare_pushes(1);
+        servers.compare_pushes(2);
         if random.below(4) == 0 {
-            both.ask(1, &words(pick(&random, &["GET a", "PING", "UNSUBSCRIBE x", "ECHO 1"])));
+            servers.compare(
+                1,
+                &split_args(pick(&random, &["GET a", "PING", "UNSUBSCRIBE x", "ECHO 1"])),
+            );
         }
     }
-    // What a script publishes to its own caller: before its reply, in this version.
+    // In this Redis version, a message that a script publishes to its caller precedes the reply.
     let args =
         [b"EVAL".to_vec(), b"redis.call('PUBLISH','c','own') return 7".to_vec(), b"0".to_vec()];
-    both.real[1].send(&args);
-    let real = [both.real[1].frame(), both.real[1].frame()].concat();
+    servers.real[1].send(&args);
+    let real = [servers.real[1].read_frame(), servers.real[1].read_frame()].concat();
     assert_eq!(
         real.escape_ascii().to_string(),
-        both.simulated(1, &args).escape_ascii().to_string()
+        servers.request_sim(1, &args).escape_ascii().to_string()
     );
 }

@@ -1,31 +1,31 @@
-//! The simulated Redis against a real one: the same random requests must be answered with the same
-//! bytes. What they disagree on is a mistake of the simulator's, which would prove a client against
-//! a server that does not exist.
+//! Differential tests: the simulated Redis must return the same bytes as a real server for the same
+//! random requests. Otherwise, simulations would test clients against behaviour that no real server
+//! has.
 
-mod both;
 mod commands;
 mod connections;
 mod expiry;
+mod pair;
+mod raw_connection;
 mod request;
 mod scripts;
-mod wire;
 
-use both::Both;
-use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use libtest_mimic::{Arguments, Trial};
+use pair::ServerPair;
 
 fn main() {
     let trials = vec![
-        trial("commands_answer_alike", commands::commands_answer_alike),
-        trial("scripts_answer_alike", scripts::scripts_answer_alike),
-        trial("connections_answer_alike", connections::connections_answer_alike),
-        trial("keys_end_at_the_same_millisecond", expiry::keys_end_at_the_same_millisecond),
+        trial("commands_match_real_server", commands::commands_match_real_server),
+        trial("scripts_match_real_server", scripts::scripts_match_real_server),
+        trial("connections_match_real_server", connections::connections_match_real_server),
+        trial("expiry_matches_real_server", expiry::expiry_matches_real_server),
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit();
 }
 
-fn trial(name: &'static str, test: fn(&mut Both)) -> Trial {
+fn trial(name: &'static str, test: fn(&mut ServerPair)) -> Trial {
     Trial::ignorable_test(name, move || {
-        on_redis(&RedisSetup::new(Flavour::Redis), |real| test(&mut Both::new(real)))
+        on_redis(&RedisSetup::new(ServerKind::Redis), |real| test(&mut ServerPair::new(real)))
     })
 }

@@ -1,24 +1,30 @@
-//! Requests as text, and random ones from templates, by a seed that is printed.
+//! Builds requests from text and from randomized templates.
 
 use leasehold_testkit::SeededRandom;
 
-pub(crate) fn words(line: &str) -> Vec<Vec<u8>> {
+pub(crate) fn split_args(line: &str) -> Vec<Vec<u8>> {
     line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
 }
 
-pub(crate) fn pick<'a, T: ?Sized>(random: &SeededRandom, all: &[&'a T]) -> &'a T {
-    all[usize::try_from(random.below(all.len() as u64)).expect("small")]
+pub(crate) fn pick<'a, T: ?Sized>(random: &SeededRandom, choices: &[&'a T]) -> &'a T {
+    choices[usize::try_from(random.below(choices.len() as u64)).expect("index fits in usize")]
 }
 
 pub(crate) fn seed() -> u64 {
     let seed = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok());
     let seed = seed.unwrap_or_else(|| u64::from(std::process::id()));
-    println!("seed {seed} (SEED={seed} repeats it)");
+    println!("seed {seed} (SEED={seed} to reproduce)");
     seed
 }
 
-pub(crate) fn filled(random: &SeededRandom, template: &str) -> Vec<Vec<u8>> {
-    let word = |word: &str| -> Vec<u8> {
+/// Builds a request from `template`, replacing each placeholder with a random value:
+///
+/// - `K`: a key. `F`: a field or member. `V`: a value.
+/// - `N`, `-N`: a small number.
+/// - `R`: a duration that outlasts the test. `T`: a timestamp in the far future.
+/// - `S`: a score. `B`: a score bound. `L`: a lexicographic bound.
+pub(crate) fn fill_template(random: &SeededRandom, template: &str) -> Vec<Vec<u8>> {
+    let expand = |word: &str| -> Vec<u8> {
         let text = match word {
             "K" => pick(random, &["a", "b", "c"]).to_owned(),
             "F" => pick(random, &["f", "g", "h"]).to_owned(),
@@ -36,5 +42,5 @@ pub(crate) fn filled(random: &SeededRandom, template: &str) -> Vec<Vec<u8>> {
         };
         text.into_bytes()
     };
-    template.split(' ').map(word).collect()
+    template.split(' ').map(expand).collect()
 }

@@ -1,12 +1,12 @@
-//! Scripts: what Lua and the server make of each other's values.
+//! Lua scripts: value conversions and error handling.
 
 use leasehold_testkit::SeededRandom;
 
-use crate::both::Both;
 use crate::commands::COMMANDS;
-use crate::request::{filled, pick, seed, words};
+use crate::pair::ServerPair;
+use crate::request::{fill_template, pick, seed, split_args};
 
-/// Scripts, each with what stands at the border to Lua.
+/// Scripts that exercise the boundary between Lua and Redis.
 const SCRIPTS: &[&str] = &[
     "return 3.99",
     "return -3.99",
@@ -131,22 +131,23 @@ const SCRIPTS: &[&str] = &[
     "return redis.call('HINCRBY',KEYS[1],'n',1)",
 ];
 
-pub(crate) fn scripts_answer_alike(both: &mut Both) {
+pub(crate) fn scripts_match_real_server(servers: &mut ServerPair) {
     let random = SeededRandom::new(seed());
-    let _ = both.real[1].ask(&words("HELLO 3"));
-    both.simulated(1, &words("HELLO 3"));
+    let _ = servers.real[1].request(&split_args("HELLO 3"));
+    servers.request_sim(1, &split_args("HELLO 3"));
     for round in 0..60 {
-        both.reset(0);
-        both.ask(0, &words("SCRIPT FLUSH"));
+        servers.reset(0);
+        servers.compare(0, &split_args("SCRIPT FLUSH"));
         for step in 0..120 {
-            let on = usize::try_from(random.below(2)).expect("small");
-            // All scripts once in order, then at random; with commands in between.
+            let connection = usize::try_from(random.below(2)).expect("index fits in usize");
+            // The first round runs the scripts in order. Later rounds mix random scripts and
+            // commands.
             let script = match SCRIPTS.get(step) {
                 Some(script) if round == 0 => script,
                 _ => pick(&random, SCRIPTS),
             };
             if random.below(3) == 0 && round > 0 {
-                both.ask(on, &filled(&random, pick(&random, COMMANDS)));
+                servers.compare(connection, &fill_template(&random, pick(&random, COMMANDS)));
                 continue;
             }
             let mut args = vec![b"EVAL".to_vec(), script.as_bytes().to_vec()];
@@ -157,8 +158,8 @@ pub(crate) fn scripts_answer_alike(both: &mut Both) {
                 ];
             }
             let tail = pick(&random, &["1 K V", "1 K V V", "2 K K V", "1 K 3", "1 K V"]);
-            args.extend(filled(&random, tail));
-            both.ask(on, &args);
+            args.extend(fill_template(&random, tail));
+            servers.compare(connection, &args);
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Sends messages as a binding would.
-#![allow(unreachable_pub, dead_code, reason = "each test file uses a part")]
+#![allow(unreachable_pub, dead_code, reason = "each test file uses only some of the helpers")]
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use leasehold::Result;
 use leasehold_ffi::{Handle, LeaseHandle, Operation, Subscription};
 use serde_json::{Value, json};
 
-/// A test that waits longer hangs.
+/// A wait that takes longer than this has hung.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn connect(url: &str) -> Result<Handle> {

@@ -36,7 +36,7 @@ final class LossTests: XCTestCase {
         XCTAssertEqual(error, TestFailure("from the body"))
     }
 
-    func testLosingOneOfSeveralLocksCancelsTheBodyAndReleasesTheOthers() async throws {
+    func testLosingOneLockOfAMultiLockCancelsTheBodyAndReleasesTheOthers() async throws {
         let store = try TestStore()
         let client = try store.client()
         let error = try await failure {

@@ -80,7 +80,7 @@ extension Client {
     }
 }
 
-/// A program of the testkit. It ends when its standard input is closed, and therefore with this process.
+/// A testkit program. It exits when its standard input is closed, and therefore with this process.
 final class Helper: Sendable {
     /// Foundation lists the descriptors to close before it starts a process, so starts must not overlap.
     private static let starting = Mutex(())
@@ -115,13 +115,13 @@ final class Helper: Sendable {
                 }
             }
         }
-        guard let line else { throw TestFailure("\(process.executableURL!.path) has ended") }
+        guard let line else { throw TestFailure("\(process.executableURL!.path) has exited") }
         return line
     }
 
     func kill() async throws {
         if process.isRunning { Foundation.kill(process.processIdentifier, SIGKILL) }
-        try await eventually("the process to end") { !process.isRunning }
+        try await eventually("the process to exit") { !process.isRunning }
     }
 }
 
@@ -139,7 +139,7 @@ struct Redis: Sendable {
         return Redis(proxyURL: words[1], directURL: words[2], helper: helper)
     }
 
-    /// Returns the server of all tests. Without one the test is skipped, or fails if `REQUIRE` names it.
+    /// Returns the server that all tests share. If it cannot start, the test is skipped, or fails if `REQUIRE` lists it.
     static func shared() async throws -> Redis {
         do {
             return try await started.value

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
-use leasehold_testkit::Stepper;
-use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Which};
+use leasehold_testkit::ManualPoller;
+use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::EtcdCluster;
 
 use super::{
@@ -107,20 +107,20 @@ fn a_waiter_survives_compaction_of_the_release(cluster: &EtcdCluster) {
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| acquire(&client, "x", LONG));
         await_waiters(&client, "x", 1);
-        proxy.refuse();
-        proxy.reset(Which::All);
+        proxy.refuse_connections();
+        proxy.reset(Selector::All);
         block_on(lease.release());
         cluster.etcdctl(&["compact", &acquire(&holder, "y", LONG).fencing_token().to_string()]);
-        proxy.admit();
+        proxy.accept_connections();
         assert_eq!(waiter.join().expect("granted").fencing_token(), lease.fencing_token() + 1);
     });
 }
 
 fn a_lost_response_leaves_one_key(cluster: &EtcdCluster) {
     let (proxy, client) = behind_proxy(cluster);
-    let trap = proxy.trap(Direction::ToClient, "resent/", Action::Cut, 1);
+    let trap = proxy.add_trigger(Direction::ToClient, "resent/", Action::Cut, 1);
     let lease = acquire(&client, "resent", LONG);
-    assert_eq!((proxy.stats().sprung(trap), keys(cluster, "resent/").len()), (1, 1));
+    assert_eq!((proxy.stats().fired(trap), keys(cluster, "resent/").len()), (1, 1));
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     assert!(!is_busy(&client, "resent"));
 }
@@ -129,11 +129,11 @@ fn a_lost_response_leaves_one_key(cluster: &EtcdCluster) {
 fn a_late_request_cannot_recreate_a_cancelled_attempt(cluster: &EtcdCluster) {
     let (proxy, client) = behind_proxy(cluster);
     let on_same_session = acquire(&client, "other", LONG);
-    let trap = proxy.trap(Direction::ToServer, "late/", Action::Hold, 1);
-    let mut attempt = Stepper::new(client.lock("late").ttl(LONG).acquire());
-    while proxy.stats().sprung(trap) == 0 {
+    let trap = proxy.add_trigger(Direction::ToServer, "late/", Action::Hold, 1);
+    let mut attempt = ManualPoller::new(client.lock("late").ttl(LONG).acquire());
+    while proxy.stats().fired(trap) == 0 {
         assert!(attempt.poll().is_pending());
-        let _ = attempt.woken(Duration::from_millis(10));
+        let _ = attempt.wait_for_wake(Duration::from_millis(10));
     }
     drop(attempt);
     eventually("there is a tombstone", || !keys(cluster, "leasehold:tombstone/").is_empty());

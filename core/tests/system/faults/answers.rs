@@ -61,10 +61,10 @@ fn acquire(scene: &Scene<'_>) {
     scene.warm();
     for (lost, wait) in [(1, Duration::ZERO), (2, Duration::ZERO), (3, LONG)] {
         let name = format!("unheard-{lost}");
-        let trap = scene.proxy.trap(Direction::ToServer, &name, Action::DropReply, lost);
+        let trap = scene.proxy.add_trigger(Direction::ToServer, &name, Action::DropReply, lost);
         let asked = scene.client.lock(&name).ttl(LONG).wait(wait).acquire_blocking();
         let answered = now();
-        assert_eq!(scene.proxy.stats().sprung(trap), lost);
+        assert_eq!(scene.proxy.stats().fired(trap), lost);
         match asked {
             Ok(lease) => {
                 assert_ne!(lost, 2);
@@ -89,10 +89,10 @@ fn grant(scene: &Scene<'_>) {
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| scene.client.lock("granted").ttl(LONG).acquire_blocking());
         scene.await_waiting("granted", 1);
-        let trap = scene.proxy.trap(Direction::ToServer, "granted", Action::DropReply, 3);
+        let trap = scene.proxy.add_trigger(Direction::ToServer, "granted", Action::DropReply, 3);
         scene.server.admin(&["DEL", &scene.key("granted")]);
         let lease = waiter.join().expect("no panic").expect("a lease");
-        let lost = scene.proxy.wait_for(|stats| stats.sprung(trap) > 0).sprung(trap);
+        let lost = scene.proxy.wait_for(|stats| stats.fired(trap) > 0).fired(trap);
         let view = block_on(scene.other.inspect("granted")).expect("a view");
         assert_eq!(
             view.holder.expect("held").fencing_token,
@@ -118,10 +118,10 @@ fn confirmation(scene: &Scene<'_>) {
             let lock = scene.client.lock(&name).ttl(LONG).auto_renew(false);
             let waiter = scope.spawn(|| lock.acquire_blocking());
             scene.await_waiting(&name, 1);
-            let trap = scene.proxy.trap(Direction::ToServer, &name, Action::DropReply, 2);
+            let trap = scene.proxy.add_trigger(Direction::ToServer, &name, Action::DropReply, 2);
             block_on(old.release());
             let lease = waiter.join().expect("no panic").expect("a lease");
-            assert_eq!(scene.proxy.wait_for(|stats| stats.sprung(trap) == 2).sprung(trap), 2);
+            assert_eq!(scene.proxy.wait_for(|stats| stats.fired(trap) == 2).fired(trap), 2);
             assert!(lease.is_held() && lease.fencing_token() > old.fencing_token());
             assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         });
@@ -137,8 +137,8 @@ fn renewals(scene: &Scene<'_>) {
     let lease = scene.client.lock("renewed").ttl(ttl).acquire_blocking().expect("free");
     let began = now();
     for _ in 0..LOST {
-        let trap = scene.proxy.trap(Direction::ToServer, "renewed", Action::DropReply, 1);
-        scene.proxy.wait_for(|stats| stats.sprung(trap) == 1);
+        let trap = scene.proxy.add_trigger(Direction::ToServer, "renewed", Action::DropReply, 1);
+        scene.proxy.wait_for(|stats| stats.fired(trap) == 1);
         eventually("it is renewed all the same", || {
             assert!(lease.is_held(), "{:?}", lease.lost_reason());
             lease.remaining() > ttl * 3 / 4
@@ -157,10 +157,10 @@ fn release(scene: &Scene<'_>) {
     for round in 0..20 {
         let name = format!("released-{round}");
         let lease = scene.client.lock(&name).ttl(LONG).acquire_blocking().expect("free");
-        let trap = scene.proxy.trap(Direction::ToServer, &name, Action::DropReply, 1);
+        let trap = scene.proxy.add_trigger(Direction::ToServer, &name, Action::DropReply, 1);
         let began = now();
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-        assert_eq!(scene.proxy.stats().sprung(trap), 1);
+        assert_eq!(scene.proxy.stats().fired(trap), 1);
         assert_eq!(scene.token(&name), "", "free as soon as it is said");
         if round == 0 {
             report(&format!("known {:.1?} after it was asked for", now().since(began)));
@@ -176,9 +176,9 @@ fn hand_off(scene: &Scene<'_>) {
         std::thread::scope(|scope| {
             let next = scope.spawn(|| scene.other.lock("passed").ttl(LONG).acquire_blocking());
             scene.await_waiting("passed", 1);
-            let trap = scene.proxy.trap(Direction::ToServer, "passed", Action::DropReply, 1);
+            let trap = scene.proxy.add_trigger(Direction::ToServer, "passed", Action::DropReply, 1);
             assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-            assert_eq!(scene.proxy.stats().sprung(trap), 1);
+            assert_eq!(scene.proxy.stats().fired(trap), 1);
             let next = next.join().expect("no panic").expect("a lease");
             let view = block_on(scene.other.inspect("passed")).expect("a view");
             assert_eq!(view.holder.expect("held").fencing_token, next.fencing_token());

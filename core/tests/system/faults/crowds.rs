@@ -13,7 +13,7 @@ use leasehold::store::{
 use leasehold::sys::{AttemptId, BootTime, Env};
 use leasehold::{Lease, Name, ReleaseStatus, Result, block_on};
 use leasehold_testkit::backend::redis_at;
-use leasehold_testkit::{Process, program};
+use leasehold_testkit::{Process, binary};
 
 use super::scene::{LONG, Scene, Test, eventually, now, report, test};
 
@@ -230,7 +230,7 @@ fn pass_on(scene: &Scene<'_>) -> Vec<u64> {
 fn four_processes(scene: &Scene<'_>) {
     scene.warm();
     let holder = scene.other.lock(NAME).ttl(LONG).acquire_blocking().expect("free");
-    let crowd = program("leasehold-testkit", "crowd");
+    let crowd = binary("leasehold-testkit", "many-waiters");
     let each = (WAITERS / PROCESSES).to_string();
     let mut crowds: Vec<Process> = (0..PROCESSES)
         .map(|_| Process::start(Command::new(&crowd).args([&scene.server.url(), NAME, &each])))

@@ -47,7 +47,7 @@ fn flushed(scene: &Scene<'_>) {
         scope.spawn(|| {
             let mut admin = scene.server.connect(LONG).expect("a connection");
             while !stop.load(Ordering::Relaxed) {
-                assert_eq!(admin.ask(&["SCRIPT", "FLUSH"]).expect("an answer").text(), "OK");
+                assert_eq!(admin.query(&["SCRIPT", "FLUSH"]).expect("an answer").text(), "OK");
                 flushes.fetch_add(1, Ordering::Relaxed);
             }
         });

@@ -12,7 +12,7 @@ use leasehold::{Client, ErrorKind, ReleaseStatus, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::history::History;
 use leasehold_testkit::oracle::boot_nanos;
-use leasehold_testkit::proxy::{Action, Direction, Fault, Which};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 
 use super::scene::{Scene, Test, now, report, test};
 
@@ -30,7 +30,7 @@ fn random(scene: &Scene<'_>) {
     let seed = seed.unwrap_or_else(boot_nanos);
     report(&format!("LEASEHOLD_SEED={seed}"));
     let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("a target folder");
-    let file = format!("histories/{}.jsonl", scene.server.flavour().name());
+    let file = format!("histories/{}.jsonl", scene.server.kind().name());
     let history = History::create(&target.join(file)).expect("a file");
     let clients: Vec<Client> = (0..CLIENTS).map(|_| scene.another()).collect();
     let (over, tallies) = (AtomicBool::new(false), Tallies::default());
@@ -47,7 +47,7 @@ fn random(scene: &Scene<'_>) {
         while now() < end || (few() && now() < last) {
             fault(scene, &random);
             scene.proxy.heal();
-            scene.server.wake();
+            scene.server.resume();
             faults += 1;
             // Without a fault for a while: else nobody ever holds.
             pause(&random, 100, 500);
@@ -100,7 +100,7 @@ fn use_locks(
                 // Some hold for longer than a fault lasts.
                 let most = if random.below(4) == 0 { 150 } else { 25 };
                 for _ in 0..random.below(most) {
-                    if !seen.look(|| lease.is_held()) {
+                    if !seen.check_held(|| lease.is_held()) {
                         break;
                     }
                     pause(random, 1, 20);
@@ -122,27 +122,27 @@ fn use_locks(
 fn fault(scene: &Scene<'_>, random: &SeededRandom) {
     let proxy = &scene.proxy;
     let direction = Direction::BOTH[random.below(2) as usize];
-    let some = Which::FirstBytes({
+    let some = Selector::FirstBytes({
         let odd = random.below(2);
         std::sync::Arc::new(move |head: &[u8]| {
             head.iter().map(|byte| u64::from(*byte)).sum::<u64>() % 2 == odd
         })
     });
-    let which = if random.below(2) == 0 { Which::All } else { some };
+    let which = if random.below(2) == 0 { Selector::All } else { some };
     match random.below(9) {
         0 => proxy.set(which, direction, Fault::BlackHole),
         1 => proxy.set(which, direction, Fault::Hold),
         2 => proxy.set(which, direction, Fault::CutAfter(random.below(2000))),
         3 => proxy.set(which, direction, Fault::Delay(Duration::from_millis(random.below(300)))),
         4 => proxy.reset(which),
-        5 => proxy.sever(which),
+        5 => proxy.half_open(which),
         6 => {
-            proxy.refuse();
+            proxy.refuse_connections();
             proxy.reset(which);
         }
         7 => {
-            let _ = proxy.trap(Direction::ToServer, "EVALSHA", Action::DropReply, 20);
-            let _ = proxy.trap(Direction::ToClient, "$7\r\nmessage\r\n", Action::Cut, 5);
+            let _ = proxy.add_trigger(Direction::ToServer, "EVALSHA", Action::DropReply, 20);
+            let _ = proxy.add_trigger(Direction::ToClient, "$7\r\nmessage\r\n", Action::Cut, 5);
         }
         _ => scene.server.pause(),
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leasehold::options::HANDOFF_TTL;
 use leasehold::{LostReason, ReleaseStatus, block_on};
-use leasehold_testkit::proxy::{Action, Direction, Fault, Which};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 
 use super::scene::{LONG, SHORT, SLACK, Scene, Test, hear, now, report, test, told, watch_end};
 
@@ -14,33 +14,33 @@ pub(super) const TESTS: &[Test] = &[
     test("nothing_passes", |scene| cut_off(scene, |scene| scene.proxy.set_all(Fault::BlackHole))),
     test("requests_vanish", |scene| {
         cut_off(scene, |scene| {
-            scene.proxy.set(Which::All, Direction::ToServer, Fault::BlackHole);
+            scene.proxy.set(Selector::All, Direction::ToServer, Fault::BlackHole);
         });
     }),
     test("answers_vanish", |scene| {
         cut_off(scene, |scene| {
-            scene.proxy.set(Which::All, Direction::ToClient, Fault::BlackHole);
+            scene.proxy.set(Selector::All, Direction::ToClient, Fault::BlackHole);
         });
     }),
     test("nobody_listens", |scene| {
         cut_off(scene, |scene| {
-            scene.proxy.refuse();
-            scene.proxy.reset(Which::All);
+            scene.proxy.refuse_connections();
+            scene.proxy.reset(Selector::All);
         });
     }),
     test("a_renewal_is_on_its_way", |scene| {
         cut_off(scene, |scene| {
-            let trap = scene.proxy.trap(Direction::ToServer, NAME, Action::Hold, 1);
-            scene.proxy.wait_for(|stats| stats.sprung(trap) == 1);
+            let trap = scene.proxy.add_trigger(Direction::ToServer, NAME, Action::Hold, 1);
+            scene.proxy.wait_for(|stats| stats.fired(trap) == 1);
             // What is held stays so: only what comes after it vanishes.
             for which in 1..=scene.proxy.stats().accepted + 50 {
-                scene.proxy.set(Which::Number(which), Direction::ToClient, Fault::BlackHole);
+                scene.proxy.set(Selector::Number(which), Direction::ToClient, Fault::BlackHole);
             }
-            scene.proxy.refuse();
+            scene.proxy.refuse_connections();
         });
     }),
     test("the_server_stands_still", |scene| {
-        cut_off_without_rival(scene, |scene| scene.server.pause(), |scene| scene.server.wake());
+        cut_off_without_rival(scene, |scene| scene.server.pause(), |scene| scene.server.resume());
     }),
     test("a_short_silence_costs_nothing", short_silence),
     test("the_server_is_far_away", far_away),
@@ -133,18 +133,18 @@ fn short_silence(scene: &Scene<'_>) {
             // Its way to a new connection ends in nothing, too.
             3 => {
                 scene.proxy.set_all(Fault::BlackHole);
-                scene.proxy.reset(Which::All);
+                scene.proxy.reset(Selector::All);
             }
             _ => {
-                scene.proxy.refuse();
-                scene.proxy.reset(Which::All);
+                scene.proxy.refuse_connections();
+                scene.proxy.reset(Selector::All);
             }
         }
         // Long enough that at least one renewal was due.
         let low = ttl / 2;
         super::scene::eventually("a renewal is missed", || lease.remaining() < low);
         match round {
-            0 => scene.server.wake(),
+            0 => scene.server.resume(),
             2 => {}
             _ => scene.proxy.heal(),
         }

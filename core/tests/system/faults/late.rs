@@ -2,8 +2,8 @@
 //! likes.
 
 use leasehold::{ReleaseStatus, block_on};
-use leasehold_testkit::Stepper;
-use leasehold_testkit::proxy::{Action, Direction, Which};
+use leasehold_testkit::ManualPoller;
+use leasehold_testkit::proxy::{Action, Direction, Selector};
 
 use super::scene::{LONG, SHORT, Scene, Test, eventually, now, test};
 
@@ -21,7 +21,7 @@ pub(super) const TESTS: &[Test] = &[
 /// Sends what is held, on a fresh connection, as the network does that kept it. The script calls in
 /// it must be known to the server; what it answered.
 fn replay(scene: &Scene<'_>) -> Vec<String> {
-    let answers = scene.proxy.replay(Which::All);
+    let answers = scene.proxy.replay(Selector::All);
     assert!(!answers.is_empty(), "nothing was held");
     let text = |answer: Vec<u8>| String::from_utf8_lossy(&answer).into_owned();
     let answers: Vec<String> = answers.into_iter().map(text).collect();
@@ -32,13 +32,13 @@ fn replay(scene: &Scene<'_>) -> Vec<String> {
 /// The attempt is given up while its ask is on its way. What ends it overtakes the ask.
 fn acquire(scene: &Scene<'_>) {
     scene.warm();
-    let trap = scene.proxy.trap(Direction::ToServer, "cancelled", Action::Hold, 1);
-    let mut attempt = Stepper::new(scene.client.lock("cancelled").ttl(LONG).acquire());
+    let trap = scene.proxy.add_trigger(Direction::ToServer, "cancelled", Action::Hold, 1);
+    let mut attempt = ManualPoller::new(scene.client.lock("cancelled").ttl(LONG).acquire());
     assert!(attempt.poll().is_pending());
-    scene.proxy.wait_for(|stats| stats.sprung(trap) == 1);
+    scene.proxy.wait_for(|stats| stats.fired(trap) == 1);
     drop(attempt);
     // The client's connection dies; what is on its way stays there.
-    scene.proxy.reset(Which::All);
+    scene.proxy.reset(Selector::All);
     eventually("the attempt's end is known to the server", || scene.has_queue("cancelled"));
     assert_eq!(scene.token("cancelled"), "");
     let answers = replay(scene);
@@ -51,11 +51,11 @@ fn acquire(scene: &Scene<'_>) {
 fn taken(scene: &Scene<'_>) {
     scene.warm();
     let holder = scene.other.lock("taken").ttl(LONG).acquire_blocking().expect("free");
-    let trap = scene.proxy.trap(Direction::ToServer, "taken", Action::Hold, 1);
+    let trap = scene.proxy.add_trigger(Direction::ToServer, "taken", Action::Hold, 1);
     std::thread::scope(|scope| {
         let asks = scope.spawn(|| block_on(scene.client.lock("taken").ttl(LONG).try_acquire()));
-        scene.proxy.wait_for(|stats| stats.sprung(trap) == 1);
-        scene.proxy.reset(Which::All);
+        scene.proxy.wait_for(|stats| stats.fired(trap) == 1);
+        scene.proxy.reset(Selector::All);
         let answer = asks.join().expect("no panic").expect("the copy was answered");
         assert!(answer.is_none(), "{answer:?}");
     });
@@ -77,10 +77,10 @@ fn heartbeat(scene: &Scene<'_>) {
             assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         });
         scene.await_waiting("beaten", 1);
-        let trap = scene.proxy.trap(Direction::ToServer, "beaten", Action::Hold, 1);
-        scene.proxy.wait_for(|stats| stats.sprung(trap) == 1);
+        let trap = scene.proxy.add_trigger(Direction::ToServer, "beaten", Action::Hold, 1);
+        scene.proxy.wait_for(|stats| stats.fired(trap) == 1);
         scene.server.admin(&["DEL", &scene.key("beaten")]);
-        scene.proxy.reset(Which::All);
+        scene.proxy.reset(Selector::All);
         waiter.join().expect("granted and released");
     });
     assert_eq!(scene.token("beaten"), "");
@@ -95,11 +95,11 @@ fn held_release(scene: &Scene<'_>, name: &str) {
     scene.warm();
     let lease =
         scene.client.lock(name).ttl(SHORT).auto_renew(false).acquire_blocking().expect("free");
-    let trap = scene.proxy.trap(Direction::ToServer, name, Action::Hold, 1);
+    let trap = scene.proxy.add_trigger(Direction::ToServer, name, Action::Hold, 1);
     assert_eq!(block_on(lease.release()), ReleaseStatus::Pending);
-    assert_eq!(scene.proxy.stats().sprung(trap), 1);
+    assert_eq!(scene.proxy.stats().fired(trap), 1);
     // Its client's end: else it would be tried again, and arrive in time.
-    scene.proxy.refuse();
+    scene.proxy.refuse_connections();
     eventually("it has expired", || scene.token(name).is_empty());
 }
 
@@ -116,7 +116,7 @@ fn release_of_several(scene: &Scene<'_>) {
             let released = scope.spawn(|| block_on(all.release()));
             let gone = now() + SHORT / 2;
             eventually("the server keeps it no longer", || now() > gone);
-            scene.server.wake();
+            scene.server.resume();
             released.join().expect("no panic")
         })
     };
@@ -151,16 +151,16 @@ fn release_of_anothers(scene: &Scene<'_>) {
 fn held_renewal(scene: &Scene<'_>, name: &str) -> leasehold::Lease {
     scene.warm();
     let lease = scene.client.lock(name).ttl(SHORT).acquire_blocking().expect("free");
-    let trap = scene.proxy.trap(Direction::ToServer, name, Action::Hold, 1);
-    scene.proxy.wait_for(|stats| stats.sprung(trap) == 1);
+    let trap = scene.proxy.add_trigger(Direction::ToServer, name, Action::Hold, 1);
+    scene.proxy.wait_for(|stats| stats.fired(trap) == 1);
     lease
 }
 
 fn renewal_of_a_strangers(scene: &Scene<'_>) {
     let lease = held_renewal(scene, "renewed");
     // Nor by the connection that others' requests have.
-    scene.proxy.refuse();
-    scene.proxy.reset(Which::All);
+    scene.proxy.refuse_connections();
+    scene.proxy.reset(Selector::All);
     eventually("it has expired", || scene.token("renewed").is_empty());
     assert!(!lease.is_held());
     scene.server.admin(&["SET", "renewed", "theirs", "NX", "PX", "500"]);

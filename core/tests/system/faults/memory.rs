@@ -29,8 +29,8 @@ fn full(scene: &Scene<'_>) {
         [scene.client.semaphore("permits", 2).permits(1), scene.client.rwlock("read").read()];
     let others = others.map(|lock| lock.ttl(SHORT).acquire_blocking().expect("free"));
     fill(scene, "noeviction");
-    let renewals = scene.proxy.trap(Direction::ToServer, "held", Action::Note, 6);
-    scene.proxy.wait_for(|stats| stats.sprung(renewals) == 6);
+    let renewals = scene.proxy.add_trigger(Direction::ToServer, "held", Action::Count, 6);
+    scene.proxy.wait_for(|stats| stats.fired(renewals) == 6);
     for lease in others.iter().chain([&lease]) {
         assert!(lease.is_held(), "{}: {:?}", lease.name(), lease.lost_reason());
     }
@@ -53,9 +53,9 @@ fn waited_out(scene: &Scene<'_>) {
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| scene.client.lock("wanted").ttl(LONG).acquire_blocking());
         scene.await_waiting("wanted", 1);
-        let refused = scene.proxy.trap(Direction::ToClient, "OOM", Action::Note, 3);
+        let refused = scene.proxy.add_trigger(Direction::ToClient, "OOM", Action::Count, 3);
         fill(scene, "noeviction");
-        scene.proxy.wait_for(|stats| stats.sprung(refused) == 3);
+        scene.proxy.wait_for(|stats| stats.fired(refused) == 3);
         empty(scene);
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         let next = waiter.join().expect("no panic").expect("granted in the end");

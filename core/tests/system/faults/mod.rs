@@ -29,18 +29,18 @@ mod tickets;
 mod transport;
 
 use leasehold_testkit::proxy::Proxy;
-use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup, on_redis};
-use leasehold_testkit::{size, soak};
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::{scaled, soak};
 use libtest_mimic::Trial;
 
 use scene::{Layout, Scene, Test};
 
-const REDIS: &[Flavour] = &[Flavour::Redis];
-const BOTH: &[Flavour] = &Flavour::ALL;
-const ALL: &[Flavour] = &[Flavour::Redis, Flavour::Valkey, Flavour::Redis6];
-const LATER: &[Flavour] = &[Flavour::Redis8, Flavour::Valkey9];
+const REDIS: &[ServerKind] = &[ServerKind::Redis];
+const BOTH: &[ServerKind] = &ServerKind::ALL;
+const ALL: &[ServerKind] = &[ServerKind::Redis, ServerKind::Valkey, ServerKind::Redis6];
+const LATER: &[ServerKind] = &[ServerKind::Redis8, ServerKind::Valkey9];
 
-const PARTS: &[(&str, &[Test], &[Flavour])] = &[
+const PARTS: &[(&str, &[Test], &[ServerKind])] = &[
     ("holding", holding::TESTS, REDIS),
     ("far", far::TESTS, REDIS),
     ("starved", starved::TESTS, REDIS),
@@ -86,24 +86,23 @@ pub(crate) fn trials() -> Vec<Trial> {
     for (part, tests, flavours) in PARTS {
         // Valkey differs from Redis too little to repeat every fault on it in each run.
         let flavours = if soak() || *flavours != BOTH { flavours } else { REDIS };
-        for (flavour, test) in
-            flavours.iter().flat_map(|it| tests.iter().map(move |test| (it, test)))
+        for (kind, test) in flavours.iter().flat_map(|it| tests.iter().map(move |test| (it, test)))
         {
-            let name = format!("{part}::{}::{}", flavour.name(), test.name);
+            let name = format!("{part}::{}::{}", kind.name(), test.name);
             trials.push(Trial::ignorable_test(name, || {
-                let setup = (test.setup)(RedisSetup::new(*flavour));
+                let setup = (test.setup)(RedisSetup::new(*kind));
                 on_redis(&setup, |server| (test.body)(&scene(server, Layout::default())))
             }));
         }
     }
-    for (second, layout) in &DUAL[..size(1, DUAL.len())] {
+    for (second, layout) in &DUAL[..scaled(1, DUAL.len())] {
         for (part, test) in
             DUAL_PARTS.iter().flat_map(|(part, tests)| tests.iter().map(move |it| (part, it)))
         {
             trials.push(Trial::ignorable_test(
                 format!("{part}::dual-{second}::{}", test.name),
                 || {
-                    let setup = (test.setup)(RedisSetup::new(Flavour::Redis));
+                    let setup = (test.setup)(RedisSetup::new(ServerKind::Redis));
                     on_redis(&setup, |server| (test.body)(&scene(server, *layout)))
                 },
             ));

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use leasehold::store::ForceReleaseOptions;
 use leasehold::{Client, ErrorKind, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
-use leasehold_testkit::server::Flavour;
+use leasehold_testkit::server::ServerKind;
 
 use super::scene::{LONG, SHORT, Scene, Test, connect, eventually, hear, now, report, test, told};
 
@@ -41,7 +41,7 @@ fn one_command_each(scene: &Scene<'_>) {
     scene.server.reset_stats();
     take();
     let stats = scene.server.commandstats();
-    let delete = if scene.server.flavour() == Flavour::Valkey9 { "delifeq" } else { "delex" };
+    let delete = if scene.server.kind() == ServerKind::Valkey9 { "delifeq" } else { "delex" };
     let used: BTreeSet<&str> = stats.keys().map(String::as_str).collect();
     assert_eq!(used, BTreeSet::from(["config|resetstat", "set", delete]), "{stats:?}");
     assert_eq!((stats["set"].0, stats[delete].0), (1, 1));
@@ -130,9 +130,9 @@ fn lost_answers(scene: &Scene<'_>) {
     block_on(client.lock("warm").acquire_blocking().expect("free").release());
     for lost in 1..=2 {
         let name = format!("unheard-{lost}");
-        let trap = scene.proxy.trap(Direction::ToServer, &name, Action::DropReply, lost);
+        let trap = scene.proxy.add_trigger(Direction::ToServer, &name, Action::DropReply, lost);
         let asked = client.lock(&name).ttl(LONG).wait(Duration::ZERO).acquire_blocking();
-        assert_eq!(scene.proxy.stats().sprung(trap), lost);
+        assert_eq!(scene.proxy.stats().fired(trap), lost);
         match asked {
             Ok(lease) => {
                 assert!(lost == 1 && lease.is_held() && scene.left(&name) > LONG / 2);
@@ -145,9 +145,9 @@ fn lost_answers(scene: &Scene<'_>) {
         eventually("it is given back", || scene.token(&name).is_empty());
     }
     let lease = client.lock("released").ttl(LONG).acquire_blocking().expect("free");
-    let trap = scene.proxy.trap(Direction::ToServer, "released", Action::DropReply, 1);
+    let trap = scene.proxy.add_trigger(Direction::ToServer, "released", Action::DropReply, 1);
     block_on(lease.release());
-    assert_eq!(scene.proxy.stats().sprung(trap), 1);
+    assert_eq!(scene.proxy.stats().fired(trap), 1);
     assert_eq!(scene.token("released"), "");
 }
 

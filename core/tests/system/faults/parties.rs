@@ -45,9 +45,10 @@ fn counts(scene: &Scene<'_>) {
                 }
             });
             let calls = (0..CALLS).map(|_| {
-                let trap = scene.proxy.trap(Direction::ToServer, LATCH, Action::DropReply, lost);
+                let trap =
+                    scene.proxy.add_trigger(Direction::ToServer, LATCH, Action::DropReply, lost);
                 block_on(mine.count_down(1)).expect("it is asked for again");
-                let sprung = scene.proxy.stats().sprung(trap);
+                let sprung = scene.proxy.stats().fired(trap);
                 scene.proxy.heal();
                 sprung
             });
@@ -58,9 +59,9 @@ fn counts(scene: &Scene<'_>) {
         assert!(sprung >= CALLS, "{sprung} answers were lost in {CALLS} calls");
         assert_eq!(block_on(theirs.count()).expect("an answer"), 1, "each counted once");
         report(&format!("{CALLS} calls, {sprung} answers lost: each counted once"));
-        let trap = scene.proxy.trap(Direction::ToServer, LATCH, Action::DropReply, 1);
+        let trap = scene.proxy.add_trigger(Direction::ToServer, LATCH, Action::DropReply, 1);
         assert_eq!(block_on(mine.count_down(1)).expect("it is asked for again"), 0);
-        assert_eq!(scene.proxy.stats().sprung(trap), 1);
+        assert_eq!(scene.proxy.stats().fired(trap), 1);
         scene.proxy.heal();
         block_on(theirs.wait(None)).expect("open");
     }
@@ -85,14 +86,14 @@ fn lost(scene: &Scene<'_>) {
 fn proclamations(scene: &Scene<'_>) {
     scene.warm();
     let (mine, theirs) = (scene.client.election("said"), scene.other.election("said"));
-    let trap = scene.proxy.trap(Direction::ToServer, ELECTION, Action::DropReply, 1);
+    let trap = scene.proxy.add_trigger(Direction::ToServer, ELECTION, Action::DropReply, 1);
     let leadership = block_on(mine.campaign().ttl(LONG).value("first").acquire()).expect("won");
-    assert_eq!(scene.proxy.stats().sprung(trap), 1);
+    assert_eq!(scene.proxy.stats().fired(trap), 1);
     for value in ["first", "second", "third"] {
         if value != "first" {
-            let trap = scene.proxy.trap(Direction::ToServer, ELECTION, Action::DropReply, 2);
+            let trap = scene.proxy.add_trigger(Direction::ToServer, ELECTION, Action::DropReply, 2);
             block_on(leadership.proclaim(value)).expect("it is asked for again");
-            assert!(scene.proxy.stats().sprung(trap) > 0);
+            assert!(scene.proxy.stats().fired(trap) > 0);
             scene.proxy.heal();
         }
         let leader = block_on(theirs.leader()).expect("an answer").expect("one leads");
@@ -101,9 +102,9 @@ fn proclamations(scene: &Scene<'_>) {
             (leadership.fencing_token(), value.as_bytes())
         );
     }
-    let trap = scene.proxy.trap(Direction::ToServer, ELECTION, Action::DropReply, 1);
+    let trap = scene.proxy.add_trigger(Direction::ToServer, ELECTION, Action::DropReply, 1);
     assert_eq!(block_on(leadership.resign()), ReleaseStatus::Released);
-    assert_eq!(scene.proxy.stats().sprung(trap), 1);
+    assert_eq!(scene.proxy.stats().fired(trap), 1);
     assert_eq!(block_on(theirs.leader()).expect("an answer"), None);
     scene.proxy.heal();
     scene.assert_free("said");
@@ -115,16 +116,16 @@ fn members(scene: &Scene<'_>) {
         let (mine, theirs) =
             (scene.client.double_barrier("met", 2), scene.other.double_barrier("met", 2));
         std::thread::scope(|scope| {
-            let trap = scene.proxy.trap(Direction::ToServer, BARRIER, Action::DropReply, 1);
+            let trap = scene.proxy.add_trigger(Direction::ToServer, BARRIER, Action::DropReply, 1);
             let other = scope.spawn(|| {
                 let inside = block_on(theirs.ttl(LONG).enter(None)).expect("both came");
                 block_on(inside.leave(None)).expect("both left");
             });
             let inside = block_on(mine.ttl(LONG).enter(None)).expect("both came");
-            assert_eq!(scene.proxy.stats().sprung(trap), 1, "round {round}");
-            let trap = scene.proxy.trap(Direction::ToServer, CELL, Action::DropReply, 3);
+            assert_eq!(scene.proxy.stats().fired(trap), 1, "round {round}");
+            let trap = scene.proxy.add_trigger(Direction::ToServer, CELL, Action::DropReply, 3);
             block_on(inside.leave(None)).expect("both left");
-            assert!(scene.proxy.stats().sprung(trap) > 1, "round {round}");
+            assert!(scene.proxy.stats().fired(trap) > 1, "round {round}");
             scene.proxy.heal();
             other.join().expect("no panic");
         });
@@ -159,7 +160,9 @@ fn told(scene: &Scene<'_>, lost: Lost) {
                 !keys.list().is_empty()
             });
             let trap = match lost {
-                Lost::Push => Some(scene.proxy.trap(Direction::ToClient, PUSH, Action::Cut, 1)),
+                Lost::Push => {
+                    Some(scene.proxy.add_trigger(Direction::ToClient, PUSH, Action::Cut, 1))
+                }
                 Lost::Connection => {
                     // Answers come in order: after this one its own has come.
                     block_on(scene.client.ping()).expect("an answer");
@@ -172,7 +175,7 @@ fn told(scene: &Scene<'_>, lost: Lost) {
             let (found, at) = watching.join().expect("no panic");
             assert_eq!(found.expect("an answer").expect("it leads").value, [round]);
             most = most.max(at.since(said));
-            cut += trap.map_or(0, |trap| scene.proxy.stats().sprung(trap));
+            cut += trap.map_or(0, |trap| scene.proxy.stats().fired(trap));
             if trap.is_some() {
                 scene.proxy.heal();
             }

@@ -56,7 +56,7 @@ fn lost_pushes(scene: &Scene<'_>, clients: usize) {
         });
         let each_alone = clients.len() == LOCKS;
         let times = if each_alone { LOCKS as u64 } else { 1 };
-        let trap = scene.proxy.trap(Direction::ToClient, PUSH, Action::Cut, times);
+        let trap = scene.proxy.add_trigger(Direction::ToClient, PUSH, Action::Cut, times);
         let released: Vec<BootTime> = runtime.block_on(async {
             let mut released = Vec::new();
             for lease in &holders {
@@ -70,7 +70,7 @@ fn lost_pushes(scene: &Scene<'_>, clients: usize) {
             assert!(fence > old.fencing_token());
             spans.push(granted.since(released));
         }
-        let sprung = scene.proxy.stats().sprung(trap);
+        let sprung = scene.proxy.stats().fired(trap);
         assert_eq!(sprung, times, "round {round}: each push was cut off");
         cuts += sprung;
     }

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use leasehold::Runtime;
 use leasehold::{Client, ClientOptions, ErrorKind, Lease, ReleaseStatus, block_on};
-use leasehold_testkit::World;
-use leasehold_testkit::proxy::{Action, Direction, Fault, Which};
+use leasehold_testkit::VirtualRuntime;
+use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 use leasehold_testkit::server::{RedisSetup, Reply, on_redis};
 
 use super::scene::{LONG, Scene, Test, eventually, now, test};
@@ -77,10 +77,10 @@ fn writes(scene: &Scene<'_>) {
 fn briefly_read_only(scene: &Scene<'_>) {
     block_on(scene.client.ping()).expect("a response");
     demote(scene);
-    let rejected = scene.proxy.trap(Direction::ToClient, "READONLY", Action::Note, 4);
+    let rejected = scene.proxy.add_trigger(Direction::ToClient, "READONLY", Action::Count, 4);
     let lock = scene.client.lock("a").wait(LONG);
     let waiting = thread::spawn(move || lock.acquire_blocking());
-    eventually("it retries", || scene.proxy.stats().sprung(rejected) >= 3 || waiting.is_finished());
+    eventually("it retries", || scene.proxy.stats().fired(rejected) >= 3 || waiting.is_finished());
     promote(scene);
     drop(waiting.join().expect("no panic").expect("granted after the failover"));
 }
@@ -132,7 +132,7 @@ fn without_a_pause(scene: &Scene<'_>) {
 /// Its name leads to the one that was promoted, and it still answers: with what it had, where that lock is free.
 fn promoted(scene: &Scene<'_>) {
     scene.warm();
-    let next = RedisSetup::new(scene.server.flavour());
+    let next = RedisSetup::new(scene.server.kind());
     on_redis(&next, |next| {
         demote(scene);
         scene.proxy.set_target(next.address());
@@ -158,7 +158,7 @@ fn swallowed(scene: &Scene<'_>) {
     let accepted = scene.proxy.stats().accepted;
     for number in accepted + 1..accepted + 100 {
         for direction in Direction::BOTH {
-            scene.proxy.set(Which::Number(number), direction, Fault::BlackHole);
+            scene.proxy.set(Selector::Number(number), direction, Fault::BlackHole);
         }
     }
     outlasts(&lease);
@@ -170,10 +170,10 @@ fn moved(scene: &Scene<'_>) {
     // The requests', and the renewals'.
     scene.proxy.wait_for(|stats| stats.accepted == 2);
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    let next = RedisSetup::new(scene.server.flavour());
+    let next = RedisSetup::new(scene.server.kind());
     on_redis(&next, |next| {
         scene.proxy.set_target(next.address());
-        scene.proxy.set(Which::Number(1), Direction::ToServer, Fault::CutAfter(0));
+        scene.proxy.set(Selector::Number(1), Direction::ToServer, Fault::CutAfter(0));
         let lease = scene.client.lock("b").ttl(KEPT).acquire_blocking().expect("free");
         outlasts(&lease);
     })
@@ -214,9 +214,9 @@ fn idle(scene: &Scene<'_>) {
     block_on(scene.client.list("", None, 10)).expect("a view");
 }
 
-fn in_a_world(scene: &Scene<'_>) -> (World, Client) {
-    let world = World::new(0);
-    let runtime = Some(Arc::new(Runtime::new(world.sys())));
+fn in_a_world(scene: &Scene<'_>) -> (VirtualRuntime, Client) {
+    let world = VirtualRuntime::new(0);
+    let runtime = Some(Arc::new(Runtime::new(world.env())));
     let options = ClientOptions { runtime, ..ClientOptions::default() };
     let url = scene.proxy.url(&scene.server.url());
     (world, Client::with_options(&url, options).expect("a client"))
@@ -244,7 +244,7 @@ fn idle_for_long(scene: &Scene<'_>) {
 }
 
 /// Runs `future` in a world whose clock goes with the real one.
-fn in_step<T>(world: &World, future: impl Future<Output = T>) -> T {
+fn in_step<T>(world: &VirtualRuntime, future: impl Future<Output = T>) -> T {
     const TICK: Duration = Duration::from_millis(2);
     let mut future = pin!(future);
     loop {

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use super::scene::{LONG, SLACK, Scene, Test, eventually, hear, now, report, test, told};
 
 pub(super) const TESTS: &[Test] = &[
-    Test { name: "with_its_data", setup: RedisSetup::kept, body: with_data },
+    Test { name: "with_its_data", setup: RedisSetup::persistent, body: with_data },
     test("without_its_data", without_data),
     test("changes_nothing_that_it_forgot", forgotten_tenures_are_not_changed),
 ];

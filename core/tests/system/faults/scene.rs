@@ -6,7 +6,7 @@ use std::time::Duration;
 use leasehold::store::redis::LockKeys;
 use leasehold::sys::{BootClock, BootTime, Clock};
 use leasehold::{Client, Lease, LostReason, Name, StoreUrl, block_on};
-use leasehold_testkit::proxy::{Direction, Fault, Proxy, Which};
+use leasehold_testkit::proxy::{Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{RedisServer, RedisSetup, Reply};
 
 /// A lease whose end is waited for.
@@ -66,7 +66,7 @@ impl<'s> Scene<'s> {
     pub(super) fn forget_connections(&self) {
         for number in 1..=self.proxy.stats().accepted {
             for direction in Direction::BOTH {
-                self.proxy.set(Which::Number(number), direction, Fault::BlackHole);
+                self.proxy.set(Selector::Number(number), direction, Fault::BlackHole);
             }
         }
     }

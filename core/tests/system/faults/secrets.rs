@@ -107,10 +107,10 @@ fn passwords(scene: &Scene<'_>) {
     assert_discreet("no rights", &error);
     let stranger = Client::connect(&url("stranger")).expect("a client");
     fails("a wrong password", &stranger, ErrorKind::StoreFailed);
-    scene.proxy.refuse();
+    scene.proxy.refuse_connections();
     let refused = Client::connect(&url("locks")).expect("a client");
     fails("nobody listens", &refused, ErrorKind::StoreUnavailable);
-    scene.proxy.admit();
+    scene.proxy.accept_connections();
     scene.proxy.set_all(Fault::BlackHole);
     let silent = Client::connect(&url("locks")).expect("a client");
     let error = block_on(silent.ping()).expect_err("silence");
@@ -155,7 +155,7 @@ fn fails_to_parse() {
 /// A server that doesn't know the greeting answers with the words of it.
 fn repeated(scene: &Scene<'_>) {
     let mut plain = scene.server.connect(LONG).expect("a connection");
-    let echo = plain.ask(&["HELLO", "3", "AUTH", "locks", PASSWORD]).expect("an answer").text();
+    let echo = plain.query(&["HELLO", "3", "AUTH", "locks", PASSWORD]).expect("an answer").text();
     assert!(echo.contains("n4ry"), "this server doesn't: {echo}");
     let url = format!("redis://locks:{ENCODED}@127.0.0.1:{}", scene.server.port());
     let client = Client::connect(&url).expect("a client");
@@ -175,8 +175,8 @@ fn tokens(scene: &Scene<'_>) {
     let token = scene.token("token");
     assert_eq!(token.len(), 32);
     let shown = format!("{lease:?} {lease:#?}");
-    scene.proxy.refuse();
-    scene.proxy.reset(leasehold_testkit::proxy::Which::All);
+    scene.proxy.refuse_connections();
+    scene.proxy.reset(leasehold_testkit::proxy::Selector::All);
     super::scene::hear(&told);
     block_on(lease.release());
     scene.proxy.heal();
@@ -230,14 +230,14 @@ fn wire(scene: &Scene<'_>) {
         let mut traps = Vec::new();
         for direction in Direction::BOTH {
             for word in ["n4ry", "wiretapped", "EVALSHA", "leasehold"] {
-                traps.push((direction, word, proxy.trap(direction, word, Action::Note, 1)));
+                traps.push((direction, word, proxy.add_trigger(direction, word, Action::Count, 1)));
             }
         }
         talk(&Client::connect(&url).expect("a client"));
         let stats = proxy.stats();
         assert!(stats.to_server.delivered > 1000, "{stats:?}");
         let seen: Vec<_> =
-            traps.iter().filter(|trap| stats.sprung(trap.2) > 0).map(|trap| trap.1).collect();
+            traps.iter().filter(|trap| stats.fired(trap.2) > 0).map(|trap| trap.1).collect();
         report(&format!("{url}: seen on the wire: {seen:?}").replace("n4ry", "…"));
         if readable {
             assert!(seen.contains(&"n4ry") && seen.contains(&"wiretapped"));
@@ -254,7 +254,7 @@ fn another_name(scene: &Scene<'_>) {
 
 fn unknown_authority(scene: &Scene<'_>) {
     let other =
-        RedisServer::start(&over_tls(RedisSetup::new(scene.server.flavour()))).expect("a server");
+        RedisServer::start(&over_tls(RedisSetup::new(scene.server.kind()))).expect("a server");
     let url = format!("{}?ca={}", scene.server.tls_url(), other.ca_path().display());
     assert_refused(scene, &url);
     // Those of the system don't vouch for it either.

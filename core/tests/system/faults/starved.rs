@@ -60,10 +60,10 @@ fn keeps(scene: &Scene<'_>, runtime: &Runtime, client: &Client) {
     let lease = runtime.block_on(runtime.spawn(lock.acquire())).expect("no panic").expect("free");
     let fence = lease.fencing_token();
     saturated(runtime, || {
-        let renewals = scene.proxy.trap(Direction::ToServer, "starved", Action::Note, 5);
+        let renewals = scene.proxy.add_trigger(Direction::ToServer, "starved", Action::Count, 5);
         let began = now();
         // One at each third of it, less the jitter.
-        scene.proxy.wait_for(|stats| stats.sprung(renewals) == 5);
+        scene.proxy.wait_for(|stats| stats.fired(renewals) == 5);
         // Sooner where a renewal was sent twice.
         eventually("three leases would be over", || now().since(began) > 3 * ttl);
         assert!(lease.is_held(), "{:?}", lease.lost_reason());

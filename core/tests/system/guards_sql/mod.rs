@@ -6,8 +6,8 @@ mod session;
 
 use std::sync::Arc;
 
-use leasehold_testkit::folder;
-use leasehold_testkit::server::OneServer;
+use leasehold_testkit::server::SharedSqlServer;
+use leasehold_testkit::tempdir;
 use libtest_mimic::{Completion, Failed, Trial};
 
 use cases::{CASES, Case};
@@ -15,7 +15,7 @@ use session::Place;
 
 const LEVELS: [&str; 4] = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
-pub(crate) fn trials([postgres, mariadb]: &[Arc<OneServer>; 2]) -> Vec<Trial> {
+pub(crate) fn trials([postgres, mariadb]: &[Arc<SharedSqlServer>; 2]) -> Vec<Trial> {
     let mut trials = Vec::new();
     for (name, case) in CASES {
         trials.push(Trial::ignorable_test(format!("sqlite::{name}"), move || on_sqlite(*case)));
@@ -40,7 +40,7 @@ pub(crate) fn trials([postgres, mariadb]: &[Arc<OneServer>; 2]) -> Vec<Trial> {
 }
 
 fn on_sqlite(case: Case) -> Result<Completion, Failed> {
-    let folder = folder("guards").expect("a folder");
+    let folder = tempdir("guards").expect("a folder");
     let path = folder.path().join("data.db");
     let made = rusqlite::Connection::open(&path).expect("a database");
     made.pragma_update(None, "journal_mode", "WAL").expect("a setting");

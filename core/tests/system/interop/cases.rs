@@ -1,235 +1,261 @@
-//! Who holds, who waits, who dies and who sleeps. Each says what it saw, for the table.
+//! Tests with one leasehold client and one peer. Each returns a summary for the report.
 
-use leasehold::{ReleaseStatus, block_on};
+use std::time::Duration;
+
+use leasehold::{Lease, ReleaseStatus, block_on};
+use leasehold_testkit::interop::{
+    AcquireArgs, AcquireOutcome, Layout, Library, Peer, ReleaseOutcome,
+};
 use leasehold_testkit::oracle::boot_nanos;
-use leasehold_testkit::peer::{Layout, Library, Outcome, Peer, Released, Want};
 use leasehold_testkit::server::Reply;
 
-use super::scene::{LONG, NAME, ROUNDING, SHORT, Scene, Way, between, our_bound};
+use super::fixture::{
+    CLOCK_TOLERANCE, InteropFixture, LONG_TTL, MAX_DETECTION_DELAY, Mode, NAME, SHORT_TTL, between,
+};
 
 pub(super) struct Case {
     pub(super) name: &'static str,
+    /// The column title in the report.
     pub(super) title: &'static str,
-    pub(super) applies: fn(&Library, Way) -> bool,
-    pub(super) body: fn(&Scene<'_>) -> String,
+    pub(super) applies: fn(&Library, Mode) -> bool,
+    pub(super) body: fn(&InteropFixture<'_>) -> String,
+}
+
+macro_rules! case {
+    ($body:ident, $title:literal, $applies:ident) => {
+        Case { name: stringify!($body), title: $title, applies: $applies, body: $body }
+    };
 }
 
 pub(super) const CASES: [Case; 9] = [
-    Case { name: "they_hold", title: "they hold, we wait", applies: speaks, body: they_hold },
-    Case { name: "we_hold", title: "we hold, they wait", applies: speaks, body: we_hold },
-    Case { name: "they_die", title: "they are killed", applies: speaks, body: they_die },
-    Case { name: "we_die", title: "we are killed", applies: speaks, body: we_die },
-    Case { name: "they_expire", title: "they expire", applies: speaks, body: they_expire },
-    Case { name: "they_sleep", title: "they stop renewing", applies: renews, body: they_sleep },
-    Case { name: "we_sleep", title: "we stop renewing", applies: speaks, body: we_sleep },
-    Case { name: "they_stay", title: "they never expire", applies: eternal, body: they_hold_on },
-    Case { name: "other_layout", title: "another layout", applies: is_hash, body: other_layout },
+    case!(leasehold_waits_for_peer, "peer holds, leasehold waits", uses_dialect),
+    case!(peer_waits_for_leasehold, "leasehold holds, peer waits", uses_dialect),
+    case!(leasehold_acquires_after_peer_crash, "peer is killed", uses_dialect),
+    case!(peer_acquires_after_leasehold_crash, "leasehold is killed", uses_dialect),
+    case!(expired_peer_cannot_release, "peer's lock expires", uses_dialect),
+    case!(paused_peer_loses_lock, "peer is paused", supports_renewal),
+    case!(paused_leasehold_loses_lock, "leasehold is paused", uses_dialect),
+    case!(leasehold_waits_for_lock_without_ttl, "peer's lock has no ttl", supports_no_ttl),
+    case!(different_layouts_exclude_each_other, "different layouts", layouts_differ),
 ];
 
-fn speaks(_: &Library, way: Way) -> bool {
-    way != Way::Plain
+fn uses_dialect(_: &Library, mode: Mode) -> bool {
+    mode != Mode::Plain
 }
 
-fn renews(library: &Library, way: Way) -> bool {
-    way == Way::Dialect && library.renews
+fn supports_renewal(library: &Library, mode: Mode) -> bool {
+    mode == Mode::Dialect && library.supports_renewal
 }
 
-fn eternal(library: &Library, way: Way) -> bool {
-    way == Way::Dialect && library.eternal
+fn supports_no_ttl(library: &Library, mode: Mode) -> bool {
+    mode == Mode::Dialect && library.supports_no_ttl
 }
 
-fn is_hash(library: &Library, way: Way) -> bool {
-    library.layout == Layout::Hash && way == Way::Plain
+fn layouts_differ(library: &Library, mode: Mode) -> bool {
+    library.layout == Layout::Hash && mode == Mode::Plain
 }
 
-fn they_hold(scene: &Scene<'_>) -> String {
-    wait_out(scene, Want::now(NAME, LONG))
+fn leasehold_waits_for_peer(fixture: &InteropFixture<'_>) -> String {
+    check_wait_for_peer(fixture, AcquireArgs::new(NAME, LONG_TTL))
 }
 
-/// A lock without an end: a waiter that sleeps for its time to live would never wake, or never
-/// sleep.
-fn they_hold_on(scene: &Scene<'_>) -> String {
-    wait_out(scene, Want::now(NAME, std::time::Duration::ZERO))
+/// A waiter that slept for the key's remaining ttl would either never wake or busy-poll here.
+fn leasehold_waits_for_lock_without_ttl(fixture: &InteropFixture<'_>) -> String {
+    check_wait_for_peer(fixture, AcquireArgs::new(NAME, Duration::ZERO))
 }
 
-fn wait_out(scene: &Scene<'_>, want: Want<'_>) -> String {
-    let mut peer = scene.holding(want);
-    let theirs = scene.token();
-    assert!(scene.try_ours().is_none());
-    let before = scene.server.commandstats();
-    let (lease, took) = std::thread::scope(|scope| {
-        let ours = scene.wait_for_ours(scope);
-        assert_eq!(scene.token(), theirs, "waiting changes nothing");
-        scene.check_new(false);
-        let released = boot_nanos();
-        assert_eq!(peer.release(), scene.done());
-        let (lease, at) = ours.join().expect("we are granted");
-        scene.check_new(true);
-        (lease, between(released, at))
+fn check_wait_for_peer(fixture: &InteropFixture<'_>, args: AcquireArgs<'_>) -> String {
+    let script_calls = || fixture.server.commandstats().get("evalsha").map_or(0, |stat| stat.0);
+    let mut peer = fixture.start_peer_holder(args);
+    let peer_token = fixture.holder_token();
+    assert!(fixture.try_acquire().is_none());
+    let calls_before = script_calls();
+    let (lease, delay) = std::thread::scope(|scope| {
+        let waiter = fixture.spawn_waiter(scope);
+        assert_eq!(fixture.holder_token(), peer_token, "the waiter modified the peer's key");
+        fixture.assert_new_key_exists(false);
+        let released_at = boot_nanos();
+        fixture.release_peer(&mut peer);
+        let (lease, granted_at) = waiter.join().expect("join the waiter");
+        fixture.assert_new_key_exists(true);
+        (lease, between(released_at, granted_at))
     });
-    let calls = |stats: &std::collections::BTreeMap<String, (u64, u64)>| {
-        stats.get("evalsha").map_or(0, |stat| stat.0)
-    };
-    let asked = calls(&scene.server.commandstats()) - calls(&before);
-    assert!(asked < 200, "{asked} requests: we don't wait, we spin");
-    assert!(took <= our_bound(), "we saw it after {took:.1?}");
+    let requests = script_calls() - calls_before;
+    assert!(requests < 200, "the waiter busy-polled, with {requests} requests");
+    assert!(delay <= MAX_DETECTION_DELAY, "granted {delay:.1?} after the release");
     assert!(lease.is_held() && lease.fencing_token() > 0);
-    assert_ne!(scene.token(), theirs);
-    assert_eq!(peer.acquire(Want::now(NAME, LONG)), Outcome::Busy);
+    assert_ne!(fixture.holder_token(), peer_token);
+    let args = AcquireArgs::new(NAME, LONG_TTL);
+    assert_eq!(peer.acquire(args), AcquireOutcome::Busy);
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    scene.check_new(false);
-    assert_eq!(peer.acquire(Want::now(NAME, LONG)), Outcome::Held, "we left nothing in the way");
-    format!("after {:.2} s", took.as_secs_f64())
+    fixture.assert_new_key_exists(false);
+    assert_eq!(peer.acquire(args), AcquireOutcome::Held, "the release did not free the lock");
+    format!("after {:.2} s", delay.as_secs_f64())
 }
 
-fn we_hold(scene: &Scene<'_>) -> String {
-    let lease = scene.try_ours().expect("it is free");
-    let ours = scene.token();
-    let mut peer = scene.peer();
-    assert_eq!(peer.acquire(Want::now(NAME, SHORT)), Outcome::Busy);
-    // For long enough that only our bell wakes one that waits for a bell.
-    scene.have_wait(&mut peer, LONG);
-    assert_eq!(scene.token(), ours);
-    let released = boot_nanos();
+fn peer_waits_for_leasehold(fixture: &InteropFixture<'_>) -> String {
+    let lease = fixture.try_acquire().expect("the lock is free");
+    let leasehold_token = fixture.holder_token();
+    let mut peer = fixture.start_peer();
+    assert_eq!(peer.acquire(AcquireArgs::new(NAME, SHORT_TTL)), AcquireOutcome::Busy);
+    // With a long ttl, a peer that does not poll wakes only if leasehold notifies it.
+    fixture.make_peer_wait(&mut peer, LONG_TTL);
+    assert_eq!(fixture.holder_token(), leasehold_token);
+    let released_at = boot_nanos();
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    assert_eq!(peer.outcome(), Outcome::Held);
-    let took = between(released, boot_nanos());
-    assert!(took <= scene.bell_bound(), "they saw it after {took:.1?}");
-    scene.check_new(false);
-    assert!(scene.token() != ours && scene.try_ours().is_none());
-    assert_eq!(peer.release(), scene.done());
-    assert!(scene.try_ours().is_some());
-    format!("after {:.2} s", took.as_secs_f64())
+    assert_eq!(peer.finish_acquire(), AcquireOutcome::Held);
+    let delay = between(released_at, boot_nanos());
+    assert!(delay <= fixture.max_peer_delay_after_release(), "acquired after {delay:.1?}");
+    fixture.assert_new_key_exists(false);
+    assert!(fixture.holder_token() != leasehold_token && fixture.try_acquire().is_none());
+    fixture.release_peer(&mut peer);
+    assert!(fixture.try_acquire().is_some());
+    format!("after {:.2} s", delay.as_secs_f64())
 }
 
-fn they_die(scene: &Scene<'_>) -> String {
-    let asked = boot_nanos();
-    let mut peer = scene.holding(Want::now(NAME, SHORT));
-    let held = boot_nanos();
+fn leasehold_acquires_after_peer_crash(fixture: &InteropFixture<'_>) -> String {
+    let requested_at = boot_nanos();
+    let mut peer = fixture.start_peer_holder(AcquireArgs::new(NAME, SHORT_TTL));
+    let held_at = boot_nanos();
     std::thread::scope(|scope| {
-        let ours = scene.wait_for_ours(scope);
+        let waiter = fixture.spawn_waiter(scope);
         peer.kill();
-        let (lease, at) = ours.join().expect("we are granted");
+        let (lease, granted_at) = waiter.join().expect("join the waiter");
         assert!(lease.is_held());
-        after_expiry(between(asked, at), between(held, at))
+        check_granted_at_expiry(between(requested_at, granted_at), between(held_at, granted_at))
     })
 }
 
-/// That we were granted after the end of their lock and soon after; how long after.
-fn after_expiry(since_asked: std::time::Duration, since_held: std::time::Duration) -> String {
-    assert!(since_asked + ROUNDING >= SHORT, "after {since_asked:.1?}: before it expired");
-    assert!(since_held <= SHORT + our_bound(), "only after {since_held:.1?}");
-    format!("{:.2} s after expiry", since_held.saturating_sub(SHORT).as_secs_f64())
+/// Asserts that leasehold was granted the lock soon after the peer's ttl expired, and not before.
+/// The ttl started between the peer's request and its response.
+fn check_granted_at_expiry(since_request: Duration, since_response: Duration) -> String {
+    assert!(
+        since_request + CLOCK_TOLERANCE >= SHORT_TTL,
+        "granted after {since_request:.1?}, before the peer's lock expired"
+    );
+    assert!(
+        since_response <= SHORT_TTL + MAX_DETECTION_DELAY,
+        "granted only after {since_response:.1?}"
+    );
+    format!("{:.2} s after expiry", since_response.saturating_sub(SHORT_TTL).as_secs_f64())
 }
 
-fn we_die(scene: &Scene<'_>) -> String {
-    let mut peer = scene.peer();
-    let (mut holder, granted) = scene.our_process(SHORT);
-    assert_eq!(peer.acquire(Want::now(NAME, SHORT)), Outcome::Busy);
-    scene.have_wait(&mut peer, SHORT);
+fn peer_acquires_after_leasehold_crash(fixture: &InteropFixture<'_>) -> String {
+    let mut peer = fixture.start_peer();
+    let (mut holder, granted_at) = fixture.start_leasehold_holder(SHORT_TTL);
+    assert_eq!(peer.acquire(AcquireArgs::new(NAME, SHORT_TTL)), AcquireOutcome::Busy);
+    fixture.make_peer_wait(&mut peer, SHORT_TTL);
     holder.kill();
-    let killed = boot_nanos();
-    let left = scene.server.admin(&["PTTL", &scene.key]).integer();
-    let left = std::time::Duration::from_millis(u64::try_from(left).expect("our lock expires"));
-    assert_eq!(peer.outcome(), Outcome::Held);
-    let after = between(killed, boot_nanos());
-    assert!(between(granted, boot_nanos()) + ROUNDING >= SHORT && after + ROUNDING >= left);
-    assert!(after <= left + scene.their_bound(), "after {after:.1?}, {left:.1?} were left");
-    format!("{:.2} s after expiry", after.saturating_sub(left).as_secs_f64())
+    let killed_at = boot_nanos();
+    let remaining = fixture.server.admin(&["PTTL", &fixture.key]).integer();
+    let remaining = Duration::from_millis(u64::try_from(remaining).expect("the key has a ttl"));
+    assert_eq!(peer.finish_acquire(), AcquireOutcome::Held);
+    let delay = between(killed_at, boot_nanos());
+    assert!(between(granted_at, boot_nanos()) + CLOCK_TOLERANCE >= SHORT_TTL);
+    assert!(delay + CLOCK_TOLERANCE >= remaining);
+    assert!(
+        delay <= remaining + fixture.max_peer_delay_after_expiry(),
+        "acquired after {delay:.1?}, but the remaining ttl was {remaining:.1?}"
+    );
+    format!("{:.2} s after expiry", delay.saturating_sub(remaining).as_secs_f64())
 }
 
-fn they_expire(scene: &Scene<'_>) -> String {
-    let asked = boot_nanos();
-    let mut peer = scene.holding(Want::now(NAME, SHORT));
-    let held = boot_nanos();
+fn expired_peer_cannot_release(fixture: &InteropFixture<'_>) -> String {
+    let requested_at = boot_nanos();
+    let mut peer = fixture.start_peer_holder(AcquireArgs::new(NAME, SHORT_TTL));
+    let held_at = boot_nanos();
     std::thread::scope(|scope| {
-        let (lease, at) = scene.wait_for_ours(scope).join().expect("we are granted");
-        stay_ours(scene, &mut peer, &lease);
-        after_expiry(between(asked, at), between(held, at))
+        let (lease, granted_at) = fixture.spawn_waiter(scope).join().expect("join the waiter");
+        check_stale_peer_has_no_effect(fixture, &mut peer, &lease);
+        check_granted_at_expiry(between(requested_at, granted_at), between(held_at, granted_at))
     })
 }
 
-fn they_sleep(scene: &Scene<'_>) -> String {
-    let mut peer = scene.holding(Want::now(NAME, SHORT).renewed());
+fn paused_peer_loses_lock(fixture: &InteropFixture<'_>) -> String {
+    let mut peer = fixture.start_peer_holder(AcquireArgs::new(NAME, SHORT_TTL).renewed());
     std::thread::scope(|scope| {
-        let ours = scene.wait_for_ours(scope);
-        let stopped = boot_nanos();
-        peer.stop();
-        let (lease, at) = ours.join().expect("we are granted");
-        let took = between(stopped, at);
-        assert!(took <= SHORT + our_bound(), "only after {took:.1?}");
-        peer.wake();
-        stay_ours(scene, &mut peer, &lease);
-        format!("after {:.2} s of a ttl of {SHORT:?}", took.as_secs_f64())
+        let waiter = fixture.spawn_waiter(scope);
+        let paused_at = boot_nanos();
+        peer.pause();
+        let (lease, granted_at) = waiter.join().expect("join the waiter");
+        let delay = between(paused_at, granted_at);
+        assert!(delay <= SHORT_TTL + MAX_DETECTION_DELAY, "granted only after {delay:.1?}");
+        peer.resume();
+        check_stale_peer_has_no_effect(fixture, &mut peer, &lease);
+        format!("after {:.2} s, with a ttl of {SHORT_TTL:?}", delay.as_secs_f64())
     })
 }
 
-/// Nothing that a holder does whose lock has passed to us touches ours.
-fn stay_ours(scene: &Scene<'_>, peer: &mut Peer, lease: &leasehold::Lease) {
-    let ours = scene.token();
-    if scene.library.extends {
-        assert_eq!(peer.extend(LONG * 2), Released::NotHeld);
+/// Asserts that a peer that has lost the lock can neither extend nor release `lease`.
+fn check_stale_peer_has_no_effect(fixture: &InteropFixture<'_>, peer: &mut Peer, lease: &Lease) {
+    let leasehold_token = fixture.holder_token();
+    if fixture.library.supports_extend {
+        assert_eq!(peer.extend(LONG_TTL * 2), ReleaseOutcome::NotHeld);
     }
-    let released = peer.release();
-    assert!(scene.is_loss(&released), "{released:?}");
-    assert_eq!(scene.token(), ours);
+    let outcome = peer.release();
+    assert!(fixture.is_loss(&outcome), "{outcome:?}");
+    assert_eq!(fixture.holder_token(), leasehold_token);
     assert!(lease.is_held());
-    let left = scene.server.admin(&["PTTL", &scene.key]).integer();
-    assert!(left > 0 && left <= 2 * LONG.as_millis() as i64, "{left}");
+    let remaining = fixture.server.admin(&["PTTL", &fixture.key]).integer();
+    assert!(remaining > 0 && remaining <= 2 * LONG_TTL.as_millis() as i64, "{remaining}");
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
 }
 
-fn we_sleep(scene: &Scene<'_>) -> String {
-    let mut peer = scene.peer();
-    let (mut holder, granted) = scene.our_process(SHORT);
-    scene.have_wait(&mut peer, SHORT);
-    holder.stop();
-    let stopped = boot_nanos();
-    assert_eq!(peer.outcome(), Outcome::Held);
-    let (took, at) = (between(stopped, boot_nanos()), boot_nanos());
-    assert!(between(granted, at) + ROUNDING >= SHORT);
-    // With the time that only the server keeps a lock, for a clock that runs slow.
-    assert!(took <= SHORT * 2 + scene.their_bound(), "only after {took:.1?}");
-    // For as long as we look, and renewed by who can: else it would end by itself.
-    let kept = scene.server.admin(&["PEXPIRE", &scene.key, &LONG.as_millis().to_string()]);
-    assert_eq!(kept, Reply::Integer(1));
-    let theirs = scene.token();
-    holder.wake();
-    holder.say("held");
-    let ours = holder.wait_for("held ");
-    assert!(ours.starts_with("false"), "we believe that we hold it: {ours}");
-    holder.say("release");
-    let released = holder.wait_for("released ");
-    assert_eq!(scene.token(), theirs, "our {released} ended theirs");
-    assert_eq!(peer.release(), scene.done());
-    format!("after {:.2} s of a ttl of {SHORT:?}", took.as_secs_f64())
+fn paused_leasehold_loses_lock(fixture: &InteropFixture<'_>) -> String {
+    let mut peer = fixture.start_peer();
+    let (mut holder, granted_at) = fixture.start_leasehold_holder(SHORT_TTL);
+    fixture.make_peer_wait(&mut peer, SHORT_TTL);
+    holder.pause();
+    let paused_at = boot_nanos();
+    assert_eq!(peer.finish_acquire(), AcquireOutcome::Held);
+    let (delay, acquired_at) = (between(paused_at, boot_nanos()), boot_nanos());
+    assert!(between(granted_at, acquired_at) + CLOCK_TOLERANCE >= SHORT_TTL);
+    // The second ttl allows for the lock-delay.
+    assert!(
+        delay <= SHORT_TTL * 2 + fixture.max_peer_delay_after_expiry(),
+        "acquired only after {delay:.1?}"
+    );
+    // Extend the peer's lock, so that it does not expire during the checks below.
+    let long_ttl = LONG_TTL.as_millis().to_string();
+    assert_eq!(fixture.server.admin(&["PEXPIRE", &fixture.key, &long_ttl]), Reply::Integer(1));
+    let peer_token = fixture.holder_token();
+    holder.resume();
+    holder.send_line("held");
+    let held = holder.wait_for("held ");
+    assert!(held.starts_with("false"), "the resumed holder considers its lease valid: {held}");
+    holder.send_line("release");
+    let status = holder.wait_for("released ");
+    assert_eq!(fixture.holder_token(), peer_token, "a stale release ({status}) freed the lock");
+    fixture.release_peer(&mut peer);
+    format!("after {:.2} s, with a ttl of {SHORT_TTL:?}", delay.as_secs_f64())
 }
 
-/// A key of another layout is another's lock: never free, never a crash.
-fn other_layout(scene: &Scene<'_>) -> String {
-    let seen = wait_out_layout(scene);
-    let lease = scene.try_ours().expect("it is free");
-    let mut peer = scene.peer();
-    let outcome = peer.acquire(Want::now(NAME, SHORT));
-    let refused = matches!(&outcome, Outcome::Failed(why) if why.contains("WRONGTYPE"));
-    assert!(refused && lease.is_held(), "{outcome:?}");
+/// leasehold treats a key of another data type as a busy lock, rather than as free or as an error.
+fn different_layouts_exclude_each_other(fixture: &InteropFixture<'_>) -> String {
+    let delay = wait_for_other_layout(fixture).as_secs_f64();
+    let lease = fixture.try_acquire().expect("the lock is free");
+    let mut peer = fixture.start_peer();
+    let outcome = peer.acquire(AcquireArgs::new(NAME, SHORT_TTL));
+    let rejected = matches!(&outcome, AcquireOutcome::Failed(error) if error.contains("WRONGTYPE"));
+    assert!(rejected && lease.is_held(), "{outcome:?}");
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    format!("we wait, {seen}; they fail with WRONGTYPE")
+    format!("leasehold acquires after {delay:.2} s; the peer fails with WRONGTYPE")
 }
 
-fn wait_out_layout(scene: &Scene<'_>) -> String {
-    let mut peer = scene.holding(Want::now(NAME, LONG));
-    let theirs = scene.token();
-    assert!(scene.try_ours().is_none());
+/// Returns the time from the peer's release to leasehold's grant.
+fn wait_for_other_layout(fixture: &InteropFixture<'_>) -> Duration {
+    let mut peer = fixture.start_peer_holder(AcquireArgs::new(NAME, LONG_TTL));
+    let peer_token = fixture.holder_token();
+    assert!(fixture.try_acquire().is_none());
     std::thread::scope(|scope| {
-        let ours = scene.wait_for_ours(scope);
-        assert_eq!(scene.token(), theirs, "waiting changes nothing");
-        let released = boot_nanos();
-        assert_eq!(peer.release(), scene.done());
-        let (lease, at) = ours.join().expect("we are granted");
-        let took = between(released, at);
-        assert!(took <= our_bound(), "we saw it after {took:.1?}");
+        let waiter = fixture.spawn_waiter(scope);
+        assert_eq!(fixture.holder_token(), peer_token, "the waiter modified the peer's key");
+        let released_at = boot_nanos();
+        fixture.release_peer(&mut peer);
+        let (lease, granted_at) = waiter.join().expect("join the waiter");
+        let delay = between(released_at, granted_at);
+        assert!(delay <= MAX_DETECTION_DELAY, "granted {delay:.1?} after the release");
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-        format!("after {:.2} s", took.as_secs_f64())
+        delay
     })
 }

@@ -1,68 +1,77 @@
-//! How we wait for a holder that tells us nothing, by the store's own word.
+//! Store-level tests of polling for a foreign holder, and of notifying foreign waiters.
 
 use std::time::Duration;
 
 use leasehold::store::AcquireRequest;
 use leasehold::store::queue::AcquireResponse;
 use leasehold::store::redis::Dialect;
-use leasehold_testkit::contract::{HEARTBEAT, RedisRig, Scene, Way};
-use leasehold_testkit::server::{Flavour, Resp};
+use leasehold_testkit::contract::{Fixture, HEARTBEAT_INTERVAL, RedisHarness, RedisVariant};
+use leasehold_testkit::server::{RedisConnection, ServerKind};
 
-use super::scene::{LONG, SHORT};
+use super::fixture::{LONG_TTL, SHORT_TTL};
 
-/// Only the first in line looks often, and never past the expiry.
-pub(super) fn looks() -> Result<String, String> {
-    let mut rig = RedisRig::new(Flavour::Redis, Way::Plain)?;
-    let mut other = other(&rig);
-    let mut scene = Scene::new(&mut rig);
-    let (first, second) = (scene.patient("foreign"), scene.patient("foreign"));
-    let look = |scene: &Scene<'_>, ask: &AcquireRequest| match scene.acquire(ask) {
-        AcquireResponse::Queued { is_head: first, retry_after: look_again_in, .. } => {
-            (first, look_again_in)
-        }
-        other => panic!("should wait, not {other:?}"),
+/// A foreign holder sends no notification, so the head of the queue polls. It never sleeps past the
+/// expiry of the foreign lock.
+pub(super) fn only_queue_head_polls() -> Result<String, String> {
+    let mut harness = RedisHarness::new(ServerKind::Redis, RedisVariant::Plain)?;
+    let mut connection = raw_connection(&harness);
+    let mut fixture = Fixture::new(&mut harness);
+    let (first, second) = (fixture.long_waiter("foreign"), fixture.long_waiter("foreign"));
+    let poll = |fixture: &Fixture<'_>, request: &AcquireRequest| match fixture.acquire(request) {
+        AcquireResponse::Queued { is_head, retry_after, .. } => (is_head, retry_after),
+        other => panic!("expected Queued, got {other:?}"),
     };
-    let hold = |other: &mut Resp, ttl: Duration| {
+    let set_foreign_lock = |connection: &mut RedisConnection, ttl: Duration| {
         let ttl = ttl.as_millis().to_string();
-        let reply = other.ask(&["SET", "foreign", "another's", "PX", &ttl]).expect("an answer");
+        let reply =
+            connection.query(&["SET", "foreign", "foreign-token", "PX", &ttl]).expect("SET");
         assert_eq!(reply.text(), "OK");
     };
-    hold(&mut other, LONG);
-    let (is_first, often) = look(&scene, &first);
+    set_foreign_lock(&mut connection, LONG_TTL);
+    let (is_head, interval) = poll(&fixture, &first);
     let (low, high) = (Duration::from_millis(90), Duration::from_millis(110));
-    assert!(is_first && often >= low && often <= high, "{often:?}");
-    assert_eq!(look(&scene, &second), (false, HEARTBEAT));
-    hold(&mut other, Duration::from_millis(40));
-    let (_, soon) = look(&scene, &first);
-    assert!(soon <= Duration::from_millis(41), "{soon:?}: not at its expiry");
-    assert_eq!(other.ask(&["DEL", "foreign"]).expect("an answer").integer(), 1);
-    scene.grant(&first);
-    assert_eq!(look(&scene, &second), (true, HEARTBEAT), "we tell each other");
-    assert!(HEARTBEAT < SHORT);
-    Ok(format!("the first looks again after {often:.0?}, the second after {HEARTBEAT:?}"))
+    assert!(is_head && interval >= low && interval <= high, "{interval:?}");
+    assert_eq!(poll(&fixture, &second), (false, HEARTBEAT_INTERVAL));
+    set_foreign_lock(&mut connection, Duration::from_millis(40));
+    let (_, delay) = poll(&fixture, &first);
+    assert!(delay <= Duration::from_millis(41), "the next poll in {delay:?} is after the expiry");
+    assert_eq!(connection.query(&["DEL", "foreign"]).expect("DEL").integer(), 1);
+    fixture.grant(&first);
+    assert_eq!(
+        poll(&fixture, &second),
+        (true, HEARTBEAT_INTERVAL),
+        "a leasehold holder needs no polling"
+    );
+    assert!(HEARTBEAT_INTERVAL < SHORT_TTL);
+    Ok(format!(
+        "the head retries after {interval:.0?}, the next waiter after {HEARTBEAT_INTERVAL:?}"
+    ))
 }
 
-/// A bell that nobody hears: one element, and gone before it can wake who comes much later.
-pub(super) fn a_bell_ends() -> Result<String, String> {
-    let mut rig = RedisRig::new(Flavour::Redis, Way::Dialect(Dialect::PythonRedisLock))?;
-    let mut other = other(&rig);
-    let mut scene = Scene::new(&mut rig);
+/// python-redis-lock's signal list keeps at most one element and expires, so that an old release
+/// cannot wake a much later waiter.
+pub(super) fn unread_notification_expires() -> Result<String, String> {
+    let mut harness =
+        RedisHarness::new(ServerKind::Redis, RedisVariant::Dialect(Dialect::PythonRedisLock))?;
+    let mut connection = raw_connection(&harness);
+    let mut fixture = Fixture::new(&mut harness);
     for _ in 0..3 {
-        let ask = scene.ask("bell");
-        scene.grant(&ask);
-        scene.release(&ask);
+        let request = fixture.request("name");
+        fixture.grant(&request);
+        fixture.release(&request);
     }
-    let mut ask = |command: &str| other.ask(&[command, "lock-signal:bell"]).expect("an answer");
-    assert_eq!(ask("LLEN").integer(), 1);
-    let left = ask("PTTL").integer();
-    assert!((1..=1000).contains(&left), "{left}");
-    Ok(format!("one element for {left} ms"))
+    let mut query =
+        |command: &str| connection.query(&[command, "lock-signal:name"]).expect(command);
+    assert_eq!(query("LLEN").integer(), 1);
+    let remaining = query("PTTL").integer();
+    assert!((1..=1000).contains(&remaining), "{remaining}");
+    Ok(format!("one element, with a ttl of {remaining} ms"))
 }
 
-/// A client of the rig's database without any library.
-pub(super) fn other(rig: &RedisRig) -> Resp {
-    let mut other = rig.server().connect(LONG).expect("a connection");
-    let selected = other.ask(&["SELECT", &rig.database().to_string()]).expect("an answer");
-    assert_eq!(selected.text(), "OK");
-    other
+/// Opens a plain connection to the harness's database.
+pub(super) fn raw_connection(harness: &RedisHarness) -> RedisConnection {
+    let mut connection = harness.server().connect(LONG_TTL).expect("connect");
+    let reply = connection.query(&["SELECT", &harness.database().to_string()]).expect("SELECT");
+    assert_eq!(reply.text(), "OK");
+    connection
 }

@@ -1,102 +1,101 @@
-//! leasehold and the locks that people already run, on one real server: whoever holds, waits, dies
-//! or sleeps, there is one holder. The libraries are the published ones, unmodified
-//! (testkit/peers), each in a process of its own; that the table of their keys is true is the
-//! testkit's own test (testkit/tests/peers.rs).
+//! Tests that leasehold and unmodified third-party lock libraries (`testkit/peers`) exclude each
+//! other on a real server, including when a holder crashes or is paused.
 //!
-//! leasehold speaks each library's dialect, and for one of each layout also locks twice, in a layout
-//! of its own and in that dialect, as during a migration.
+//! leasehold runs in each library's dialect, and in dual mode, in which it holds both its own key
+//! and the library's key, as during a migration.
 //!
-//! Each case answers with what was seen, and the run ends with a table of that in
-//! target/interop.md. Where a library can't be had its cases are ignored, unless `REQUIRE` names
+//! Each test returns a summary of what it measured. A full run writes the summaries to
+//! `target/interop.md`. A library's tests are ignored if it is unavailable, unless `REQUIRE` lists
 //! `peers`.
 
 mod cases;
+mod contention;
+mod fixture;
 mod foreign;
-mod migrate;
-mod mix;
-mod scene;
-mod table;
+mod migration;
+mod report;
 
 use leasehold_testkit::contract::required;
-use leasehold_testkit::peer::{ALL, Library, on_peers};
-use leasehold_testkit::server::{Flavour, RedisServer, RedisSetup, on_redis};
+use leasehold_testkit::interop::{LIBRARIES, Library, on_peers};
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
 use libtest_mimic::{Completion, Trial};
 
 use cases::CASES;
-use scene::{Scene, Way};
-use table::{Place, Table, row};
+use fixture::{InteropFixture, Mode};
+use report::{CellKey, FAILED, Report, row_title};
 
-/// A case on a server of its own, and what it saw.
-type Body = fn(&RedisServer) -> String;
-/// One on a store of the contract's; an error where there is no server.
-type StoreBody = fn() -> Result<String, String>;
+/// A test that runs on a dedicated server and returns a summary.
+type ServerTest = fn(&RedisServer) -> String;
+/// A test that uses the store interface directly. It returns an error if Redis is unavailable.
+type StoreTest = fn() -> Result<String, String>;
 
-pub(crate) fn trials(table: &'static Table) -> Vec<Trial> {
+pub(crate) fn trials(report: &'static Report) -> Vec<Trial> {
     let mut trials = Vec::new();
-    for crowd in mix::crowds() {
-        let (flavour, who) = (crowd.flavour, crowd.theirs.clone());
-        let name = format!("mix::{}::{}", flavour.name(), crowd.name);
-        let place = ("all at once".to_owned(), flavour.name());
-        let run = move |server: &RedisServer| mix::mix(server, &crowd);
-        trials.push(trial(table, place, &name, who, flavour, run));
+    for group in contention::groups() {
+        let (kind, libraries) = (group.server_kind, group.libraries.clone());
+        let name = format!("contention::{}::{}", kind.name(), group.name);
+        let cell = ("contention".to_owned(), kind.name());
+        let run = move |server: &RedisServer| contention::check_mutual_exclusion(server, &group);
+        trials.push(trial(report, cell, &name, libraries, kind, run));
     }
-    for library in ALL {
-        for (way, case) in Way::ALL.into_iter().flat_map(|way| CASES.map(|case| (way, case))) {
-            if (case.applies)(library, way) {
-                let run =
-                    move |server: &RedisServer| (case.body)(&Scene::new(server, library, way));
-                let place = (row(library, way), case.title);
-                let name = format!("{}::{way:?}::{}", library.name, case.name).to_lowercase();
-                trials.push(trial(table, place, &name, vec![library], Flavour::Redis, run));
+    for library in LIBRARIES {
+        for (mode, case) in Mode::ALL.into_iter().flat_map(|mode| CASES.map(|case| (mode, case))) {
+            if (case.applies)(library, mode) {
+                let run = move |server: &RedisServer| {
+                    (case.body)(&InteropFixture::new(server, library, mode))
+                };
+                let cell = (row_title(library, mode), case.title);
+                let name = format!("{}::{mode:?}::{}", library.name, case.name).to_lowercase();
+                trials.push(trial(report, cell, &name, vec![library], ServerKind::Redis, run));
             }
         }
     }
-    let migrations: [(&'static str, Body); 4] = [
-        ("one_queue", migrate::one_queue),
-        ("never_half", migrate::never_half),
-        ("lost_with_either", migrate::lost_with_either),
-        ("strangers", migrate::strangers),
+    let migration_tests: [(&'static str, ServerTest); 4] = [
+        ("clients_share_one_queue", migration::clients_share_one_queue),
+        ("dual_waiter_needs_both_keys", migration::dual_waiter_needs_both_keys),
+        ("losing_either_key_ends_lease", migration::losing_either_key_ends_lease),
+        ("no_hand_off_between_layouts", migration::no_hand_off_between_layouts),
     ];
-    for (name, body) in migrations {
-        let place = ("several clients of ours".to_owned(), name);
-        let name = format!("migrate::{name}");
-        trials.push(trial(table, place, &name, Vec::new(), Flavour::Redis, body));
+    for (name, body) in migration_tests {
+        let cell = ("migration".to_owned(), name);
+        let name = format!("migration::{name}");
+        trials.push(trial(report, cell, &name, Vec::new(), ServerKind::Redis, body));
     }
-    let stores: [(&'static str, StoreBody); 4] = [
-        ("shared_keys", migrate::shared_keys),
-        ("one_half_shortened", migrate::one_half_shortened),
-        ("looks", foreign::looks),
-        ("a_bell_ends", foreign::a_bell_ends),
+    let store_tests: [(&'static str, StoreTest); 4] = [
+        ("names_sharing_a_key_conflict", migration::names_sharing_a_key_conflict),
+        ("renewal_extends_both_keys", migration::renewal_extends_both_keys),
+        ("only_queue_head_polls", foreign::only_queue_head_polls),
+        ("unread_notification_expires", foreign::unread_notification_expires),
     ];
-    for (name, body) in stores {
+    for (name, body) in store_tests {
         trials.push(Trial::ignorable_test(format!("store::{name}"), move || match body() {
-            Ok(seen) => {
-                println!("{name}: {seen}");
+            Ok(summary) => {
+                println!("{name}: {summary}");
                 Ok(Completion::Completed)
             }
-            Err(why) if required("redis") => Err(why.into()),
-            Err(why) => Ok(Completion::ignored_with(why)),
+            Err(reason) if required("redis") => Err(reason.into()),
+            Err(reason) => Ok(Completion::ignored_with(reason)),
         }));
     }
     trials
 }
 
 fn trial(
-    table: &'static Table,
-    place: Place,
+    report: &'static Report,
+    cell: CellKey,
     name: &str,
     libraries: Vec<&'static Library>,
-    flavour: Flavour,
+    kind: ServerKind,
     body: impl FnOnce(&RedisServer) -> String + Send + 'static,
 ) -> Trial {
     Trial::ignorable_test(name, move || {
         on_peers(&libraries, || {
-            on_redis(&RedisSetup::new(flavour), |server| {
-                // Until the body says something else.
-                table.enter(&place, "FAILED");
-                let seen = body(server);
-                println!("{}: {}: {seen}", place.0, place.1);
-                table.enter(&place, &seen);
+            on_redis(&RedisSetup::new(kind), |server| {
+                // This entry remains if the body panics.
+                report.record(&cell, FAILED);
+                let summary = body(server);
+                println!("{}: {}: {summary}", cell.0, cell.1);
+                report.record(&cell, &summary);
             })
         })
     })

@@ -462,12 +462,12 @@ async fn wrong_requests_are_refused(scene: &Scene) {
 async fn another_process_hears_and_gives_back(scene: &Scene) {
     let (mut holder, granted) = line(scene.holder("far"), "granted").await;
     let fence: u64 = granted.split(' ').next().expect("a fence").parse().expect("a number");
-    holder.say("listen");
+    holder.send_line("listen");
     let (holder, _) = line(holder, "listening").await;
     let asking = asking(&scene.clients[1], "far", LONG);
     let (mut holder, asked) = line(holder, "asked").await;
     assert_eq!(asked, format!("{} it is needed", std::process::id()));
-    holder.say("release");
+    holder.send_line("release");
     let (_holder, _) = line(holder, "released Released").await;
     let found = asking.await.expect("no panic").expect("an answer");
     assert!(

@@ -8,7 +8,7 @@ use leasehold::{
     AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink, ClientOptions, Error, ErrorKind,
     LockOptions, RequestReleaseResult, Result, block_on,
 };
-use leasehold_testkit::folder;
+use leasehold_testkit::tempdir;
 
 use super::scene::{LONG, SHORT, Scene, ask, heard};
 
@@ -188,7 +188,7 @@ fn what_is_refused_is_told_of() {
 fn lines_of_many_writers_are_whole() {
     const WRITERS: usize = 8;
     const EVENTS: usize = 25;
-    let folder = folder("audit").expect("a folder");
+    let folder = tempdir("audit").expect("a folder");
     let path = folder.path().join("audit.jsonl");
     std::thread::scope(|scope| {
         for writer in 0..WRITERS {
@@ -227,7 +227,7 @@ fn lines_of_many_writers_are_whole() {
 
 /// As a full disk leaves it.
 fn a_part_of_a_line_hides_no_event() {
-    let folder = folder("audit").expect("a folder");
+    let folder = tempdir("audit").expect("a folder");
     let path = folder.path().join("audit.jsonl");
     std::fs::write(&path, "{\"action\":\"evi").expect("a file");
     let file = AuditFile::open(&path).expect("a file");
@@ -243,7 +243,7 @@ fn a_part_of_a_line_hides_no_event() {
 }
 
 fn a_file_that_cant_be_written_is_an_error() {
-    let folder = folder("audit").expect("a folder");
+    let folder = tempdir("audit").expect("a folder");
     let error = AuditFile::open(folder.path()).expect_err("a folder is no file");
     assert_eq!(error.kind(), ErrorKind::StoreFailed);
     assert!(error.message().contains(&folder.path().display().to_string()), "{error}");

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold::manager::{Config, LockConfig, LockType, Manager, Permissions};
 use leasehold::{ErrorKind, WaitTimeout};
-use leasehold_testkit::{folder, property};
+use leasehold_testkit::{property, tempdir};
 
 pub(super) const PLAIN: &[super::Plain] = super::plain![
     everything_can_be_said_in_toml,
@@ -307,7 +307,7 @@ fn no_secret_is_shown() {
 }
 
 fn a_file_is_named_in_its_errors() {
-    let folder = folder("configuration").expect("a folder");
+    let folder = tempdir("configuration").expect("a folder");
     let path = folder.path().join("locks.toml");
     let error = Manager::from_file(&path).expect_err("there is none");
     assert_eq!(error.kind(), ErrorKind::StoreFailed);

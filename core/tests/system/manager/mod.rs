@@ -12,8 +12,8 @@ mod scene;
 use std::pin::Pin;
 use std::time::Duration;
 
-use leasehold_testkit::folder;
-use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::tempdir;
 use libtest_mimic::Trial;
 use scene::Scene;
 
@@ -71,12 +71,12 @@ pub(crate) fn trials() -> Vec<Trial> {
             }));
         }
         trials.push(Trial::test(format!("sqlite::{name}"), move || {
-            let folder = folder("manager").map_err(|error| error.to_string())?;
+            let folder = tempdir("manager").map_err(|error| error.to_string())?;
             play(case, &Scene::on_sqlite(folder.path()));
             Ok(())
         }));
         trials.push(Trial::ignorable_test(format!("redis::{name}"), move || {
-            on_redis(&RedisSetup::new(Flavour::Redis), |server| {
+            on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
                 play(case, &Scene::on_redis(server))
             })
         }));
@@ -92,7 +92,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         "redis::placing::a_silent_store_keeps_no_health_check",
         || {
             on_redis(
-                &RedisSetup::new(Flavour::Redis),
+                &RedisSetup::new(ServerKind::Redis),
                 placing::a_silent_store_keeps_no_health_check,
             )
         },

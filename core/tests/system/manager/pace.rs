@@ -15,7 +15,7 @@ use leasehold::store::{
 };
 use leasehold::sys::BoxFuture;
 use leasehold::{Client, ClientOptions, Name, RequestReleaseOptions, RequestReleaseResult, Result};
-use leasehold_testkit::World;
+use leasehold_testkit::VirtualRuntime;
 
 pub(super) const PLAIN: &[super::Plain] = super::plain![
     a_listener_looks_no_more_often_than_it_renews,
@@ -108,22 +108,22 @@ impl KvStore for Counted {
 }
 
 struct Stage {
-    world: World,
+    world: VirtualRuntime,
     store: Arc<Counted>,
     client: Client,
     other: Client,
 }
 
 fn stage(pushes: bool) -> Stage {
-    let world = World::new(0xA5);
+    let world = VirtualRuntime::new(0xA5);
     let shared = Arc::<Shared>::default();
     let store = |pushes| {
-        let store = MemoryStore::new(Arc::clone(&shared), world.sys().clock());
+        let store = MemoryStore::new(Arc::clone(&shared), world.env().clock());
         let (looks, renewals) = (AtomicU64::new(0), AtomicU64::new(0));
         Arc::new(Counted { store, looks, renewals, pushes })
     };
     let client = |store: &Arc<Counted>| {
-        let runtime = Some(Arc::new(Runtime::new(world.sys())));
+        let runtime = Some(Arc::new(Runtime::new(world.env())));
         let options = ClientOptions { runtime, ..ClientOptions::default() };
         Client::from_queue_backend(Arc::clone(store) as _, options).expect("a client")
     };

@@ -6,9 +6,9 @@ use leasehold::manager::{Config, LockConfig, Manager, Permissions, RevokeResult}
 use leasehold::options::REQUEST_TIMEOUT;
 use leasehold::store::{ForceReleaseOptions, ForceReleaseResult, LockMode};
 use leasehold::{Client, ClientOptions, ErrorKind, LostReason, Result, block_on};
-use leasehold_testkit::folder;
 use leasehold_testkit::proxy::{Fault, Proxy};
 use leasehold_testkit::server::RedisServer;
+use leasehold_testkit::tempdir;
 
 use super::scene::{LONG, SHORT, Scene, ask, heard, runtime};
 
@@ -133,7 +133,7 @@ async fn several_permits_are_taken_away_together(scene: &Scene) {
 }
 
 fn a_name_goes_to_its_store() {
-    let folder = folder("placing").expect("a folder");
+    let folder = tempdir("placing").expect("a folder");
     let urls = ["a", "b"].map(|name| format!("sqlite://{}", folder.path().join(name).display()));
     let store = |store: &str| LockConfig { store: Some(store.to_owned()), ..LockConfig::default() };
     let config = Config::new()
@@ -207,7 +207,7 @@ fn a_list_has_each_lock_where_it_belongs() {
 
 /// Of each store only what belongs there counts for a page.
 fn a_long_list_comes_in_pages() {
-    let folder = folder("placing").expect("a folder");
+    let folder = tempdir("placing").expect("a folder");
     let urls = ["a", "b"].map(|name| format!("sqlite://{}", folder.path().join(name).display()));
     let toml = TOML.replacen("memory://", &urls[0], 1).replacen("memory://", &urls[1], 1);
     let manager = Manager::from_toml(&toml).expect("it is right");
@@ -240,7 +240,7 @@ fn health_says_how_each_store_is() {
     // A port that was free a moment ago.
     let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port").local_addr();
     let port = port.expect("an address").port();
-    let folder = folder("health").expect("a folder");
+    let folder = tempdir("health").expect("a folder");
     let file = folder.path().join("file");
     std::fs::write(&file, "not a database").expect("a file");
     let toml = format!(

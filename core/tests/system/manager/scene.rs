@@ -12,7 +12,7 @@ use leasehold::{
     Result,
 };
 use leasehold_testkit::server::RedisServer;
-use leasehold_testkit::{Process, program};
+use leasehold_testkit::{Process, binary};
 use rusqlite::Connection;
 use tokio::task::JoinHandle;
 
@@ -35,7 +35,7 @@ pub(crate) struct Scene {
 enum Store {
     Memory(Arc<Shared>),
     Sqlite(Mutex<Connection>),
-    Redis(Mutex<leasehold_testkit::server::Resp>),
+    Redis(Mutex<leasehold_testkit::server::RedisConnection>),
 }
 
 impl Scene {
@@ -87,7 +87,7 @@ impl Scene {
 
     /// The same, with a lease of so many milliseconds.
     pub(crate) fn holder_for(&self, name: &str, ttl: &str) -> Process {
-        let mut command = Command::new(program("leasehold-testkit", "holder"));
+        let mut command = Command::new(binary("leasehold-testkit", "holder"));
         Process::start(command.args([&self.url, name, ttl]))
     }
 
@@ -132,7 +132,7 @@ impl Scene {
             }
             Store::Redis(admin) => {
                 let mut admin = admin.lock().expect("no panic");
-                let mut ask = |command: &[&str]| admin.ask(command).expect("an answer");
+                let mut ask = |command: &[&str]| admin.query(command).expect("an answer");
                 let cells = ask(&["KEYS", &format!("leasehold:{{*}}:kv:{CELL}*")]);
                 let watches = ask(&["KEYS", &format!("leasehold:{{*}}:watchers:{CELL}*")]);
                 let cells = cells.list().iter().map(leasehold_testkit::server::Reply::text);

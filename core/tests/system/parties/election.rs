@@ -343,12 +343,12 @@ async fn a_killed_leader_is_followed_and_all_are_told(scene: Scene) {
 async fn a_stopped_leader_is_deposed(scene: Scene) {
     let ttl = SHORT.as_millis().to_string();
     let (process, _) = line(scene.party(&["lead", NAME, &ttl, "theirs"]), "leading ").await;
-    process.stop();
+    process.pause();
     let campaign = election(&scene.clients[0]).campaign().value("mine").acquire();
     let leadership = timeout(SHORT_IS_OVER, campaign).await.expect("soon").expect("won");
-    process.wake();
+    process.resume();
     let mut process = process;
-    process.say("proclaim late");
+    process.send_line("proclaim late");
     let (_process, answer) = line(process, "proclaimed ").await;
     assert_eq!(answer, "LOCK_LOST");
     let leader = election(&scene.clients[1]).leader().await.expect("an answer").expect("one leads");

@@ -192,7 +192,7 @@ async fn processes_count_together(scene: Scene) {
     assert_eq!(latch.count().await.expect("an answer"), 1);
     let mut waiting = Vec::new();
     for mut process in processes {
-        process.say("wait");
+        process.send_line("wait");
         waiting.push(line(process, "waits").await.0);
     }
     waiting[0].kill();

@@ -9,8 +9,8 @@ mod scene;
 use std::pin::Pin;
 use std::time::Duration;
 
-use leasehold_testkit::folder;
-use leasehold_testkit::server::{Flavour, RedisSetup, on_redis};
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::tempdir;
 use libtest_mimic::{Completion, Failed, Trial};
 use scene::Scene;
 
@@ -59,7 +59,7 @@ pub(crate) fn trials() -> Vec<Trial> {
             }));
         }
         trials.push(Trial::test(format!("sqlite::{name}"), move || {
-            let folder = folder("parties").map_err(|error| error.to_string())?;
+            let folder = tempdir("parties").map_err(|error| error.to_string())?;
             play(case, &format!("sqlite://{}", folder.path().join("locks.db").display()));
             Ok(())
         }));
@@ -73,7 +73,7 @@ pub(crate) fn trials() -> Vec<Trial> {
 }
 
 fn on_a_server(case: Case) -> Result<Completion, Failed> {
-    on_redis(&RedisSetup::new(Flavour::Redis), |server| play(case, &server.url()))
+    on_redis(&RedisSetup::new(ServerKind::Redis), |server| play(case, &server.url()))
 }
 
 fn play(case: Case, url: &str) {

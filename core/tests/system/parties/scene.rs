@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use leasehold::Client;
-use leasehold_testkit::{Process, program};
+use leasehold_testkit::{Process, binary};
 
 /// A short lease, and when it is over for all on a loaded machine: its grace is 500 ms.
 pub(crate) const SHORT: Duration = Duration::from_secs(1);
@@ -25,9 +25,9 @@ impl Scene {
         Self { clients, url: url.to_owned() }
     }
 
-    /// A process that takes part: see testkit's `party`.
+    /// A process that takes part: see testkit's `participant`.
     pub(crate) fn party(&self, arguments: &[&str]) -> Process {
-        let mut command = Command::new(program("leasehold-testkit", "party"));
+        let mut command = Command::new(binary("leasehold-testkit", "participant"));
         Process::start(command.arg(&self.url).args(arguments))
     }
 

@@ -7,8 +7,8 @@ import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
 /**
- * {@code Peer LIBRARY URL}: holds one lock at a time with a published library, as told on its input.
- * The protocol is in ../../README.md. One thread does it all, for Redisson's locks belong to threads.
+ * {@code Peer LIBRARY URL}: runs a third-party lock library, and executes commands from standard input.
+ * The protocol is described in ../../README.md. It uses one thread, because Redisson's locks are owned by threads.
  */
 public final class Peer {
     private final String url;
@@ -20,42 +20,42 @@ public final class Peer {
         connect(new Config().getLockWatchdogTimeout());
     }
 
-    /** How long a renewed lock lasts without renewal is a matter of the client in Redisson. */
-    private void connect(long watchdog) {
+    /** Creates a new client, because Redisson configures the ttl of renewed locks per client. */
+    private void connect(long watchdogTimeout) {
         Config config = new Config();
-        config.setLockWatchdogTimeout(watchdog);
+        config.setLockWatchdogTimeout(watchdogTimeout);
         config.useSingleServer()
                 .setAddress(url)
                 .setConnectionMinimumIdleSize(1)
                 .setConnectionPoolSize(2)
                 .setSubscriptionConnectionMinimumIdleSize(1)
                 .setSubscriptionConnectionPoolSize(2);
-        RedissonClient before = client;
+        RedissonClient previous = client;
         client = Redisson.create(config);
-        if (before != null) {
-            before.shutdown();
+        if (previous != null) {
+            previous.shutdown();
         }
     }
 
-    private String obey(String[] words) throws InterruptedException {
-        switch (words[0]) {
+    private String execute(String[] args) throws InterruptedException {
+        switch (args[0]) {
             case "acquire":
-                long ttl = Long.parseLong(words[2]);
-                long wait = Long.parseLong(words[3]);
-                return acquire(words[1], ttl, wait, words.length > 4) ? "held" : "busy";
+                long ttl = Long.parseLong(args[2]);
+                long wait = Long.parseLong(args[3]);
+                return acquire(args[1], ttl, wait, args.length > 4) ? "held" : "busy";
             case "release":
                 return release() ? "released" : "not-held";
             case "extend":
-                throw new UnsupportedOperationException("Redisson extends only by its own renewal");
+                throw new UnsupportedOperationException("Redisson does not support manual extension");
             default:
-                throw new IllegalArgumentException("unknown: " + String.join(" ", words));
+                throw new IllegalArgumentException("unknown command: " + String.join(" ", args));
         }
     }
 
     private boolean acquire(String name, long ttl, long wait, boolean renewed)
             throws InterruptedException {
         if (ttl == 0) {
-            throw new UnsupportedOperationException("every lock of Redisson expires");
+            throw new UnsupportedOperationException("Redisson requires a ttl");
         }
         if (renewed) {
             connect(ttl);
@@ -68,7 +68,7 @@ public final class Peer {
         try {
             lock.unlock();
             return true;
-        } catch (IllegalMonitorStateException notOurs) {
+        } catch (IllegalMonitorStateException notHeld) {
             return false;
         }
     }
@@ -82,15 +82,15 @@ public final class Peer {
         System.out.println("ready " + Redisson.class.getPackage().getImplementationVersion());
         BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
-            String answer;
+            String response;
             try {
-                answer = peer.obey(line.split(" "));
+                response = peer.execute(line.split(" "));
             } catch (Exception error) {
-                answer = "error " + error.toString().replace('\n', ' ');
+                response = "error " + error.toString().replace('\n', ' ');
             }
-            System.out.println(answer);
+            System.out.println(response);
         }
-        // Not a shutdown, which takes seconds: nothing of it is needed any more.
+        // Skip the client's shutdown, which takes seconds.
         System.exit(0);
     }
 }

@@ -1,5 +1,5 @@
-//! `peer LIBRARY URL`: holds one lock at a time with a published library, as told on its input. The
-//! protocol is in ../../README.md.
+//! `peer LIBRARY URL`: runs a third-party lock library, and executes commands from standard input.
+//! The protocol is described in ../../README.md.
 
 use std::io::BufRead;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use rslock::{Lock, LockError, LockManager};
 
 type Failure = Box<dyn std::error::Error>;
 
-/// Its default pause after a try that failed (a random part of it).
-const RETRY: Duration = Duration::from_millis(200);
+/// rslock's default retry delay. It sleeps for a random fraction of this between attempts.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 struct Peer {
     manager: LockManager,
@@ -17,17 +17,17 @@ struct Peer {
 }
 
 impl Peer {
-    async fn obey(&mut self, words: &[&str]) -> Result<&'static str, Failure> {
-        match words {
+    async fn execute(&mut self, args: &[&str]) -> Result<&'static str, Failure> {
+        match args {
             ["acquire", name, ttl, wait] => self.acquire(name, millis(ttl)?, millis(wait)?).await,
-            ["acquire", ..] => Err("rslock has no renewal of its own".into()),
+            ["acquire", ..] => Err("rslock does not support automatic renewal".into()),
             ["release"] => {
                 self.lock.take().ok_or("nothing was acquired")?.release().await;
-                // It says nothing about whether the lock was still its own.
-                Ok("told")
+                // rslock does not report whether the lock was still held.
+                Ok("unknown")
             }
             ["extend", ttl] => self.extend(millis(ttl)?).await,
-            _ => Err(format!("unknown: {words:?}").into()),
+            _ => Err(format!("unknown command: {args:?}").into()),
         }
     }
 
@@ -37,10 +37,10 @@ impl Peer {
         ttl: Duration,
         wait: Duration,
     ) -> Result<&'static str, Failure> {
-        // It counts tries. A time limit around many of them could cut off the very one that is
-        // granted, so it gets as many as fit, each with its mean pause.
-        let tries = 1 + wait.as_millis() / (RETRY / 2).as_millis();
-        self.manager.set_retry(u32::try_from(tries)?, RETRY);
+        // rslock limits attempts, not time. An outer timeout could cancel a successful attempt, so
+        // convert the wait to a number of attempts, using the mean delay.
+        let attempts = 1 + wait.as_millis() / (RETRY_DELAY / 2).as_millis();
+        self.manager.set_retry(u32::try_from(attempts)?, RETRY_DELAY);
         match self.manager.lock(name, ttl).await {
             Ok(lock) => {
                 self.lock = Some(lock);
@@ -52,7 +52,7 @@ impl Peer {
     }
 
     async fn extend(&mut self, ttl: Duration) -> Result<&'static str, Failure> {
-        self.manager.set_retry(1, RETRY);
+        self.manager.set_retry(1, RETRY_DELAY);
         let lock = self.lock.as_ref().ok_or("nothing was acquired")?;
         match self.manager.extend(lock, ttl).await {
             Ok(extended) => {
@@ -69,7 +69,7 @@ fn millis(text: &str) -> Result<Duration, Failure> {
     Ok(Duration::from_millis(text.parse()?))
 }
 
-/// The version that was built, from its own lock file.
+/// Returns rslock's version from Cargo.lock.
 fn version() -> &'static str {
     let (_, rest) = include_str!("../Cargo.lock")
         .split_once("name = \"rslock\"\nversion = \"")
@@ -81,12 +81,12 @@ fn main() -> Result<(), Failure> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [library, url] = &arguments[..] else { return Err("usage: peer rslock URL".into()) };
     if library != "rslock" {
-        return Err(format!("{library} is not here").into());
+        return Err(format!("unknown library {library}").into());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let client = redis::Client::open(url.as_str())?;
-    // rslock connects when it first needs to, and takes a server that isn't there for a lock that
-    // isn't free: so the server must be there before.
+    // Check the connection first, because rslock connects lazily and reports an unreachable server
+    // as a busy lock.
     runtime.block_on(async {
         let mut connection = client.get_multiplexed_async_connection().await?;
         redis::cmd("PING").query_async::<()>(&mut connection).await
@@ -95,9 +95,9 @@ fn main() -> Result<(), Failure> {
     println!("ready {}", version());
     for line in std::io::stdin().lock().lines() {
         let line = line?;
-        let words: Vec<&str> = line.split_whitespace().collect();
-        match runtime.block_on(peer.obey(&words)) {
-            Ok(answer) => println!("{answer}"),
+        let args: Vec<&str> = line.split_whitespace().collect();
+        match runtime.block_on(peer.execute(&args)) {
+            Ok(response) => println!("{response}"),
             Err(error) => println!("error {}", error.to_string().replace('\n', " ")),
         }
     }

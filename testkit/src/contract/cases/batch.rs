@@ -1,220 +1,234 @@
-//! Several locks in one request: together or each for itself.
+//! Batches: multiple locks in one call, acquired atomically or independently.
 
 use leasehold::ErrorKind;
 use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{AcquireRequest, BatchMode, LockMode};
 
 use crate::contract::case::cases;
-use crate::contract::{Case, GRACE, Scene, Seat, TTL};
+use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        all_or_nothing_grants_all,
-        all_or_nothing_changes_nothing_when_one_is_busy,
-        all_or_nothing_counts_what_the_attempt_holds,
-        all_or_nothing_refuses_a_name_twice,
-        all_or_nothing_refuses_to_wait,
-        all_or_nothing_refuses_a_cancelled_attempt,
-        each_alone_answers_each,
-        calls_at_once_are_answered_apart,
-        no_asks_have_no_answers;
-    later:
-        all_or_nothing_refuses_an_expired_attempt,
-        all_or_nothing_does_not_overtake;
+    immediate:
+        atomic_batch_grants_all_locks,
+        atomic_batch_grants_nothing_if_one_lock_is_busy,
+        atomic_batch_confirms_locks_already_held,
+        atomic_batch_with_duplicate_name_is_busy,
+        atomic_batch_cannot_wait,
+        atomic_batch_rejects_cancelled_attempt,
+        independent_batch_responds_per_request,
+        concurrent_calls_get_independent_responses,
+        empty_batch_returns_no_responses;
+    timed:
+        atomic_batch_rejects_expired_attempt,
+        atomic_batch_does_not_overtake_waiter;
 ];
 
-fn asks(scene: &mut Scene<'_>, names: &[&str]) -> Vec<AcquireRequest> {
-    names.iter().map(|name| scene.ask(name)).collect()
+fn requests(fixture: &mut Fixture<'_>, names: &[&str]) -> Vec<AcquireRequest> {
+    names.iter().map(|name| fixture.request(name)).collect()
 }
 
-/// A store that can't do it in one step must say so rather than half do it.
-fn atomic(scene: &mut Scene<'_>) -> bool {
-    if scene.capabilities().max_atomic_batch > 1 {
+/// Returns whether the store supports atomic batches. If not, asserts that it rejects them.
+fn supports_atomic(fixture: &mut Fixture<'_>) -> bool {
+    if fixture.capabilities().max_atomic_batch > 1 {
         return true;
     }
-    let pair = asks(scene, &["a", "b"]);
-    let error = scene
-        .try_acquire_many(Seat::First, &pair, BatchMode::Atomic)
-        .expect_err("not declared, so refused");
+    let pair = requests(fixture, &["a", "b"]);
+    let error = fixture
+        .try_acquire_many(ClientId::First, &pair, BatchMode::Atomic)
+        .expect_err("atomic batches are unsupported");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
     false
 }
 
-fn all_or_nothing_grants_all(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
+fn atomic_batch_grants_all_locks(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
         return;
     }
-    let all = asks(scene, &["c", "a", "b"]);
-    for (answer, ask) in scene.acquire_many(&all, BatchMode::Atomic).iter().zip(&all) {
-        let AcquireResponse::Granted { fencing_token: fence, .. } = answer else {
-            panic!("{}: {answer:?}", ask.name)
+    let all = requests(fixture, &["c", "a", "b"]);
+    for (response, request) in fixture.acquire_many(&all, BatchMode::Atomic).iter().zip(&all) {
+        let AcquireResponse::Granted { fencing_token: token, .. } = response else {
+            panic!("{}: {response:?}", request.name)
         };
-        assert_eq!(scene.holder(ask.name.as_str()), Some(*fence), "answers are in the asks' order");
+        assert_eq!(
+            fixture.holder_token(request.name.as_str()),
+            Some(*token),
+            "responses are in request order"
+        );
     }
 }
 
-fn all_or_nothing_changes_nothing_when_one_is_busy(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
+fn atomic_batch_grants_nothing_if_one_lock_is_busy(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
         return;
     }
-    let holder = scene.ask("b");
-    let fence = scene.grant(&holder);
-    let all = asks(scene, &["a", "b", "c"]);
-    let answers = scene.acquire_many(&all, BatchMode::Atomic);
-    assert_eq!(answers[0], AcquireResponse::Busy { holder: None }, "free, but left alone");
-    assert!(matches!(answers[1], AcquireResponse::Busy { holder: Some(_) }), "{:?}", answers[1]);
-    assert_eq!(answers[2], AcquireResponse::Busy { holder: None });
-    assert_eq!(scene.list("", None, 10), ["b"]);
-    assert_eq!(scene.holder("b"), Some(fence));
-}
-
-fn all_or_nothing_counts_what_the_attempt_holds(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
-        return;
-    }
-    let all = asks(scene, &["a", "b"]);
-    let fence = scene.grant(&all[0]);
-    let answers = scene.acquire_many(&all, BatchMode::Atomic);
-    assert!(
-        matches!(answers[0], AcquireResponse::Granted { fencing_token: same, .. } if same == fence)
+    let holder = fixture.request("b");
+    let token = fixture.grant(&holder);
+    let all = requests(fixture, &["a", "b", "c"]);
+    let responses = fixture.acquire_many(&all, BatchMode::Atomic);
+    assert_eq!(
+        responses[0],
+        AcquireResponse::Busy { holder: None },
+        "the free lock is not acquired"
     );
-    assert!(matches!(answers[1], AcquireResponse::Granted { .. }));
-    let again = scene.acquire_many(&all, BatchMode::Atomic);
-    assert_eq!(again, answers, "asking again confirms");
-}
-
-fn all_or_nothing_refuses_a_name_twice(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
-        return;
-    }
-    let all = asks(scene, &["a", "b", "a"]);
-    let answers = scene.acquire_many(&all, BatchMode::Atomic);
     assert!(
-        answers.iter().all(|answer| matches!(answer, AcquireResponse::Busy { .. })),
-        "{answers:?}"
+        matches!(responses[1], AcquireResponse::Busy { holder: Some(_) }),
+        "{:?}",
+        responses[1]
     );
-    assert!(scene.list("", None, 10).is_empty(), "and grants nothing");
+    assert_eq!(responses[2], AcquireResponse::Busy { holder: None });
+    assert_eq!(fixture.list("", None, 10), ["b"]);
+    assert_eq!(fixture.holder_token("b"), Some(token));
 }
 
-fn all_or_nothing_refuses_to_wait(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
+fn atomic_batch_confirms_locks_already_held(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
         return;
     }
-    let all = [scene.ask("a"), scene.patient("b")];
-    let error = scene
-        .try_acquire_many(Seat::First, &all, BatchMode::Atomic)
-        .expect_err("waiting for all while holding none needs a place in each queue");
+    let all = requests(fixture, &["a", "b"]);
+    let token = fixture.grant(&all[0]);
+    let responses = fixture.acquire_many(&all, BatchMode::Atomic);
+    assert!(
+        matches!(responses[0], AcquireResponse::Granted { fencing_token: same, .. } if same == token)
+    );
+    assert!(matches!(responses[1], AcquireResponse::Granted { .. }));
+    let again = fixture.acquire_many(&all, BatchMode::Atomic);
+    assert_eq!(again, responses, "a repeated batch confirms the same leases");
+}
+
+fn atomic_batch_with_duplicate_name_is_busy(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
+        return;
+    }
+    let all = requests(fixture, &["a", "b", "a"]);
+    let responses = fixture.acquire_many(&all, BatchMode::Atomic);
+    assert!(
+        responses.iter().all(|response| matches!(response, AcquireResponse::Busy { .. })),
+        "{responses:?}"
+    );
+    assert!(fixture.list("", None, 10).is_empty(), "no lock is granted");
+}
+
+fn atomic_batch_cannot_wait(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
+        return;
+    }
+    let all = [fixture.request("a"), fixture.long_waiter("b")];
+    let error = fixture
+        .try_acquire_many(ClientId::First, &all, BatchMode::Atomic)
+        .expect_err("an atomic batch cannot wait");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
     assert!(error.message().contains("\"b\""), "{error} should name the lock");
-    assert!(scene.list("", None, 10).is_empty());
+    assert!(fixture.list("", None, 10).is_empty());
 }
 
-fn all_or_nothing_refuses_a_cancelled_attempt(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
+fn atomic_batch_rejects_cancelled_attempt(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
         return;
     }
-    let all = asks(scene, &["a", "b"]);
-    scene.cancel(&all[1], TTL);
-    let answers = scene.acquire_many(&all, BatchMode::Atomic);
-    assert_eq!(answers, [AcquireResponse::Busy { holder: None }, AcquireResponse::Cancelled]);
-    assert!(scene.list("", None, 10).is_empty());
+    let all = requests(fixture, &["a", "b"]);
+    fixture.cancel(&all[1], TTL);
+    let responses = fixture.acquire_many(&all, BatchMode::Atomic);
+    assert_eq!(responses, [AcquireResponse::Busy { holder: None }, AcquireResponse::Cancelled]);
+    assert!(fixture.list("", None, 10).is_empty());
 }
 
-/// Whether the attempt is barred must be known before the first of its locks is granted.
-fn all_or_nothing_refuses_an_expired_attempt(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
+/// The store must check every request for expiry before it grants the first lock.
+fn atomic_batch_rejects_expired_attempt(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
         return;
     }
-    let all = asks(scene, &["a", "b"]);
-    scene.grant(&all[1]);
-    scene.pass(TTL + GRACE);
-    let answers = scene.acquire_many(&all, BatchMode::Atomic);
-    assert_eq!(answers, [AcquireResponse::Busy { holder: None }, AcquireResponse::Cancelled]);
-    assert!(scene.list("", None, 10).is_empty());
+    let all = requests(fixture, &["a", "b"]);
+    fixture.grant(&all[1]);
+    fixture.advance(TTL + LOCK_DELAY);
+    let responses = fixture.acquire_many(&all, BatchMode::Atomic);
+    assert_eq!(responses, [AcquireResponse::Busy { holder: None }, AcquireResponse::Cancelled]);
+    assert!(fixture.list("", None, 10).is_empty());
 }
 
-fn each_alone_answers_each(scene: &mut Scene<'_>) {
-    let holder = scene.ask("busy");
-    scene.grant(&holder);
-    let gone = scene.ask("gone");
-    scene.cancel(&gone, TTL);
+fn independent_batch_responds_per_request(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("busy");
+    fixture.grant(&holder);
+    let cancelled = fixture.request("gone");
+    fixture.cancel(&cancelled, TTL);
     let all = [
-        scene.ask("busy"),
-        scene.ask("free"),
-        scene.patient("busy"),
-        gone,
+        fixture.request("busy"),
+        fixture.request("free"),
+        fixture.long_waiter("busy"),
+        cancelled,
         holder.clone(),
-        scene.ask("free"),
+        fixture.request("free"),
     ];
-    let answers = scene.acquire_many(&all, BatchMode::Independent);
-    assert!(matches!(answers[0], AcquireResponse::Busy { .. }), "{:?}", answers[0]);
-    assert!(matches!(answers[1], AcquireResponse::Granted { .. }), "{:?}", answers[1]);
+    let responses = fixture.acquire_many(&all, BatchMode::Independent);
+    assert!(matches!(responses[0], AcquireResponse::Busy { .. }), "{:?}", responses[0]);
+    assert!(matches!(responses[1], AcquireResponse::Granted { .. }), "{:?}", responses[1]);
     assert!(
-        matches!(answers[2], AcquireResponse::Queued { is_head: true, .. }),
+        matches!(responses[2], AcquireResponse::Queued { is_head: true, .. }),
         "{:?}",
-        answers[2]
+        responses[2]
     );
-    assert_eq!(answers[3], AcquireResponse::Cancelled);
-    assert!(matches!(answers[4], AcquireResponse::Granted { .. }), "{:?}", answers[4]);
+    assert_eq!(responses[3], AcquireResponse::Cancelled);
+    assert!(matches!(responses[4], AcquireResponse::Granted { .. }), "{:?}", responses[4]);
     assert!(
-        matches!(answers[5], AcquireResponse::Busy { .. }),
-        "taken by the second: {:?}",
-        answers[5]
+        matches!(responses[5], AcquireResponse::Busy { .. }),
+        "held by the second request: {:?}",
+        responses[5]
     );
 }
 
-/// A store may send what is asked at once as one, but not what is all or nothing with anything else.
-fn calls_at_once_are_answered_apart(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
+/// A store may coalesce concurrent calls, but must not merge an atomic batch with another call.
+fn concurrent_calls_get_independent_responses(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
         return;
     }
-    let holder = scene.ask("busy");
-    scene.grant(&holder);
-    for kind in [LockMode::Exclusive, LockMode::Shared] {
-        if kind == LockMode::Shared && !scene.capabilities().modes.shared {
+    let holder = fixture.request("busy");
+    fixture.grant(&holder);
+    for mode in [LockMode::Exclusive, LockMode::Shared] {
+        if mode == LockMode::Shared && !fixture.capabilities().modes.shared {
             continue;
         }
-        let asks: Vec<AcquireRequest> = (0..12)
+        let requests: Vec<AcquireRequest> = (0..12)
             .map(|index| match index % 3 {
-                0 => AcquireRequest { mode: kind, ..scene.ask(&format!("free {kind:?} {index}")) },
-                1 => AcquireRequest { mode: kind, ..scene.ask("busy") },
-                _ => AcquireRequest { mode: kind, ..scene.patient("busy") },
+                0 => AcquireRequest { mode, ..fixture.request(&format!("free {mode:?} {index}")) },
+                1 => AcquireRequest { mode, ..fixture.request("busy") },
+                _ => AcquireRequest { mode, ..fixture.long_waiter("busy") },
             })
             .collect();
-        let how = |index| if index % 3 == 2 { BatchMode::Independent } else { BatchMode::Atomic };
-        let calls = asks.chunks(1).enumerate().map(|(index, ask)| (ask, how(index)));
-        let answers = scene.acquire_at_once(&calls.collect::<Vec<_>>());
-        for (index, answer) in answers.iter().enumerate() {
-            let right = match index % 3 {
-                0 => matches!(answer[..], [AcquireResponse::Granted { .. }]),
-                1 => matches!(answer[..], [AcquireResponse::Busy { holder: Some(_) }]),
-                _ => matches!(answer[..], [AcquireResponse::Queued { .. }]),
+        let batch_mode =
+            |index| if index % 3 == 2 { BatchMode::Independent } else { BatchMode::Atomic };
+        let calls =
+            requests.chunks(1).enumerate().map(|(index, request)| (request, batch_mode(index)));
+        let responses = fixture.acquire_concurrently(&calls.collect::<Vec<_>>());
+        for (index, response) in responses.iter().enumerate() {
+            let as_expected = match index % 3 {
+                0 => matches!(response[..], [AcquireResponse::Granted { .. }]),
+                1 => matches!(response[..], [AcquireResponse::Busy { holder: Some(_) }]),
+                _ => matches!(response[..], [AcquireResponse::Queued { .. }]),
             };
-            assert!(right, "{kind:?}, call {index}: {answer:?}");
+            assert!(as_expected, "{mode:?}, call {index}: {response:?}");
         }
     }
 }
 
-fn no_asks_have_no_answers(scene: &mut Scene<'_>) {
-    assert!(scene.acquire_many(&[], BatchMode::Independent).is_empty());
-    if scene.capabilities().max_atomic_batch > 1 {
-        assert!(scene.acquire_many(&[], BatchMode::Atomic).is_empty());
+fn empty_batch_returns_no_responses(fixture: &mut Fixture<'_>) {
+    assert!(fixture.acquire_many(&[], BatchMode::Independent).is_empty());
+    if fixture.capabilities().max_atomic_batch > 1 {
+        assert!(fixture.acquire_many(&[], BatchMode::Atomic).is_empty());
     }
 }
 
-fn all_or_nothing_does_not_overtake(scene: &mut Scene<'_>) {
-    if !atomic(scene) {
+fn atomic_batch_does_not_overtake_waiter(fixture: &mut Fixture<'_>) {
+    if !supports_atomic(fixture) {
         return;
     }
-    let (holder, waiter) = (scene.ask("b"), scene.patient("b"));
-    scene.grant(&holder);
-    scene.queue(&waiter);
-    scene.pass(TTL + GRACE);
-    let all = asks(scene, &["a", "b"]);
-    let answers = scene.acquire_many(&all, BatchMode::Atomic);
+    let (holder, waiter) = (fixture.request("b"), fixture.long_waiter("b"));
+    fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    fixture.advance(TTL + LOCK_DELAY);
+    let all = requests(fixture, &["a", "b"]);
+    let responses = fixture.acquire_many(&all, BatchMode::Atomic);
     assert!(
-        answers.iter().all(|answer| matches!(answer, AcquireResponse::Busy { .. })),
-        "{answers:?}"
+        responses.iter().all(|response| matches!(response, AcquireResponse::Busy { .. })),
+        "{responses:?}"
     );
-    scene.grant(&waiter);
+    fixture.grant(&waiter);
 }

@@ -1,5 +1,5 @@
-//! A release ends its own tenure and no other, and an attempt that gave up holds nothing, whatever
-//! of it still arrives (hazards 22 to 28).
+//! Release and cancellation. A release ends only its own lease, and a delayed request of a
+//! cancelled attempt acquires nothing.
 
 use std::time::Duration;
 
@@ -7,223 +7,253 @@ use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{LeaseRef, ReleaseResponse};
 
 use crate::contract::case::cases;
-use crate::contract::{CLAIM, Case, GRACE, Scene, Seat, TTL};
+use crate::contract::{Case, ClientId, Fixture, HANDOFF_TTL, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        a_release_frees_the_lock,
-        a_release_is_idempotent,
-        a_release_of_a_foreign_token_changes_nothing,
-        a_late_ask_of_a_cancelled_attempt_is_refused,
-        cancelling_a_holder_frees_the_lock,
-        a_cancelled_waiter_is_never_granted,
-        cancelling_hands_over,
-        a_tombstone_bars_its_own_attempt_only,
-        a_tombstone_outlasts_the_turns_of_others,
-        a_release_of_many_is_answered_in_order;
-    later:
-        an_expired_holders_release_leaves_its_successor_alone,
-        a_release_after_the_expiry_hands_over,
-        an_expired_attempt_never_holds_again,
-        a_lapsed_claim_never_holds_again,
-        a_tombstone_ends,
-        a_tombstone_is_not_shortened;
+    immediate:
+        release_frees_lock,
+        release_is_idempotent,
+        release_by_unknown_attempt_does_nothing,
+        delayed_request_of_cancelled_attempt_is_rejected,
+        cancelling_holder_frees_lock,
+        cancelled_waiter_is_never_granted,
+        cancelling_holder_hands_off,
+        tombstone_blocks_only_its_own_attempt,
+        tombstone_outlasts_other_leases,
+        batch_release_responds_in_order;
+    timed:
+        release_by_expired_holder_does_not_affect_successor,
+        release_after_expiry_hands_off,
+        expired_attempt_cannot_reacquire,
+        attempt_with_expired_hand_off_cannot_reacquire,
+        tombstone_expires,
+        tombstone_is_never_shortened;
 ];
 
-const TOMB: Duration = Duration::from_secs(10);
+const TOMBSTONE_TTL: Duration = Duration::from_secs(10);
 
-fn a_release_frees_the_lock(scene: &mut Scene<'_>) {
-    let (holder, next) = (scene.ask("give"), scene.ask("give"));
-    scene.grant(&holder);
-    assert_eq!(scene.release(&holder), ReleaseResponse::Released);
-    assert_eq!(scene.holder("give"), None);
-    scene.grant(&next);
+fn release_frees_lock(fixture: &mut Fixture<'_>) {
+    let (holder, next) = (fixture.request("release"), fixture.request("release"));
+    fixture.grant(&holder);
+    assert_eq!(fixture.release(&holder), ReleaseResponse::Released);
+    assert_eq!(fixture.holder_token("release"), None);
+    fixture.grant(&next);
 }
 
-fn a_release_is_idempotent(scene: &mut Scene<'_>) {
-    let (holder, next) = (scene.ask("twice"), scene.ask("twice"));
-    scene.grant(&holder);
-    assert_eq!(scene.release(&holder), ReleaseResponse::Released);
-    assert_eq!(scene.release(&holder), ReleaseResponse::NotHeld);
-    let fence = scene.grant(&next);
-    assert_eq!(scene.release(&holder), ReleaseResponse::NotHeld);
-    assert_eq!(scene.holder("twice"), Some(fence), "the second release touched nobody");
-}
-
-fn a_release_of_a_foreign_token_changes_nothing(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("foreign"), scene.patient("foreign"));
-    let stranger = scene.ask("foreign");
-    let fence = scene.grant(&holder);
-    scene.queue(&waiter);
-    assert_eq!(scene.release(&stranger), ReleaseResponse::NotHeld);
-    assert_eq!(scene.cancel(&stranger, TOMB), ReleaseResponse::NotHeld);
-    let view = scene.view("foreign");
-    assert_eq!(view.holder.map(|holder| holder.fencing_token), Some(fence));
-    assert_eq!(view.waiter_count, 1);
-}
-
-fn a_late_ask_of_a_cancelled_attempt_is_refused(scene: &mut Scene<'_>) {
-    let (late, waiting) = (scene.ask("late"), scene.patient("late"));
-    // The cancellation overtook the ask: there was nothing to release yet.
-    assert_eq!(scene.cancel(&late, TOMB), ReleaseResponse::NotHeld);
-    assert_eq!(scene.cancel(&waiting, TOMB), ReleaseResponse::NotHeld);
-    assert_eq!(scene.acquire(&late), AcquireResponse::Cancelled);
-    assert_eq!(scene.acquire_from(Seat::Second, &waiting), AcquireResponse::Cancelled);
-    let view = scene.view("late");
-    assert_eq!((view.holder, view.waiter_count), (None, 0), "nothing is held or queued");
-}
-
-fn cancelling_a_holder_frees_the_lock(scene: &mut Scene<'_>) {
-    let (holder, next) = (scene.ask("undo"), scene.ask("undo"));
-    scene.grant(&holder);
-    assert_eq!(scene.cancel(&holder, TOMB), ReleaseResponse::Released);
-    assert_eq!(scene.acquire(&holder), AcquireResponse::Cancelled, "it never holds again");
-    scene.grant(&next);
-    assert!(matches!(scene.renew(&holder), leasehold::store::RenewResponse::Lost(_)));
-}
-
-fn a_cancelled_waiter_is_never_granted(scene: &mut Scene<'_>) {
-    let (holder, gone) = (scene.ask("gone"), scene.patient("gone"));
-    scene.grant(&holder);
-    scene.queue(&gone);
-    assert_eq!(scene.cancel(&gone, TOMB), ReleaseResponse::Dequeued);
+fn release_is_idempotent(fixture: &mut Fixture<'_>) {
+    let (holder, next) = (fixture.request("twice"), fixture.request("twice"));
+    fixture.grant(&holder);
+    assert_eq!(fixture.release(&holder), ReleaseResponse::Released);
+    assert_eq!(fixture.release(&holder), ReleaseResponse::NotHeld);
+    let token = fixture.grant(&next);
+    assert_eq!(fixture.release(&holder), ReleaseResponse::NotHeld);
     assert_eq!(
-        scene.acquire(&gone),
-        AcquireResponse::Cancelled,
-        "a heartbeat on its way is refused"
+        fixture.holder_token("twice"),
+        Some(token),
+        "a repeated release does not affect the next holder"
     );
-    scene.release(&holder);
-    assert_eq!(scene.holder("gone"), None);
 }
 
-fn cancelling_hands_over(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("pass"), scene.patient("pass"));
-    scene.grant(&holder);
-    scene.queue(&waiter);
-    scene.cancel(&holder, TOMB);
-    let view = scene.view("pass");
-    let profile = view.holder.map(|holder| holder.client_info);
-    assert_eq!(profile.as_deref(), Some(&*waiter.client_info));
+fn release_by_unknown_attempt_does_nothing(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("foreign"), fixture.long_waiter("foreign"));
+    let unknown = fixture.request("foreign");
+    let token = fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    assert_eq!(fixture.release(&unknown), ReleaseResponse::NotHeld);
+    assert_eq!(fixture.cancel(&unknown, TOMBSTONE_TTL), ReleaseResponse::NotHeld);
+    let info = fixture.inspect("foreign");
+    assert_eq!(info.holder.map(|holder| holder.fencing_token), Some(token));
+    assert_eq!(info.waiter_count, 1);
 }
 
-fn a_tombstone_bars_its_own_attempt_only(scene: &mut Scene<'_>) {
-    let (gone, other) = (scene.ask("own"), scene.ask("own"));
-    scene.cancel(&gone, TOMB);
-    scene.grant(&other);
+fn delayed_request_of_cancelled_attempt_is_rejected(fixture: &mut Fixture<'_>) {
+    let (late, waiting) = (fixture.request("late"), fixture.long_waiter("late"));
+    // The cancellations arrive before the requests, so there is nothing to release yet.
+    assert_eq!(fixture.cancel(&late, TOMBSTONE_TTL), ReleaseResponse::NotHeld);
+    assert_eq!(fixture.cancel(&waiting, TOMBSTONE_TTL), ReleaseResponse::NotHeld);
+    assert_eq!(fixture.acquire(&late), AcquireResponse::Cancelled);
+    assert_eq!(fixture.acquire_from(ClientId::Second, &waiting), AcquireResponse::Cancelled);
+    let info = fixture.inspect("late");
+    assert_eq!((info.holder, info.waiter_count), (None, 0), "nothing is held or queued");
 }
 
-/// A store may take short ways while nobody waits, and a tombstone stands beside them.
-fn a_tombstone_outlasts_the_turns_of_others(scene: &mut Scene<'_>) {
-    let gone = scene.patient("turns");
-    scene.cancel(&gone, TOMB);
+fn cancelling_holder_frees_lock(fixture: &mut Fixture<'_>) {
+    let (holder, next) = (fixture.request("undo"), fixture.request("undo"));
+    fixture.grant(&holder);
+    assert_eq!(fixture.cancel(&holder, TOMBSTONE_TTL), ReleaseResponse::Released);
+    assert_eq!(
+        fixture.acquire(&holder),
+        AcquireResponse::Cancelled,
+        "a cancelled attempt cannot reacquire"
+    );
+    fixture.grant(&next);
+    assert!(matches!(fixture.renew(&holder), leasehold::store::RenewResponse::Lost(_)));
+}
+
+fn cancelled_waiter_is_never_granted(fixture: &mut Fixture<'_>) {
+    let (holder, cancelled) = (fixture.request("gone"), fixture.long_waiter("gone"));
+    fixture.grant(&holder);
+    fixture.enqueue(&cancelled);
+    assert_eq!(fixture.cancel(&cancelled, TOMBSTONE_TTL), ReleaseResponse::Dequeued);
+    assert_eq!(
+        fixture.acquire(&cancelled),
+        AcquireResponse::Cancelled,
+        "an in-flight heartbeat is rejected"
+    );
+    fixture.release(&holder);
+    assert_eq!(fixture.holder_token("gone"), None);
+}
+
+fn cancelling_holder_hands_off(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("pass"), fixture.long_waiter("pass"));
+    fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    fixture.cancel(&holder, TOMBSTONE_TTL);
+    let info = fixture.inspect("pass");
+    let client_info = info.holder.map(|holder| holder.client_info);
+    assert_eq!(client_info.as_deref(), Some(&*waiter.client_info));
+}
+
+fn tombstone_blocks_only_its_own_attempt(fixture: &mut Fixture<'_>) {
+    let (cancelled, other) = (fixture.request("own"), fixture.request("own"));
+    fixture.cancel(&cancelled, TOMBSTONE_TTL);
+    fixture.grant(&other);
+}
+
+/// A store's fast path for uncontended locks must preserve tombstones.
+fn tombstone_outlasts_other_leases(fixture: &mut Fixture<'_>) {
+    let cancelled = fixture.long_waiter("phases");
+    fixture.cancel(&cancelled, TOMBSTONE_TTL);
     let mut last = 0;
     for _ in 0..3 {
-        let other = scene.ask("turns");
-        let fence = scene.grant(&other);
-        assert!(fence > last, "{fence} after {last}");
-        last = fence;
-        assert_eq!(scene.acquire(&gone), AcquireResponse::Cancelled, "while another holds it");
-        let next = scene.patient("turns");
-        scene.queue(&next);
-        scene.release(&other);
-        scene.release(&next);
-        assert_eq!(scene.acquire(&gone), AcquireResponse::Cancelled, "while it is free");
+        let other = fixture.request("phases");
+        let token = fixture.grant(&other);
+        assert!(token > last, "{token} after {last}");
+        last = token;
+        assert_eq!(
+            fixture.acquire(&cancelled),
+            AcquireResponse::Cancelled,
+            "while another attempt holds the lock"
+        );
+        let next = fixture.long_waiter("phases");
+        fixture.enqueue(&next);
+        fixture.release(&other);
+        fixture.release(&next);
+        assert_eq!(
+            fixture.acquire(&cancelled),
+            AcquireResponse::Cancelled,
+            "while the lock is free"
+        );
     }
     for _ in 0..3 {
-        let other = scene.ask("turns");
-        scene.grant(&other);
-        assert_eq!(scene.release(&other), ReleaseResponse::Released);
-        assert_eq!(scene.release(&other), ReleaseResponse::NotHeld);
+        let other = fixture.request("phases");
+        fixture.grant(&other);
+        assert_eq!(fixture.release(&other), ReleaseResponse::Released);
+        assert_eq!(fixture.release(&other), ReleaseResponse::NotHeld);
     }
-    assert_eq!(scene.acquire(&gone), AcquireResponse::Cancelled, "after turns that were short");
+    assert_eq!(fixture.acquire(&cancelled), AcquireResponse::Cancelled, "after uncontended leases");
 }
 
-fn a_release_of_many_is_answered_in_order(scene: &mut Scene<'_>) {
-    let (held, waited, never) = (scene.ask("held"), scene.patient("held"), scene.ask("never"));
-    scene.grant(&held);
-    scene.queue(&waited);
-    let holds = [LeaseRef::of(&never), LeaseRef::of(&waited), LeaseRef::of(&held)];
-    let answers = [ReleaseResponse::NotHeld, ReleaseResponse::Dequeued, ReleaseResponse::Released];
-    assert_eq!(scene.release_many(&holds), answers);
-    assert!(scene.release_many(&[]).is_empty(), "nothing asked, nothing answered");
+fn batch_release_responds_in_order(fixture: &mut Fixture<'_>) {
+    let (held, waited, never) =
+        (fixture.request("held"), fixture.long_waiter("held"), fixture.request("never"));
+    fixture.grant(&held);
+    fixture.enqueue(&waited);
+    let leases = [LeaseRef::of(&never), LeaseRef::of(&waited), LeaseRef::of(&held)];
+    let responses =
+        [ReleaseResponse::NotHeld, ReleaseResponse::Dequeued, ReleaseResponse::Released];
+    assert_eq!(fixture.release_many(&leases), responses);
+    assert!(fixture.release_many(&[]).is_empty(), "an empty batch has no responses");
 }
 
-fn an_expired_holders_release_leaves_its_successor_alone(scene: &mut Scene<'_>) {
-    let (late, successor) = (scene.ask("successor"), scene.ask("successor"));
-    let waiter = scene.patient("successor");
-    scene.grant(&late);
-    scene.pass(TTL + GRACE);
-    let fence = scene.grant(&successor);
-    scene.queue(&waiter);
-    assert_eq!(scene.release(&late), ReleaseResponse::NotHeld);
-    assert_eq!(scene.cancel(&late, TOMB), ReleaseResponse::NotHeld);
-    assert_eq!(scene.holder("successor"), Some(fence));
-    assert_eq!(scene.view("successor").waiter_count, 1);
+fn release_by_expired_holder_does_not_affect_successor(fixture: &mut Fixture<'_>) {
+    let (late, successor) = (fixture.request("successor"), fixture.request("successor"));
+    let waiter = fixture.long_waiter("successor");
+    fixture.grant(&late);
+    fixture.advance(TTL + LOCK_DELAY);
+    let token = fixture.grant(&successor);
+    fixture.enqueue(&waiter);
+    assert_eq!(fixture.release(&late), ReleaseResponse::NotHeld);
+    assert_eq!(fixture.cancel(&late, TOMBSTONE_TTL), ReleaseResponse::NotHeld);
+    assert_eq!(fixture.holder_token("successor"), Some(token));
+    assert_eq!(fixture.inspect("successor").waiter_count, 1);
 }
 
-fn a_release_after_the_expiry_hands_over(scene: &mut Scene<'_>) {
-    let (late, waiter) = (scene.ask("after"), scene.patient("after"));
-    scene.grant(&late);
-    scene.queue(&waiter);
-    scene.pass(TTL + GRACE);
-    assert_eq!(scene.release(&late), ReleaseResponse::NotHeld, "it was over");
-    let view = scene.view("after");
-    let profile = view.holder.map(|holder| holder.client_info);
-    assert_eq!(profile.as_deref(), Some(&*waiter.client_info), "who saw the expiry handed over");
+fn release_after_expiry_hands_off(fixture: &mut Fixture<'_>) {
+    let (late, waiter) = (fixture.request("after"), fixture.long_waiter("after"));
+    fixture.grant(&late);
+    fixture.enqueue(&waiter);
+    fixture.advance(TTL + LOCK_DELAY);
+    assert_eq!(fixture.release(&late), ReleaseResponse::NotHeld, "the lease had expired");
+    let info = fixture.inspect("after");
+    let client_info = info.holder.map(|holder| holder.client_info);
+    assert_eq!(
+        client_info.as_deref(),
+        Some(&*waiter.client_info),
+        "the release triggered a hand-off"
+    );
 }
 
-/// One token, one tenure (oracle O3): a request that was on its way while its lease ran out would
-/// otherwise hold the lock again, for nobody.
-fn an_expired_attempt_never_holds_again(scene: &mut Scene<'_>) {
-    for taken_meanwhile in [false, true] {
-        let late = scene.patient("once");
-        scene.grant(&late);
-        scene.pass(TTL + GRACE);
-        if taken_meanwhile {
-            let other = scene.ask("once");
-            scene.grant(&other);
-            assert_eq!(scene.acquire(&late), AcquireResponse::Cancelled, "nor waits for it");
-            scene.release(&other);
+/// An attempt gets at most one lease. Otherwise a request that was in flight while the lease
+/// expired would acquire the lock again, with no caller to release it.
+fn expired_attempt_cannot_reacquire(fixture: &mut Fixture<'_>) {
+    for held_in_between in [false, true] {
+        let late = fixture.long_waiter("once");
+        fixture.grant(&late);
+        fixture.advance(TTL + LOCK_DELAY);
+        if held_in_between {
+            let other = fixture.request("once");
+            fixture.grant(&other);
+            assert_eq!(
+                fixture.acquire(&late),
+                AcquireResponse::Cancelled,
+                "an expired attempt is not queued"
+            );
+            fixture.release(&other);
         }
         assert_eq!(
-            scene.acquire(&late),
+            fixture.acquire(&late),
             AcquireResponse::Cancelled,
-            "taken meanwhile: {taken_meanwhile}"
+            "held in between: {held_in_between}"
         );
-        let view = scene.view("once");
-        assert_eq!((view.holder, view.waiter_count), (None, 0));
+        let info = fixture.inspect("once");
+        assert_eq!((info.holder, info.waiter_count), (None, 0));
     }
 }
 
-fn a_lapsed_claim_never_holds_again(scene: &mut Scene<'_>) {
-    let (holder, late) = (scene.ask("claim"), scene.patient("claim"));
-    let next = scene.patient("claim");
-    scene.grant(&holder);
-    scene.queue(&late);
-    scene.queue(&next);
-    scene.release(&holder);
-    scene.pass(CLAIM);
-    assert_eq!(scene.acquire(&late), AcquireResponse::Cancelled, "a new attempt is needed");
-    scene.grant(&next);
+fn attempt_with_expired_hand_off_cannot_reacquire(fixture: &mut Fixture<'_>) {
+    let (holder, late) = (fixture.request("hand-off"), fixture.long_waiter("hand-off"));
+    let next = fixture.long_waiter("hand-off");
+    fixture.grant(&holder);
+    fixture.enqueue(&late);
+    fixture.enqueue(&next);
+    fixture.release(&holder);
+    fixture.advance(HANDOFF_TTL);
+    assert_eq!(fixture.acquire(&late), AcquireResponse::Cancelled, "a new attempt is needed");
+    fixture.grant(&next);
 }
 
-fn a_tombstone_ends(scene: &mut Scene<'_>) {
-    let gone = scene.ask("ends");
-    scene.cancel(&gone, TOMB);
-    scene.pass_almost(TOMB);
-    assert_eq!(scene.acquire(&gone), AcquireResponse::Cancelled);
-    scene.pass_tick();
-    scene.grant(&gone);
+fn tombstone_expires(fixture: &mut Fixture<'_>) {
+    let cancelled = fixture.request("ends");
+    fixture.cancel(&cancelled, TOMBSTONE_TTL);
+    fixture.advance_almost(TOMBSTONE_TTL);
+    assert_eq!(fixture.acquire(&cancelled), AcquireResponse::Cancelled);
+    fixture.advance_tick();
+    fixture.grant(&cancelled);
 }
 
-fn a_tombstone_is_not_shortened(scene: &mut Scene<'_>) {
-    let gone = scene.ask("long");
-    scene.cancel(&gone, TOMB);
-    scene.cancel(&gone, Duration::from_secs(1));
-    scene.release(&gone);
-    scene.pass(Duration::from_secs(5));
-    assert_eq!(scene.acquire(&gone), AcquireResponse::Cancelled);
-    scene.cancel(&gone, TOMB);
-    scene.pass(Duration::from_secs(9));
-    assert_eq!(scene.acquire(&gone), AcquireResponse::Cancelled, "it can be made longer");
+fn tombstone_is_never_shortened(fixture: &mut Fixture<'_>) {
+    let cancelled = fixture.request("long");
+    fixture.cancel(&cancelled, TOMBSTONE_TTL);
+    fixture.cancel(&cancelled, Duration::from_secs(1));
+    fixture.release(&cancelled);
+    fixture.advance(Duration::from_secs(5));
+    assert_eq!(fixture.acquire(&cancelled), AcquireResponse::Cancelled);
+    fixture.cancel(&cancelled, TOMBSTONE_TTL);
+    fixture.advance(Duration::from_secs(9));
+    assert_eq!(
+        fixture.acquire(&cancelled),
+        AcquireResponse::Cancelled,
+        "a tombstone can be extended"
+    );
 }

@@ -1,4 +1,4 @@
-//! A free lock is granted, a taken one isn't.
+//! Granting and expiry of exclusive locks.
 
 use std::time::Duration;
 
@@ -9,222 +9,243 @@ use leasehold::store::{
 };
 
 use crate::contract::case::cases;
-use crate::contract::{Case, GRACE, HEARTBEAT, Scene, Seat, TTL};
+use crate::contract::{Case, ClientId, Fixture, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        a_free_lock_is_granted,
-        a_repeated_ask_confirms_the_same_tenure,
-        a_taken_lock_is_busy_and_names_its_holder,
-        an_ask_without_wait_takes_no_place,
-        two_names_are_two_locks,
+    immediate:
+        free_lock_is_granted,
+        repeated_request_confirms_same_lease,
+        busy_response_reports_holder,
+        request_without_wait_is_not_queued,
+        different_names_are_separate_locks,
         two_clients_exclude_each_other,
-        one_client_excludes_itself,
-        one_attempt_may_hold_two_locks,
-        one_attempt_may_wait_for_two_locks,
-        without_a_queue_a_waiter_looks_again,
-        an_undeclared_kind_is_refused,
-        the_store_answers_a_ping;
-    later:
-        a_tenure_ends_at_its_expiry,
+        attempts_of_one_client_exclude_each_other,
+        one_attempt_can_hold_two_locks,
+        one_attempt_can_wait_for_two_locks,
+        waiter_polls_if_store_has_no_queue,
+        unsupported_mode_is_rejected,
+        ping_succeeds;
+    timed:
+        lease_expires_after_ttl_and_lock_delay,
         each_lock_has_its_own_ttl,
-        a_repeated_ask_prolongs_the_tenure,
-        the_longest_ttl_is_kept;
+        repeated_request_extends_lease,
+        max_ttl_is_honored;
 ];
 
-fn a_free_lock_is_granted(scene: &mut Scene<'_>) {
-    let ask = scene.ask("free");
-    match scene.acquire(&ask) {
-        AcquireResponse::Granted { fencing_token: fence, granted_ttl: stored_for } => {
-            let fenced = scene.capabilities().token_source != TokenSource::None;
-            assert_eq!(fence > 0, fenced, "a fence is a positive number, and 0 is none");
-            assert!(stored_for >= TTL, "stored for {stored_for:?}, less than the holder is told");
+fn free_lock_is_granted(fixture: &mut Fixture<'_>) {
+    let request = fixture.request("free");
+    match fixture.acquire(&request) {
+        AcquireResponse::Granted { fencing_token: token, granted_ttl } => {
+            let has_tokens = fixture.capabilities().token_source != TokenSource::None;
+            assert_eq!(
+                token > 0,
+                has_tokens,
+                "the token is 0 only if the store has no fencing tokens"
+            );
+            assert!(granted_ttl >= TTL, "granted ttl {granted_ttl:?} is below the requested ttl");
         }
-        other => panic!("a free lock should be granted, not {other:?}"),
+        other => panic!("expected a grant, got {other:?}"),
     }
 }
 
-fn a_repeated_ask_confirms_the_same_tenure(scene: &mut Scene<'_>) {
-    let ask = scene.ask("again");
-    let fence = scene.grant(&ask);
-    assert_eq!(scene.grant(&ask), fence, "one tenure has one fence");
-    assert_eq!(scene.grant_from(Seat::Second, &ask), fence, "whoever repeats the ask");
+fn repeated_request_confirms_same_lease(fixture: &mut Fixture<'_>) {
+    let request = fixture.request("again");
+    let token = fixture.grant(&request);
+    assert_eq!(fixture.grant(&request), token, "a lease keeps its token");
+    assert_eq!(
+        fixture.grant_from(ClientId::Second, &request),
+        token,
+        "any client can repeat the request"
+    );
 }
 
-fn a_taken_lock_is_busy_and_names_its_holder(scene: &mut Scene<'_>) {
-    let (holder, other) = (scene.ask("taken"), scene.ask("taken"));
-    scene.grant(&holder);
-    let AcquireResponse::Busy { holder: Some(shown) } = scene.acquire_from(Seat::Second, &other)
+fn busy_response_reports_holder(fixture: &mut Fixture<'_>) {
+    let (holder, other) = (fixture.request("taken"), fixture.request("taken"));
+    fixture.grant(&holder);
+    let AcquireResponse::Busy { holder: Some(info) } =
+        fixture.acquire_from(ClientId::Second, &other)
     else {
-        panic!("a taken lock should be busy, with its holder");
+        panic!("expected a busy response with a holder");
     };
-    assert_eq!(shown.client_info.as_deref(), Some(&*holder.client_info), "the holder is shown");
-    let left = shown.expires_in.expect("the tenure has an end");
-    assert!(left <= TTL + GRACE && left > Duration::from_secs(1), "{left:?} left of {TTL:?}");
+    assert_eq!(
+        info.client_info.as_deref(),
+        Some(&*holder.client_info),
+        "the response reports the holder"
+    );
+    let remaining = info.expires_in.expect("the lease has an expiry");
+    assert!(
+        remaining <= TTL + LOCK_DELAY && remaining > Duration::from_secs(1),
+        "{remaining:?} remaining of {TTL:?}"
+    );
 }
 
-fn an_ask_without_wait_takes_no_place(scene: &mut Scene<'_>) {
-    let (holder, other) = (scene.ask("try"), scene.ask("try"));
-    scene.grant(&holder);
-    assert!(matches!(scene.acquire(&other), AcquireResponse::Busy { .. }));
-    assert_eq!(scene.view("try").waiter_count, 0, "an ask that doesn't wait leaves nothing");
-    scene.release(&holder);
-    assert_eq!(scene.holder("try"), None, "and is granted nothing later");
+fn request_without_wait_is_not_queued(fixture: &mut Fixture<'_>) {
+    let (holder, other) = (fixture.request("try"), fixture.request("try"));
+    fixture.grant(&holder);
+    assert!(matches!(fixture.acquire(&other), AcquireResponse::Busy { .. }));
+    assert_eq!(fixture.inspect("try").waiter_count, 0, "the request is not queued");
+    fixture.release(&holder);
+    assert_eq!(fixture.holder_token("try"), None, "the request is not granted later");
 }
 
-fn two_names_are_two_locks(scene: &mut Scene<'_>) {
-    let (left, right) = (scene.ask("left"), scene.ask("right"));
-    scene.grant(&left);
-    scene.grant(&right);
+fn different_names_are_separate_locks(fixture: &mut Fixture<'_>) {
+    let (left, right) = (fixture.request("left"), fixture.request("right"));
+    fixture.grant(&left);
+    fixture.grant(&right);
 }
 
-fn two_clients_exclude_each_other(scene: &mut Scene<'_>) {
-    let (holder, other) = (scene.ask("both"), scene.ask("both"));
-    scene.grant_from(Seat::Second, &holder);
-    assert!(matches!(scene.acquire_from(Seat::First, &other), AcquireResponse::Busy { .. }));
-    scene.release_from(Seat::Second, &holder, None);
-    scene.grant_from(Seat::First, &other);
+fn two_clients_exclude_each_other(fixture: &mut Fixture<'_>) {
+    let (holder, other) = (fixture.request("both"), fixture.request("both"));
+    fixture.grant_from(ClientId::Second, &holder);
+    assert!(matches!(fixture.acquire_from(ClientId::First, &other), AcquireResponse::Busy { .. }));
+    fixture.release_from(ClientId::Second, &holder, None);
+    fixture.grant_from(ClientId::First, &other);
 }
 
-/// Ownership is the attempt's, never the client's, thread's or connection's (hazards 35 and 67).
-fn one_client_excludes_itself(scene: &mut Scene<'_>) {
-    let (holder, other) = (scene.ask("self"), scene.ask("self"));
-    scene.grant(&holder);
-    assert!(matches!(scene.acquire(&other), AcquireResponse::Busy { .. }));
+/// A lease belongs to an attempt, not to a client, thread or connection.
+fn attempts_of_one_client_exclude_each_other(fixture: &mut Fixture<'_>) {
+    let (holder, other) = (fixture.request("self"), fixture.request("self"));
+    fixture.grant(&holder);
+    assert!(matches!(fixture.acquire(&other), AcquireResponse::Busy { .. }));
 }
 
-fn one_attempt_may_hold_two_locks(scene: &mut Scene<'_>) {
-    let left = scene.ask("one");
-    let right = AcquireRequest { name: scene.ask("two").name, ..left.clone() };
-    let fence = scene.grant(&left);
-    scene.grant(&right);
-    scene.release(&right);
-    assert_eq!(scene.holder("one"), Some(fence), "a release is of one lock");
+fn one_attempt_can_hold_two_locks(fixture: &mut Fixture<'_>) {
+    let left = fixture.request("one");
+    let right = AcquireRequest { name: fixture.request("two").name, ..left.clone() };
+    let token = fixture.grant(&left);
+    fixture.grant(&right);
+    fixture.release(&right);
+    assert_eq!(fixture.holder_token("one"), Some(token), "a release affects only one lock");
 }
 
-/// Where there is no queue: who looks first has the lock, and a waiter is told when to look.
-fn without_a_queue_a_waiter_looks_again(scene: &mut Scene<'_>) {
-    if scene.capabilities().queue {
+/// Without a queue, the response specifies when to poll again, and the first request to find the
+/// lock free acquires it.
+fn waiter_polls_if_store_has_no_queue(fixture: &mut Fixture<'_>) {
+    if fixture.capabilities().queue {
         return;
     }
-    let (holder, waiter) = (scene.ask("looks"), scene.waiter("looks"));
-    let newcomer = scene.ask("looks");
-    scene.grant(&holder);
+    let (holder, waiter) = (fixture.request("poll"), fixture.waiter("poll"));
+    let newcomer = fixture.request("poll");
+    fixture.grant(&holder);
     for _ in 0..10 {
-        let AcquireResponse::Queued { is_head: first, retry_after: look_again_in } =
-            scene.acquire(&waiter)
-        else {
-            panic!("it waits");
+        let AcquireResponse::Queued { is_head, retry_after } = fixture.acquire(&waiter) else {
+            panic!("expected a waiting request");
         };
-        assert!(!first && look_again_in <= HEARTBEAT, "{look_again_in:?}");
-        assert!(look_again_in > Duration::ZERO, "it would ask without end");
+        assert!(!is_head && retry_after <= HEARTBEAT_INTERVAL, "{retry_after:?}");
+        assert!(retry_after > Duration::ZERO, "a zero delay would cause busy polling");
     }
-    assert_eq!(scene.view("looks").waiter_count, 0);
-    scene.release(&holder);
-    scene.grant_from(Seat::Second, &newcomer);
-    assert!(matches!(scene.acquire(&waiter), AcquireResponse::Queued { .. }));
-    scene.release_from(Seat::Second, &newcomer, None);
-    scene.grant(&waiter);
-    assert_eq!(scene.release(&waiter), ReleaseResponse::Released);
+    assert_eq!(fixture.inspect("poll").waiter_count, 0);
+    fixture.release(&holder);
+    fixture.grant_from(ClientId::Second, &newcomer);
+    assert!(matches!(fixture.acquire(&waiter), AcquireResponse::Queued { .. }));
+    fixture.release_from(ClientId::Second, &newcomer, None);
+    fixture.grant(&waiter);
+    assert_eq!(fixture.release(&waiter), ReleaseResponse::Released);
 }
 
-fn one_attempt_may_wait_for_two_locks(scene: &mut Scene<'_>) {
-    let (first, second) = (scene.ask("one"), scene.ask("two"));
-    scene.grant(&first);
-    scene.grant(&second);
-    let left = scene.patient("one");
+fn one_attempt_can_wait_for_two_locks(fixture: &mut Fixture<'_>) {
+    let (first, second) = (fixture.request("one"), fixture.request("two"));
+    fixture.grant(&first);
+    fixture.grant(&second);
+    let left = fixture.long_waiter("one");
     let right = AcquireRequest { name: second.name.clone(), ..left.clone() };
-    scene.queue(&left);
-    scene.queue(&right);
-    assert_eq!(scene.view("one").waiter_count, 1, "a place in one queue is none lost in another");
-    assert_eq!(scene.view("two").waiter_count, 1);
-    scene.release(&first);
-    scene.release(&second);
-    assert!(scene.view("one").holder.is_some_and(|holder| holder.client_info == left.client_info));
-    assert!(scene.view("two").holder.is_some_and(|holder| holder.client_info == left.client_info));
+    fixture.enqueue(&left);
+    fixture.enqueue(&right);
+    assert_eq!(fixture.inspect("one").waiter_count, 1, "the attempt stays in the first queue");
+    assert_eq!(fixture.inspect("two").waiter_count, 1);
+    fixture.release(&first);
+    fixture.release(&second);
+    assert!(
+        fixture.inspect("one").holder.is_some_and(|holder| holder.client_info == left.client_info)
+    );
+    assert!(
+        fixture.inspect("two").holder.is_some_and(|holder| holder.client_info == left.client_info)
+    );
 }
 
-fn an_undeclared_kind_is_refused(scene: &mut Scene<'_>) {
-    let kinds = scene.capabilities().modes;
-    assert!(kinds.exclusive || kinds.shared || kinds.permits, "a store that grants nothing");
+fn unsupported_mode_is_rejected(fixture: &mut Fixture<'_>) {
+    let modes = fixture.capabilities().modes;
+    assert!(modes.exclusive || modes.shared || modes.permits, "the store supports no lock mode");
     let all = [
-        (LockMode::Exclusive, kinds.exclusive),
-        (LockMode::Shared, kinds.shared),
-        (LockMode::Permits { count: 1, capacity: 3 }, kinds.permits),
+        (LockMode::Exclusive, modes.exclusive),
+        (LockMode::Shared, modes.shared),
+        (LockMode::Permits { count: 1, capacity: 3 }, modes.permits),
     ];
-    for (kind, declared) in all {
-        let name = format!("{kind:?}");
-        let ask = AcquireRequest { mode: kind, ..scene.ask(&name) };
-        let answer = scene.try_acquire_many(Seat::First, &[ask], BatchMode::Independent);
-        if declared {
-            let granted = matches!(answer.as_deref(), Ok([AcquireResponse::Granted { .. }]));
-            assert!(granted, "{kind:?} is declared, but: {answer:?}");
+    for (mode, supported) in all {
+        let name = format!("{mode:?}");
+        let request = AcquireRequest { mode, ..fixture.request(&name) };
+        let response =
+            fixture.try_acquire_many(ClientId::First, &[request], BatchMode::Independent);
+        if supported {
+            let granted = matches!(response.as_deref(), Ok([AcquireResponse::Granted { .. }]));
+            assert!(granted, "{mode:?} is supported, but got {response:?}");
         } else {
-            let error = answer.expect_err("an undeclared kind must be refused");
+            let error = response.expect_err("the mode is unsupported");
             assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
             assert!(error.message().contains(&name), "{error} should name the lock");
-            assert_eq!(scene.view(&name).holder, None, "a refusal changes nothing");
+            assert_eq!(fixture.inspect(&name).holder, None, "a rejected request has no effect");
         }
     }
 }
 
-fn the_store_answers_a_ping(scene: &mut Scene<'_>) {
-    scene.ping().expect("the store answers");
+fn ping_succeeds(fixture: &mut Fixture<'_>) {
+    fixture.ping().expect("the store responds");
 }
 
-fn a_tenure_ends_at_its_expiry(scene: &mut Scene<'_>) {
-    let (holder, other) = (scene.ask("ends"), scene.ask("ends"));
-    scene.grant(&holder);
-    scene.pass_almost(TTL + GRACE);
+fn lease_expires_after_ttl_and_lock_delay(fixture: &mut Fixture<'_>) {
+    let (holder, other) = (fixture.request("ends"), fixture.request("ends"));
+    fixture.grant(&holder);
+    fixture.advance_almost(TTL + LOCK_DELAY);
     assert!(
-        matches!(scene.acquire(&other), AcquireResponse::Busy { .. }),
-        "held until the store's last nanosecond"
+        matches!(fixture.acquire(&other), AcquireResponse::Busy { .. }),
+        "the lock is held until the last tick"
     );
-    scene.pass_tick();
-    scene.grant(&other);
+    fixture.advance_tick();
+    fixture.grant(&other);
 }
 
-fn each_lock_has_its_own_ttl(scene: &mut Scene<'_>) {
-    if !scene.capabilities().unrenewed_leases_expire {
+fn each_lock_has_its_own_ttl(fixture: &mut Fixture<'_>) {
+    if !fixture.capabilities().unrenewed_leases_expire {
         return;
     }
-    let asks: Vec<AcquireRequest> = (1..=20)
+    let requests: Vec<AcquireRequest> = (1..=20)
         .map(|seconds| AcquireRequest {
             ttl: Duration::from_secs(seconds),
             lock_delay: Duration::ZERO,
-            ..scene.ask(&format!("ttl {seconds}"))
+            ..fixture.request(&format!("ttl {seconds}"))
         })
         .collect();
-    scene.acquire_many(&asks, BatchMode::Independent);
+    fixture.acquire_many(&requests, BatchMode::Independent);
     for ended in 1..=20 {
-        scene.pass(Duration::from_secs(1));
-        // In one look: on a real server these seconds are all the time that there is.
-        let mut left: Vec<&str> = asks[ended..].iter().map(|ask| ask.name.as_str()).collect();
+        fixture.advance(Duration::from_secs(1));
+        // Use a single request, because real time also passes on a real server.
+        let mut left: Vec<&str> =
+            requests[ended..].iter().map(|request| request.name.as_str()).collect();
         left.sort_unstable();
-        assert_eq!(scene.list("ttl ", None, 100), left, "after {ended} s");
+        assert_eq!(fixture.list("ttl ", None, 100), left, "after {ended} s");
     }
 }
 
-fn a_repeated_ask_prolongs_the_tenure(scene: &mut Scene<'_>) {
-    let ask = scene.ask("longer");
-    let fence = scene.grant(&ask);
-    scene.pass(TTL);
-    assert_eq!(scene.grant(&ask), fence);
-    scene.pass(TTL);
-    assert_eq!(scene.holder("longer"), Some(fence), "its ttl counts from the last ask");
+fn repeated_request_extends_lease(fixture: &mut Fixture<'_>) {
+    let request = fixture.request("longer");
+    let token = fixture.grant(&request);
+    fixture.advance(TTL);
+    assert_eq!(fixture.grant(&request), token);
+    fixture.advance(TTL);
+    assert_eq!(fixture.holder_token("longer"), Some(token), "the ttl counts from the last request");
 }
 
-fn the_longest_ttl_is_kept(scene: &mut Scene<'_>) {
+fn max_ttl_is_honored(fixture: &mut Fixture<'_>) {
     let year = leasehold::options::MAX_TTL;
-    let ask = AcquireRequest {
+    let request = AcquireRequest {
         ttl: year,
         lock_delay: leasehold::options::lock_delay(year),
-        ..scene.ask("year")
+        ..fixture.request("year")
     };
-    let fence = scene.grant(&ask);
-    scene.pass(year - Duration::from_secs(1));
-    assert_eq!(scene.holder("year"), Some(fence));
-    assert!(matches!(scene.renew(&ask), RenewResponse::Renewed { .. }));
-    scene.pass(year + year / 10);
-    assert_eq!(scene.holder("year"), None, "even the longest lease ends");
+    let token = fixture.grant(&request);
+    fixture.advance(year - Duration::from_secs(1));
+    assert_eq!(fixture.holder_token("year"), Some(token));
+    assert!(matches!(fixture.renew(&request), RenewResponse::Renewed { .. }));
+    fixture.advance(year + year / 10);
+    assert_eq!(fixture.holder_token("year"), None, "a lease with the maximum ttl expires");
 }

@@ -1,97 +1,108 @@
-//! The cases, by what they are about.
+//! The queue cases, grouped by topic.
 
 mod batch;
 mod cancel;
-mod cell;
-mod evict;
-mod fence;
+mod fencing_token;
+mod force_release;
 mod grant;
-mod kept;
+mod inspect;
+mod kv;
 mod name;
+mod no_leak;
+mod notify;
 mod permits;
-mod push;
 mod queue;
 mod renew;
 mod resize;
 mod scale;
 mod shared;
-mod view;
-mod wants;
+mod wait_graph;
+
+use leasehold::store::{AcquireRequest, LockMode};
 
 use super::Case;
 
-/// What a store has no part in that keeps nothing of a lock but its holder's token: no queue, no tombstones,
-/// no fences, no names of holders and no list of locks.
-const MORE: [&str; 27] = [
-    "a_cancelled_waiter_is_never_granted",
-    "a_drained_queue_leaves_no_row",
-    "a_lapsed_claim_never_holds_again",
-    "a_late_ask_of_a_cancelled_attempt_is_refused",
-    "a_release_after_the_expiry_hands_over",
-    "a_release_of_a_foreign_token_changes_nothing",
-    "a_taken_lock_is_busy_and_names_its_holder",
-    "a_tombstone_ends",
-    "a_tombstone_is_not_shortened",
-    "a_tombstone_outlasts_the_turns_of_others",
-    "an_evicted_attempt_never_holds_again",
-    "an_evicted_holder_is_told",
-    "an_evicted_holder_is_told_after_its_successor_left",
-    "an_evicted_holder_of_a_long_lease_is_told_after_others_queued",
-    "an_eviction_ends_the_tenure_and_names_it",
-    "an_eviction_hands_over",
-    "an_eviction_moves_the_fence_on",
-    "an_eviction_with_a_wrong_fence_does_nothing",
-    "an_eviction_with_the_right_fence_works",
-    "an_expired_attempt_never_holds_again",
-    "an_expired_holders_release_leaves_its_successor_alone",
-    "cancelling_a_holder_frees_the_lock",
-    "cancelling_hands_over",
-    "each_alone_answers_each",
+/// Cases that need a queue, tombstones, fencing tokens, holder information or lock listing.
+const NOT_BASIC: [&str; 27] = [
+    "attempt_with_expired_hand_off_cannot_reacquire",
+    "busy_response_reports_holder",
+    "cancelled_waiter_is_never_granted",
+    "cancelling_holder_frees_lock",
+    "cancelling_holder_hands_off",
+    "delayed_request_of_cancelled_attempt_is_rejected",
+    "drained_queue_leaves_no_records",
     "each_lock_has_its_own_ttl",
-    "one_attempt_may_wait_for_two_locks",
-    "tombstones_are_swept",
+    "expired_attempt_cannot_reacquire",
+    "expired_tombstones_are_removed",
+    "force_release_advances_fencing_token",
+    "force_release_ends_lease_and_reports_holder",
+    "force_release_hands_off",
+    "force_release_with_matching_token_succeeds",
+    "force_release_with_wrong_token_does_nothing",
+    "independent_batch_responds_per_request",
+    "one_attempt_can_wait_for_two_locks",
+    "release_after_expiry_hands_off",
+    "release_by_expired_holder_does_not_affect_successor",
+    "release_by_unknown_attempt_does_nothing",
+    "renewal_reports_revocation",
+    "revocation_is_reported_after_successor_releases",
+    "revocation_of_long_lease_outlasts_later_waiters",
+    "revoked_attempt_cannot_reacquire",
+    "tombstone_expires",
+    "tombstone_is_never_shortened",
+    "tombstone_outlasts_other_leases",
 ];
 
-/// The cases of such a store.
+/// Returns the cases for a store that keeps only the holder's attempt id, such as Redis without
+/// scripts.
 #[must_use]
-pub fn of_a_bare_lock() -> Vec<&'static Case> {
-    let lists: [&'static [Case]; 11] = [
+pub fn basic_cases() -> Vec<&'static Case> {
+    let lists = [
         grant::CASES,
         cancel::CASES,
         renew::CASES,
-        evict::CASES,
+        force_release::CASES,
         batch::CASES,
-        kept::CASES,
+        no_leak::CASES,
         shared::CASES,
+        shared::convert::CASES,
+        shared::fairness::CASES,
         permits::CASES,
         resize::CASES,
-        wants::CASES,
-        cell::CASES,
+        wait_graph::CASES,
+        kv::CASES,
     ];
-    lists.into_iter().flatten().filter(|case| !MORE.contains(&case.name)).collect()
+    lists.into_iter().flatten().filter(|case| !NOT_BASIC.contains(&case.name)).collect()
 }
 
-/// Every case, in a fixed order.
+/// Returns all queue cases, in a fixed order.
 #[must_use]
-pub fn all() -> Vec<&'static Case> {
-    let lists: [&'static [Case]; 17] = [
+pub fn all_cases() -> Vec<&'static Case> {
+    let lists = [
         grant::CASES,
         queue::CASES,
         cancel::CASES,
         renew::CASES,
-        fence::CASES,
-        evict::CASES,
-        view::CASES,
+        fencing_token::CASES,
+        force_release::CASES,
+        inspect::CASES,
         name::CASES,
         batch::CASES,
-        push::CASES,
-        kept::CASES,
+        notify::CASES,
+        no_leak::CASES,
         scale::CASES,
         shared::CASES,
+        shared::convert::CASES,
+        shared::fairness::CASES,
         permits::CASES,
         resize::CASES,
-        wants::CASES,
-        cell::CASES,
+        wait_graph::CASES,
+        kv::CASES,
     ];
     lists.into_iter().flatten().collect()
+}
+
+/// Turns `request` into a request for `count` permits of a semaphore with `capacity`.
+fn with_permits(count: u32, capacity: u32, request: AcquireRequest) -> AcquireRequest {
+    AcquireRequest { mode: LockMode::Permits { count, capacity }, ..request }
 }

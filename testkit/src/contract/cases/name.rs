@@ -1,50 +1,50 @@
-//! Names are bytes: whatever they hold, no two of them are ever one lock (hazards 65, 69 and 76).
+//! Names are compared as bytes, so different names never refer to the same lock.
 
 use leasehold::Name;
 use leasehold::store::queue::AcquireResponse;
 
 use crate::contract::case::cases;
-use crate::contract::{Case, Scene};
+use crate::contract::{Case, Fixture};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        odd_names_never_alias,
-        names_that_look_alike_never_alias,
-        many_names_never_alias;
-    later:
+    immediate:
+        unusual_names_do_not_collide,
+        similar_names_do_not_collide,
+        many_names_do_not_collide;
+    timed:
 ];
 
-/// Holds all of `names` at once, and demands that each is a lock of its own.
-fn apart(scene: &mut Scene<'_>, names: &[String]) {
+/// Holds all of `names` concurrently, and asserts that each is a separate lock.
+fn assert_separate_locks(fixture: &mut Fixture<'_>, names: &[String]) {
     let mut held = Vec::new();
     for name in names {
-        let ask = scene.ask(name);
-        let fence = scene.grant(&ask);
-        held.push((ask, fence));
+        let request = fixture.request(name);
+        let token = fixture.grant(&request);
+        held.push((request, token));
     }
-    for (ask, fence) in &held {
-        let name = ask.name.as_str();
-        let holder = scene.view(name).holder.expect("all are held at once");
+    for (request, token) in &held {
+        let name = request.name.as_str();
+        let holder = fixture.inspect(name).holder.expect("all locks are held");
         assert_eq!(
             (holder.fencing_token, &holder.client_info),
-            (*fence, &ask.client_info),
+            (*token, &request.client_info),
             "lock {}",
-            ask.name
+            request.name
         );
-        let other = scene.ask(name);
-        assert!(matches!(scene.acquire(&other), AcquireResponse::Busy { .. }));
+        let other = fixture.request(name);
+        assert!(matches!(fixture.acquire(&other), AcquireResponse::Busy { .. }));
     }
     let mut sorted = names.to_vec();
     sorted.sort();
-    let limit = u32::try_from(names.len()).expect("few names") + 1;
-    assert_eq!(scene.list("", None, limit), sorted, "each name comes back as it was given");
-    for (ask, _) in held.iter().rev() {
-        scene.release(ask);
-        assert_eq!(scene.holder(ask.name.as_str()), None, "lock {}", ask.name);
+    let limit = u32::try_from(names.len()).expect("the count fits in u32") + 1;
+    assert_eq!(fixture.list("", None, limit), sorted, "names are listed unchanged");
+    for (request, _) in held.iter().rev() {
+        fixture.release(request);
+        assert_eq!(fixture.holder_token(request.name.as_str()), None, "lock {}", request.name);
     }
 }
 
-fn odd_names_never_alias(scene: &mut Scene<'_>) {
+fn unusual_names_do_not_collide(fixture: &mut Fixture<'_>) {
     let (longest, prefix) = ("x".repeat(Name::MAX_BYTES), "x".repeat(Name::MAX_BYTES - 1));
     let emoji = "🔒".repeat(Name::MAX_BYTES / 4);
     let names = [
@@ -102,10 +102,10 @@ fn odd_names_never_alias(scene: &mut Scene<'_>) {
         &prefix,
         &emoji,
     ];
-    apart(scene, &names.map(str::to_owned));
+    assert_separate_locks(fixture, &names.map(str::to_owned));
 }
 
-fn names_that_look_alike_never_alias(scene: &mut Scene<'_>) {
+fn similar_names_do_not_collide(fixture: &mut Fixture<'_>) {
     let names = [
         "case",
         "Case",
@@ -137,11 +137,11 @@ fn names_that_look_alike_never_alias(scene: &mut Scene<'_>) {
         "1",
         "１",
     ];
-    apart(scene, &names.map(str::to_owned));
+    assert_separate_locks(fixture, &names.map(str::to_owned));
 }
 
-fn many_names_never_alias(scene: &mut Scene<'_>) {
+fn many_names_do_not_collide(fixture: &mut Fixture<'_>) {
     let names: Vec<String> =
-        (0..crate::size(200, 2000)).map(|index| format!("name-{index}")).collect();
-    apart(scene, &names);
+        (0..crate::scaled(200, 2000)).map(|index| format!("name-{index}")).collect();
+    assert_separate_locks(fixture, &names);
 }

@@ -1,4 +1,5 @@
-//! Permits: counted by their holders' tenures, never by a counter that could drift.
+//! Semaphores. The number of held permits is derived from the leases, because a counter could
+//! drift.
 
 use std::time::Duration;
 
@@ -8,432 +9,387 @@ use leasehold::store::{
 };
 use leasehold::{ErrorKind, LostReason};
 
+use super::with_permits;
 use crate::contract::case::cases;
-use crate::contract::{Case, GRACE, Scene, Seat, TTL};
+use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        as_many_as_there_are_are_granted,
-        a_weight_takes_so_many,
-        a_released_permit_goes_to_the_first_in_line,
-        one_release_may_grant_several,
-        a_small_ask_does_not_overtake_a_large_one,
-        a_large_ask_that_leaves_lets_the_small_ones_in,
-        a_repeated_ask_takes_no_second_permit,
-        each_holder_has_a_number_of_its_own,
-        more_than_there_are_is_refused,
-        another_capacity_is_refused_and_names_both,
-        a_free_semaphore_may_get_another_capacity,
-        a_semaphore_is_no_lock,
-        a_lock_is_no_semaphore,
-        one_attempt_asks_for_one_thing,
-        an_eviction_by_number_ends_one_holder,
-        permits_are_shown,
-        released_permits_leave_no_row;
-    later:
-        each_permit_ends_at_its_own_expiry,
-        an_expired_permit_is_granted_anew,
-        the_first_looks_again_when_the_first_permit_ends,
-        all_or_nothing_passes_the_dead_over_once,
+    immediate:
+        permits_are_granted_up_to_capacity,
+        request_can_acquire_multiple_permits,
+        released_permit_goes_to_head_of_queue,
+        one_release_can_grant_multiple_waiters,
+        small_request_does_not_overtake_large_one,
+        dequeuing_large_request_admits_small_ones,
+        repeated_request_acquires_no_extra_permit,
+        permit_holders_have_distinct_tokens,
+        invalid_permit_count_is_rejected,
+        capacity_mismatch_reports_current_capacity,
+        idle_semaphore_accepts_new_capacity,
+        lock_request_on_semaphore_conflicts,
+        permit_request_on_lock_conflicts,
+        attempt_cannot_change_permit_count,
+        force_release_by_token_revokes_one_holder,
+        inspect_shows_permits,
+        released_permits_leave_no_records;
+    timed:
+        permits_expire_independently,
+        expired_permit_is_granted_to_waiter,
+        head_retries_at_earliest_permit_expiry,
+        batch_stays_atomic_when_dead_waiter_is_skipped,
         permits_are_conserved;
 ];
 
-fn declared(scene: &Scene<'_>) -> bool {
-    scene.capabilities().modes.permits
+fn is_busy(response: &AcquireResponse) -> bool {
+    matches!(response, AcquireResponse::Busy { holder: Some(_) })
 }
 
-fn of(count: u32, capacity: u32, ask: AcquireRequest) -> AcquireRequest {
-    AcquireRequest { mode: LockMode::Permits { count, capacity }, ..ask }
-}
-
-fn notes(scene: &Scene<'_>, name: &str) -> Vec<String> {
-    let view = scene.view(name);
-    let held = view.holder.iter().chain(&view.others).map(|held| held.client_info.note.clone());
-    let mut held: Vec<String> = held.collect();
-    held.sort_unstable();
-    assert_eq!(view.holder_count, held.len() as u64);
-    held
-}
-
-/// Demands that `asks`, and nobody else, hold permits.
-fn assert_held(scene: &Scene<'_>, name: &str, asks: &[&AcquireRequest]) {
-    let mut expected: Vec<String> = asks.iter().map(|ask| ask.client_info.note.clone()).collect();
-    expected.sort_unstable();
-    assert_eq!(notes(scene, name), expected, "the holders of {name}");
-}
-
-fn busy(answer: &AcquireResponse) -> bool {
-    matches!(answer, AcquireResponse::Busy { holder: Some(_) })
-}
-
-fn as_many_as_there_are_are_granted(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
+fn permits_are_granted_up_to_capacity(fixture: &mut Fixture<'_>) {
+    let requests: Vec<AcquireRequest> =
+        (0..4).map(|_| with_permits(1, 3, fixture.request("three"))).collect();
+    for (index, request) in requests[..3].iter().enumerate() {
+        fixture
+            .grant_from(if index % 2 == 0 { ClientId::First } else { ClientId::Second }, request);
     }
-    let asks: Vec<AcquireRequest> = (0..4).map(|_| of(1, 3, scene.ask("three"))).collect();
-    for (index, ask) in asks[..3].iter().enumerate() {
-        scene.grant_from(if index % 2 == 0 { Seat::First } else { Seat::Second }, ask);
-    }
-    assert!(busy(&scene.acquire(&asks[3])));
-    assert_eq!(scene.release(&asks[1]), ReleaseResponse::Released);
-    scene.grant(&asks[3]);
-    assert_held(scene, "three", &[&asks[0], &asks[2], &asks[3]]);
+    assert!(is_busy(&fixture.acquire(&requests[3])));
+    assert_eq!(fixture.release(&requests[1]), ReleaseResponse::Released);
+    fixture.grant(&requests[3]);
+    fixture.assert_holders("three", &[&requests[0], &requests[2], &requests[3]]);
 }
 
-fn a_weight_takes_so_many(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let (heavy, light) = (of(7, 10, scene.ask("weight")), of(3, 10, scene.ask("weight")));
-    let (more, none) = (of(4, 10, scene.ask("weight")), of(1, 10, scene.ask("weight")));
-    scene.grant(&heavy);
-    assert!(busy(&scene.acquire(&more)));
-    scene.grant(&light);
-    assert!(busy(&scene.acquire(&none)));
-    scene.release(&heavy);
-    scene.grant(&more);
-    scene.grant(&none);
+fn request_can_acquire_multiple_permits(fixture: &mut Fixture<'_>) {
+    let (heavy, light) = (
+        with_permits(7, 10, fixture.request("weight")),
+        with_permits(3, 10, fixture.request("weight")),
+    );
+    let (more, single) = (
+        with_permits(4, 10, fixture.request("weight")),
+        with_permits(1, 10, fixture.request("weight")),
+    );
+    fixture.grant(&heavy);
+    assert!(is_busy(&fixture.acquire(&more)));
+    fixture.grant(&light);
+    assert!(is_busy(&fixture.acquire(&single)));
+    fixture.release(&heavy);
+    fixture.grant(&more);
+    fixture.grant(&single);
 }
 
-fn a_released_permit_goes_to_the_first_in_line(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let holder = of(1, 1, scene.ask("line"));
-    scene.grant(&holder);
-    let waiters: Vec<AcquireRequest> = (0..5).map(|_| of(1, 1, scene.patient("line"))).collect();
+fn released_permit_goes_to_head_of_queue(fixture: &mut Fixture<'_>) {
+    let holder = with_permits(1, 1, fixture.request("queue"));
+    fixture.grant(&holder);
+    let waiters: Vec<AcquireRequest> =
+        (0..5).map(|_| with_permits(1, 1, fixture.long_waiter("queue"))).collect();
     for (index, waiter) in waiters.iter().enumerate() {
-        assert_eq!(scene.queue(waiter), index == 0);
+        assert_eq!(fixture.enqueue(waiter), index == 0);
     }
     let mut last = holder;
     for waiter in waiters {
-        scene.release(&last);
-        assert_held(scene, "line", &[&waiter]);
-        scene.grant(&waiter);
+        fixture.release(&last);
+        fixture.assert_holders("queue", &[&waiter]);
+        fixture.grant(&waiter);
         last = waiter;
     }
 }
 
-fn one_release_may_grant_several(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let heavy = of(4, 4, scene.ask("several"));
-    scene.grant(&heavy);
-    let waiters = [1, 2, 2, 1].map(|count| of(count, 4, scene.patient("several")));
+fn one_release_can_grant_multiple_waiters(fixture: &mut Fixture<'_>) {
+    let heavy = with_permits(4, 4, fixture.request("multi"));
+    fixture.grant(&heavy);
+    let waiters = [1, 2, 2, 1].map(|count| with_permits(count, 4, fixture.long_waiter("multi")));
     for waiter in &waiters {
-        scene.queue(waiter);
+        fixture.enqueue(waiter);
     }
-    scene.release(&heavy);
-    assert_held(scene, "several", &[&waiters[0], &waiters[1]]);
-    if scene.capabilities().push {
-        let told: Vec<_> = scene.inbox(Seat::First).wait_for(2);
+    fixture.release(&heavy);
+    fixture.assert_holders("multi", &[&waiters[0], &waiters[1]]);
+    if fixture.capabilities().push {
+        let notices: Vec<_> = fixture.listener(ClientId::First).wait_for_grants(2);
         assert_eq!(
-            [told[0].attempt_id, told[1].attempt_id],
+            [notices[0].attempt_id, notices[1].attempt_id],
             [waiters[0].attempt_id, waiters[1].attempt_id]
         );
     }
-    scene.release(&waiters[1]);
-    assert_held(scene, "several", &[&waiters[0], &waiters[2], &waiters[3]]);
+    fixture.release(&waiters[1]);
+    fixture.assert_holders("multi", &[&waiters[0], &waiters[2], &waiters[3]]);
 }
 
-/// Small asks in a stream would keep a large one waiting for ever.
-fn a_small_ask_does_not_overtake_a_large_one(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let first = of(1, 3, scene.ask("large"));
-    let (large, small) = (of(3, 3, scene.patient("large")), of(1, 3, scene.patient("large")));
-    let newcomer = of(1, 3, scene.ask("large"));
-    scene.grant(&first);
-    assert!(scene.queue(&large));
-    assert!(!scene.queue(&small), "two permits are free, and not for it");
-    assert!(busy(&scene.acquire(&newcomer)));
-    scene.release(&first);
-    assert_held(scene, "large", &[&large]);
-    scene.release(&large);
-    assert_held(scene, "large", &[&small]);
+/// Otherwise a stream of small requests could starve a large one.
+fn small_request_does_not_overtake_large_one(fixture: &mut Fixture<'_>) {
+    let first = with_permits(1, 3, fixture.request("large"));
+    let (large, small) = (
+        with_permits(3, 3, fixture.long_waiter("large")),
+        with_permits(1, 3, fixture.long_waiter("large")),
+    );
+    let newcomer = with_permits(1, 3, fixture.request("large"));
+    fixture.grant(&first);
+    assert!(fixture.enqueue(&large));
+    assert!(!fixture.enqueue(&small), "the small request queues although two permits are free");
+    assert!(is_busy(&fixture.acquire(&newcomer)));
+    fixture.release(&first);
+    fixture.assert_holders("large", &[&large]);
+    fixture.release(&large);
+    fixture.assert_holders("large", &[&small]);
 }
 
-fn a_large_ask_that_leaves_lets_the_small_ones_in(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
+fn dequeuing_large_request_admits_small_ones(fixture: &mut Fixture<'_>) {
+    let first = with_permits(1, 3, fixture.request("leaves"));
+    let large = with_permits(3, 3, fixture.long_waiter("leaves"));
+    let small = [
+        with_permits(1, 3, fixture.long_waiter("leaves")),
+        with_permits(1, 3, fixture.long_waiter("leaves")),
+    ];
+    fixture.grant(&first);
+    for request in [&large, &small[0], &small[1]] {
+        fixture.enqueue(request);
     }
-    let first = of(1, 3, scene.ask("leaves"));
-    let large = of(3, 3, scene.patient("leaves"));
-    let small = [of(1, 3, scene.patient("leaves")), of(1, 3, scene.patient("leaves"))];
-    scene.grant(&first);
-    for ask in [&large, &small[0], &small[1]] {
-        scene.queue(ask);
-    }
-    assert_eq!(scene.release(&large), ReleaseResponse::Dequeued);
-    assert_held(scene, "leaves", &[&first, &small[0], &small[1]]);
+    assert_eq!(fixture.release(&large), ReleaseResponse::Dequeued);
+    fixture.assert_holders("leaves", &[&first, &small[0], &small[1]]);
 }
 
-fn a_repeated_ask_takes_no_second_permit(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let (one, other) = (of(1, 2, scene.ask("again")), of(1, 2, scene.ask("again")));
-    let number = scene.grant(&one);
-    assert_eq!(scene.grant(&one), number);
-    scene.grant(&other);
-    assert_held(scene, "again", &[&one, &other]);
+fn repeated_request_acquires_no_extra_permit(fixture: &mut Fixture<'_>) {
+    let (one, other) = (
+        with_permits(1, 2, fixture.request("again")),
+        with_permits(1, 2, fixture.request("again")),
+    );
+    let token = fixture.grant(&one);
+    assert_eq!(fixture.grant(&one), token);
+    fixture.grant(&other);
+    fixture.assert_holders("again", &[&one, &other]);
 }
 
-fn each_holder_has_a_number_of_its_own(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let asks: Vec<AcquireRequest> = (0..10).map(|_| of(1, 10, scene.ask("number"))).collect();
-    let mut numbers: Vec<u64> = asks.iter().map(|ask| scene.grant(ask)).collect();
-    numbers.sort_unstable();
-    numbers.dedup();
-    assert_eq!(numbers.len(), 10);
-    assert!(numbers[0] > 0);
+fn permit_holders_have_distinct_tokens(fixture: &mut Fixture<'_>) {
+    let requests: Vec<AcquireRequest> =
+        (0..10).map(|_| with_permits(1, 10, fixture.request("number"))).collect();
+    let mut tokens: Vec<u64> = requests.iter().map(|request| fixture.grant(request)).collect();
+    tokens.sort_unstable();
+    tokens.dedup();
+    assert_eq!(tokens.len(), 10);
+    assert!(tokens[0] > 0);
 }
 
-fn more_than_there_are_is_refused(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
+fn invalid_permit_count_is_rejected(fixture: &mut Fixture<'_>) {
     for (count, capacity) in [(0, 3), (4, 3), (1, 0), (0, 0), (u32::MAX, 1)] {
-        let ask = of(count, capacity, scene.ask("never"));
-        let error = scene
-            .try_acquire_many(Seat::First, &[ask], BatchMode::Independent)
-            .expect_err("can never be granted");
+        let request = with_permits(count, capacity, fixture.request("never"));
+        let error = fixture
+            .try_acquire_many(ClientId::First, &[request], BatchMode::Independent)
+            .expect_err("the permit count is invalid");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
         assert!(error.message().contains(&format!("{count} permits of {capacity}")), "{error}");
     }
-    assert_eq!(scene.view("never").holder_count, 0);
+    assert_eq!(fixture.inspect("never").holder_count, 0);
 }
 
-fn another_capacity_is_refused_and_names_both(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let holder = of(2, 3, scene.ask("capacity"));
-    scene.grant(&holder);
-    for wait in [None, scene.patient("capacity").wait] {
+fn capacity_mismatch_reports_current_capacity(fixture: &mut Fixture<'_>) {
+    let holder = with_permits(2, 3, fixture.request("capacity"));
+    fixture.grant(&holder);
+    for wait in [None, fixture.long_waiter("capacity").wait] {
         for capacity in [2, 4] {
-            let ask = AcquireRequest { wait, ..of(1, capacity, scene.ask("capacity")) };
-            let answer = scene.acquire(&ask);
+            let request =
+                AcquireRequest { wait, ..with_permits(1, capacity, fixture.request("capacity")) };
+            let response = fixture.acquire(&request);
             let AcquireResponse::ModeConflict { current: LockMode::Permits { capacity: 3, .. } } =
-                answer
+                response
             else {
-                panic!("there are 3 permits, not {capacity}: {answer:?}");
+                panic!("expected capacity {capacity} to conflict with 3, got {response:?}");
             };
         }
     }
-    assert_eq!(scene.view("capacity").waiter_count, 0, "a refusal changes nothing");
-    assert!(matches!(scene.renew(&holder), RenewResponse::Renewed { .. }));
+    assert_eq!(fixture.inspect("capacity").waiter_count, 0, "a rejected request has no effect");
+    assert!(matches!(fixture.renew(&holder), RenewResponse::Renewed { .. }));
 }
 
-fn a_free_semaphore_may_get_another_capacity(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let (before, after) = (of(2, 2, scene.ask("new")), of(5, 5, scene.ask("new")));
-    scene.grant(&before);
-    scene.release(&before);
-    scene.grant(&after);
+fn idle_semaphore_accepts_new_capacity(fixture: &mut Fixture<'_>) {
+    let (before, after) =
+        (with_permits(2, 2, fixture.request("new")), with_permits(5, 5, fixture.request("new")));
+    fixture.grant(&before);
+    fixture.release(&before);
+    fixture.grant(&after);
 }
 
-fn a_semaphore_is_no_lock(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let permit = of(1, 3, scene.ask("no lock"));
-    scene.grant(&permit);
-    let shared = scene.capabilities().modes.shared;
-    for kind in
+fn lock_request_on_semaphore_conflicts(fixture: &mut Fixture<'_>) {
+    let permit = with_permits(1, 3, fixture.request("no lock"));
+    fixture.grant(&permit);
+    let shared = fixture.capabilities().modes.shared;
+    for mode in
         [Some(LockMode::Exclusive), shared.then_some(LockMode::Shared)].into_iter().flatten()
     {
-        let ask = AcquireRequest { mode: kind, ..scene.patient("no lock") };
-        let answer = scene.acquire(&ask);
+        let request = AcquireRequest { mode, ..fixture.long_waiter("no lock") };
+        let response = fixture.acquire(&request);
         assert!(
-            matches!(answer, AcquireResponse::ModeConflict { current: LockMode::Permits { .. } }),
-            "{answer:?}"
+            matches!(response, AcquireResponse::ModeConflict { current: LockMode::Permits { .. } }),
+            "{response:?}"
         );
     }
-    assert_held(scene, "no lock", &[&permit]);
+    fixture.assert_holders("no lock", &[&permit]);
 }
 
-fn a_lock_is_no_semaphore(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let lock = scene.ask("no semaphore");
-    scene.grant(&lock);
-    let permit = of(1, 3, scene.patient("no semaphore"));
+fn permit_request_on_lock_conflicts(fixture: &mut Fixture<'_>) {
+    let lock = fixture.request("no semaphore");
+    fixture.grant(&lock);
+    let permit = with_permits(1, 3, fixture.long_waiter("no semaphore"));
     assert_eq!(
-        scene.acquire(&permit),
+        fixture.acquire(&permit),
         AcquireResponse::ModeConflict { current: LockMode::Exclusive }
     );
-    scene.release(&lock);
-    scene.grant(&permit);
+    fixture.release(&lock);
+    fixture.grant(&permit);
 }
 
-fn one_attempt_asks_for_one_thing(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let holder = of(1, 3, scene.ask("thing"));
-    let (first, behind) = (of(3, 3, scene.patient("thing")), of(2, 3, scene.patient("thing")));
-    scene.grant(&holder);
-    let more = of(2, 3, holder.clone());
-    assert_eq!(scene.acquire(&more), AcquireResponse::ModeConflict { current: holder.mode });
-    scene.queue(&first);
-    scene.queue(&behind);
-    // It would fit, but its place is one for three.
-    let less = of(2, 3, first.clone());
-    assert_eq!(scene.acquire(&less), AcquireResponse::ModeConflict { current: first.mode });
-    assert_held(scene, "thing", &[&holder, &behind]);
-}
-
-fn an_eviction_by_number_ends_one_holder(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let (one, other) = (of(1, 2, scene.ask("evict")), of(1, 2, scene.ask("evict")));
-    let waiter = of(1, 2, scene.patient("evict"));
-    let number = scene.grant(&one);
-    scene.grant(&other);
-    scene.queue(&waiter);
-    let evicted = scene.evict("evict", Some(number));
-    assert_eq!(
-        evicted,
-        ForceReleaseResult::Released {
-            fencing_token: number,
-            client_info: one.client_info.clone()
-        }
+fn attempt_cannot_change_permit_count(fixture: &mut Fixture<'_>) {
+    let holder = with_permits(1, 3, fixture.request("count"));
+    let (first, behind) = (
+        with_permits(3, 3, fixture.long_waiter("count")),
+        with_permits(2, 3, fixture.long_waiter("count")),
     );
-    assert_held(scene, "evict", &[&other, &waiter]);
-    assert_eq!(scene.renew(&one), RenewResponse::Lost(LostReason::Revoked));
-    assert!(matches!(scene.renew(&other), RenewResponse::Renewed { .. }));
+    fixture.grant(&holder);
+    let more = with_permits(2, 3, holder.clone());
+    assert_eq!(fixture.acquire(&more), AcquireResponse::ModeConflict { current: holder.mode });
+    fixture.enqueue(&first);
+    fixture.enqueue(&behind);
+    // Two permits are free, but this attempt is queued for three.
+    let less = with_permits(2, 3, first.clone());
+    assert_eq!(fixture.acquire(&less), AcquireResponse::ModeConflict { current: first.mode });
+    fixture.assert_holders("count", &[&holder, &behind]);
 }
 
-fn permits_are_shown(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let (one, waiter) = (of(2, 3, scene.ask("shown")), of(3, 3, scene.patient("shown")));
-    scene.grant(&one);
-    scene.queue(&waiter);
-    let view = scene.view("shown");
-    assert_eq!(view.holder.map(|held| held.mode), Some(one.mode));
-    assert_eq!(view.waiters[0].mode, waiter.mode);
-    assert_eq!(scene.list("", None, 10), ["shown"]);
+fn force_release_by_token_revokes_one_holder(fixture: &mut Fixture<'_>) {
+    let (one, other) = (
+        with_permits(1, 2, fixture.request("revoke")),
+        with_permits(1, 2, fixture.request("revoke")),
+    );
+    let waiter = with_permits(1, 2, fixture.long_waiter("revoke"));
+    let token = fixture.grant(&one);
+    fixture.grant(&other);
+    fixture.enqueue(&waiter);
+    let result = fixture.force_release("revoke", Some(token));
+    assert_eq!(
+        result,
+        ForceReleaseResult::Released { fencing_token: token, client_info: one.client_info.clone() }
+    );
+    fixture.assert_holders("revoke", &[&other, &waiter]);
+    assert_eq!(fixture.renew(&one), RenewResponse::Lost(LostReason::Revoked));
+    assert!(matches!(fixture.renew(&other), RenewResponse::Renewed { .. }));
 }
 
-fn released_permits_leave_no_row(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
+fn inspect_shows_permits(fixture: &mut Fixture<'_>) {
+    let (one, waiter) = (
+        with_permits(2, 3, fixture.request("shown")),
+        with_permits(3, 3, fixture.long_waiter("shown")),
+    );
+    fixture.grant(&one);
+    fixture.enqueue(&waiter);
+    let info = fixture.inspect("shown");
+    assert_eq!(info.holder.map(|held| held.mode), Some(one.mode));
+    assert_eq!(info.waiters[0].mode, waiter.mode);
+    assert_eq!(fixture.list("", None, 10), ["shown"]);
+}
+
+fn released_permits_leave_no_records(fixture: &mut Fixture<'_>) {
     for _ in 0..3 {
-        let asks: Vec<AcquireRequest> = (0..10).map(|_| of(2, 20, scene.ask("row"))).collect();
-        for ask in &asks {
-            scene.grant(ask);
+        let requests: Vec<AcquireRequest> =
+            (0..10).map(|_| with_permits(2, 20, fixture.request("row"))).collect();
+        for request in &requests {
+            fixture.grant(request);
         }
-        for ask in &asks {
-            scene.release(ask);
+        for request in &requests {
+            fixture.release(request);
         }
     }
-    if let Some(kept) = scene.rig().kept() {
-        assert_eq!(kept, 0, "rows kept after all permits were given back");
+    if let Some(records) = fixture.harness().record_count() {
+        assert_eq!(records, 0, "records after all permits were released");
     }
 }
 
-fn each_permit_ends_at_its_own_expiry(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let (dead, live) = (of(1, 2, scene.ask("ends")), of(1, 2, scene.ask("ends")));
-    scene.grant(&dead);
-    scene.grant(&live);
-    scene.pass(TTL);
-    assert!(matches!(scene.renew(&live), RenewResponse::Renewed { .. }));
-    scene.pass(GRACE);
-    assert_held(scene, "ends", &[&live]);
-    assert_eq!(scene.renew(&dead), RenewResponse::Lost(LostReason::Expired));
-    assert_eq!(scene.acquire(&dead), AcquireResponse::Cancelled);
+fn permits_expire_independently(fixture: &mut Fixture<'_>) {
+    let (dead, live) =
+        (with_permits(1, 2, fixture.request("ends")), with_permits(1, 2, fixture.request("ends")));
+    fixture.grant(&dead);
+    fixture.grant(&live);
+    fixture.advance(TTL);
+    assert!(matches!(fixture.renew(&live), RenewResponse::Renewed { .. }));
+    fixture.advance(LOCK_DELAY);
+    fixture.assert_holders("ends", &[&live]);
+    assert_eq!(fixture.renew(&dead), RenewResponse::Lost(LostReason::Expired));
+    assert_eq!(fixture.acquire(&dead), AcquireResponse::Cancelled);
 }
 
-fn an_expired_permit_is_granted_anew(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
-    let (dead, live) = (of(1, 2, scene.ask("anew")), of(1, 2, scene.ask("anew")));
-    scene.grant(&dead);
-    scene.pass(TTL);
-    scene.grant(&live);
-    let waiter = of(1, 2, scene.patient("anew"));
-    scene.queue(&waiter);
-    scene.pass(GRACE);
-    scene.grant(&waiter);
-    assert_held(scene, "anew", &[&live, &waiter]);
+fn expired_permit_is_granted_to_waiter(fixture: &mut Fixture<'_>) {
+    let (dead, live) = (
+        with_permits(1, 2, fixture.request("regrant")),
+        with_permits(1, 2, fixture.request("regrant")),
+    );
+    fixture.grant(&dead);
+    fixture.advance(TTL);
+    fixture.grant(&live);
+    let waiter = with_permits(1, 2, fixture.long_waiter("regrant"));
+    fixture.enqueue(&waiter);
+    fixture.advance(LOCK_DELAY);
+    fixture.grant(&waiter);
+    fixture.assert_holders("regrant", &[&live, &waiter]);
 }
 
-fn the_first_looks_again_when_the_first_permit_ends(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
+fn head_retries_at_earliest_permit_expiry(fixture: &mut Fixture<'_>) {
     for millis in [800, 400] {
         let ttl = Duration::from_millis(millis);
-        let ask = AcquireRequest { ttl, lock_delay: Duration::ZERO, ..of(1, 2, scene.ask("look")) };
-        scene.grant(&ask);
+        let request = AcquireRequest {
+            ttl,
+            lock_delay: Duration::ZERO,
+            ..with_permits(1, 2, fixture.request("retry"))
+        };
+        fixture.grant(&request);
     }
-    let waiter = of(1, 2, scene.waiter("look"));
-    let AcquireResponse::Queued { is_head: true, retry_after: look_again_in, .. } =
-        scene.acquire(&waiter)
+    let waiter = with_permits(1, 2, fixture.waiter("retry"));
+    let AcquireResponse::Queued { is_head: true, retry_after, .. } = fixture.acquire(&waiter)
     else {
-        panic!("should wait, first in line");
+        panic!("expected to be the head of the queue");
     };
-    scene.assert_about(look_again_in, Duration::from_millis(400), "the first permit's end");
-    scene.pass(Duration::from_millis(400));
-    scene.grant(&waiter);
+    fixture.assert_within_tick(
+        retry_after,
+        Duration::from_millis(400),
+        "time until the first permit expires",
+    );
+    fixture.advance(Duration::from_millis(400));
+    fixture.grant(&waiter);
 }
 
-/// Whatever becomes of their holders, permits are neither lost nor made (hazard 46).
-fn permits_are_conserved(scene: &mut Scene<'_>) {
-    if !declared(scene) {
-        return;
-    }
+/// The capacity stays the same whether holders release or crash.
+fn permits_are_conserved(fixture: &mut Fixture<'_>) {
     for round in 0..10 {
-        let asks: Vec<AcquireRequest> = (0..5).map(|_| of(1, 5, scene.ask("kept"))).collect();
-        for ask in &asks {
-            scene.grant(ask);
+        let requests: Vec<AcquireRequest> =
+            (0..5).map(|_| with_permits(1, 5, fixture.request("conserved"))).collect();
+        for request in &requests {
+            fixture.grant(request);
         }
-        let waiters: Vec<AcquireRequest> = (0..3).map(|_| of(1, 5, scene.waiter("kept"))).collect();
+        let waiters: Vec<AcquireRequest> =
+            (0..3).map(|_| with_permits(1, 5, fixture.waiter("conserved"))).collect();
         for waiter in &waiters {
-            scene.queue(waiter);
+            fixture.enqueue(waiter);
         }
-        for ask in &asks[..round % 5] {
-            scene.release(ask);
+        for request in &requests[..round % 5] {
+            fixture.release(request);
         }
-        // Neither those that hold nor those that were handed permits ever speak again.
-        scene.pass(TTL + GRACE);
-        assert_held(scene, "kept", &[]);
+        // The remaining holders and the waiters that received a hand-off all crash.
+        fixture.advance(TTL + LOCK_DELAY);
+        fixture.assert_holders("conserved", &[]);
     }
-    let all = of(5, 5, scene.ask("kept"));
-    scene.grant(&all);
+    let all = with_permits(5, 5, fixture.request("conserved"));
+    fixture.grant(&all);
 }
 
-/// Who is to be passed over, for nobody hears of its grant, is asked for again within the step: it must
-/// not stand in the way of what was found to be free.
-fn all_or_nothing_passes_the_dead_over_once(scene: &mut Scene<'_>) {
-    if !declared(scene) || scene.capabilities().max_atomic_batch == 1 {
+/// If a hand-off notification cannot be delivered, the store skips that waiter within the same
+/// operation. The skipped waiter must not block a lock that the batch has already found to be free.
+fn batch_stays_atomic_when_dead_waiter_is_skipped(fixture: &mut Fixture<'_>) {
+    if fixture.capabilities().max_atomic_batch == 1 {
         return;
     }
-    let holder = of(2, 2, scene.ask("over"));
-    let [dead, next] = [2, 1].map(|count| of(count, 2, scene.patient("over")));
-    scene.grant(&holder);
-    scene.queue_from(Seat::Second, &dead);
-    scene.queue(&next);
-    scene.rig().end(Seat::Second);
-    scene.pass(TTL + GRACE);
-    let both = [of(1, 2, scene.ask("over")), scene.ask("beside")];
-    let answers = scene.acquire_many(&both, BatchMode::Atomic);
-    let granted = |answer: &AcquireResponse| matches!(answer, AcquireResponse::Granted { .. });
-    assert!(answers.iter().all(granted) || !answers.iter().any(granted), "{answers:?}");
+    let holder = with_permits(2, 2, fixture.request("over"));
+    let [dead, next] = [2, 1].map(|count| with_permits(count, 2, fixture.long_waiter("over")));
+    fixture.grant(&holder);
+    fixture.enqueue_from(ClientId::Second, &dead);
+    fixture.enqueue(&next);
+    fixture.harness().crash(ClientId::Second);
+    fixture.advance(TTL + LOCK_DELAY);
+    let both = [with_permits(1, 2, fixture.request("over")), fixture.request("beside")];
+    let responses = fixture.acquire_many(&both, BatchMode::Atomic);
+    let granted = |response: &AcquireResponse| matches!(response, AcquireResponse::Granted { .. });
+    assert!(responses.iter().all(granted) || !responses.iter().any(granted), "{responses:?}");
 }

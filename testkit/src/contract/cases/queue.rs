@@ -1,5 +1,5 @@
-//! Who waits is granted the lock in order of arrival, and who died in the queue costs nobody else
-//! more than its own silence.
+//! The wait queue. Waiters are granted in arrival order, and a crashed waiter delays the others
+//! only until it expires.
 
 use std::time::Duration;
 
@@ -7,284 +7,317 @@ use leasehold::store::queue::AcquireResponse;
 use leasehold::store::{AcquireRequest, ReleaseResponse, RenewResponse};
 
 use crate::contract::case::cases;
-use crate::contract::{ALIVE, CLAIM, Case, GRACE, HEARTBEAT, Scene, Seat, TTL};
+use crate::contract::{
+    Case, ClientId, Fixture, HANDOFF_TTL, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL, WAITER_TTL,
+};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        waiters_are_granted_in_order_of_arrival,
-        a_repeated_ask_keeps_its_place,
-        the_larger_priority_goes_first,
-        a_full_queue_refuses_newcomers_only,
-        a_queue_of_none_refuses,
-        a_waiter_that_leaves_is_not_granted,
-        a_hand_off_is_confirmed_by_asking,
-        a_hand_off_is_confirmed_by_renewal,
-        a_release_seen_by_another_client_hands_over;
-    later:
-        a_newcomer_does_not_overtake,
-        the_first_is_told_to_look_at_the_expiry,
-        the_first_behind_the_dead_is_told_so,
-        a_dead_waiter_is_skipped,
-        a_heartbeat_keeps_a_waiter_alive,
-        a_claim_that_is_not_confirmed_passes_on,
-        a_confirmed_claim_lasts_its_ttl,
-        the_dead_do_not_fill_the_queue;
+    immediate:
+        waiters_are_granted_in_arrival_order,
+        repeated_request_keeps_queue_position,
+        higher_priority_is_granted_first,
+        full_queue_rejects_only_new_waiters,
+        zero_queue_limit_rejects_waiters,
+        dequeued_waiter_is_not_granted,
+        hand_off_is_confirmed_by_acquire,
+        hand_off_is_confirmed_by_renewal,
+        release_hands_off_to_another_client;
+    timed:
+        new_request_does_not_overtake_waiter,
+        waiters_retry_at_lease_expiry,
+        waiter_behind_expired_head_becomes_head,
+        expired_waiter_is_skipped,
+        heartbeat_keeps_waiter_alive,
+        unconfirmed_hand_off_goes_to_next_waiter,
+        confirmed_hand_off_lasts_full_ttl,
+        expired_waiters_do_not_count_toward_queue_limit;
 ];
 
-fn with_priority(ask: &AcquireRequest, priority: i32) -> AcquireRequest {
-    let mut ask = ask.clone();
-    if let Some(wait) = &mut ask.wait {
+fn with_priority(request: &AcquireRequest, priority: i32) -> AcquireRequest {
+    let mut request = request.clone();
+    if let Some(wait) = &mut request.wait {
         wait.priority = priority;
     }
-    ask
+    request
 }
 
-fn with_max_queue(ask: &AcquireRequest, max_queue: u32) -> AcquireRequest {
-    let mut ask = ask.clone();
-    if let Some(wait) = &mut ask.wait {
+fn with_max_queue(request: &AcquireRequest, max_queue: u32) -> AcquireRequest {
+    let mut request = request.clone();
+    if let Some(wait) = &mut request.wait {
         wait.max_queue = max_queue;
     }
-    ask
+    request
 }
 
-/// Releases each in turn and demands that the next is the holder.
-fn drain(scene: &mut Scene<'_>, holder: &AcquireRequest, order: &[AcquireRequest]) {
+/// Releases each holder in sequence, and asserts that the waiters are granted in `order`.
+fn drain(fixture: &mut Fixture<'_>, holder: &AcquireRequest, order: &[AcquireRequest]) {
     let mut last = holder.clone();
-    for (place, next) in order.iter().enumerate() {
-        assert_eq!(scene.release(&last), ReleaseResponse::Released, "before place {place}");
-        let view = scene.view(next.name.as_str());
-        let profile = view.holder.map(|holder| holder.client_info);
-        assert_eq!(profile.as_deref(), Some(&*next.client_info), "place {place} of the queue");
-        scene.grant(next);
+    for (position, next) in order.iter().enumerate() {
+        assert_eq!(fixture.release(&last), ReleaseResponse::Released, "before position {position}");
+        let info = fixture.inspect(next.name.as_str());
+        let client_info = info.holder.map(|holder| holder.client_info);
+        assert_eq!(client_info.as_deref(), Some(&*next.client_info), "queue position {position}");
+        fixture.grant(next);
         last = next.clone();
     }
 }
 
-fn waiters_are_granted_in_order_of_arrival(scene: &mut Scene<'_>) {
-    let holder = scene.ask("fifo");
-    scene.grant(&holder);
-    let waiters: Vec<AcquireRequest> = (0..10).map(|_| scene.patient("fifo")).collect();
+fn waiters_are_granted_in_arrival_order(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("fifo");
+    fixture.grant(&holder);
+    let waiters: Vec<AcquireRequest> = (0..10).map(|_| fixture.long_waiter("fifo")).collect();
     for (index, waiter) in waiters.iter().enumerate() {
-        let seat = if index % 2 == 0 { Seat::First } else { Seat::Second };
-        assert_eq!(scene.queue_from(seat, waiter), index == 0, "only one is first in line");
+        let client = if index % 2 == 0 { ClientId::First } else { ClientId::Second };
+        assert_eq!(
+            fixture.enqueue_from(client, waiter),
+            index == 0,
+            "only the first waiter is the head"
+        );
     }
-    drain(scene, &holder, &waiters);
+    drain(fixture, &holder, &waiters);
 }
 
-fn a_repeated_ask_keeps_its_place(scene: &mut Scene<'_>) {
-    let holder = scene.ask("place");
-    scene.grant(&holder);
-    let waiters: Vec<AcquireRequest> = (0..4).map(|_| scene.patient("place")).collect();
+fn repeated_request_keeps_queue_position(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("position");
+    fixture.grant(&holder);
+    let waiters: Vec<AcquireRequest> = (0..4).map(|_| fixture.long_waiter("position")).collect();
     for waiter in &waiters {
-        scene.queue(waiter);
+        fixture.enqueue(waiter);
     }
     for waiter in waiters.iter().rev() {
-        scene.queue(waiter);
+        fixture.enqueue(waiter);
     }
-    // Not even with another priority: it has its place.
-    scene.queue(&with_priority(&waiters[3], 9));
-    assert_eq!(scene.view("place").waiter_count, 4, "asking again adds no entry");
-    drain(scene, &holder, &waiters);
+    // A different priority does not move a waiter that is already queued.
+    fixture.enqueue(&with_priority(&waiters[3], 9));
+    assert_eq!(fixture.inspect("position").waiter_count, 4, "a repeated request adds no waiter");
+    drain(fixture, &holder, &waiters);
 }
 
-fn the_larger_priority_goes_first(scene: &mut Scene<'_>) {
-    let holder = scene.ask("rank");
-    scene.grant(&holder);
+fn higher_priority_is_granted_first(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("rank");
+    fixture.grant(&holder);
     let mut waiters = Vec::new();
     for priority in [0, 5, -3, 5, i32::MAX, i32::MIN, 0] {
-        let waiter = with_priority(&scene.patient("rank"), priority);
-        scene.queue(&waiter);
+        let waiter = with_priority(&fixture.long_waiter("rank"), priority);
+        fixture.enqueue(&waiter);
         waiters.push(waiter);
     }
     let order: Vec<AcquireRequest> =
         [4, 1, 3, 0, 6, 2, 5].map(|index: usize| waiters[index].clone()).into();
-    drain(scene, &holder, &order);
+    drain(fixture, &holder, &order);
 }
 
-fn a_full_queue_refuses_newcomers_only(scene: &mut Scene<'_>) {
-    let holder = scene.ask("full");
-    scene.grant(&holder);
+fn full_queue_rejects_only_new_waiters(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("full");
+    fixture.grant(&holder);
     let waiters: Vec<AcquireRequest> =
-        (0..3).map(|_| with_max_queue(&scene.patient("full"), 3)).collect();
+        (0..3).map(|_| with_max_queue(&fixture.long_waiter("full"), 3)).collect();
     for waiter in &waiters {
-        scene.queue(waiter);
+        fixture.enqueue(waiter);
     }
-    let late = with_max_queue(&scene.patient("full"), 3);
-    assert_eq!(scene.acquire(&late), AcquireResponse::QueueFull { limit: 3 });
-    scene.queue(&waiters[2]);
-    assert_eq!(scene.release(&waiters[0]), ReleaseResponse::Dequeued);
-    scene.queue(&late);
-    let roomy = with_max_queue(&scene.patient("full"), 4);
-    scene.queue(&roomy);
-    drain(scene, &holder, &[waiters[1].clone(), waiters[2].clone(), late, roomy]);
+    let late = with_max_queue(&fixture.long_waiter("full"), 3);
+    assert_eq!(fixture.acquire(&late), AcquireResponse::QueueFull { limit: 3 });
+    fixture.enqueue(&waiters[2]);
+    assert_eq!(fixture.release(&waiters[0]), ReleaseResponse::Dequeued);
+    fixture.enqueue(&late);
+    let higher_limit = with_max_queue(&fixture.long_waiter("full"), 4);
+    fixture.enqueue(&higher_limit);
+    drain(fixture, &holder, &[waiters[1].clone(), waiters[2].clone(), late, higher_limit]);
 }
 
-fn a_queue_of_none_refuses(scene: &mut Scene<'_>) {
-    let holder = scene.ask("none");
-    let waiter = with_max_queue(&scene.patient("none"), 0);
-    scene.grant(&waiter);
-    scene.release(&waiter);
-    scene.grant(&holder);
-    let late = with_max_queue(&scene.patient("none"), 0);
-    assert_eq!(scene.acquire(&late), AcquireResponse::QueueFull { limit: 0 });
-    assert_eq!(scene.view("none").waiter_count, 0);
+fn zero_queue_limit_rejects_waiters(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("none");
+    let waiter = with_max_queue(&fixture.long_waiter("none"), 0);
+    fixture.grant(&waiter);
+    fixture.release(&waiter);
+    fixture.grant(&holder);
+    let late = with_max_queue(&fixture.long_waiter("none"), 0);
+    assert_eq!(fixture.acquire(&late), AcquireResponse::QueueFull { limit: 0 });
+    assert_eq!(fixture.inspect("none").waiter_count, 0);
 }
 
-fn a_waiter_that_leaves_is_not_granted(scene: &mut Scene<'_>) {
-    let (holder, gone, next) = (scene.ask("leave"), scene.patient("leave"), scene.patient("leave"));
-    scene.grant(&holder);
-    scene.queue(&gone);
-    scene.queue(&next);
-    assert_eq!(scene.release(&gone), ReleaseResponse::Dequeued);
-    assert_eq!(scene.release(&gone), ReleaseResponse::NotHeld, "it left once");
-    drain(scene, &holder, &[next]);
+fn dequeued_waiter_is_not_granted(fixture: &mut Fixture<'_>) {
+    let (holder, dequeued, next) =
+        (fixture.request("leave"), fixture.long_waiter("leave"), fixture.long_waiter("leave"));
+    fixture.grant(&holder);
+    fixture.enqueue(&dequeued);
+    fixture.enqueue(&next);
+    assert_eq!(fixture.release(&dequeued), ReleaseResponse::Dequeued);
+    assert_eq!(
+        fixture.release(&dequeued),
+        ReleaseResponse::NotHeld,
+        "the waiter was already dequeued"
+    );
+    drain(fixture, &holder, &[next]);
 }
 
-fn a_hand_off_is_confirmed_by_asking(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("confirm"), scene.patient("confirm"));
-    scene.grant(&holder);
-    scene.queue(&waiter);
-    scene.release(&holder);
-    let claimed = scene.view("confirm").holder.expect("handed over");
-    assert!(claimed.provisional && claimed.store_ttl <= CLAIM, "{claimed:?}");
-    assert_eq!(scene.grant(&waiter), claimed.fencing_token, "the hand-off's own fence");
-    let confirmed = scene.view("confirm").holder.expect("still held");
-    assert!(!confirmed.provisional && confirmed.store_ttl > CLAIM, "{confirmed:?}");
+fn hand_off_is_confirmed_by_acquire(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("confirm"), fixture.long_waiter("confirm"));
+    fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    fixture.release(&holder);
+    let provisional = fixture.inspect("confirm").holder.expect("the lock was handed off");
+    assert!(provisional.provisional && provisional.store_ttl <= HANDOFF_TTL, "{provisional:?}");
+    assert_eq!(
+        fixture.grant(&waiter),
+        provisional.fencing_token,
+        "confirmation keeps the hand-off's token"
+    );
+    let confirmed = fixture.inspect("confirm").holder.expect("still held");
+    assert!(!confirmed.provisional && confirmed.store_ttl > HANDOFF_TTL, "{confirmed:?}");
 }
 
-fn a_hand_off_is_confirmed_by_renewal(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("renewed"), scene.patient("renewed"));
-    scene.grant(&holder);
-    scene.queue(&waiter);
-    scene.release(&holder);
-    assert!(matches!(scene.renew(&waiter), RenewResponse::Renewed { .. }));
-    let confirmed = scene.view("renewed").holder.expect("still held");
-    assert!(!confirmed.provisional && confirmed.store_ttl > CLAIM, "{confirmed:?}");
+fn hand_off_is_confirmed_by_renewal(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("renewed"), fixture.long_waiter("renewed"));
+    fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    fixture.release(&holder);
+    assert!(matches!(fixture.renew(&waiter), RenewResponse::Renewed { .. }));
+    let confirmed = fixture.inspect("renewed").holder.expect("still held");
+    assert!(!confirmed.provisional && confirmed.store_ttl > HANDOFF_TTL, "{confirmed:?}");
 }
 
-fn a_release_seen_by_another_client_hands_over(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("cross"), scene.patient("cross"));
-    scene.grant_from(Seat::First, &holder);
-    scene.queue_from(Seat::Second, &waiter);
-    scene.release_from(Seat::First, &holder, None);
-    scene.grant_from(Seat::Second, &waiter);
+fn release_hands_off_to_another_client(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("cross"), fixture.long_waiter("cross"));
+    fixture.grant_from(ClientId::First, &holder);
+    fixture.enqueue_from(ClientId::Second, &waiter);
+    fixture.release_from(ClientId::First, &holder, None);
+    fixture.grant_from(ClientId::Second, &waiter);
 }
 
-/// Whoever finds the lock free while another waits grants it to the one who waits (hazard 48).
-fn a_newcomer_does_not_overtake(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("barge"), scene.patient("barge"));
-    scene.grant(&holder);
-    scene.queue(&waiter);
-    scene.pass(TTL + GRACE);
-    let newcomer = scene.ask("barge");
-    assert!(matches!(scene.acquire(&newcomer), AcquireResponse::Busy { .. }));
-    let view = scene.view("barge");
-    let profile = view.holder.map(|holder| holder.client_info);
-    assert_eq!(profile.as_deref(), Some(&*waiter.client_info), "the ask handed the lock over");
-    scene.release(&waiter);
-    scene.grant(&newcomer);
+/// A request that finds the lease expired must hand the lock off to the existing waiter.
+fn new_request_does_not_overtake_waiter(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("barge"), fixture.long_waiter("barge"));
+    fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    fixture.advance(TTL + LOCK_DELAY);
+    let newcomer = fixture.request("barge");
+    assert!(matches!(fixture.acquire(&newcomer), AcquireResponse::Busy { .. }));
+    let info = fixture.inspect("barge");
+    let client_info = info.holder.map(|holder| holder.client_info);
+    assert_eq!(
+        client_info.as_deref(),
+        Some(&*waiter.client_info),
+        "the new request triggered a hand-off"
+    );
+    fixture.release(&waiter);
+    fixture.grant(&newcomer);
 }
 
-fn the_first_is_told_to_look_at_the_expiry(scene: &mut Scene<'_>) {
+fn waiters_retry_at_lease_expiry(fixture: &mut Fixture<'_>) {
     let holder = AcquireRequest {
         ttl: Duration::from_millis(1200),
         lock_delay: Duration::ZERO,
-        ..scene.ask("look")
+        ..fixture.request("retry")
     };
-    let (first, second) = (scene.waiter("look"), scene.waiter("look"));
-    scene.grant(&holder);
-    let look = |answer: AcquireResponse| match answer {
-        AcquireResponse::Queued { retry_after: look_again_in, .. } => look_again_in,
-        other => panic!("should wait, not {other:?}"),
+    let (first, second) = (fixture.waiter("retry"), fixture.waiter("retry"));
+    fixture.grant(&holder);
+    let retry_delay = |response: AcquireResponse| match response {
+        AcquireResponse::Queued { retry_after, .. } => retry_after,
+        other => panic!("expected to be queued, got {other:?}"),
     };
-    assert_eq!(look(scene.acquire(&first)), HEARTBEAT, "the heartbeat comes before the expiry");
-    assert_eq!(look(scene.acquire(&second)), HEARTBEAT);
-    scene.pass(HEARTBEAT);
-    let nearer = look(scene.acquire(&first));
-    scene.assert_about(nearer, Duration::from_millis(200), "the expiry is nearer");
-    let behind = look(scene.acquire(&second));
-    scene.assert_about(behind, Duration::from_millis(200), "it may be the head by then");
-    scene.pass(Duration::from_millis(200));
-    scene.grant(&first);
+    assert_eq!(
+        retry_delay(fixture.acquire(&first)),
+        HEARTBEAT_INTERVAL,
+        "the heartbeat comes before the expiry"
+    );
+    assert_eq!(retry_delay(fixture.acquire(&second)), HEARTBEAT_INTERVAL);
+    fixture.advance(HEARTBEAT_INTERVAL);
+    let nearer = retry_delay(fixture.acquire(&first));
+    fixture.assert_within_tick(
+        nearer,
+        Duration::from_millis(200),
+        "the expiry comes before the heartbeat",
+    );
+    let behind = retry_delay(fixture.acquire(&second));
+    fixture.assert_within_tick(
+        behind,
+        Duration::from_millis(200),
+        "the second waiter may be the head by then",
+    );
+    fixture.advance(Duration::from_millis(200));
+    fixture.grant(&first);
 }
 
-/// A holder and the first waiter that die together: the next must not sleep until its heartbeat.
-fn the_first_behind_the_dead_is_told_so(scene: &mut Scene<'_>) {
-    let (holder, dead) = (scene.ask("behind"), scene.waiter("behind"));
-    let live = scene.waiter("behind");
-    scene.grant(&holder);
-    scene.queue(&dead);
-    assert!(!scene.queue(&live), "the other is alive");
-    scene.pass(ALIVE);
-    assert!(scene.queue(&live), "the other is dead");
+/// If the holder and the head of the queue both crash, the next waiter must know that it is now the
+/// head, so that it does not sleep until its next heartbeat.
+fn waiter_behind_expired_head_becomes_head(fixture: &mut Fixture<'_>) {
+    let (holder, dead) = (fixture.request("behind"), fixture.waiter("behind"));
+    let live = fixture.waiter("behind");
+    fixture.grant(&holder);
+    fixture.enqueue(&dead);
+    assert!(!fixture.enqueue(&live), "the head has not expired yet");
+    fixture.advance(WAITER_TTL);
+    assert!(fixture.enqueue(&live), "the head has expired");
 }
 
-fn a_dead_waiter_is_skipped(scene: &mut Scene<'_>) {
-    let (holder, dead) = (scene.ask("dead"), scene.waiter("dead"));
-    let (also, live) = (scene.waiter("dead"), scene.patient("dead"));
-    scene.grant(&holder);
-    scene.queue(&dead);
-    scene.queue(&also);
-    scene.queue(&live);
-    // Alive up to its last nanosecond, dead at the end of its time.
-    scene.pass_almost(ALIVE);
-    assert_eq!(scene.view("dead").waiter_count, 3);
-    scene.pass_tick();
-    assert_eq!(scene.view("dead").waiter_count, 1);
-    drain(scene, &holder, &[live]);
+fn expired_waiter_is_skipped(fixture: &mut Fixture<'_>) {
+    let (holder, dead) = (fixture.request("dead"), fixture.waiter("dead"));
+    let (also_dead, live) = (fixture.waiter("dead"), fixture.long_waiter("dead"));
+    fixture.grant(&holder);
+    fixture.enqueue(&dead);
+    fixture.enqueue(&also_dead);
+    fixture.enqueue(&live);
+    // A waiter expires exactly at the end of its ttl.
+    fixture.advance_almost(WAITER_TTL);
+    assert_eq!(fixture.inspect("dead").waiter_count, 3);
+    fixture.advance_tick();
+    assert_eq!(fixture.inspect("dead").waiter_count, 1);
+    drain(fixture, &holder, &[live]);
 }
 
-/// A live waiter is never taken for dead, however long it waits (hazard 44).
-fn a_heartbeat_keeps_a_waiter_alive(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("beat"), scene.waiter("beat"));
-    let behind = scene.patient("beat");
-    scene.grant(&holder);
-    scene.queue(&waiter);
-    scene.queue(&behind);
+/// A waiter that sends heartbeats never expires, however long it waits.
+fn heartbeat_keeps_waiter_alive(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("beat"), fixture.waiter("beat"));
+    let behind = fixture.long_waiter("beat");
+    fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    fixture.enqueue(&behind);
     for _ in 0..200 {
-        scene.pass(HEARTBEAT);
-        assert!(matches!(scene.renew(&holder), RenewResponse::Renewed { .. }));
-        assert!(scene.queue(&waiter), "still first in line");
+        fixture.advance(HEARTBEAT_INTERVAL);
+        assert!(matches!(fixture.renew(&holder), RenewResponse::Renewed { .. }));
+        assert!(fixture.enqueue(&waiter), "the waiter is still the head");
     }
-    drain(scene, &holder, &[waiter, behind]);
+    drain(fixture, &holder, &[waiter, behind]);
 }
 
-/// A waiter that dies between the hand-off and its confirmation costs its claim (hazard 46).
-fn a_claim_that_is_not_confirmed_passes_on(scene: &mut Scene<'_>) {
-    let (holder, dead, next) = (scene.ask("claim"), scene.waiter("claim"), scene.patient("claim"));
-    scene.grant(&holder);
-    scene.queue(&dead);
-    scene.queue(&next);
-    scene.release(&holder);
-    scene.pass_almost(CLAIM);
-    assert!(scene.queue(&next), "the claim still stands");
-    scene.pass_tick();
-    assert!(matches!(scene.renew(&dead), RenewResponse::Lost(_)), "its claim is over");
-    scene.grant(&next);
+/// A waiter that crashes before it confirms a hand-off blocks the lock only for the hand-off ttl.
+fn unconfirmed_hand_off_goes_to_next_waiter(fixture: &mut Fixture<'_>) {
+    let (holder, dead, next) =
+        (fixture.request("hand-off"), fixture.waiter("hand-off"), fixture.long_waiter("hand-off"));
+    fixture.grant(&holder);
+    fixture.enqueue(&dead);
+    fixture.enqueue(&next);
+    fixture.release(&holder);
+    fixture.advance_almost(HANDOFF_TTL);
+    assert!(fixture.enqueue(&next), "the hand-off has not expired yet");
+    fixture.advance_tick();
+    assert!(matches!(fixture.renew(&dead), RenewResponse::Lost(_)), "the hand-off has expired");
+    fixture.grant(&next);
 }
 
-fn a_confirmed_claim_lasts_its_ttl(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("lasts"), scene.waiter("lasts"));
-    scene.grant(&holder);
-    scene.queue(&waiter);
-    scene.release(&holder);
-    scene.pass(CLAIM / 2);
-    let fence = scene.grant(&waiter);
-    scene.pass_almost(TTL + GRACE);
-    assert_eq!(scene.holder("lasts"), Some(fence), "counted from the confirmation");
-    scene.pass_tick();
-    assert_eq!(scene.holder("lasts"), None);
+fn confirmed_hand_off_lasts_full_ttl(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("lasts"), fixture.waiter("lasts"));
+    fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    fixture.release(&holder);
+    fixture.advance(HANDOFF_TTL / 2);
+    let token = fixture.grant(&waiter);
+    fixture.advance_almost(TTL + LOCK_DELAY);
+    assert_eq!(fixture.holder_token("lasts"), Some(token), "the ttl counts from the confirmation");
+    fixture.advance_tick();
+    assert_eq!(fixture.holder_token("lasts"), None);
 }
 
-fn the_dead_do_not_fill_the_queue(scene: &mut Scene<'_>) {
-    let holder = scene.ask("room");
-    scene.grant(&holder);
+fn expired_waiters_do_not_count_toward_queue_limit(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("room");
+    fixture.grant(&holder);
     for _ in 0..3 {
-        let dead = with_max_queue(&scene.waiter("room"), 3);
-        scene.queue(&dead);
+        let dead = with_max_queue(&fixture.waiter("room"), 3);
+        fixture.enqueue(&dead);
     }
-    scene.pass(ALIVE);
-    let live = with_max_queue(&scene.patient("room"), 3);
-    scene.queue(&live);
-    drain(scene, &holder, &[live]);
+    fixture.advance(WAITER_TTL);
+    let live = with_max_queue(&fixture.long_waiter("room"), 3);
+    fixture.enqueue(&live);
+    drain(fixture, &holder, &[live]);
 }

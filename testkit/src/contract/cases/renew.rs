@@ -1,4 +1,4 @@
-//! A renewal prolongs what is held: it makes nothing, takes nothing and shortens nothing.
+//! Renewal extends an existing lease. It never creates or shortens one.
 
 use std::time::Duration;
 
@@ -6,141 +6,145 @@ use leasehold::LostReason;
 use leasehold::store::{AcquireRequest, LeaseRef, RenewResponse};
 
 use crate::contract::case::cases;
-use crate::contract::{Case, GRACE, Scene, TTL};
+use crate::contract::{Case, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        a_renewal_of_what_is_not_held_makes_nothing,
-        a_waiters_renewal_grants_nothing,
-        a_released_tenure_is_not_renewed,
-        a_renewal_never_shortens,
-        a_renewal_may_lengthen,
-        renewals_are_answered_in_order;
-    later:
-        a_renewal_prolongs_the_tenure,
-        a_renewal_at_the_expiry_is_too_late,
-        a_renewal_never_brings_a_lock_back,
-        a_renewal_says_who_took_over;
+    immediate:
+        renewal_does_not_create_lease,
+        renewal_by_waiter_grants_nothing,
+        released_lease_is_not_renewed,
+        renewal_never_shortens_lease,
+        renewal_can_increase_ttl,
+        batch_renewal_responds_in_order;
+    timed:
+        renewal_extends_lease,
+        renewal_at_expiry_fails,
+        renewal_does_not_restore_lost_lease,
+        renewal_reports_superseded_lease;
 ];
 
-fn a_renewal_of_what_is_not_held_makes_nothing(scene: &mut Scene<'_>) {
-    let never = scene.ask("never");
-    assert_eq!(scene.renew(&never), RenewResponse::Lost(LostReason::Expired));
-    assert_eq!(scene.holder("never"), None);
+fn renewal_does_not_create_lease(fixture: &mut Fixture<'_>) {
+    let never = fixture.request("never");
+    assert_eq!(fixture.renew(&never), RenewResponse::Lost(LostReason::Expired));
+    assert_eq!(fixture.holder_token("never"), None);
 }
 
-fn a_waiters_renewal_grants_nothing(scene: &mut Scene<'_>) {
-    let (holder, waiter) = (scene.ask("queued"), scene.patient("queued"));
-    let fence = scene.grant(&holder);
-    scene.queue(&waiter);
-    assert!(matches!(scene.renew(&waiter), RenewResponse::Lost(_)));
-    assert_eq!(scene.holder("queued"), Some(fence));
+fn renewal_by_waiter_grants_nothing(fixture: &mut Fixture<'_>) {
+    let (holder, waiter) = (fixture.request("queued"), fixture.long_waiter("queued"));
+    let token = fixture.grant(&holder);
+    fixture.enqueue(&waiter);
+    assert!(matches!(fixture.renew(&waiter), RenewResponse::Lost(_)));
+    assert_eq!(fixture.holder_token("queued"), Some(token));
 }
 
-/// A renewal that was under way when the lock was given back (hazard 15).
-fn a_released_tenure_is_not_renewed(scene: &mut Scene<'_>) {
-    let holder = scene.ask("race");
-    scene.grant(&holder);
-    scene.release(&holder);
-    assert!(matches!(scene.renew(&holder), RenewResponse::Lost(_)));
-    assert_eq!(scene.holder("race"), None);
+/// Covers a renewal that was in flight when the lock was released.
+fn released_lease_is_not_renewed(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("race");
+    fixture.grant(&holder);
+    fixture.release(&holder);
+    assert!(matches!(fixture.renew(&holder), RenewResponse::Lost(_)));
+    assert_eq!(fixture.holder_token("race"), None);
 }
 
-fn a_renewal_never_shortens(scene: &mut Scene<'_>) {
-    let asks = ["short", "short too", "shorter"].map(|name| scene.ask(name));
-    let short = |ask: &AcquireRequest| AcquireRequest {
+fn renewal_never_shortens_lease(fixture: &mut Fixture<'_>) {
+    let requests = ["short", "short too", "shorter"].map(|name| fixture.request(name));
+    let short = |request: &AcquireRequest| AcquireRequest {
         ttl: Duration::from_secs(1),
         lock_delay: Duration::ZERO,
-        ..ask.clone()
+        ..request.clone()
     };
-    for ask in &asks {
-        scene.grant(ask);
+    for request in &requests {
+        fixture.grant(request);
     }
-    assert!(matches!(scene.renew(&short(&asks[0])), RenewResponse::Renewed { .. }));
-    let together = asks[1..].iter().map(|ask| LeaseRef::of(&short(ask))).collect::<Vec<_>>();
-    let all = |renewal| matches!(renewal, RenewResponse::Renewed { .. });
-    assert!(scene.renew_many(&together).into_iter().all(all));
-    for ask in &asks {
-        let holder = scene.view(ask.name.as_str()).holder.expect("still held");
+    assert!(matches!(fixture.renew(&short(&requests[0])), RenewResponse::Renewed { .. }));
+    let leases =
+        requests[1..].iter().map(|request| LeaseRef::of(&short(request))).collect::<Vec<_>>();
+    let is_renewed = |renewal| matches!(renewal, RenewResponse::Renewed { .. });
+    assert!(fixture.renew_many(&leases).into_iter().all(is_renewed));
+    for request in &requests {
+        let holder = fixture.inspect(request.name.as_str()).holder.expect("still held");
         assert!(holder.store_ttl > Duration::from_secs(2), "{holder:?}");
     }
 }
 
-fn a_renewal_may_lengthen(scene: &mut Scene<'_>) {
-    let short = scene.ask("long");
-    scene.grant(&short);
+fn renewal_can_increase_ttl(fixture: &mut Fixture<'_>) {
+    let short = fixture.request("long");
+    fixture.grant(&short);
     let long = AcquireRequest { ttl: 100 * TTL, ..short.clone() };
-    match scene.renew(&long) {
-        RenewResponse::Renewed { granted_ttl: stored_for } => {
-            assert!(stored_for >= 100 * TTL, "{stored_for:?}")
+    match fixture.renew(&long) {
+        RenewResponse::Renewed { granted_ttl } => {
+            assert!(granted_ttl >= 100 * TTL, "{granted_ttl:?}")
         }
-        gone => panic!("should be renewed, not {gone:?}"),
+        other => panic!("expected a renewal, got {other:?}"),
     }
-    let holder = scene.view("long").holder.expect("still held");
+    let holder = fixture.inspect("long").holder.expect("still held");
     assert!(holder.store_ttl > 50 * TTL && holder.remaining_ttl > 50 * TTL, "{holder:?}");
 }
 
-fn renewals_are_answered_in_order(scene: &mut Scene<'_>) {
-    let asks: Vec<AcquireRequest> =
-        (0..6).map(|index| scene.ask(&format!("batch {index}"))).collect();
-    for ask in asks.iter().step_by(2) {
-        scene.grant(ask);
+fn batch_renewal_responds_in_order(fixture: &mut Fixture<'_>) {
+    let requests: Vec<AcquireRequest> =
+        (0..6).map(|index| fixture.request(&format!("batch {index}"))).collect();
+    for request in requests.iter().step_by(2) {
+        fixture.grant(request);
     }
-    let mut holds: Vec<LeaseRef> = asks.iter().map(LeaseRef::of).collect();
-    // Not on the terms of the others.
-    holds[2].ttl *= 2;
-    for (index, answer) in scene.renew_many(&holds).into_iter().enumerate() {
+    let mut leases: Vec<LeaseRef> = requests.iter().map(LeaseRef::of).collect();
+    // Give one lease a different ttl, so that the batch is not uniform.
+    leases[2].ttl *= 2;
+    for (index, response) in fixture.renew_many(&leases).into_iter().enumerate() {
         assert_eq!(
-            matches!(answer, RenewResponse::Renewed { .. }),
+            matches!(response, RenewResponse::Renewed { .. }),
             index % 2 == 0,
-            "{index}: {answer:?}"
+            "{index}: {response:?}"
         );
     }
-    assert!(scene.renew_many(&[]).is_empty(), "nothing asked, nothing answered");
+    assert!(fixture.renew_many(&[]).is_empty(), "an empty batch has no responses");
 }
 
-fn a_renewal_prolongs_the_tenure(scene: &mut Scene<'_>) {
-    let holder = scene.ask("on");
-    let fence = scene.grant(&holder);
+fn renewal_extends_lease(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("on");
+    let token = fixture.grant(&holder);
     for _ in 0..20 {
-        scene.pass(TTL);
-        match scene.renew(&holder) {
-            RenewResponse::Renewed { granted_ttl: stored_for } => {
-                assert!(stored_for >= TTL, "{stored_for:?}")
+        fixture.advance(TTL);
+        match fixture.renew(&holder) {
+            RenewResponse::Renewed { granted_ttl } => {
+                assert!(granted_ttl >= TTL, "{granted_ttl:?}")
             }
-            gone => panic!("should be renewed, not {gone:?}"),
+            other => panic!("expected a renewal, got {other:?}"),
         }
     }
-    scene.pass_almost(TTL + GRACE);
-    assert_eq!(scene.holder("on"), Some(fence), "the fence is the tenure's own");
+    fixture.advance_almost(TTL + LOCK_DELAY);
+    assert_eq!(fixture.holder_token("on"), Some(token), "renewal keeps the token");
 }
 
-fn a_renewal_at_the_expiry_is_too_late(scene: &mut Scene<'_>) {
-    let holder = scene.ask("edge");
-    scene.grant(&holder);
-    scene.pass_almost(TTL + GRACE);
-    assert!(matches!(scene.renew(&holder), RenewResponse::Renewed { .. }), "just in time");
-    scene.pass(TTL + GRACE);
-    assert_eq!(scene.renew(&holder), RenewResponse::Lost(LostReason::Expired));
-    assert_eq!(scene.holder("edge"), None);
+fn renewal_at_expiry_fails(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("edge");
+    fixture.grant(&holder);
+    fixture.advance_almost(TTL + LOCK_DELAY);
+    assert!(
+        matches!(fixture.renew(&holder), RenewResponse::Renewed { .. }),
+        "one tick before the expiry"
+    );
+    fixture.advance(TTL + LOCK_DELAY);
+    assert_eq!(fixture.renew(&holder), RenewResponse::Lost(LostReason::Expired));
+    assert_eq!(fixture.holder_token("edge"), None);
 }
 
-/// The lock was another's in between: what the first read then is stale (hazard 16).
-fn a_renewal_never_brings_a_lock_back(scene: &mut Scene<'_>) {
-    let (late, other) = (scene.ask("back"), scene.ask("back"));
-    scene.grant(&late);
-    scene.pass(TTL + GRACE);
-    scene.grant(&other);
-    scene.release(&other);
-    assert!(matches!(scene.renew(&late), RenewResponse::Lost(_)));
-    assert_eq!(scene.holder("back"), None);
+/// Another attempt held the lock in the meantime, so anything that the first holder read is stale.
+fn renewal_does_not_restore_lost_lease(fixture: &mut Fixture<'_>) {
+    let (late, other) = (fixture.request("back"), fixture.request("back"));
+    fixture.grant(&late);
+    fixture.advance(TTL + LOCK_DELAY);
+    fixture.grant(&other);
+    fixture.release(&other);
+    assert!(matches!(fixture.renew(&late), RenewResponse::Lost(_)));
+    assert_eq!(fixture.holder_token("back"), None);
 }
 
-fn a_renewal_says_who_took_over(scene: &mut Scene<'_>) {
-    let (late, other) = (scene.ask("over"), scene.ask("over"));
-    scene.grant(&late);
-    scene.pass(TTL + GRACE);
-    let fence = scene.grant(&other);
-    assert_eq!(scene.renew(&late), RenewResponse::Lost(LostReason::Superseded));
-    assert_eq!(scene.holder("over"), Some(fence));
+fn renewal_reports_superseded_lease(fixture: &mut Fixture<'_>) {
+    let (late, other) = (fixture.request("over"), fixture.request("over"));
+    fixture.grant(&late);
+    fixture.advance(TTL + LOCK_DELAY);
+    let token = fixture.grant(&other);
+    assert_eq!(fixture.renew(&late), RenewResponse::Lost(LostReason::Superseded));
+    assert_eq!(fixture.holder_token("over"), Some(token));
 }

@@ -1,4 +1,4 @@
-//! How many permits a semaphore has, changed while it is in use.
+//! Changing the capacity of a semaphore that is in use.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,275 +8,288 @@ use leasehold::store::queue::AcquireResponse;
 use leasehold::store::queue::rules::RESIZE_RETENTION;
 use leasehold::store::{AcquireRequest, BatchMode, LockMode, RenewResponse, ResizeResponse};
 
+use super::with_permits;
 use crate::contract::case::cases;
-use crate::contract::{Case, Scene, Seat};
+use crate::contract::{Case, ClientId, Fixture};
 
 pub(super) const CASES: &[Case] = cases![
-    now:
-        growth_grants_those_who_wait,
-        less_room_takes_no_permit_away,
-        who_waits_for_more_than_there_are_is_told,
-        a_former_number_means_the_present_one,
-        a_change_knows_the_one_before,
-        a_change_of_another_number_changes_nothing,
-        a_lock_has_no_number_of_permits,
-        a_free_semaphore_keeps_its_change,
-        a_change_is_refused_where_there_are_no_permits;
-    later:
-        a_change_is_remembered_while_it_is_followed,
-        a_change_that_nobody_follows_is_forgotten,
-        a_change_outlives_an_ask_for_several_that_was_refused;
+    immediate:
+        growing_grants_waiters,
+        shrinking_revokes_no_permits,
+        waiter_exceeding_new_capacity_is_rejected,
+        previous_capacity_resolves_to_current,
+        resize_with_stale_version_is_rejected,
+        resize_from_wrong_capacity_is_rejected,
+        exclusive_lock_cannot_be_resized,
+        resize_persists_while_semaphore_is_idle,
+        invalid_or_unsupported_resize_is_rejected;
+    timed:
+        resize_is_retained_while_old_capacity_is_used,
+        unused_resize_expires,
+        resize_survives_failed_atomic_batch;
 ];
 
-fn declared(scene: &Scene<'_>) -> bool {
-    scene.capabilities().modes.permits
+fn supported(fixture: &Fixture<'_>) -> bool {
+    fixture.capabilities().modes.permits
 }
 
-fn of(count: u32, capacity: u32, ask: AcquireRequest) -> AcquireRequest {
-    AcquireRequest { mode: LockMode::Permits { count, capacity }, ..ask }
-}
-
-/// Makes the change, from the second client; its number.
-fn change(scene: &Scene<'_>, name: &str, numbers: (u32, u32), version: u64) -> u64 {
-    match scene.resize(Seat::Second, name, numbers, version) {
+/// Resizes the semaphore from the second client, asserts success, and returns the new version.
+fn resize(fixture: &Fixture<'_>, name: &str, capacities: (u32, u32), version: u64) -> u64 {
+    match fixture.resize(ClientId::Second, name, capacities, version) {
         ResizeResponse::Changed { version } => version,
-        other => panic!("{name} should be changed, not {other:?}"),
+        other => panic!("expected {name} to be resized, got {other:?}"),
     }
 }
 
-/// The permits that are held, and how many there are.
-fn held(scene: &Scene<'_>, name: &str) -> (u32, u32) {
-    let view = scene.view(name);
-    let kinds = view.holder.iter().chain(&view.others).map(|holder| match holder.mode {
+/// Returns the number of held permits and the capacity.
+fn usage(fixture: &Fixture<'_>, name: &str) -> (u32, u32) {
+    let info = fixture.inspect(name);
+    let modes = info.holder.iter().chain(&info.others).map(|holder| match holder.mode {
         LockMode::Permits { count, capacity } => (count, capacity),
-        other => panic!("{name} is {other}"),
+        other => panic!("expected {name} to be a semaphore, got {other}"),
     });
-    kinds.fold((0, 0), |(sum, _), (count, capacity)| (sum + count, capacity))
+    modes.fold((0, 0), |(sum, _), (count, capacity)| (sum + count, capacity))
 }
 
-fn misfit(answer: &AcquireResponse, permits: u32) -> bool {
-    matches!(answer, AcquireResponse::ModeConflict { current: LockMode::Permits { capacity, .. } } if *capacity == permits)
+fn is_capacity_conflict(response: &AcquireResponse, expected: u32) -> bool {
+    matches!(response, AcquireResponse::ModeConflict { current: LockMode::Permits { capacity, .. } } if *capacity == expected)
 }
 
-fn growth_grants_those_who_wait(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+fn growing_grants_waiters(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let holders = [of(1, 2, scene.ask("growth")), of(1, 2, scene.ask("growth"))];
-    let waiters = [1, 2, 2].map(|count| of(count, 2, scene.patient("growth")));
-    for ask in &holders {
-        scene.grant(ask);
+    let holders = [
+        with_permits(1, 2, fixture.request("growth")),
+        with_permits(1, 2, fixture.request("growth")),
+    ];
+    let waiters = [1, 2, 2].map(|count| with_permits(count, 2, fixture.long_waiter("growth")));
+    for request in &holders {
+        fixture.grant(request);
     }
-    for ask in &waiters {
-        scene.queue(ask);
+    for request in &waiters {
+        fixture.enqueue(request);
     }
-    change(scene, "growth", (2, 5), 0);
-    assert_eq!(held(scene, "growth"), (5, 5));
-    if scene.capabilities().push {
-        let told = scene.inbox(Seat::First).wait_for(2);
+    resize(fixture, "growth", (2, 5), 0);
+    assert_eq!(usage(fixture, "growth"), (5, 5));
+    if fixture.capabilities().push {
+        let notices = fixture.listener(ClientId::First).wait_for_grants(2);
         assert_eq!(
-            [told[0].attempt_id, told[1].attempt_id],
+            [notices[0].attempt_id, notices[1].attempt_id],
             [waiters[0].attempt_id, waiters[1].attempt_id]
         );
     }
-    // They confirm, as those that know of no change.
-    scene.grant(&waiters[0]);
-    scene.grant(&waiters[1]);
-    assert!(scene.queue(&waiters[2]), "it waits on, and is the first");
-    scene.release(&waiters[1]);
-    assert_eq!(held(scene, "growth"), (5, 5));
+    // The waiters confirm their hand-offs with requests that still specify the old capacity.
+    fixture.grant(&waiters[0]);
+    fixture.grant(&waiters[1]);
+    assert!(fixture.enqueue(&waiters[2]), "the third waiter is now the head");
+    fixture.release(&waiters[1]);
+    assert_eq!(usage(fixture, "growth"), (5, 5));
 }
 
-fn less_room_takes_no_permit_away(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+fn shrinking_revokes_no_permits(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let holders = [1, 1, 2].map(|count| of(count, 4, scene.ask("less")));
-    let waiter = of(1, 4, scene.patient("less"));
-    for ask in &holders {
-        scene.grant(ask);
+    let holders = [1, 1, 2].map(|count| with_permits(count, 4, fixture.request("less")));
+    let waiter = with_permits(1, 4, fixture.long_waiter("less"));
+    for request in &holders {
+        fixture.grant(request);
     }
-    scene.queue(&waiter);
-    change(scene, "less", (4, 2), 0);
-    assert_eq!(held(scene, "less"), (4, 2));
-    for ask in &holders {
-        assert!(matches!(scene.renew(ask), RenewResponse::Renewed { .. }));
+    fixture.enqueue(&waiter);
+    resize(fixture, "less", (4, 2), 0);
+    assert_eq!(usage(fixture, "less"), (4, 2));
+    for request in &holders {
+        assert!(matches!(fixture.renew(request), RenewResponse::Renewed { .. }));
     }
-    for (ask, left) in [(&holders[0], 3), (&holders[1], 2)] {
-        scene.release(ask);
-        assert_eq!(held(scene, "less"), (left, 2), "there is no room yet");
-        assert!(scene.queue(&waiter));
+    for (request, held) in [(&holders[0], 3), (&holders[1], 2)] {
+        fixture.release(request);
+        assert_eq!(usage(fixture, "less"), (held, 2), "no permit is free yet");
+        assert!(fixture.enqueue(&waiter));
     }
-    scene.release(&holders[2]);
-    assert_eq!(held(scene, "less"), (1, 2));
-    scene.grant(&waiter);
+    fixture.release(&holders[2]);
+    assert_eq!(usage(fixture, "less"), (1, 2));
+    fixture.grant(&waiter);
 }
 
-fn who_waits_for_more_than_there_are_is_told(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+fn waiter_exceeding_new_capacity_is_rejected(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let holder = of(1, 4, scene.ask("more"));
-    let (large, small) = (of(4, 4, scene.patient("more")), of(1, 4, scene.patient("more")));
-    scene.grant(&holder);
-    assert!(scene.queue(&large));
-    assert!(!scene.queue(&small));
-    change(scene, "more", (4, 3), 0);
-    assert_eq!(held(scene, "more"), (2, 3), "it is in nobody's way any more");
-    assert!(misfit(&scene.acquire(&large), 3));
-    let again = of(4, 4, scene.ask("more"));
-    assert!(misfit(&scene.acquire(&again), 3));
-    let together = scene.acquire_many(&[again], BatchMode::Atomic);
-    assert!(misfit(&together[0], 3));
+    let holder = with_permits(1, 4, fixture.request("more"));
+    let (large, small) = (
+        with_permits(4, 4, fixture.long_waiter("more")),
+        with_permits(1, 4, fixture.long_waiter("more")),
+    );
+    fixture.grant(&holder);
+    assert!(fixture.enqueue(&large));
+    assert!(!fixture.enqueue(&small));
+    resize(fixture, "more", (4, 3), 0);
+    assert_eq!(usage(fixture, "more"), (2, 3), "the large request no longer blocks the queue");
+    assert!(is_capacity_conflict(&fixture.acquire(&large), 3));
+    let again = with_permits(4, 4, fixture.request("more"));
+    assert!(is_capacity_conflict(&fixture.acquire(&again), 3));
+    let batch = fixture.acquire_many(&[again], BatchMode::Atomic);
+    assert!(is_capacity_conflict(&batch[0], 3));
 }
 
-fn a_former_number_means_the_present_one(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+fn previous_capacity_resolves_to_current(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let holder = of(1, 2, scene.ask("former"));
-    scene.grant(&holder);
-    let first = change(scene, "former", (2, 3), 0);
-    change(scene, "former", (3, 5), first);
-    for said in [2, 3, 5] {
-        let ask = of(1, said, scene.ask("former"));
-        scene.grant(&ask);
-        assert_eq!(scene.grant(&ask), scene.grant(&ask), "asked again, it is the same tenure");
+    let holder = with_permits(1, 2, fixture.request("previous"));
+    fixture.grant(&holder);
+    let first = resize(fixture, "previous", (2, 3), 0);
+    resize(fixture, "previous", (3, 5), first);
+    for capacity in [2, 3, 5] {
+        let request = with_permits(1, capacity, fixture.request("previous"));
+        fixture.grant(&request);
+        assert_eq!(
+            fixture.grant(&request),
+            fixture.grant(&request),
+            "a repeated request confirms the same lease"
+        );
     }
-    let ask = of(1, 2, scene.ask("former"));
+    let request = with_permits(1, 2, fixture.request("previous"));
     assert!(matches!(
-        scene.acquire_many(&[ask], BatchMode::Atomic)[0],
+        fixture.acquire_many(&[request], BatchMode::Atomic)[0],
         AcquireResponse::Granted { .. }
     ));
-    assert_eq!(held(scene, "former"), (5, 5));
-    let other = of(1, 4, scene.ask("former"));
-    assert!(misfit(&scene.acquire(&other), 5));
+    assert_eq!(usage(fixture, "previous"), (5, 5));
+    let other = with_permits(1, 4, fixture.request("previous"));
+    assert!(is_capacity_conflict(&fixture.acquire(&other), 5));
 }
 
-/// A request that comes late or twice changes nothing.
-fn a_change_knows_the_one_before(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+/// A delayed or duplicated resize request must have no effect.
+fn resize_with_stale_version_is_rejected(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let holder = of(1, 2, scene.ask("known"));
-    scene.grant(&holder);
-    let first = change(scene, "known", (2, 3), 0);
-    let second = change(scene, "known", (3, 2), first);
+    let holder = with_permits(1, 2, fixture.request("known"));
+    fixture.grant(&holder);
+    let first = resize(fixture, "known", (2, 3), 0);
+    let second = resize(fixture, "known", (3, 2), first);
     assert!(second > first);
     for late in [0, first] {
-        let answer = scene.resize(Seat::First, "known", (2, 3), late);
-        let ResizeResponse::Unchanged { current: Some(used), version } = answer else {
-            panic!("a late request changed the number: {answer:?}");
+        let response = fixture.resize(ClientId::First, "known", (2, 3), late);
+        let ResizeResponse::Unchanged { current: Some(current), version } = response else {
+            panic!("expected the stale resize to be rejected, got {response:?}");
         };
-        assert_eq!((used.to_string().as_str(), version), ("a semaphore of 2", second));
+        assert_eq!((current.to_string().as_str(), version), ("a semaphore of 2", second));
     }
-    assert_eq!(held(scene, "known"), (1, 2));
+    assert_eq!(usage(fixture, "known"), (1, 2));
 }
 
-fn a_change_of_another_number_changes_nothing(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+fn resize_from_wrong_capacity_is_rejected(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let holder = of(1, 2, scene.ask("other"));
-    scene.grant(&holder);
-    let answer = scene.resize(Seat::First, "other", (3, 4), 0);
+    let holder = with_permits(1, 2, fixture.request("other"));
+    fixture.grant(&holder);
+    let response = fixture.resize(ClientId::First, "other", (3, 4), 0);
     assert!(
         matches!(
-            answer,
+            response,
             ResizeResponse::Unchanged {
                 current: Some(LockMode::Permits { capacity: 2, .. }),
                 version: 0
             }
         ),
-        "{answer:?}"
+        "{response:?}"
     );
-    assert_eq!(held(scene, "other"), (1, 2));
+    assert_eq!(usage(fixture, "other"), (1, 2));
 }
 
-fn a_lock_has_no_number_of_permits(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+fn exclusive_lock_cannot_be_resized(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let holder = scene.ask("lock");
-    scene.grant(&holder);
-    let used = Some(LockMode::Exclusive);
-    let refusal = ResizeResponse::Unchanged { current: used, version: 0 };
-    assert_eq!(scene.resize(Seat::First, "lock", (2, 3), 0), refusal);
+    let holder = fixture.request("lock");
+    fixture.grant(&holder);
+    let current = Some(LockMode::Exclusive);
+    let unchanged = ResizeResponse::Unchanged { current, version: 0 };
+    assert_eq!(fixture.resize(ClientId::First, "lock", (2, 3), 0), unchanged);
 }
 
-/// Never "set if nobody holds any": a change counts also where all permits are free just then.
-fn a_free_semaphore_keeps_its_change(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+/// A resize must stay in effect even while no permits are held.
+fn resize_persists_while_semaphore_is_idle(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let version = change(scene, "free", (1, 2), 0);
-    let other = of(1, 4, scene.ask("free"));
-    assert!(misfit(&scene.acquire(&other), 2), "nobody overwrites it");
-    let asks = [of(1, 1, scene.ask("free")), of(1, 2, scene.ask("free"))];
-    for ask in &asks {
-        scene.grant(ask);
+    let version = resize(fixture, "free", (1, 2), 0);
+    let other = with_permits(1, 4, fixture.request("free"));
+    assert!(is_capacity_conflict(&fixture.acquire(&other), 2), "the resize is still in effect");
+    let requests =
+        [with_permits(1, 1, fixture.request("free")), with_permits(1, 2, fixture.request("free"))];
+    for request in &requests {
+        fixture.grant(request);
     }
-    for ask in &asks {
-        scene.release(ask);
+    for request in &requests {
+        fixture.release(request);
     }
-    let late = scene.resize(Seat::First, "free", (1, 9), 0);
+    let late = fixture.resize(ClientId::First, "free", (1, 9), 0);
     assert!(matches!(late, ResizeResponse::Unchanged { version: last, .. } if last == version));
-    assert!(misfit(&scene.acquire(&other), 2));
+    assert!(is_capacity_conflict(&fixture.acquire(&other), 2));
 }
 
-fn a_change_is_refused_where_there_are_no_permits(scene: &mut Scene<'_>) {
-    let kind = |result: leasehold::Result<ResizeResponse>| result.expect_err("refused").kind();
-    if declared(scene) {
-        assert_eq!(kind(scene.try_resize("none", (1, 0))), ErrorKind::InvalidInput);
+fn invalid_or_unsupported_resize_is_rejected(fixture: &mut Fixture<'_>) {
+    let error_kind =
+        |result: leasehold::Result<ResizeResponse>| result.expect_err("rejected").kind();
+    if supported(fixture) {
+        assert_eq!(error_kind(fixture.try_resize("none", (1, 0))), ErrorKind::InvalidInput);
     } else {
-        assert_eq!(kind(scene.try_resize("none", (1, 2))), ErrorKind::Unsupported);
+        assert_eq!(error_kind(fixture.try_resize("none", (1, 2))), ErrorKind::Unsupported);
     }
 }
 
-/// Those who say a former number keep the change alive, however long the semaphore is used.
-fn a_change_is_remembered_while_it_is_followed(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+/// Each request that specifies the old capacity restarts the retention period.
+fn resize_is_retained_while_old_capacity_is_used(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    change(scene, "followed", (1, 2), 0);
+    resize(fixture, "retained", (1, 2), 0);
     for _ in 0..3 {
-        scene.pass(RESIZE_RETENTION - Duration::from_secs(60));
-        let ask = of(1, 1, scene.ask("followed"));
-        scene.grant(&ask);
-        scene.release(&ask);
-        let other = of(1, 3, scene.ask("followed"));
-        assert!(misfit(&scene.acquire(&other), 2));
+        fixture.advance(RESIZE_RETENTION - Duration::from_secs(60));
+        let request = with_permits(1, 1, fixture.request("retained"));
+        fixture.grant(&request);
+        fixture.release(&request);
+        let other = with_permits(1, 3, fixture.request("retained"));
+        assert!(is_capacity_conflict(&fixture.acquire(&other), 2));
     }
 }
 
-/// An exclusive lock was asked for under that name, with others that were not free.
-fn a_change_outlives_an_ask_for_several_that_was_refused(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+/// The batch requests an exclusive lock with the semaphore's name, and another lock that is busy.
+fn resize_survives_failed_atomic_batch(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    change(scene, "one", (1, 2), 0);
-    let taken = scene.ask("two");
-    scene.grant(&taken);
-    let one = scene.ask("one");
-    let two = AcquireRequest { client_info: Arc::clone(&one.client_info), ..scene.ask("two") };
-    let answers = scene.acquire_many(&[one, two], BatchMode::Atomic);
-    assert!(!answers.iter().any(|it| matches!(it, AcquireResponse::Granted { .. })), "{answers:?}");
-    scene.pass(RESIZE_RETENTION / 8);
-    let other = of(1, 3, scene.ask("one"));
-    assert!(misfit(&scene.acquire(&other), 2), "nobody overwrites it");
+    resize(fixture, "one", (1, 2), 0);
+    let blocker = fixture.request("two");
+    fixture.grant(&blocker);
+    let one = fixture.request("one");
+    let two =
+        AcquireRequest { client_info: Arc::clone(&one.client_info), ..fixture.request("two") };
+    let responses = fixture.acquire_many(&[one, two], BatchMode::Atomic);
+    assert!(
+        !responses.iter().any(|response| matches!(response, AcquireResponse::Granted { .. })),
+        "{responses:?}"
+    );
+    fixture.advance(RESIZE_RETENTION / 8);
+    let other = with_permits(1, 3, fixture.request("one"));
+    assert!(is_capacity_conflict(&fixture.acquire(&other), 2), "the resize is still in effect");
 }
 
-fn a_change_that_nobody_follows_is_forgotten(scene: &mut Scene<'_>) {
-    if !declared(scene) {
+fn unused_resize_expires(fixture: &mut Fixture<'_>) {
+    if !supported(fixture) {
         return;
     }
-    let first = change(scene, "forgotten", (1, 2), 0);
-    scene.pass_almost(RESIZE_RETENTION);
-    let other = of(2, 3, scene.ask("forgotten"));
-    assert!(misfit(&scene.acquire(&other), 2));
-    scene.pass_tick();
-    scene.grant(&other);
-    let answer = scene.resize(Seat::First, "forgotten", (3, 4), first);
-    assert!(matches!(answer, ResizeResponse::Unchanged { version: 0, .. }), "{answer:?}");
-    assert!(change(scene, "forgotten", (3, 4), 0) > first, "its numbers go on");
+    let first = resize(fixture, "dropped", (1, 2), 0);
+    fixture.advance_almost(RESIZE_RETENTION);
+    let other = with_permits(2, 3, fixture.request("dropped"));
+    assert!(is_capacity_conflict(&fixture.acquire(&other), 2));
+    fixture.advance_tick();
+    fixture.grant(&other);
+    let response = fixture.resize(ClientId::First, "dropped", (3, 4), first);
+    assert!(matches!(response, ResizeResponse::Unchanged { version: 0, .. }), "{response:?}");
+    assert!(resize(fixture, "dropped", (3, 4), 0) > first, "versions keep increasing");
 }

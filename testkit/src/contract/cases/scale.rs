@@ -1,46 +1,46 @@
-//! A long queue costs no request more (hazards 43 and 45).
+//! Behavior and cost with long queues.
 
 use std::time::Duration;
 
 use leasehold::store::AcquireRequest;
 
 use crate::contract::case::cases;
-use crate::contract::{Case, Scene};
+use crate::contract::{Case, Fixture};
 
 pub(super) const CASES: &[Case] = cases![
-    now: many_waiters_are_served_in_order, a_long_queue_costs_a_request_no_more;
-    later:
+    immediate: many_waiters_are_granted_in_order, request_cost_is_independent_of_queue_length;
+    timed:
 ];
 
-fn many_waiters_are_served_in_order(scene: &mut Scene<'_>) {
-    let holder = scene.ask("thousand");
-    let mut last_fence = scene.grant(&holder);
+fn many_waiters_are_granted_in_order(fixture: &mut Fixture<'_>) {
+    let holder = fixture.request("thousand");
+    let mut last_token = fixture.grant(&holder);
     let waiters: Vec<AcquireRequest> =
-        (0..crate::size(150, 1000)).map(|_| scene.patient("thousand")).collect();
+        (0..crate::scaled(150, 1000)).map(|_| fixture.long_waiter("thousand")).collect();
     for waiter in &waiters {
-        scene.queue(waiter);
+        fixture.enqueue(waiter);
     }
-    assert_eq!(scene.view("thousand").waiter_count, waiters.len() as u64);
+    assert_eq!(fixture.inspect("thousand").waiter_count, waiters.len() as u64);
     let mut last = holder;
     for waiter in waiters {
-        scene.release(&last);
-        let fence = scene.grant(&waiter);
-        assert!(fence > last_fence, "fence {fence} after {last_fence}");
-        (last, last_fence) = (waiter, fence);
+        fixture.release(&last);
+        let token = fixture.grant(&waiter);
+        assert!(token > last_token, "token {token} after {last_token}");
+        (last, last_token) = (waiter, token);
     }
-    scene.release(&last);
-    assert_eq!(scene.holder("thousand"), None);
+    fixture.release(&last);
+    assert_eq!(fixture.holder_token("thousand"), None);
 }
 
-/// The fastest heartbeat in a queue of 2,000 against that in one of 20: what reads the whole queue is a
-/// hundred times slower there, what reads its head is not. The fastest of many, in turn, for a busy machine is
-/// slow for as long as it likes, and not for both alike.
-fn a_long_queue_costs_a_request_no_more(scene: &mut Scene<'_>) {
-    let crowds = [crowd(scene, "short", 20), crowd(scene, "long", 2000)];
+/// Compares a heartbeat in a queue of 2,000 waiters with one in a queue of 20. A store that scans
+/// the whole queue would be 100 times slower. To tolerate a loaded machine, the test interleaves
+/// the measurements and compares the minimum of each.
+fn request_cost_is_independent_of_queue_length(fixture: &mut Fixture<'_>) {
+    let queues = [fill_queue(fixture, "short", 20), fill_queue(fixture, "long", 2000)];
     let mut fastest = [Duration::MAX; 2];
     for _ in 0..101 {
-        for (crowd, fastest) in crowds.iter().zip(&mut fastest) {
-            *fastest = heartbeat(scene, &crowd[crowd.len() - 1]).min(*fastest);
+        for (waiters, fastest) in queues.iter().zip(&mut fastest) {
+            *fastest = time_heartbeat(fixture, &waiters[waiters.len() - 1]).min(*fastest);
         }
     }
     let [short, long] = fastest;
@@ -48,19 +48,19 @@ fn a_long_queue_costs_a_request_no_more(scene: &mut Scene<'_>) {
     assert!(long <= bound, "a heartbeat took {long:?} among 2,000 waiters and {short:?} among 20");
 }
 
-fn crowd(scene: &mut Scene<'_>, name: &str, count: usize) -> Vec<AcquireRequest> {
-    let holder = scene.ask(name);
-    scene.grant(&holder);
-    let waiters: Vec<AcquireRequest> = (0..count).map(|_| scene.patient(name)).collect();
+fn fill_queue(fixture: &mut Fixture<'_>, name: &str, count: usize) -> Vec<AcquireRequest> {
+    let holder = fixture.request(name);
+    fixture.grant(&holder);
+    let waiters: Vec<AcquireRequest> = (0..count).map(|_| fixture.long_waiter(name)).collect();
     for waiter in &waiters {
-        scene.queue(waiter);
+        fixture.enqueue(waiter);
     }
     waiters
 }
 
-#[allow(clippy::disallowed_methods, reason = "measures real time, whatever the rig's clock says")]
-fn heartbeat(scene: &mut Scene<'_>, waiter: &AcquireRequest) -> Duration {
+#[allow(clippy::disallowed_methods, reason = "measures real time, not the harness clock")]
+fn time_heartbeat(fixture: &mut Fixture<'_>, waiter: &AcquireRequest) -> Duration {
     let start = std::time::Instant::now();
-    scene.queue(waiter);
+    fixture.enqueue(waiter);
     start.elapsed()
 }

@@ -7,7 +7,7 @@ use super::pipe::Item;
 use super::wires::{MS, Net, State};
 use crate::sim::fault::{Fault, below, one_of, spread};
 use crate::sim::judge::Loss;
-use crate::sim::redis::Refusal;
+use crate::sim::redis::WriteRejection;
 
 impl Net {
     /// From now on something happens now and then, until calm is made.
@@ -78,10 +78,12 @@ impl Net {
             Fault::StepForward | Fault::StepBack => self.step_clock(&mut state, fault),
             Fault::ReadOnly | Fault::Full => {
                 let read_only = fault == Fault::ReadOnly;
-                let refusal = if read_only { Refusal::ReadOnly } else { Refusal::Full };
-                state.server.engine.refuses = Some(refusal);
+                let refusal =
+                    if read_only { WriteRejection::ReadOnly } else { WriteRejection::OutOfMemory };
+                state.server.engine.write_rejection = Some(refusal);
                 let net = Arc::clone(self);
-                self.kernel.at(now + span, move || net.state().server.engine.refuses = None);
+                self.kernel
+                    .at(now + span, move || net.state().server.engine.write_rejection = None);
             }
             Fault::ScriptFlush => state.server.engine.scripts.clear(),
             Fault::ClientPause => {
@@ -194,7 +196,7 @@ impl Net {
         state.calm = true;
         state.server_up = true;
         state.server_paused_until = 0;
-        state.server.engine.refuses = None;
+        state.server.engine.write_rejection = None;
         state.cut_until.fill(0);
         state.refused_until.fill(0);
         let ids: Vec<u64> = state.wires.keys().copied().collect();

@@ -1,9 +1,10 @@
 //! Runs scripts in a real Lua 5.1, the interpreter that Redis embeds.
 //!
-//! The traps are at the border: numbers lose their fraction on the way out, `false` and nil are null,
-//! a list ends at its first nil, an error is a table with `err`, and a number on its way into a
-//! command is written as `%.17g`. The interpreter is one per thread and used by all servers of that
-//! thread, so a script gets its globals read-only, as in Redis.
+//! Values are converted as in Redis. In a script's result, numbers are truncated to integers,
+//! `false` and nil become null, an array ends at its first nil, and a table with `err` is an error.
+//! A number that is passed to a command is formatted with `%.17g`.
+//!
+//! All servers on a thread share one interpreter. Globals are read-only, as in Redis.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use super::engine::{Engine, check_arity, find};
 use super::{Reply, number};
 
 const PRELUDE: &str = include_str!("prelude.lua");
-/// What a script sees of Lua's own globals.
+/// The standard Lua globals that scripts can use.
 const GLOBALS: [&str; 21] = [
     "assert",
     "collectgarbage",
@@ -39,11 +40,12 @@ const GLOBALS: [&str; 21] = [
     "unpack",
     "xpcall",
 ];
-const SOURCE: &str = "@user_script";
+const CHUNK_NAME: &str = "@user_script";
 
 thread_local! {
     static INTERPRETER: RefCell<Option<Interpreter>> = const { RefCell::new(None) };
-    static RUNNING: RefCell<Engine> = RefCell::new(Engine::default());
+    /// The engine of the running script, swapped in so that `redis.call` can reach it.
+    static CURRENT_ENGINE: RefCell<Engine> = RefCell::new(Engine::default());
 }
 
 struct Interpreter {
@@ -52,29 +54,29 @@ struct Interpreter {
     environment: Table,
     run: Function,
     compiled: BTreeMap<Vec<u8>, Function>,
-    /// By the script: to compare it is a hundredth of the work.
-    names: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Digests by script source. A lookup costs about 1% of hashing the script again.
+    sha_cache: BTreeMap<Vec<u8>, Vec<u8>>,
     runs: u32,
 }
 
-/// Scripts between two collections of garbage: in many small steps it costs more.
-const COLLECT_EVERY: u32 = 1000;
+/// Script runs between full garbage collections. Incremental collection is slower.
+const RUNS_PER_GC: u32 = 1000;
 
-/// The name of a script: the hex of its SHA-1.
+/// Returns the hex-encoded SHA-1 of `script`, which identifies it in EVALSHA.
 #[must_use]
 pub fn sha1hex(script: &[u8]) -> Vec<u8> {
     Sha1::digest(script).iter().flat_map(|byte| format!("{byte:02x}").into_bytes()).collect()
 }
 
-/// The same of a script that comes whole, as after each flush.
-pub(super) fn name_of(script: &[u8]) -> Vec<u8> {
-    with(|interpreter| match interpreter.names.get(script) {
-        Some(name) => name.clone(),
-        None => interpreter.names.entry(script.to_vec()).or_insert(sha1hex(script)).clone(),
+/// Like [`sha1hex`], but cached, because clients resend their scripts after every flush.
+pub(super) fn cached_sha1hex(script: &[u8]) -> Vec<u8> {
+    with_interpreter(|interpreter| match interpreter.sha_cache.get(script) {
+        Some(sha) => sha.clone(),
+        None => interpreter.sha_cache.entry(script.to_vec()).or_insert(sha1hex(script)).clone(),
     })
 }
 
-/// Runs `script`, whose name is `sha`, on the data of `engine`.
+/// Runs `script`, whose digest is `sha`, against `engine`.
 pub(super) fn run(
     engine: &mut Engine,
     script: &[u8],
@@ -82,76 +84,73 @@ pub(super) fn run(
     keys: &[Vec<u8>],
     argv: &[Vec<u8>],
 ) -> Reply {
-    with(|interpreter| {
+    with_interpreter(|interpreter| {
         interpreter.runs += 1;
-        if interpreter.runs.is_multiple_of(COLLECT_EVERY) {
+        if interpreter.runs.is_multiple_of(RUNS_PER_GC) {
             let _ = interpreter.lua.gc_collect();
         }
         let function = match interpreter.compile(script, sha) {
             Ok(function) => function,
             Err(error) => return error,
         };
-        RUNNING.with_borrow_mut(|running| std::mem::swap(running, engine));
+        CURRENT_ENGINE.with_borrow_mut(|current| std::mem::swap(current, engine));
         let reply = interpreter.run(&function, sha, keys, argv);
-        RUNNING.with_borrow_mut(|running| std::mem::swap(running, engine));
+        CURRENT_ENGINE.with_borrow_mut(|current| std::mem::swap(current, engine));
         reply.unwrap_or_else(|error| Reply::error(format!("ERR {error}")))
     })
 }
 
-/// Refuses a script that is no Lua.
-///
-/// # Errors
-/// The server's error.
-pub(super) fn check(script: &[u8], sha: &[u8]) -> Result<(), Reply> {
-    with(|interpreter| interpreter.compile(script, sha).map(|_| ()))
+/// Compiles `script` without running it, failing with Redis's error message.
+pub(super) fn check_syntax(script: &[u8], sha: &[u8]) -> Result<(), Reply> {
+    with_interpreter(|interpreter| interpreter.compile(script, sha).map(|_| ()))
 }
 
-#[allow(clippy::expect_used, reason = "a test tool without its interpreter can't go on")]
-fn with<T>(work: impl FnOnce(&mut Interpreter) -> T) -> T {
+#[allow(clippy::expect_used, reason = "the simulator cannot run without an interpreter")]
+fn with_interpreter<T>(f: impl FnOnce(&mut Interpreter) -> T) -> T {
     INTERPRETER.with_borrow_mut(|slot| {
         let interpreter =
-            slot.get_or_insert_with(|| Interpreter::new().expect("a Lua interpreter"));
-        work(interpreter)
+            slot.get_or_insert_with(|| Interpreter::new().expect("create the Lua interpreter"));
+        f(interpreter)
     })
 }
 
 impl Interpreter {
     fn new() -> mlua::Result<Self> {
-        // The library's own pcall would turn errors into userdata.
+        // mlua's replacement for pcall would turn errors into userdata.
         let options = LuaOptions::new().catch_rust_panics(false);
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, options)?;
         let globals = lua.create_table()?;
         for name in GLOBALS {
             globals.set(name, lua.globals().get::<Value>(name)?)?;
         }
-        // Random numbers would not repeat themselves.
+        // `math.random` would make simulations nondeterministic.
         globals.get::<Table>("math")?.set("random", Value::Nil)?;
         globals.set("_VERSION", "Lua 5.1")?;
         lua.gc_stop();
         let environment = lua.create_table()?;
-        let parts = lua.create_table()?;
-        parts.set("globals", &globals)?;
-        parts.set("environment", &environment)?;
-        parts.set("raw", lua.create_function(raw)?)?;
-        parts.set("call", lua.create_function(call)?)?;
-        parts.set("position", lua.create_function(|lua, ()| Ok(position(lua)))?)?;
-        parts.set("plain", lua.create_function(plain)?)?;
-        parts.set(
+        let host = lua.create_table()?;
+        host.set("globals", &globals)?;
+        host.set("environment", &environment)?;
+        host.set("pcall", lua.create_function(redis_pcall)?)?;
+        host.set("call", lua.create_function(redis_call)?)?;
+        host.set("position", lua.create_function(|lua, ()| Ok(position(lua)))?)?;
+        host.set("unwrap_error", lua.create_function(unwrap_error)?)?;
+        host.set(
             "error_table",
             lua.create_function(|lua, text: mlua::LuaString| error_table(lua, &text.as_bytes()))?,
         )?;
         let hex = |lua: &Lua, text: mlua::LuaString| lua.create_string(sha1hex(&text.as_bytes()));
-        parts.set("sha1hex", lua.create_function(hex)?)?;
-        let run = lua.load(PRELUDE).set_name("=prelude").call::<Function>(parts)?;
-        let (compiled, names) = (BTreeMap::new(), BTreeMap::new());
-        Ok(Self { lua, globals, environment, run, compiled, names, runs: 0 })
+        host.set("sha1hex", lua.create_function(hex)?)?;
+        let run = lua.load(PRELUDE).set_name("=prelude").call::<Function>(host)?;
+        let (compiled, sha_cache) = (BTreeMap::new(), BTreeMap::new());
+        Ok(Self { lua, globals, environment, run, compiled, sha_cache, runs: 0 })
     }
 
     fn compile(&mut self, script: &[u8], sha: &[u8]) -> Result<Function, Reply> {
         if let Some(function) = self.compiled.get(sha) {
             return Ok(function.clone());
         }
-        let chunk = self.lua.load(script).set_name(SOURCE);
+        let chunk = self.lua.load(script).set_name(CHUNK_NAME);
         let function = chunk.set_environment(self.environment.clone()).into_function();
         let function = function.map_err(|error| {
             let text = match &error {
@@ -171,19 +170,19 @@ impl Interpreter {
         keys: &[Vec<u8>],
         argv: &[Vec<u8>],
     ) -> mlua::Result<Reply> {
-        let strings = |all: &[Vec<u8>]| {
-            let all: mlua::Result<Vec<_>> =
-                all.iter().map(|text| self.lua.create_string(text)).collect();
-            self.lua.create_sequence_from(all?)
+        let strings = |items: &[Vec<u8>]| {
+            let items: mlua::Result<Vec<_>> =
+                items.iter().map(|text| self.lua.create_string(text)).collect();
+            self.lua.create_sequence_from(items?)
         };
         self.globals.set("KEYS", strings(keys)?)?;
         self.globals.set("ARGV", strings(argv)?)?;
-        let (done, value): (bool, Value) = self.run.call(function)?;
-        if done {
+        let (ok, value): (bool, Value) = self.run.call(function)?;
+        if ok {
             return to_reply(&value);
         }
         let Value::Table(error) = value else {
-            return Ok(Reply::error("ERR the error handler answered no table"));
+            return Ok(Reply::error("ERR the error handler did not return a table"));
         };
         let mut text = error.get::<mlua::LuaString>("err")?.as_bytes().to_vec();
         if let (Ok(source), Ok(line)) = (error.get::<String>("source"), error.get::<i64>("line")) {
@@ -194,7 +193,7 @@ impl Interpreter {
     }
 }
 
-/// Where in the script the interpreter is: the innermost frame that is the script's.
+/// Returns the source name and line of the script's innermost stack frame.
 fn position(lua: &Lua) -> (Option<String>, Option<usize>) {
     (1..)
         .map_while(|level| {
@@ -203,11 +202,11 @@ fn position(lua: &Lua) -> (Option<String>, Option<usize>) {
                 (source, frame.current_line())
             })
         })
-        .find(|(source, _)| source.as_deref() == Some(SOURCE))
+        .find(|(source, _)| source.as_deref() == Some(CHUNK_NAME))
         .unwrap_or_default()
 }
 
-/// `{err = …}` from a text with a dash and a code, or without.
+/// Builds an `{err = …}` table. Adds the code `ERR` unless `text` has the form `-CODE message`.
 fn error_table(lua: &Lua, text: &[u8]) -> mlua::Result<Table> {
     let text = text.trim_ascii_end();
     let message = match text.strip_prefix(b"-") {
@@ -219,73 +218,76 @@ fn error_table(lua: &Lua, text: &[u8]) -> mlua::Result<Table> {
     Ok(table)
 }
 
-/// `redis.call`: the command's reply; an error is raised. Not written in Lua: `return redis.call(…)`
-/// would then be a tail call, and the script's line lost.
-fn call(lua: &Lua, words: MultiValue) -> mlua::Result<Value> {
-    let reply = raw(lua, words)?;
+/// Implements `redis.call`, which returns the reply or raises its error.
+///
+/// If this were written in Lua, `return redis.call(…)` would be a tail call, and errors would lose
+/// the script's line number.
+fn redis_call(lua: &Lua, values: MultiValue) -> mlua::Result<Value> {
+    let reply = redis_pcall(lua, values)?;
     if let Value::Table(table) = &reply
         && let Value::String(text) = table.raw_get::<Value>("err")?
     {
-        return Err(mlua::Error::external(Raised(text.as_bytes().to_vec())));
+        return Err(mlua::Error::external(CallError(text.as_bytes().to_vec())));
     }
     Ok(reply)
 }
 
-/// An error that `redis.call` raised, on its way through the interpreter.
+/// An error that `redis.call` raised.
 #[derive(Debug)]
-struct Raised(Vec<u8>);
+struct CallError(Vec<u8>);
 
-impl std::fmt::Display for Raised {
+impl std::fmt::Display for CallError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}", self.0.escape_ascii())
     }
 }
 
-impl std::error::Error for Raised {}
+impl std::error::Error for CallError {}
 
-/// An error as a script catches it: a table where `redis.call` raised it.
-fn plain(lua: &Lua, failure: Value) -> mlua::Result<Value> {
+/// Converts a [`CallError`] to the table that a script expects to catch. Returns other values
+/// unchanged.
+fn unwrap_error(lua: &Lua, failure: Value) -> mlua::Result<Value> {
     let Value::Error(error) = &failure else { return Ok(failure) };
-    let Some(raised) = error.downcast_ref::<Raised>() else { return Ok(failure) };
+    let Some(call_error) = error.downcast_ref::<CallError>() else { return Ok(failure) };
     let table = lua.create_table()?;
-    table.set("err", lua.create_string(&raised.0)?)?;
+    table.set("err", lua.create_string(&call_error.0)?)?;
     Ok(Value::Table(table))
 }
 
-/// `redis.pcall`: the command's reply, or a table with `err`.
-fn raw(lua: &Lua, words: MultiValue) -> mlua::Result<Value> {
-    let refuse = |text: &str| error_table(lua, text.as_bytes()).map(Value::Table);
-    let mut args = Vec::with_capacity(words.len());
-    for word in &words {
-        args.push(match word {
+/// Implements `redis.pcall`, which returns errors as a table with an `err` field.
+fn redis_pcall(lua: &Lua, values: MultiValue) -> mlua::Result<Value> {
+    let reject = |text: &str| error_table(lua, text.as_bytes()).map(Value::Table);
+    let mut args = Vec::with_capacity(values.len());
+    for value in &values {
+        args.push(match value {
             Value::String(text) => text.as_bytes().to_vec(),
             Value::Integer(number) => number.to_string().into_bytes(),
             Value::Number(number) => number::format(*number).into_bytes(),
-            _ => return refuse("Lua redis lib command arguments must be strings or integers"),
+            _ => return reject("Lua redis lib command arguments must be strings or integers"),
         });
     }
     let Some(name) = args.first() else {
-        return refuse("Please specify at least one argument for this redis lib call");
+        return reject("Please specify at least one argument for this redis lib call");
     };
     let Some(command) = find(name) else {
-        return refuse("Unknown Redis command called from script");
+        return reject("Unknown Redis command called from script");
     };
     if check_arity(command, args.len()).is_err() {
-        return refuse("Wrong number of args calling Redis command from script");
+        return reject("Wrong number of args calling Redis command from script");
     }
-    let reply = RUNNING.with_borrow_mut(|engine| engine.run(command, &args));
+    let reply = CURRENT_ENGINE.with_borrow_mut(|engine| engine.run(command, &args));
     to_lua(lua, &reply)
 }
 
 fn to_lua(lua: &Lua, reply: &Reply) -> mlua::Result<Value> {
-    let single = |field: &str, text: &[u8]| {
+    let single_field = |field: &str, text: &[u8]| {
         let table = lua.create_table_with_capacity(0, 1)?;
         table.raw_set(field, lua.create_string(text)?)?;
         Ok(Value::Table(table))
     };
     match reply {
-        Reply::Status(text) => single("ok", text),
-        Reply::Error(text) => single("err", text),
+        Reply::Status(text) => single_field("ok", text),
+        Reply::Error(text) => single_field("err", text),
         Reply::Int(number) => Ok(Value::Integer(*number)),
         Reply::Bulk(bytes) => lua.create_string(bytes).map(Value::String),
         Reply::Null | Reply::NullArray => Ok(Value::Boolean(false)),
@@ -297,7 +299,7 @@ fn to_lua(lua: &Lua, reply: &Reply) -> mlua::Result<Value> {
             }
             Ok(Value::Table(table))
         }
-        Reply::Scored(items) => to_lua(lua, &Reply::Array(super::reply::flat(items))),
+        Reply::Scored(items) => to_lua(lua, &Reply::Array(super::reply::flatten_scored(items))),
         Reply::Map(pairs) => {
             let table = lua.create_table_with_capacity(pairs.len() * 2, 0)?;
             for (key, value) in pairs {
@@ -309,7 +311,7 @@ fn to_lua(lua: &Lua, reply: &Reply) -> mlua::Result<Value> {
     }
 }
 
-#[allow(clippy::cast_possible_truncation, reason = "as the server does: a cast to long long")]
+#[allow(clippy::cast_possible_truncation, reason = "Redis also casts to long long")]
 fn to_reply(value: &Value) -> mlua::Result<Reply> {
     Ok(match value {
         Value::String(text) => Reply::Bulk(text.as_bytes().to_vec()),

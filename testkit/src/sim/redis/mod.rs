@@ -1,5 +1,7 @@
-//! A Redis server in memory, exact enough that a random differential test against a real one finds
-//! no difference, with a clock that only the simulator moves.
+//! An in-memory Redis server whose clock the simulator controls.
+//!
+//! The differential tests in `testkit/tests/sim_redis` compare its replies with those of a real
+//! server.
 
 mod commands;
 mod db;
@@ -11,7 +13,7 @@ mod server;
 mod value;
 
 pub use db::{Db, Entry};
-pub use engine::{Command, Engine, Refusal, Work};
+pub use engine::{Command, Engine, Handler, WriteRejection};
 pub use lua::sha1hex;
 pub use reply::{Reply, take_request};
 pub use server::{Output, Server};

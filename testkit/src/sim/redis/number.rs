@@ -1,7 +1,9 @@
-//! Numbers as Redis reads and writes them. The trap: a score is written with 17 digits in C's %g
-//! form, which Rust's formatter lacks, and so are numbers that a script passes as arguments.
+//! Parses and formats numbers as Redis does.
+//!
+//! Redis formats scores, and numbers that a script passes to a command, with C's `%.17g`. Rust's
+//! formatter has no equivalent.
 
-/// A double as C's `%.17g`.
+/// Formats `number` like C's `%.17g`.
 #[must_use]
 pub(super) fn format(number: f64) -> String {
     if number.is_nan() {
@@ -18,17 +20,17 @@ pub(super) fn format(number: f64) -> String {
     let exponent: i32 = exponent.parse().unwrap_or_default();
     if (-4..17).contains(&exponent) {
         let decimals = usize::try_from(16 - exponent).unwrap_or_default();
-        return trimmed(&format!("{number:.decimals$}")).to_owned();
+        return trim_trailing_zeros(&format!("{number:.decimals$}")).to_owned();
     }
     let sign = if exponent < 0 { '-' } else { '+' };
-    format!("{}e{sign}{:02}", trimmed(digits), exponent.abs())
+    format!("{}e{sign}{:02}", trim_trailing_zeros(digits), exponent.abs())
 }
 
-fn trimmed(text: &str) -> &str {
+fn trim_trailing_zeros(text: &str) -> &str {
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }
 }
 
-/// A whole number, written the one way that Redis accepts: no plus, no leading zero, no space.
+/// Parses an integer. Redis rejects a plus sign, leading zeros and whitespace.
 #[must_use]
 pub(super) fn int(text: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(text).ok()?;
@@ -36,7 +38,7 @@ pub(super) fn int(text: &[u8]) -> Option<i64> {
     (number.to_string() == text).then_some(number)
 }
 
-/// A score: a decimal number or an infinity.
+/// Parses a score, which is a decimal number or an infinity.
 #[must_use]
 pub(super) fn double(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
@@ -52,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_as_c_writes_them() {
+    fn format_matches_printf() {
         for (number, text) in [
             (1.0, "1"),
             (0.1, "0.10000000000000001"),
@@ -68,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_plain_form_is_a_whole_number() {
+    fn int_accepts_only_canonical_form() {
         assert_eq!(int(b"-12"), Some(-12));
         for text in [&b"+1"[..], b"01", b" 1", b"1 ", b"", b"1.0", b"-0"] {
             assert_eq!(int(text), None, "{}", text.escape_ascii());

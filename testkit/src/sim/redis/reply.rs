@@ -1,153 +1,155 @@
-//! Replies and requests on the wire (RESP2 and RESP3).
+//! Encodes replies in RESP2 or RESP3, and parses requests.
 //!
-//! The trap: the two protocols write the same reply differently (null, maps, doubles, pushes), and a
-//! script always sees the old one, whatever its caller speaks.
+//! The two protocols encode nulls, maps, doubles and pushes differently. A script always receives
+//! the RESP2 form, whichever protocol its caller uses.
 
-/// What a server answers.
+/// A reply from the server.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Reply {
-    /// A short text: `+OK`.
+    /// A simple string, such as `+OK`.
     Status(Vec<u8>),
-    /// An error, code first, without the dash.
+    /// An error. It starts with the error code and omits the leading dash.
     Error(Vec<u8>),
-    /// A number.
+    /// An integer.
     Int(i64),
-    /// Bytes.
+    /// A bulk string.
     Bulk(Vec<u8>),
-    /// Nothing.
+    /// A null bulk string.
     Null,
-    /// Nothing where a list was due: RESP2 tells the two apart.
+    /// A null array, which only RESP2 distinguishes from a null bulk string.
     NullArray,
-    /// A list.
+    /// An array.
     Array(Vec<Reply>),
-    /// Pairs; a flat list in RESP2.
+    /// A map. RESP2 encodes it as a flat array.
     Map(Vec<(Reply, Reply)>),
-    /// A score.
+    /// A double. RESP2 encodes it as a bulk string.
     Double(f64),
-    /// Members with their scores: pairs in RESP3, a flat list in RESP2.
+    /// Sorted set members with their scores: an array of pairs in RESP3, a flat array in RESP2.
     Scored(Vec<(f64, Vec<u8>)>),
-    /// Sent without being asked for; a list in RESP2.
+    /// An out-of-band message. RESP2 encodes it as an array.
     Push(Vec<Reply>),
 }
 
 impl Reply {
-    /// `OK`.
+    /// Returns `+OK`.
     #[must_use]
     pub fn ok() -> Self {
         Self::Status(b"OK".to_vec())
     }
 
-    /// An error with its code in front.
+    /// Creates an error. `message` must start with the error code.
     #[must_use]
     pub fn error(message: impl Into<String>) -> Self {
         Self::Error(message.into().into_bytes())
     }
 
-    /// Bytes.
+    /// Creates a bulk string.
     #[must_use]
     pub fn bulk(bytes: impl Into<Vec<u8>>) -> Self {
         Self::Bulk(bytes.into())
     }
 
-    /// Writes it for a client that speaks RESP `version`.
-    pub fn encode(&self, version: u8, into: &mut Vec<u8>) {
+    /// Appends the reply to `out`, encoded in RESP `version`.
+    pub fn encode(&self, version: u8, out: &mut Vec<u8>) {
         match self {
-            Self::Status(text) => line(into, b'+', text),
-            Self::Error(text) => line(into, b'-', text),
-            Self::Int(number) => line(into, b':', number.to_string().as_bytes()),
+            Self::Status(text) => write_line(out, b'+', text),
+            Self::Error(text) => write_line(out, b'-', text),
+            Self::Int(number) => write_line(out, b':', number.to_string().as_bytes()),
             Self::Bulk(bytes) => {
-                line(into, b'$', bytes.len().to_string().as_bytes());
-                into.extend_from_slice(bytes);
-                into.extend_from_slice(b"\r\n");
+                write_line(out, b'$', bytes.len().to_string().as_bytes());
+                out.extend_from_slice(bytes);
+                out.extend_from_slice(b"\r\n");
             }
-            Self::Null if version >= 3 => line(into, b'_', b""),
-            Self::NullArray if version >= 3 => line(into, b'_', b""),
-            Self::Null => line(into, b'$', b"-1"),
-            Self::NullArray => line(into, b'*', b"-1"),
-            Self::Array(items) => list(into, b'*', items, version),
-            Self::Push(items) => list(into, if version >= 3 { b'>' } else { b'*' }, items, version),
+            Self::Null if version >= 3 => write_line(out, b'_', b""),
+            Self::NullArray if version >= 3 => write_line(out, b'_', b""),
+            Self::Null => write_line(out, b'$', b"-1"),
+            Self::NullArray => write_line(out, b'*', b"-1"),
+            Self::Array(items) => write_array(out, b'*', items, version),
+            Self::Push(items) => {
+                write_array(out, if version >= 3 { b'>' } else { b'*' }, items, version)
+            }
             Self::Map(pairs) => {
-                let (mark, count) =
+                let (prefix, count) =
                     if version >= 3 { (b'%', pairs.len()) } else { (b'*', pairs.len() * 2) };
-                line(into, mark, count.to_string().as_bytes());
+                write_line(out, prefix, count.to_string().as_bytes());
                 for (key, value) in pairs {
-                    key.encode(version, into);
-                    value.encode(version, into);
+                    key.encode(version, out);
+                    value.encode(version, out);
                 }
             }
             Self::Scored(items) if version >= 3 => {
-                line(into, b'*', items.len().to_string().as_bytes());
+                write_line(out, b'*', items.len().to_string().as_bytes());
                 for (score, name) in items {
                     let pair = [Self::bulk(name.clone()), Self::Double(*score)];
-                    list(into, b'*', &pair, version);
+                    write_array(out, b'*', &pair, version);
                 }
             }
-            Self::Scored(items) => list(into, b'*', &flat(items), version),
+            Self::Scored(items) => write_array(out, b'*', &flatten_scored(items), version),
             Self::Double(number) if version >= 3 => {
-                line(into, b',', super::number::format(*number).as_bytes());
+                write_line(out, b',', super::number::format(*number).as_bytes());
             }
             Self::Double(number) => {
-                Self::bulk(super::number::format(*number)).encode(version, into);
+                Self::bulk(super::number::format(*number)).encode(version, out);
             }
         }
     }
 }
 
-/// Members and scores in one list.
-pub(super) fn flat(items: &[(f64, Vec<u8>)]) -> Vec<Reply> {
+/// Returns a flat array of alternating members and scores.
+pub(super) fn flatten_scored(items: &[(f64, Vec<u8>)]) -> Vec<Reply> {
     items
         .iter()
         .flat_map(|(score, name)| [Reply::bulk(name.clone()), Reply::Double(*score)])
         .collect()
 }
 
-fn line(into: &mut Vec<u8>, mark: u8, text: &[u8]) {
-    into.push(mark);
-    into.extend(text.iter().map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { *byte }));
-    into.extend_from_slice(b"\r\n");
+fn write_line(out: &mut Vec<u8>, prefix: u8, text: &[u8]) {
+    out.push(prefix);
+    out.extend(text.iter().map(|byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { *byte }));
+    out.extend_from_slice(b"\r\n");
 }
 
-fn list(into: &mut Vec<u8>, mark: u8, items: &[Reply], version: u8) {
-    line(into, mark, items.len().to_string().as_bytes());
+fn write_array(out: &mut Vec<u8>, prefix: u8, items: &[Reply], version: u8) {
+    write_line(out, prefix, items.len().to_string().as_bytes());
     for item in items {
-        item.encode(version, into);
+        item.encode(version, out);
     }
 }
 
-/// Takes one whole request off the front of `bytes`: none while it is not all there.
+/// Removes one request from the front of `bytes`. Returns `None` if the request is incomplete.
 ///
 /// # Errors
-/// Where it is no list of bulk strings.
+/// Fails if the request is not an array of bulk strings.
 pub fn take_request(bytes: &mut Vec<u8>) -> Result<Option<Vec<Vec<u8>>>, String> {
-    let mut at = 0;
-    let Some(count) = header(bytes, &mut at, b'*')? else { return Ok(None) };
-    let mut parts = Vec::with_capacity(count);
+    let mut offset = 0;
+    let Some(count) = parse_header(bytes, &mut offset, b'*')? else { return Ok(None) };
+    let mut args = Vec::with_capacity(count);
     for _ in 0..count {
-        let Some(length) = header(bytes, &mut at, b'$')? else { return Ok(None) };
-        let end = at + length;
+        let Some(length) = parse_header(bytes, &mut offset, b'$')? else { return Ok(None) };
+        let end = offset + length;
         if bytes.len() < end + 2 {
             return Ok(None);
         }
         if &bytes[end..end + 2] != b"\r\n" {
-            return Err("a bulk string does not end where it said".to_owned());
+            return Err("bulk string is not followed by CRLF".to_owned());
         }
-        parts.push(bytes[at..end].to_vec());
-        at = end + 2;
+        args.push(bytes[offset..end].to_vec());
+        offset = end + 2;
     }
-    bytes.drain(..at);
-    Ok(Some(parts))
+    bytes.drain(..offset);
+    Ok(Some(args))
 }
 
-fn header(bytes: &[u8], at: &mut usize, mark: u8) -> Result<Option<usize>, String> {
-    let Some(length) = bytes[*at..].windows(2).position(|pair| pair == b"\r\n") else {
+fn parse_header(bytes: &[u8], offset: &mut usize, prefix: u8) -> Result<Option<usize>, String> {
+    let Some(length) = bytes[*offset..].windows(2).position(|pair| pair == b"\r\n") else {
         return Ok(None);
     };
-    let text = &bytes[*at..*at + length];
+    let text = &bytes[*offset..*offset + length];
     let number = text
-        .strip_prefix(&[mark])
+        .strip_prefix(&[prefix])
         .and_then(|digits| std::str::from_utf8(digits).ok())
         .and_then(|digits| digits.parse().ok())
-        .ok_or_else(|| format!("expected {:?}, got {:?}", mark as char, text.escape_ascii()))?;
-    *at += length + 2;
+        .ok_or_else(|| format!("expected {:?}, got {:?}", prefix as char, text.escape_ascii()))?;
+    *offset += length + 2;
     Ok(Some(number))
 }

@@ -1,23 +1,25 @@
-//! One server with its connections: handshake, subscriptions, scripts and transactions.
+//! Connection handling: the handshake, subscriptions, scripts and transactions.
 //!
-//! It is given whole requests one at a time, as a real server with one thread is, and answers what
-//! is to be written to which connection, in order. The trap: what a script publishes to its own
-//! caller's connection comes before the script's reply up to Redis 7.0 and after it since 7.2.
+//! Like a real single-threaded server, it executes one complete request at a time. It returns the
+//! bytes to write to each connection, in order.
+//!
+//! If a script publishes to its caller's own connection, Redis 7.0 and earlier send the message
+//! before the script's reply, and Redis 7.2 and later send it afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::engine::{Engine, int, wrong_count};
+use super::engine::{Engine, arity_error, int};
 use super::{Reply, engine, lua};
 
-/// A server.
+/// A simulated Redis server.
 #[derive(Clone, Debug, Default)]
 pub struct Server {
-    /// Its data.
+    /// The keyspace and other state that connections share.
     pub engine: Engine,
-    /// Whether a push to the connection that caused it waits for the reply.
+    /// Whether a command's reply precedes the messages that it publishes, as in Redis 7.2.
     pub push_after_reply: bool,
-    /// The password of its default user, if it wants one.
+    /// The password of the default user, if authentication is required.
     pub password: Option<Vec<u8>>,
     connections: BTreeMap<u64, Connection>,
     last_id: u64,
@@ -33,11 +35,11 @@ struct Connection {
     aborted: bool,
 }
 
-/// What is to be written to a connection.
+/// A connection id and the bytes to write to that connection.
 pub type Output = (u64, Vec<u8>);
 
 impl Server {
-    /// A new connection.
+    /// Opens a connection and returns its id.
     pub fn connect(&mut self) -> u64 {
         self.last_id += 1;
         let connection = Connection {
@@ -52,46 +54,47 @@ impl Server {
         self.last_id
     }
 
-    /// A connection is gone.
+    /// Closes a connection and removes its subscriptions.
     pub fn disconnect(&mut self, id: u64) {
         let Some(connection) = self.connections.remove(&id) else { return };
         for channel in connection.channels {
-            self.leave(id, &channel);
+            self.remove_subscriber(id, &channel);
         }
     }
 
-    /// How many connections there are.
+    /// Returns the number of open connections.
     #[must_use]
     pub fn connections(&self) -> usize {
         self.connections.len()
     }
 
-    /// The process ended: connections and scripts are gone, and the data too unless it is `kept`.
-    pub fn crash(&mut self, kept: bool) {
+    /// Simulates a crash. Connections and cached scripts are lost, as are the keys unless
+    /// `keep_data` is set.
+    pub fn crash(&mut self, keep_data: bool) {
         self.connections.clear();
         self.engine.channels.clear();
         self.engine.scripts.clear();
-        if !kept {
+        if !keep_data {
             self.engine.db.clear();
         }
     }
 
-    /// Runs one request of a connection.
+    /// Executes one request from the connection `id`.
     pub fn request(&mut self, id: u64, args: &[Vec<u8>]) -> Vec<Output> {
         let replies = self.execute(id, args);
         let resp = self.connections.get(&id).map_or(2, |connection| connection.resp);
-        let mut own = Vec::new();
-        replies.iter().for_each(|reply| reply.encode(resp, &mut own));
+        let mut encoded = Vec::new();
+        replies.iter().for_each(|reply| reply.encode(resp, &mut encoded));
         let mut outputs = Vec::new();
         for (to, channel, payload) in std::mem::take(&mut self.engine.outbox) {
-            let Some(listener) = self.connections.get(&to) else { continue };
+            let Some(subscriber) = self.connections.get(&to) else { continue };
             let mut bytes = Vec::new();
             let message = [Reply::bulk("message"), Reply::Bulk(channel), Reply::Bulk(payload)];
-            Reply::Push(message.to_vec()).encode(listener.resp, &mut bytes);
+            Reply::Push(message.to_vec()).encode(subscriber.resp, &mut bytes);
             outputs.push((to, bytes));
         }
-        let at = if self.push_after_reply { 0 } else { outputs.len() };
-        outputs.insert(at, (id, own));
+        let index = if self.push_after_reply { 0 } else { outputs.len() };
+        outputs.insert(index, (id, encoded));
         outputs
     }
 
@@ -129,14 +132,14 @@ impl Server {
             }
             b"unsubscribe" => self.unsubscribe(id, &args[1..]),
             b"exec" => vec![self.exec(id)],
-            _ => vec![self.one(id, &name, args)],
+            _ => vec![self.dispatch(id, &name, args)],
         }
     }
 
-    fn one(&mut self, id: u64, name: &[u8], args: &[Vec<u8>]) -> Reply {
+    fn dispatch(&mut self, id: u64, name: &[u8], args: &[Vec<u8>]) -> Reply {
         match name {
             b"hello" => self.hello(id, args),
-            b"auth" if args.len() < 2 => wrong_count("auth"),
+            b"auth" if args.len() < 2 => arity_error("auth"),
             b"auth" => match self.authenticate(id, args.last()) {
                 Ok(()) => Reply::ok(),
                 Err(error) => error,
@@ -145,16 +148,16 @@ impl Server {
             b"select" => match args {
                 [_, number] if number == b"0" => Reply::ok(),
                 [_, _] => Reply::error("ERR DB index is out of range"),
-                _ => wrong_count("select"),
+                _ => arity_error("select"),
             },
             b"eval" if args.len() >= 3 => self.eval(args),
             b"evalsha" if args.len() >= 3 => self.evalsha(args),
-            b"eval" => wrong_count("eval"),
-            b"evalsha" => wrong_count("evalsha"),
+            b"eval" => arity_error("eval"),
+            b"evalsha" => arity_error("evalsha"),
             b"script" => self.script(args),
             b"multi" => self.multi(id),
             b"discard" => self.discard(id),
-            b"subscribe" => wrong_count("subscribe"),
+            b"subscribe" => arity_error("subscribe"),
             b"quit" => Reply::ok(),
             b"info" => Reply::bulk(
                 "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\n\
@@ -177,23 +180,23 @@ impl Server {
                 _ => return Reply::error("NOPROTO unsupported protocol version"),
             };
         }
-        let mut at = 2;
+        let mut index = 2;
         let mut name = None;
-        while let Some(word) = args.get(at) {
-            match word.to_ascii_uppercase().as_slice() {
-                b"AUTH" if args.len() > at + 2 => {
-                    if let Err(error) = self.authenticate(id, args.get(at + 2)) {
+        while let Some(arg) = args.get(index) {
+            match arg.to_ascii_uppercase().as_slice() {
+                b"AUTH" if args.len() > index + 2 => {
+                    if let Err(error) = self.authenticate(id, args.get(index + 2)) {
                         return error;
                     }
-                    at += 3;
+                    index += 3;
                 }
-                b"SETNAME" if args.len() > at + 1 => {
-                    name = args.get(at + 1).cloned();
-                    at += 2;
+                b"SETNAME" if args.len() > index + 1 => {
+                    name = args.get(index + 1).cloned();
+                    index += 2;
                 }
                 _ => {
-                    let word = String::from_utf8_lossy(word);
-                    return Reply::error(format!("ERR Syntax error in HELLO option '{word}'"));
+                    let arg = String::from_utf8_lossy(arg);
+                    return Reply::error(format!("ERR Syntax error in HELLO option '{arg}'"));
                 }
             }
         }
@@ -233,8 +236,8 @@ impl Server {
 
     fn client(&mut self, id: u64, args: &[Vec<u8>]) -> Reply {
         let Some(connection) = self.connections.get_mut(&id) else { return Reply::Null };
-        let Some(word) = args.get(1) else { return wrong_count("client") };
-        match (word.to_ascii_uppercase().as_slice(), args.len()) {
+        let Some(arg) = args.get(1) else { return arity_error("client") };
+        match (arg.to_ascii_uppercase().as_slice(), args.len()) {
             (b"ID", 2) => Reply::Int(i64::try_from(id).unwrap_or(i64::MAX)),
             (b"SETNAME", 3) => {
                 connection.name.clone_from(&args[2]);
@@ -244,8 +247,8 @@ impl Server {
             (b"GETNAME", 2) => Reply::Bulk(connection.name.clone()),
             (b"NO-EVICT", 3) => Reply::ok(),
             _ => {
-                let word = String::from_utf8_lossy(word);
-                Reply::error(format!("ERR unknown subcommand '{word}'. Try CLIENT HELP."))
+                let arg = String::from_utf8_lossy(arg);
+                Reply::error(format!("ERR unknown subcommand '{arg}'. Try CLIENT HELP."))
             }
         }
     }
@@ -263,38 +266,38 @@ impl Server {
 
     fn unsubscribe(&mut self, id: u64, channels: &[Vec<u8>]) -> Vec<Reply> {
         let Some(connection) = self.connections.get(&id) else { return Vec::new() };
-        let all: Vec<Vec<u8>> = if channels.is_empty() {
+        let channels: Vec<Vec<u8>> = if channels.is_empty() {
             connection.channels.iter().cloned().collect()
         } else {
             channels.to_vec()
         };
-        let gone = |channel: Reply, left: usize| {
-            Reply::Push(vec![Reply::bulk("unsubscribe"), channel, engine::count(left)])
+        let confirmation = |channel: Reply, remaining: usize| {
+            Reply::Push(vec![Reply::bulk("unsubscribe"), channel, engine::count(remaining)])
         };
-        if all.is_empty() {
-            return vec![gone(Reply::Null, 0)];
+        if channels.is_empty() {
+            return vec![confirmation(Reply::Null, 0)];
         }
         let mut replies = Vec::new();
-        for channel in all {
-            self.leave(id, &channel);
+        for channel in channels {
+            self.remove_subscriber(id, &channel);
             let Some(connection) = self.connections.get_mut(&id) else { continue };
             connection.channels.remove(&channel);
-            replies.push(gone(Reply::Bulk(channel), connection.channels.len()));
+            replies.push(confirmation(Reply::Bulk(channel), connection.channels.len()));
         }
         replies
     }
 
-    fn leave(&mut self, id: u64, channel: &[u8]) {
-        if let Some(listeners) = self.engine.channels.get_mut(channel) {
-            listeners.remove(&id);
-            if listeners.is_empty() {
+    fn remove_subscriber(&mut self, id: u64, channel: &[u8]) {
+        if let Some(subscribers) = self.engine.channels.get_mut(channel) {
+            subscribers.remove(&id);
+            if subscribers.is_empty() {
                 self.engine.channels.remove(channel);
             }
         }
     }
 
     fn eval(&mut self, args: &[Vec<u8>]) -> Reply {
-        let sha = lua::name_of(&args[1]);
+        let sha = lua::cached_sha1hex(&args[1]);
         let script: Arc<[u8]> = args[1].as_slice().into();
         match self.run(&script, &sha, args) {
             Ok(reply) => {
@@ -313,7 +316,7 @@ impl Server {
         self.run(&script, &sha, args).unwrap_or_else(|error| error)
     }
 
-    /// `Err` where the script did not even start.
+    /// Runs a script. Returns `Err` only if the script did not start.
     fn run(&mut self, script: &[u8], sha: &[u8], args: &[Vec<u8>]) -> Result<Reply, Reply> {
         let keys = int(&args[2])?;
         let Ok(keys) = usize::try_from(keys) else {
@@ -322,36 +325,38 @@ impl Server {
         if keys > args.len() - 3 {
             return Err(Reply::error("ERR Number of keys can't be greater than number of args"));
         }
-        lua::check(script, sha)?;
+        lua::check_syntax(script, sha)?;
         let (keys, argv) = args[3..].split_at(keys);
         Ok(lua::run(&mut self.engine, script, sha, keys, argv))
     }
 
     fn script(&mut self, args: &[Vec<u8>]) -> Reply {
-        let Some(word) = args.get(1) else { return wrong_count("script") };
-        match word.to_ascii_uppercase().as_slice() {
-            b"LOAD" if args.len() != 3 => wrong_count("script|load"),
-            b"EXISTS" if args.len() < 3 => wrong_count("script|exists"),
+        let Some(arg) = args.get(1) else { return arity_error("script") };
+        match arg.to_ascii_uppercase().as_slice() {
+            b"LOAD" if args.len() != 3 => arity_error("script|load"),
+            b"EXISTS" if args.len() < 3 => arity_error("script|exists"),
             b"LOAD" => {
                 let sha = lua::sha1hex(&args[2]);
-                if let Err(error) = lua::check(&args[2], &sha) {
+                if let Err(error) = lua::check_syntax(&args[2], &sha) {
                     return error;
                 }
                 self.engine.scripts.insert(sha.clone(), args[2].as_slice().into());
                 Reply::Bulk(sha)
             }
             b"EXISTS" => {
-                let known =
+                let is_cached =
                     |sha: &Vec<u8>| self.engine.scripts.contains_key(&sha.to_ascii_lowercase());
-                Reply::Array(args[2..].iter().map(|sha| Reply::Int(known(sha).into())).collect())
+                Reply::Array(
+                    args[2..].iter().map(|sha| Reply::Int(is_cached(sha).into())).collect(),
+                )
             }
             b"FLUSH" => {
                 self.engine.scripts.clear();
                 Reply::ok()
             }
             _ => {
-                let word = String::from_utf8_lossy(word);
-                Reply::error(format!("ERR unknown subcommand '{word}'. Try SCRIPT HELP."))
+                let arg = String::from_utf8_lossy(arg);
+                Reply::error(format!("ERR unknown subcommand '{arg}'. Try SCRIPT HELP."))
             }
         }
     }
@@ -366,7 +371,7 @@ impl Server {
     }
 
     fn discard(&mut self, id: u64) -> Reply {
-        let queued = self.connections.get_mut(&id).and_then(|all| all.queued.take());
+        let queued = self.connections.get_mut(&id).and_then(|connection| connection.queued.take());
         queued.map_or_else(|| Reply::error("ERR DISCARD without MULTI"), |_| Reply::ok())
     }
 
@@ -380,7 +385,7 @@ impl Server {
         }
         let replies = queued.iter().map(|args| {
             let name = args.first().map(|name| name.to_ascii_lowercase()).unwrap_or_default();
-            self.one(id, &name, args)
+            self.dispatch(id, &name, args)
         });
         Reply::Array(replies.collect())
     }

@@ -1,25 +1,24 @@
-//! What a key holds. Hashes keep the order of insertion, as small ones do in a server; a sorted set
-//! is ordered by score and then by bytes. Linear search: the sets of a simulated run are small.
+//! The Redis data types. Lookups use linear search because simulated collections are small.
 
 use std::collections::VecDeque;
 
-/// A value of a key.
+/// The value of a key.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Value {
-    /// Bytes.
+    /// A string.
     String(Vec<u8>),
-    /// Fields.
+    /// A hash.
     Hash(Hash),
-    /// Members with scores.
+    /// A sorted set.
     Sorted(Sorted),
     /// A list.
     List(VecDeque<Vec<u8>>),
-    /// Members.
+    /// A set.
     Set(std::collections::BTreeSet<Vec<u8>>),
 }
 
 impl Value {
-    /// Its name, as TYPE tells it.
+    /// Returns the name that TYPE reports.
     #[must_use]
     pub const fn type_name(&self) -> &'static str {
         match self {
@@ -31,7 +30,7 @@ impl Value {
         }
     }
 
-    /// Whether nothing is left in it: such a key is gone.
+    /// Returns whether the value is an empty collection. Redis deletes such keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         match self {
@@ -44,18 +43,18 @@ impl Value {
     }
 }
 
-/// Fields in order of insertion.
+/// A hash. Its fields stay in insertion order, like those of a small hash in Redis.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Hash(pub Vec<(Vec<u8>, Vec<u8>)>);
 
 impl Hash {
-    /// The field's value.
+    /// Returns the value of `field`.
     #[must_use]
     pub fn get(&self, field: &[u8]) -> Option<&Vec<u8>> {
         self.0.iter().find(|(name, _)| name == field).map(|(_, value)| value)
     }
 
-    /// Sets a field; whether it is new.
+    /// Sets `field` and returns whether it is new.
     pub fn set(&mut self, field: &[u8], value: &[u8]) -> bool {
         match self.0.iter_mut().find(|(name, _)| name == field) {
             Some((_, old)) => {
@@ -69,7 +68,7 @@ impl Hash {
         }
     }
 
-    /// Removes a field; whether it was there.
+    /// Removes `field` and returns whether it existed.
     pub fn remove(&mut self, field: &[u8]) -> bool {
         let before = self.0.len();
         self.0.retain(|(name, _)| name != field);
@@ -77,37 +76,37 @@ impl Hash {
     }
 }
 
-/// Members by score, then by bytes.
+/// A sorted set, ordered by score and then by the bytes of the member.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Sorted(pub Vec<(f64, Vec<u8>)>);
 
 impl Sorted {
-    /// The member's score.
+    /// Returns the score of `member`.
     #[must_use]
     pub fn score(&self, member: &[u8]) -> Option<f64> {
         self.0.iter().find(|(_, name)| name == member).map(|(score, _)| *score)
     }
 
-    /// The member's place.
+    /// Returns the zero-based rank of `member`.
     #[must_use]
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
         self.0.iter().position(|(_, name)| name == member)
     }
 
-    /// Sets a member's score.
+    /// Inserts `member` or updates its score.
     pub fn set(&mut self, member: &[u8], score: f64) {
         self.remove(member);
-        let at = self.0.partition_point(|(other, name)| {
+        let index = self.0.partition_point(|(other, name)| {
             other.total_cmp(&score).then_with(|| name.as_slice().cmp(member)).is_lt()
         });
-        self.0.insert(at, (score, member.to_vec()));
+        self.0.insert(index, (score, member.to_vec()));
     }
 
-    /// Removes a member; whether it was there.
+    /// Removes `member` and returns whether it existed.
     pub fn remove(&mut self, member: &[u8]) -> bool {
         match self.rank(member) {
-            Some(at) => {
-                self.0.remove(at);
+            Some(index) => {
+                self.0.remove(index);
                 true
             }
             None => false,

@@ -36,20 +36,20 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Election, latch, barrier and several locks each alone, as a program in Java has them, on one file. */
+/** Elections, latches, barriers and {@code tryAcquireEach} from Java, with two clients on one SQLite file. */
 @Timeout(60)
 class BlockingRecipesTest {
     private static final Duration SHORT = Duration.ofMillis(100);
-    /** What nothing here waits out. */
+    /** Longer than any test runs. */
     private static final Duration LONG = Duration.ofHours(1);
 
-    @TempDir Path folder;
+    @TempDir Path directory;
     private BlockingClient client;
     private BlockingClient other;
 
     @BeforeEach
     void connect() {
-        String url = "sqlite://" + folder.resolve("locks.db");
+        String url = "sqlite://" + directory.resolve("locks.db");
         client = Leasehold.connect(url).blocking();
         other = Leasehold.connect(url).blocking();
     }
@@ -61,8 +61,8 @@ class BlockingRecipesTest {
     }
 
     @Test
-    void oneLeadsAndAllAreTold() throws Exception {
-        BlockingElection election = client.election("e", new LockOptions().ttl(LONG).note("Java's"));
+    void observerSeesEachLeaderChange() throws Exception {
+        BlockingElection election = client.election("e", new LockOptions().ttl(LONG).note("from Java"));
         BlockingLeaderObserver observer = other.election("e").observe();
         assertNull(observer.next());
         try (BlockingLeadership leadership = election.campaign("one")) {
@@ -70,7 +70,7 @@ class BlockingRecipesTest {
             var leader = observer.next();
             assertNotNull(leader);
             assertEquals(leadership.getFencingToken(), leader.getFencingToken());
-            assertEquals(List.of("one", "Java's"), List.of(Records.getText(leader), leader.getClient().getNote()));
+            assertEquals(List.of("one", "from Java"), List.of(Records.getText(leader), leader.getClient().getNote()));
             leadership.proclaim(new byte[] {0, -1});
             assertArrayEquals(new byte[] {0, -1}, observer.next().getValue());
             assertTrue(other.election("e").tryCampaign().isEmpty());
@@ -83,14 +83,14 @@ class BlockingRecipesTest {
         assertEquals("two", client.election("e").withLeadership("two", leadership -> Records.getText(observer.next())));
         var error = assertThrows(LockLostException.class, () -> client.election("e").withLeadership("three", leadership -> {
             assertEquals(leadership.getFencingToken(), other.forceRelease("e", "a test"));
-            // The eviction is heard of at a renewal.
+            // The holder learns of a force release at its next renewal.
             return assertThrows(LockLostException.class, () -> leadership.extend(LONG)).getCode();
         }));
         assertEquals(LostReason.REVOKED, error.getReason());
     }
 
     @Test
-    void aLatchOpens() throws Exception {
+    void latchOpensAtZero() throws Exception {
         BlockingCountDownLatch latch = client.countDownLatch("l", 2);
         assertThrows(LockTimeoutException.class, () -> latch.await(SHORT));
         var opened = CompletableFuture.runAsync(() -> {
@@ -109,44 +109,44 @@ class BlockingRecipesTest {
     }
 
     @Test
-    void aBarrierIsGoneIntoAndLeftTogether() throws Exception {
-        BlockingDoubleBarrier here = client.doubleBarrier("b", 2, new LockOptions().ttl(LONG));
-        var there = CompletableFuture.supplyAsync(() -> {
+    void partiesEnterAndLeaveBarrierTogether() throws Exception {
+        BlockingDoubleBarrier barrier = client.doubleBarrier("b", 2, new LockOptions().ttl(LONG));
+        var otherParty = CompletableFuture.supplyAsync(() -> {
             try {
-                return other.doubleBarrier("b", 2).withBarrier(LONG, inside -> inside.getFencingToken());
+                return other.doubleBarrier("b", 2).withBarrier(LONG, guard -> guard.getFencingToken());
             } catch (Exception error) {
                 throw new IllegalStateException(error);
             }
         });
-        try (BlockingBarrierGuard inside = here.enter(LONG)) {
-            assertTrue(inside.isHeld());
-            assertFalse(there.isDone());
-            inside.leave();
-            assertEquals(ReleaseStatus.ALREADY_RELEASED, inside.release());
-            assertTrue(there.get(60, SECONDS) > 0);
+        try (BlockingBarrierGuard guard = barrier.enter(LONG)) {
+            assertTrue(guard.isHeld());
+            assertFalse(otherParty.isDone());
+            guard.leave();
+            assertEquals(ReleaseStatus.ALREADY_RELEASED, guard.release());
+            assertTrue(otherParty.get(60, SECONDS) > 0);
         }
-        assertThrows(LockTimeoutException.class, () -> here.enter(SHORT));
-        var mine = new Exception("mine");
-        assertSame(mine, assertThrows(Exception.class, () -> client.doubleBarrier("c", 1).withBarrier(inside -> {
-            throw mine;
+        assertThrows(LockTimeoutException.class, () -> barrier.enter(SHORT));
+        var bodyError = new Exception("from the body");
+        assertSame(bodyError, assertThrows(Exception.class, () -> client.doubleBarrier("c", 1).withBarrier(guard -> {
+            throw bodyError;
         })));
-        assertEquals("done", client.doubleBarrier("c", 1).withBarrier(inside -> "done"));
+        assertEquals("done", client.doubleBarrier("c", 1).withBarrier(guard -> "done"));
         assertFalse(other.isLocked("c"));
     }
 
     @Test
-    void eachAlone() throws Exception {
+    void tryAcquireEachReturnsIndependentResults() throws Exception {
         try (BlockingLease held = other.acquire("b"); BlockingLease reader = other.acquire("c", new LockOptions().shared())) {
-            List<TryAcquireResult> each = client.tryAcquireEach(List.of(
+            List<TryAcquireResult> results = client.tryAcquireEach(List.of(
                     client.lock("a"), client.lock("b"), client.lock("c", new LockOptions().permits(1, 2))));
-            try (BlockingLease lease = each.get(0).getLease()) {
+            try (BlockingLease lease = results.get(0).getLease()) {
                 assertNotNull(lease);
-                assertNull(each.get(0).getError());
+                assertNull(results.get(0).getError());
                 assertTrue(lease.isHeld() && held.isHeld() && reader.isHeld());
             }
-            assertNull(each.get(1).getLease());
-            assertNull(each.get(1).getError());
-            assertInstanceOf(InvalidInputException.class, each.get(2).getError());
+            assertNull(results.get(1).getLease());
+            assertNull(results.get(1).getError());
+            assertInstanceOf(InvalidInputException.class, results.get(2).getError());
         }
         assertEquals(List.of(), client.list());
         assertEquals(0, client.deadlockStats().getVictims());

@@ -48,21 +48,21 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The blocking client as a program in Java has it, on one file. */
+/** The blocking API from Java, with two clients on one SQLite file. */
 @Timeout(60)
 class BlockingTest {
     private static final Duration SHORT = Duration.ofMillis(200);
-    /** What nothing here waits out. */
+    /** Longer than any test runs. */
     private static final Duration LONG = Duration.ofHours(1);
     private static final Duration SLACK = Duration.ofSeconds(2);
 
-    @TempDir Path folder;
+    @TempDir Path directory;
     private BlockingClient client;
     private BlockingClient other;
 
     @BeforeEach
     void connect() {
-        String url = "sqlite://" + folder.resolve("locks.db");
+        String url = "sqlite://" + directory.resolve("locks.db");
         client = Leasehold.connect(url).blocking();
         other = Leasehold.connect(url).blocking();
     }
@@ -74,41 +74,41 @@ class BlockingTest {
     }
 
     @Test
-    void tryWithResourcesGivesBack() throws Exception {
-        long fence;
-        try (BlockingLease lease = client.acquire("a", new LockOptions().note("Java's").ttl(LONG))) {
-            fence = lease.getFencingToken();
+    void tryWithResourcesReleases() throws Exception {
+        long token;
+        try (BlockingLease lease = client.acquire("a", new LockOptions().note("from Java").ttl(LONG))) {
+            token = lease.getFencingToken();
             assertEquals("a", lease.getName());
             assertTrue(lease.isHeld());
-            Duration left = lease.getRemaining();
-            assertTrue(left.compareTo(LONG) <= 0 && left.compareTo(LONG.dividedBy(2)) > 0, left.toString());
+            Duration remaining = lease.getRemaining();
+            assertTrue(remaining.compareTo(LONG) <= 0 && remaining.compareTo(LONG.dividedBy(2)) > 0, remaining.toString());
             assertNull(lease.getLostReason());
             assertEquals(LockMode.EXCLUSIVE, lease.getMode());
             assertTrue(other.isLocked("a"));
-            assertEquals("Java's", other.inspect("a").getHolders().get(0).getClient().getNote());
+            assertEquals("from Java", other.inspect("a").getHolders().get(0).getClient().getNote());
             assertTrue(other.tryAcquire("a").isEmpty());
         }
         assertFalse(other.isLocked("a"));
         try (BlockingLease lease = other.tryAcquire("a").orElseThrow()) {
-            assertTrue(lease.getFencingToken() > fence);
+            assertTrue(lease.getFencingToken() > token);
         }
     }
 
     @Test
-    void resourcesGiveBackWhereTheBodyFails() throws Exception {
-        var mine = new IllegalStateException("mine");
+    void tryWithResourcesReleasesIfBodyThrows() throws Exception {
+        var bodyError = new IllegalStateException("from the body");
         var thrown = assertThrows(IllegalStateException.class, () -> {
             try (BlockingLease lease = client.acquire("a", new LockOptions().ttl(LONG))) {
                 assertTrue(lease.isHeld());
-                throw mine;
+                throw bodyError;
             }
         });
-        assertSame(mine, thrown);
+        assertSame(bodyError, thrown);
         assertFalse(other.isLocked("a"));
     }
 
     @Test
-    void releaseSaysWhatItFound() throws Exception {
+    void releaseReturnsStatus() throws Exception {
         BlockingLease lease = client.acquire("a");
         assertEquals(ReleaseStatus.RELEASED, lease.release());
         assertEquals(ReleaseStatus.ALREADY_RELEASED, lease.release());
@@ -117,27 +117,27 @@ class BlockingTest {
     }
 
     @Test
-    void aWaitRunsOut() throws Exception {
+    void waitTimesOut() throws Exception {
         try (BlockingLease held = client.acquire("a")) {
             long start = System.nanoTime();
             var error = assertThrows(
                     LockTimeoutException.class, () -> other.acquire("a", new LockOptions().wait(SHORT)));
-            Duration took = Duration.ofNanos(System.nanoTime() - start);
-            assertTrue(took.compareTo(SHORT) >= 0 && took.compareTo(SHORT.plus(SLACK)) < 0, took.toString());
+            Duration elapsed = Duration.ofNanos(System.nanoTime() - start);
+            assertTrue(elapsed.compareTo(SHORT) >= 0 && elapsed.compareTo(SHORT.plus(SLACK)) < 0, elapsed.toString());
             assertEquals("LOCK_TIMEOUT", error.getCode());
             assertEquals("a", error.getLock());
             assertTrue(error.getRetryable());
-            awaitWaiting(0);
+            awaitWaiters(0);
             assertTrue(held.isHeld());
         }
     }
 
     @Test
-    void aFixedTermIsLostAndTold() throws Exception {
+    void nonRenewingLeaseExpiresAndNotifiesHolder() throws Exception {
         BlockingLease lease = client.acquire("a", new LockOptions().ttl(SHORT).renew(false));
-        var told = new CompletableFuture<LostReason>();
-        lease.onLost(told::complete);
-        assertEquals(LostReason.EXPIRED, told.get(60, SECONDS));
+        var lostReason = new CompletableFuture<LostReason>();
+        lease.onLost(lostReason::complete);
+        assertEquals(LostReason.EXPIRED, lostReason.get(60, SECONDS));
         assertFalse(lease.isHeld());
         assertEquals(Duration.ZERO, lease.getRemaining());
         var error = assertThrows(LockLostException.class, lease::check);
@@ -147,32 +147,32 @@ class BlockingTest {
     }
 
     @Test
-    void resourcesTellOfALoss() {
+    void tryWithResourcesReportsLoss() {
         assertThrows(LockLostException.class, () -> {
             try (BlockingLease lease = client.acquire("a", new LockOptions().ttl(SHORT).renew(false))) {
-                var told = new CompletableFuture<LostReason>();
-                lease.onLost(told::complete);
-                told.get(60, SECONDS);
+                var lostReason = new CompletableFuture<LostReason>();
+                lease.onLost(lostReason::complete);
+                lostReason.get(60, SECONDS);
             }
         });
-        var mine = new IllegalStateException("mine");
+        var bodyError = new IllegalStateException("from the body");
         var thrown = assertThrows(IllegalStateException.class, () -> {
             try (BlockingLease lease = client.acquire("a", new LockOptions().ttl(LONG))) {
                 other.forceRelease("a", "a test");
                 assertThrows(LockLostException.class, () -> lease.extend(LONG));
-                throw mine;
+                throw bodyError;
             }
         });
-        assertSame(mine, thrown);
+        assertSame(bodyError, thrown);
         assertInstanceOf(LockLostException.class, thrown.getSuppressed()[0]);
     }
 
     @Test
-    void aBodyThatLostItsLockDidNotSucceed() throws Exception {
+    void withLockThrowsIfLeaseWasLost() throws Exception {
         var options = new LockOptions().ttl(LONG);
         var error = assertThrows(LockLostException.class, () -> client.withLock("a", options, lease -> {
             assertEquals(lease.getFencingToken(), other.forceRelease("a", "a test"));
-            // The eviction is heard of at a renewal.
+            // The holder learns of a force release at its next renewal.
             assertThrows(LockLostException.class, () -> lease.extend(LONG));
             return "done";
         }));
@@ -180,41 +180,41 @@ class BlockingTest {
     }
 
     @Test
-    void aBodyGivesItsResultOrItsOwnError() throws Exception {
+    void withLockPropagatesResultOrException() throws Exception {
         assertEquals("done", client.withLock("a", lease -> "done"));
-        var mine = new Exception("mine");
-        assertSame(mine, assertThrows(Exception.class, () -> client.withLock("a", lease -> {
-            throw mine;
+        var bodyError = new Exception("from the body");
+        assertSame(bodyError, assertThrows(Exception.class, () -> client.withLock("a", lease -> {
+            throw bodyError;
         })));
         assertFalse(other.isLocked("a"));
     }
 
     @Test
-    void anInterruptInTheBodyHidesNeitherItsResultNorALoss() throws Exception {
+    void interruptInBodyHidesNeitherResultNorLoss() throws Exception {
         Integer result = client.withLock("a", lease -> {
             Thread.currentThread().interrupt();
             return 7;
         });
-        assertTrue(Thread.interrupted(), "it is still to be seen");
+        assertTrue(Thread.interrupted(), "the interrupt flag must stay set");
         assertEquals(7, result);
         var error = assertThrows(LockLostException.class, () -> client.withLock("a", lease -> {
             assertEquals(lease.getFencingToken(), other.forceRelease("a", "a test"));
-            // The eviction is heard of at a renewal.
+            // The holder learns of a force release at its next renewal.
             assertThrows(LockLostException.class, () -> lease.extend(LONG));
             Thread.currentThread().interrupt();
             return 7;
         }));
-        assertTrue(Thread.interrupted(), "it is still to be seen");
+        assertTrue(Thread.interrupted(), "the interrupt flag must stay set");
         assertEquals(LostReason.REVOKED, error.getReason());
     }
 
     @Test
-    void anInterruptedCloseEndsTheClientAndIsStillSeen() throws Exception {
+    void interruptedCloseReleasesLeasesAndKeepsInterruptFlag() throws Exception {
         BlockingLease lease = client.acquire("a", new LockOptions().ttl(LONG));
         Thread.currentThread().interrupt();
         client.close();
-        assertTrue(Thread.interrupted(), "it is still to be seen");
-        // It goes on in the background, and nothing tells when it is done.
+        assertTrue(Thread.interrupted(), "the interrupt flag must stay set");
+        // The client finishes closing in the background, and there is no event for that.
         while (other.isLocked("a")) {
             Thread.sleep(1);
         }
@@ -233,7 +233,7 @@ class BlockingTest {
     }
 
     @Test
-    void anInterruptEndsAWait() throws Exception {
+    void interruptEndsWait() throws Exception {
         try (BlockingLease held = client.acquire("a")) {
             var thrown = new CompletableFuture<Throwable>();
             var thread = new Thread(() -> {
@@ -245,16 +245,16 @@ class BlockingTest {
                 }
             });
             thread.start();
-            awaitWaiting(1);
+            awaitWaiters(1);
             thread.interrupt();
             assertInstanceOf(InterruptedException.class, thrown.get(60, SECONDS));
-            awaitWaiting(0);
+            awaitWaiters(0);
             assertTrue(held.isHeld());
         }
     }
 
     @Test
-    void aFutureIsCompletedCancelledOrFailed() throws Exception {
+    void futureCanCompleteFailOrBeCancelled() throws Exception {
         BlockingLease first = client.acquire("a");
         var second = other.acquireAsync("a", new LockOptions().ttl(LONG));
         var failing = other.acquireAsync("a", new LockOptions().wait(SHORT));
@@ -268,95 +268,95 @@ class BlockingTest {
         assertTrue(third.cancel(true));
         assertThrows(CancellationException.class, third::get);
         assertEquals(ReleaseStatus.RELEASED, lease.release());
-        // The attempt that was cancelled may have been granted at the last moment, and gives back then.
+        // The cancelled attempt may have been granted at the last moment. If so, it is released in the background.
         while (!other.list().isEmpty()) {
             Thread.sleep(1);
         }
     }
 
     @Test
-    void whatFollowsAFutureMayBlock() throws Exception {
-        // More than Dispatchers.Default has threads, or Dispatchers.IO as a rule.
+    void dependentStagesOfFutureCanBlock() throws Exception {
+        // More than the number of threads in Dispatchers.Default or, by default, in Dispatchers.IO.
         int count = Math.max(64, Runtime.getRuntime().availableProcessors()) + 1;
-        var told = new CountDownLatch(count);
-        var enough = new CompletableFuture<Void>();
-        var done = new ArrayList<CompletableFuture<Void>>();
+        var started = new CountDownLatch(count);
+        var finish = new CompletableFuture<Void>();
+        var stages = new ArrayList<CompletableFuture<Void>>();
         try (BlockingLease held = client.acquire("a")) {
             for (int reader = 0; reader < count; reader++) {
-                done.add(other.acquireAsync("a", new LockOptions().shared()).thenAccept(lease -> {
-                    told.countDown();
-                    enough.join();
+                stages.add(other.acquireAsync("a", new LockOptions().shared()).thenAccept(lease -> {
+                    started.countDown();
+                    finish.join();
                     lease.close();
                 }));
             }
-            awaitWaiting(count);
+            awaitWaiters(count);
             assertTrue(held.isHeld());
         }
         try {
-            assertTrue(told.await(20, SECONDS), told.getCount() + " were not told");
+            assertTrue(started.await(20, SECONDS), started.getCount() + " stages did not start");
         } finally {
-            enough.complete(null);
+            finish.complete(null);
         }
-        for (var one : done) {
-            one.get(60, SECONDS);
+        for (var stage : stages) {
+            stage.get(60, SECONDS);
         }
     }
 
     @Test
-    void aFutureThatTimesOutLeavesTheQueue() throws Exception {
+    void timedOutFutureLeavesQueue() throws Exception {
         try (BlockingLease held = client.acquire("a")) {
-            var late = other.acquireAsync("a", new LockOptions().ttl(LONG));
-            awaitWaiting(1);
-            late.orTimeout(1, MILLISECONDS);
-            var error = assertThrows(ExecutionException.class, () -> late.get(60, SECONDS));
+            var future = other.acquireAsync("a", new LockOptions().ttl(LONG));
+            awaitWaiters(1);
+            future.orTimeout(1, MILLISECONDS);
+            var error = assertThrows(ExecutionException.class, () -> future.get(60, SECONDS));
             assertInstanceOf(TimeoutException.class, error.getCause());
-            awaitWaiting(0);
+            awaitWaiters(0);
             assertTrue(held.isHeld());
         }
     }
 
     @Test
-    void virtualThreadsThatWaitKeepNoOtherFromRunning() throws Exception {
-        assumeTrue(Runtime.version().feature() >= 21, "there are no virtual threads before Java 21");
+    void waitingVirtualThreadsDoNotPinCarriers() throws Exception {
+        assumeTrue(Runtime.version().feature() >= 21, "virtual threads require Java 21");
         var held = new CompletableFuture<Void>();
-        var enough = new CompletableFuture<Void>();
-        var holder = virtual(() -> client.withLock("a", lease -> {
+        var finish = new CompletableFuture<Void>();
+        var holder = startVirtual(() -> client.withLock("a", lease -> {
             held.complete(null);
-            return enough.get();
+            return finish.get();
         }));
         held.get(60, SECONDS);
-        // One more than there are threads to carry them.
-        var waiting = new ArrayList<FutureTask<Void>>();
+        // One more waiter than there are carrier threads.
+        var waiters = new ArrayList<FutureTask<Void>>();
         for (int carrier = 0; carrier <= Runtime.getRuntime().availableProcessors(); carrier++) {
-            waiting.add(virtual(() -> client.acquire("a").close()));
+            waiters.add(startVirtual(() -> client.acquire("a").close()));
         }
-        awaitWaiting(waiting.size());
-        // Interrupts it.
-        assertTrue(waiting.remove(0).cancel(true));
-        awaitWaiting(waiting.size());
-        enough.complete(null);
+        awaitWaiters(waiters.size());
+        // Interrupts the first waiter.
+        assertTrue(waiters.remove(0).cancel(true));
+        awaitWaiters(waiters.size());
+        finish.complete(null);
         holder.get(60, SECONDS);
-        for (var one : waiting) {
-            one.get(60, SECONDS);
+        for (var waiter : waiters) {
+            waiter.get(60, SECONDS);
         }
         assertFalse(other.isLocked("a"));
     }
 
     @Test
-    void kindsAndOwners() throws Exception {
+    void supportsLockModesAndOwners() throws Exception {
         var shared = new LockOptions().shared();
         try (BlockingLease one = client.acquire("rw", shared); BlockingLease two = other.acquire("rw", shared)) {
             assertEquals(List.of(LockMode.SHARED, LockMode.SHARED), List.of(one.getMode(), two.getMode()));
             assertTrue(client.tryAcquire("rw").isEmpty());
         }
-        try (BlockingLease some = client.acquire("s", new LockOptions().permits(2, 3))) {
-            assertEquals(LockMode.PERMITS, some.getMode());
+        try (BlockingLease permits = client.acquire("s", new LockOptions().permits(2, 3))) {
+            assertEquals(LockMode.PERMITS, permits.getMode());
             assertTrue(other.tryAcquire("s", new LockOptions().permits(2, 3)).isEmpty());
             other.acquire("s", new LockOptions().permits(1, 3)).close();
         }
         Owner owner = client.newOwner();
-        var mine = new LockOptions().owner(owner);
-        try (BlockingLease outer = client.acquire("o", mine); BlockingLease inner = client.acquire("o", mine)) {
+        var owned = new LockOptions().owner(owner);
+        try (BlockingLease outer = client.acquire("o", owned); BlockingLease inner = client.acquire("o", owned)) {
             assertEquals(outer.getFencingToken(), inner.getFencingToken());
             assertEquals(owner, inner.getOwner());
         }
@@ -364,7 +364,7 @@ class BlockingTest {
     }
 
     @Test
-    void severalAtOnce() throws Exception {
+    void acquiresMultipleLocksTogether() throws Exception {
         var both = List.of(client.lock("b", new LockOptions().note("both")), client.lock("a"));
         try (BlockingMultiLease leases = client.acquireAll(both)) {
             assertEquals(List.of("b", "a"), leases.stream().map(BlockingLease::getName).toList());
@@ -374,22 +374,22 @@ class BlockingTest {
             assertEquals("both", other.inspect("b").getHolders().get(0).getClient().getNote());
             assertTrue(other.tryAcquireAll(List.of(other.lock("c"), other.lock("a"))).isEmpty());
             assertThrows(LockTimeoutException.class, () -> other.acquireAll(List.of(other.lock("a")), SHORT));
-            assertRefused("another client", () -> other.acquireAll(both));
+            assertRejected("another client", () -> other.acquireAll(both));
             var next = other.acquireAllAsync(List.of(other.lock("a"), other.lock("c")));
-            awaitWaiting(1);
+            awaitWaiters(1);
             assertEquals(ReleaseStatus.RELEASED, leases.get(1).release());
             next.get(60, SECONDS).close();
         }
         assertEquals(List.of(), other.list());
         String done = client.withLocks(both, SHORT, leases -> leases.size() + " held");
         assertEquals("2 held", done);
-        var mine = new Exception("mine");
-        assertSame(mine, assertThrows(Exception.class, () -> client.withLocks(both, leases -> {
-            throw mine;
+        var bodyError = new Exception("from the body");
+        assertSame(bodyError, assertThrows(Exception.class, () -> client.withLocks(both, leases -> {
+            throw bodyError;
         })));
         var error = assertThrows(LockLostException.class, () -> client.withLocks(both, leases -> {
             assertEquals(leases.get(0).getFencingToken(), other.forceRelease("b", "a test"));
-            // The eviction is heard of at a renewal.
+            // The holder learns of a force release at its next renewal.
             return assertThrows(LockLostException.class, () -> leases.extend(LONG)).getCode();
         }));
         assertEquals(LostReason.REVOKED, error.getReason());
@@ -397,53 +397,53 @@ class BlockingTest {
     }
 
     @Test
-    void guardsAndAChosenTtl() throws Exception {
-        var gate = new FencingValidator();
-        var reports = new AdaptiveTtl();
-        reports.recordHold(SHORT);
-        reports.recordWait(Duration.ZERO);
-        var adapted = reports.wrap(client.lock("a", new LockOptions().note("chosen"))).blocking();
-        String done = adapted.withLock(lease -> {
-            assertEquals("chosen", other.inspect("a").getHolders().get(0).getClient().getNote());
-            var fence = HttpFencing.parse(HttpFencing.format(lease));
-            gate.validate(fence.getLock(), fence.getFencingToken());
-            return "done by " + fence.getLock();
+    void supportsFencingHelpersAndAdaptiveTtl() throws Exception {
+        var validator = new FencingValidator();
+        var adaptiveTtl = new AdaptiveTtl();
+        adaptiveTtl.recordHold(SHORT);
+        adaptiveTtl.recordWait(Duration.ZERO);
+        var adaptiveLock = adaptiveTtl.wrap(client.lock("a", new LockOptions().note("adaptive"))).blocking();
+        String done = adaptiveLock.withLock(lease -> {
+            assertEquals("adaptive", other.inspect("a").getHolders().get(0).getClient().getNote());
+            var header = HttpFencing.parse(HttpFencing.format(lease));
+            validator.validate(header.getLock(), header.getFencingToken());
+            return "done by " + header.getLock();
         });
         assertEquals("done by a", done);
-        assertEquals(2, reports.estimate().getSamples());
-        try (BlockingLease lease = adapted.acquire()) {
-            gate.validate("a", lease.getFencingToken());
-            var late = assertThrows(LockLostException.class, () -> gate.validate("a", lease.getFencingToken() - 1));
-            assertEquals(LostReason.SUPERSEDED, late.getReason());
+        assertEquals(2, adaptiveTtl.estimate().getSamples());
+        try (BlockingLease lease = adaptiveLock.acquire()) {
+            validator.validate("a", lease.getFencingToken());
+            var stale = assertThrows(LockLostException.class, () -> validator.validate("a", lease.getFencingToken() - 1));
+            assertEquals(LostReason.SUPERSEDED, stale.getReason());
             var arguments = RedisFencing.arguments(lease.getFencingToken(), "DECRBY", "left", "3");
             assertEquals(List.of("" + lease.getFencingToken(), "DECRBY", "left", "3"), arguments);
         }
         assertEquals(List.of("fence", "left"), RedisFencing.keys("fence", "left"));
         assertEquals(1, new FencingTable("fences", Dialect.POSTGRESQL, ParamStyle.DOLLAR).getValidateSql().size());
         assertEquals("fence <= ?", new FencingColumn("fence", Dialect.SQLITE).getWhereSql());
-        assertRefused("invalid table name", () -> new FencingTable("a b", Dialect.MYSQL));
+        assertRejected("invalid table name", () -> new FencingTable("a b", Dialect.MYSQL));
         assertFalse(other.isLocked("a"));
     }
 
     @Test
-    void badInputIsNamed() {
-        assertRefused("lock name is empty", () -> client.acquire(""));
-        assertRefused("ttl is -1", () -> client.acquire("a", new LockOptions().ttl(Duration.ofSeconds(-1))));
-        assertRefused("ttl is 0", () -> client.tryAcquire("a", new LockOptions().ttl(Duration.ZERO)));
-        assertRefused("wait is -1", () -> client.acquireAsync("a", new LockOptions().wait(Duration.ofSeconds(-1))).get());
-        assertRefused("max_hold is ", () -> client.acquire("a", new LockOptions().maxHold(Duration.ofSeconds(Long.MAX_VALUE))));
-        assertRefused("permits: invalid value: integer `-1`", () -> client.acquire("a", new LockOptions().permits(-1, 3)));
-        assertRefused("257", () -> client.acquire("a", new LockOptions().note("x".repeat(257))));
-        assertRefused("128 bits", () -> new Owner(BigInteger.ONE.negate()));
-        assertRefused("limit: invalid value: integer `-1`", () -> client.list("", null, -1));
-        assertRefused("nonsense", () -> Leasehold.connect("nonsense"));
+    void invalidInputIsRejected() {
+        assertRejected("lock name is empty", () -> client.acquire(""));
+        assertRejected("ttl is -1", () -> client.acquire("a", new LockOptions().ttl(Duration.ofSeconds(-1))));
+        assertRejected("ttl is 0", () -> client.tryAcquire("a", new LockOptions().ttl(Duration.ZERO)));
+        assertRejected("wait is -1", () -> client.acquireAsync("a", new LockOptions().wait(Duration.ofSeconds(-1))).get());
+        assertRejected("max_hold is ", () -> client.acquire("a", new LockOptions().maxHold(Duration.ofSeconds(Long.MAX_VALUE))));
+        assertRejected("permits: invalid value: integer `-1`", () -> client.acquire("a", new LockOptions().permits(-1, 3)));
+        assertRejected("257", () -> client.acquire("a", new LockOptions().note("x".repeat(257))));
+        assertRejected("128 bits", () -> new Owner(BigInteger.ONE.negate()));
+        assertRejected("limit: invalid value: integer `-1`", () -> client.list("", null, -1));
+        assertRejected("nonsense", () -> Leasehold.connect("nonsense"));
         assertThrows(NullPointerException.class, () -> client.acquire(null));
         assertThrows(NullPointerException.class, () -> client.acquire("a", null));
         assertThrows(NullPointerException.class, () -> new LockOptions().ttl(null));
     }
 
-    /** Polls: nobody is told when another comes or goes. */
-    private void awaitWaiting(long count) throws Exception {
+    /** Polls, because there is no event for a change in the number of waiters. */
+    private void awaitWaiters(long count) throws Exception {
         while (client.inspect("a").getWaiterCount() != count) {
             Thread.sleep(1);
         }
@@ -453,8 +453,8 @@ class BlockingTest {
         void run() throws Exception;
     }
 
-    /** Runs it in a virtual thread. Java 17, for which this is compiled, has none. */
-    private static FutureTask<Void> virtual(Call call) throws Exception {
+    /** Runs the call in a virtual thread. It uses reflection because the tests are compiled for Java 17. */
+    private static FutureTask<Void> startVirtual(Call call) throws Exception {
         var task = new FutureTask<Void>(() -> {
             call.run();
             return null;
@@ -463,12 +463,12 @@ class BlockingTest {
         return task;
     }
 
-    private static void assertRefused(String says, Call call) {
+    private static void assertRejected(String messagePart, Call call) {
         Throwable error = assertThrows(Exception.class, call::run);
-        // A future wraps what it failed with.
-        Throwable own = error instanceof ExecutionException ? error.getCause() : error;
-        assertInstanceOf(InvalidInputException.class, own);
-        assertEquals("INVALID_INPUT", ((LockException) own).getCode());
-        assertTrue(own.getMessage().contains(says), own.getMessage());
+        // A future wraps its failure in an ExecutionException.
+        Throwable cause = error instanceof ExecutionException ? error.getCause() : error;
+        assertInstanceOf(InvalidInputException.class, cause);
+        assertEquals("INVALID_INPUT", ((LockException) cause).getCode());
+        assertTrue(cause.getMessage().contains(messagePart), cause.getMessage());
     }
 }

@@ -20,12 +20,12 @@ import leasehold.testing.TestStore;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** The {@code java.util.concurrent.locks.Lock} view, and the testing kit from Java. */
+/** The {@code java.util.concurrent.locks.Lock} adapter. These tests also cover {@code TestStore} from Java. */
 @Timeout(60)
 class JavaLockTest {
     private final TestStore store = new TestStore();
     private final BlockingClient client = store.client().blocking();
-    /** The view must ignore the wait. */
+    /** The adapter must ignore the lock's wait option. */
     private final JavaLock lock = client.lock("a", new LockOptions().wait(Duration.ZERO)).asJavaLock();
 
     @Test
@@ -50,7 +50,7 @@ class JavaLockTest {
     }
 
     @Test
-    void aTimedTryLockWaits() throws Exception {
+    void timedTryLockWaits() throws Exception {
         lock.lock();
         assertFalse(new Task<>(() -> lock.tryLock(-1, HOURS)).get());
         var expiring = new Task<>(() -> lock.tryLock(1, HOURS));
@@ -66,7 +66,7 @@ class JavaLockTest {
     }
 
     @Test
-    void anInterruptEndsOnlyAnInterruptibleWait() throws Exception {
+    void interruptEndsOnlyAnInterruptibleWait() throws Exception {
         lock.lock();
         var interruptible = new Task<>(() -> {
             lock.lockInterruptibly();
@@ -88,7 +88,7 @@ class JavaLockTest {
     }
 
     @Test
-    void aLostLeaseIsReportedAndSparesTheNextHolder() throws Exception {
+    void unlockAfterLossThrowsAndDoesNotAffectNextHolder() throws Exception {
         lock.lock();
         assertTrue(store.lose("a"));
         assertFalse(lock.isHeldByCurrentThread());

@@ -1,4 +1,4 @@
-//! The commands by the type they work on.
+//! Command implementations, grouped by data type.
 
 mod hashes;
 mod keys;
@@ -9,6 +9,6 @@ mod strings;
 
 use super::engine::Command;
 
-/// All of them.
-pub(super) static ALL: [&[Command]; 5] =
-    [strings::ALL, hashes::ALL, sorted::ALL, keys::ALL, lists::ALL];
+/// The command table of each group.
+pub(super) static GROUPS: [&[Command]; 5] =
+    [strings::COMMANDS, hashes::COMMANDS, sorted::COMMANDS, keys::COMMANDS, lists::COMMANDS];

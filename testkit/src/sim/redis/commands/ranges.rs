@@ -1,15 +1,15 @@
-//! Ranges of sorted sets: by place, by score, by bytes.
+//! Range commands on sorted sets: by rank, by score and in lexicographic order.
 
 use crate::sim::redis::Reply;
-use crate::sim::redis::engine::{Engine, count, int, syntax};
+use crate::sim::redis::engine::{Engine, count, int, syntax_error};
 use crate::sim::redis::number;
 use crate::sim::redis::value::Sorted;
 
-type Pick = dyn Fn(&(f64, Vec<u8>)) -> bool;
+type Filter = dyn Fn(&(f64, Vec<u8>)) -> bool;
 
-fn sorted(on: &mut Engine, key: &[u8]) -> Result<Sorted, Reply> {
-    let now = on.now_ms();
-    Ok(on.db.sorted(key, now)?.cloned().unwrap_or_default())
+fn sorted(engine: &mut Engine, key: &[u8]) -> Result<Sorted, Reply> {
+    let now = engine.now_ms();
+    Ok(engine.db.sorted(key, now)?.cloned().unwrap_or_default())
 }
 
 fn score_bound(text: &[u8]) -> Result<(f64, bool), Reply> {
@@ -19,7 +19,7 @@ fn score_bound(text: &[u8]) -> Result<(f64, bool), Reply> {
         .ok_or_else(|| Reply::error("ERR min or max is not a float"))
 }
 
-fn by_score(min: &[u8], max: &[u8]) -> Result<Box<Pick>, Reply> {
+fn by_score(min: &[u8], max: &[u8]) -> Result<Box<Filter>, Reply> {
     let ((min, min_open), (max, max_open)) = (score_bound(min)?, score_bound(max)?);
     Ok(Box::new(move |(score, _)| {
         (if min_open { *score > min } else { *score >= min })
@@ -27,41 +27,42 @@ fn by_score(min: &[u8], max: &[u8]) -> Result<Box<Pick>, Reply> {
     }))
 }
 
-enum Lex {
+enum LexBound {
     Lowest,
     Highest,
     At(Vec<u8>, bool),
 }
 
-fn lex_bound(text: &[u8]) -> Result<Lex, Reply> {
+fn lex_bound(text: &[u8]) -> Result<LexBound, Reply> {
     match text {
-        b"-" => Ok(Lex::Lowest),
-        b"+" => Ok(Lex::Highest),
-        [b'(', rest @ ..] => Ok(Lex::At(rest.to_vec(), true)),
-        [b'[', rest @ ..] => Ok(Lex::At(rest.to_vec(), false)),
+        b"-" => Ok(LexBound::Lowest),
+        b"+" => Ok(LexBound::Highest),
+        [b'(', rest @ ..] => Ok(LexBound::At(rest.to_vec(), true)),
+        [b'[', rest @ ..] => Ok(LexBound::At(rest.to_vec(), false)),
         _ => Err(Reply::error("ERR min or max not valid string range item")),
     }
 }
 
-fn by_lex(min: &[u8], max: &[u8]) -> Result<Box<Pick>, Reply> {
+fn by_lex(min: &[u8], max: &[u8]) -> Result<Box<Filter>, Reply> {
     let (min, max) = (lex_bound(min)?, lex_bound(max)?);
     Ok(Box::new(move |(_, name)| {
         (match &min {
-            Lex::Lowest => true,
-            Lex::Highest => false,
-            Lex::At(bound, true) => name > bound,
-            Lex::At(bound, false) => name >= bound,
+            LexBound::Lowest => true,
+            LexBound::Highest => false,
+            LexBound::At(bound, true) => name > bound,
+            LexBound::At(bound, false) => name >= bound,
         }) && (match &max {
-            Lex::Lowest => false,
-            Lex::Highest => true,
-            Lex::At(bound, true) => name < bound,
-            Lex::At(bound, false) => name <= bound,
+            LexBound::Lowest => false,
+            LexBound::Highest => true,
+            LexBound::At(bound, true) => name < bound,
+            LexBound::At(bound, false) => name <= bound,
         })
     }))
 }
 
-/// The places from `start` to `stop`, both counted from the end where negative.
-fn places(length: usize, start: i64, stop: i64) -> std::ops::Range<usize> {
+/// Converts inclusive `start` and `stop` ranks to an index range. Negative ranks count from the
+/// end.
+fn rank_range(length: usize, start: i64, stop: i64) -> std::ops::Range<usize> {
     let length = i64::try_from(length).unwrap_or(i64::MAX);
     let from = if start < 0 { (length + start).max(0) } else { start };
     let to = if stop < 0 { length + stop } else { stop.min(length - 1) };
@@ -72,153 +73,157 @@ fn places(length: usize, start: i64, stop: i64) -> std::ops::Range<usize> {
 }
 
 #[derive(Default)]
-struct Extras {
+struct RangeOptions {
     by: Option<Vec<u8>>,
     reverse: bool,
     limit: Option<(i64, i64)>,
-    scores: bool,
+    with_scores: bool,
 }
 
-fn extras(words: &[Vec<u8>], whole: bool) -> Result<Extras, Reply> {
-    let mut extras = Extras::default();
-    let mut at = 0;
-    while let Some(word) = words.get(at) {
-        match word.to_ascii_uppercase().as_slice() {
-            b"WITHSCORES" => extras.scores = true,
-            b"LIMIT" if words.len() > at + 2 => {
-                extras.limit = Some((int(&words[at + 1])?, int(&words[at + 2])?));
-                at += 2;
+/// Parses range options. Only ZRANGE accepts REV, BYSCORE and BYLEX.
+fn parse_options(args: &[Vec<u8>], is_zrange: bool) -> Result<RangeOptions, Reply> {
+    let mut options = RangeOptions::default();
+    let mut index = 0;
+    while let Some(arg) = args.get(index) {
+        match arg.to_ascii_uppercase().as_slice() {
+            b"WITHSCORES" => options.with_scores = true,
+            b"LIMIT" if args.len() > index + 2 => {
+                options.limit = Some((int(&args[index + 1])?, int(&args[index + 2])?));
+                index += 2;
             }
-            b"REV" if whole => extras.reverse = true,
-            by @ (b"BYSCORE" | b"BYLEX") if whole => extras.by = Some(by.to_vec()),
-            _ => return Err(syntax()),
+            b"REV" if is_zrange => options.reverse = true,
+            by @ (b"BYSCORE" | b"BYLEX") if is_zrange => options.by = Some(by.to_vec()),
+            _ => return Err(syntax_error()),
         }
-        at += 1;
+        index += 1;
     }
-    Ok(extras)
+    Ok(options)
 }
 
-fn answer(items: Vec<(f64, Vec<u8>)>, scores: bool) -> Reply {
-    if scores {
+fn to_reply(items: Vec<(f64, Vec<u8>)>, with_scores: bool) -> Reply {
+    if with_scores {
         return Reply::Scored(items);
     }
     Reply::Array(items.into_iter().map(|(_, name)| Reply::Bulk(name)).collect())
 }
 
-fn limited(
+fn apply_limit(
     items: impl Iterator<Item = (f64, Vec<u8>)>,
     limit: Option<(i64, i64)>,
 ) -> Vec<(f64, Vec<u8>)> {
-    let Some((offset, wanted)) = limit else { return items.collect() };
+    let Some((offset, max_count)) = limit else { return items.collect() };
     let Ok(offset) = usize::try_from(offset) else { return Vec::new() };
-    let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
-    items.skip(offset).take(wanted).collect()
+    let max_count = usize::try_from(max_count).unwrap_or(usize::MAX);
+    items.skip(offset).take(max_count).collect()
 }
 
-pub(super) fn zrange(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let extras = extras(&args[4..], true)?;
-    let (first, second) = if extras.reverse { (&args[3], &args[2]) } else { (&args[2], &args[3]) };
-    let pick = match extras.by.as_deref() {
+pub(super) fn zrange(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let options = parse_options(&args[4..], true)?;
+    let (first, second) = if options.reverse { (&args[3], &args[2]) } else { (&args[2], &args[3]) };
+    let filter = match options.by.as_deref() {
         Some(b"BYSCORE") => by_score(first, second)?,
-        Some(_) if extras.scores => {
+        Some(_) if options.with_scores => {
             return Err(Reply::error(
                 "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
             ));
         }
         Some(_) => by_lex(first, second)?,
         None => {
-            if extras.limit.is_some() {
+            if options.limit.is_some() {
                 return Err(Reply::error(
                     "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
                 ));
             }
-            return by_place(on, args, extras.reverse, extras.scores);
+            return by_rank(engine, args, options.reverse, options.with_scores);
         }
     };
-    let mut sorted = sorted(on, &args[1])?;
-    if extras.reverse {
+    let mut sorted = sorted(engine, &args[1])?;
+    if options.reverse {
         sorted.0.reverse();
     }
-    Ok(answer(limited(sorted.0.into_iter().filter(|item| pick(item)), extras.limit), extras.scores))
+    Ok(to_reply(
+        apply_limit(sorted.0.into_iter().filter(|item| filter(item)), options.limit),
+        options.with_scores,
+    ))
 }
 
-fn by_place(
-    on: &mut Engine,
+fn by_rank(
+    engine: &mut Engine,
     args: &[Vec<u8>],
     reverse: bool,
-    scores: bool,
+    with_scores: bool,
 ) -> Result<Reply, Reply> {
     let (start, stop) = (int(&args[2])?, int(&args[3])?);
-    let now = on.now_ms();
-    let all = on.db.sorted(&args[1], now)?.map_or(&[][..], |sorted| &sorted.0);
-    let range = places(all.len(), start, stop);
-    let item = |place: usize| all[if reverse { all.len() - 1 - place } else { place }].clone();
-    Ok(answer(range.map(item).collect(), scores))
+    let now = engine.now_ms();
+    let members = engine.db.sorted(&args[1], now)?.map_or(&[][..], |sorted| &sorted.0);
+    let range = rank_range(members.len(), start, stop);
+    let item = |rank: usize| members[if reverse { members.len() - 1 - rank } else { rank }].clone();
+    Ok(to_reply(range.map(item).collect(), with_scores))
 }
 
-pub(super) fn zrevrange(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let scores = match args.get(4) {
+pub(super) fn zrevrange(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let with_scores = match args.get(4) {
         None => false,
-        Some(word) if word.eq_ignore_ascii_case(b"WITHSCORES") && args.len() == 5 => true,
-        Some(_) => return Err(syntax()),
+        Some(arg) if arg.eq_ignore_ascii_case(b"WITHSCORES") && args.len() == 5 => true,
+        Some(_) => return Err(syntax_error()),
     };
-    by_place(on, args, true, scores)
+    by_rank(engine, args, true, with_scores)
 }
 
-pub(super) fn zrangebyscore(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let extras = extras(&args[4..], false)?;
-    let pick = by_score(&args[2], &args[3])?;
-    let all = sorted(on, &args[1])?.0.into_iter().filter(|item| pick(item));
-    Ok(answer(limited(all, extras.limit), extras.scores))
+pub(super) fn zrangebyscore(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let options = parse_options(&args[4..], false)?;
+    let filter = by_score(&args[2], &args[3])?;
+    let members = sorted(engine, &args[1])?.0.into_iter().filter(|item| filter(item));
+    Ok(to_reply(apply_limit(members, options.limit), options.with_scores))
 }
 
-pub(super) fn zrangebylex(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let extras = extras(&args[4..], false)?;
-    if extras.scores {
+pub(super) fn zrangebylex(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let options = parse_options(&args[4..], false)?;
+    if options.with_scores {
         return Err(Reply::error(
             "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
         ));
     }
-    let pick = by_lex(&args[2], &args[3])?;
-    let all = sorted(on, &args[1])?.0.into_iter().filter(|item| pick(item));
-    Ok(answer(limited(all, extras.limit), false))
+    let filter = by_lex(&args[2], &args[3])?;
+    let members = sorted(engine, &args[1])?.0.into_iter().filter(|item| filter(item));
+    Ok(to_reply(apply_limit(members, options.limit), false))
 }
 
-pub(super) fn zcount(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let pick = by_score(&args[2], &args[3])?;
-    Ok(count(sorted(on, &args[1])?.0.iter().filter(|item| pick(item)).count()))
+pub(super) fn zcount(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let filter = by_score(&args[2], &args[3])?;
+    Ok(count(sorted(engine, &args[1])?.0.iter().filter(|item| filter(item)).count()))
 }
 
-pub(super) fn zlexcount(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let pick = by_lex(&args[2], &args[3])?;
-    Ok(count(sorted(on, &args[1])?.0.iter().filter(|item| pick(item)).count()))
+pub(super) fn zlexcount(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let filter = by_lex(&args[2], &args[3])?;
+    Ok(count(sorted(engine, &args[1])?.0.iter().filter(|item| filter(item)).count()))
 }
 
-fn remove(
-    on: &mut Engine,
+fn remove_where(
+    engine: &mut Engine,
     key: &[u8],
-    pick: impl Fn(usize, &(f64, Vec<u8>)) -> bool,
+    filter: impl Fn(usize, &(f64, Vec<u8>)) -> bool,
 ) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    let Some(sorted) = on.db.sorted(key, now)? else { return Ok(Reply::Int(0)) };
+    let now = engine.now_ms();
+    let Some(sorted) = engine.db.sorted(key, now)? else { return Ok(Reply::Int(0)) };
     let before = sorted.0.len();
-    let mut place = 0;
+    let mut rank = 0;
     sorted.0.retain(|item| {
-        place += 1;
-        !pick(place - 1, item)
+        rank += 1;
+        !filter(rank - 1, item)
     });
-    let gone = before - sorted.0.len();
-    on.db.tidy(key);
-    Ok(count(gone))
+    let removed = before - sorted.0.len();
+    engine.db.remove_if_empty(key);
+    Ok(count(removed))
 }
 
-pub(super) fn zremrangebyscore(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let pick = by_score(&args[2], &args[3])?;
-    remove(on, &args[1], |_, item| pick(item))
+pub(super) fn zremrangebyscore(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let filter = by_score(&args[2], &args[3])?;
+    remove_where(engine, &args[1], |_, item| filter(item))
 }
 
-pub(super) fn zremrangebyrank(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+pub(super) fn zremrangebyrank(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
     let (start, stop) = (int(&args[2])?, int(&args[3])?);
-    let range = places(sorted(on, &args[1])?.0.len(), start, stop);
-    remove(on, &args[1], |place, _| range.contains(&place))
+    let range = rank_range(sorted(engine, &args[1])?.0.len(), start, stop);
+    remove_where(engine, &args[1], |rank, _| range.contains(&rank))
 }

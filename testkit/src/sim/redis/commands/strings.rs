@@ -1,199 +1,206 @@
-//! Commands on strings. The trap is SET: its options exclude one another, an expiry of zero or less
-//! is an error and no deletion, and with GET a refused NX still answers the old value.
+//! Commands on strings.
+//!
+//! SET has several special cases. Some options are mutually exclusive. An expiry of zero or less is
+//! an error and does not delete the key. With GET, a failed NX still returns the old value.
 
-use crate::sim::redis::engine::{Command, Engine, int, syntax};
+use crate::sim::redis::engine::{Command, Engine, int, syntax_error};
 use crate::sim::redis::{Reply, Value};
 
-pub(super) static ALL: &[Command] = &[
-    Command { name: "get", arity: 2, work: get },
-    Command { name: "set", arity: -3, work: set },
-    Command { name: "setnx", arity: 3, work: setnx },
-    Command { name: "psetex", arity: 4, work: psetex },
-    Command { name: "setex", arity: 4, work: setex },
-    Command { name: "mget", arity: -2, work: mget },
-    Command { name: "mset", arity: -3, work: mset },
-    Command { name: "msetnx", arity: -3, work: msetnx },
-    Command { name: "incr", arity: 2, work: incr },
-    Command { name: "incrby", arity: 3, work: incrby },
-    Command { name: "strlen", arity: 2, work: strlen },
-    Command { name: "getdel", arity: 2, work: getdel },
-    Command { name: "delifeq", arity: 3, work: delifeq },
-    Command { name: "delex", arity: -2, work: delex },
+pub(super) static COMMANDS: &[Command] = &[
+    Command { name: "get", arity: 2, handler: get },
+    Command { name: "set", arity: -3, handler: set },
+    Command { name: "setnx", arity: 3, handler: setnx },
+    Command { name: "psetex", arity: 4, handler: psetex },
+    Command { name: "setex", arity: 4, handler: setex },
+    Command { name: "mget", arity: -2, handler: mget },
+    Command { name: "mset", arity: -3, handler: mset },
+    Command { name: "msetnx", arity: -3, handler: msetnx },
+    Command { name: "incr", arity: 2, handler: incr },
+    Command { name: "incrby", arity: 3, handler: incrby },
+    Command { name: "strlen", arity: 2, handler: strlen },
+    Command { name: "getdel", arity: 2, handler: getdel },
+    Command { name: "delifeq", arity: 3, handler: delifeq },
+    Command { name: "delex", arity: -2, handler: delex },
 ];
 
-fn get(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    Ok(on.db.string(&args[1], now)?.map_or(Reply::Null, |text| Reply::Bulk(text.clone())))
+fn get(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let now = engine.now_ms();
+    Ok(engine.db.string(&args[1], now)?.map_or(Reply::Null, |text| Reply::Bulk(text.clone())))
 }
 
 #[derive(Default)]
-struct How {
+struct SetOptions {
     nx: bool,
     xx: bool,
     get: bool,
-    keep: bool,
-    /// The value that the key must have.
+    keep_ttl: bool,
+    /// The value that IFEQ requires.
     equal: Option<Vec<u8>>,
-    /// The unit's factor, whether it counts from now, and the number.
+    /// Milliseconds per unit, whether the time is relative to now, and the number of units.
     expiry: Option<(i64, bool, i64)>,
 }
 
-fn how(args: &[Vec<u8>]) -> Result<How, Reply> {
-    let mut how = How::default();
+fn parse_set_options(args: &[Vec<u8>]) -> Result<SetOptions, Reply> {
+    let mut options = SetOptions::default();
     let mut rest = args.iter();
     let mut expiry: Option<(i64, bool, &Vec<u8>)> = None;
-    while let Some(word) = rest.next() {
-        match word.to_ascii_uppercase().as_slice() {
-            b"NX" if !how.xx && how.equal.is_none() => how.nx = true,
-            b"XX" if !how.nx && how.equal.is_none() => how.xx = true,
-            b"IFEQ" if !how.xx && !how.nx => {
-                how.equal = Some(rest.next().ok_or_else(syntax)?.clone());
+    while let Some(arg) = rest.next() {
+        match arg.to_ascii_uppercase().as_slice() {
+            b"NX" if !options.xx && options.equal.is_none() => options.nx = true,
+            b"XX" if !options.nx && options.equal.is_none() => options.xx = true,
+            b"IFEQ" if !options.xx && !options.nx => {
+                options.equal = Some(rest.next().ok_or_else(syntax_error)?.clone());
             }
-            b"GET" => how.get = true,
-            b"KEEPTTL" if expiry.is_none() => how.keep = true,
-            unit @ (b"EX" | b"PX" | b"EXAT" | b"PXAT") if expiry.is_none() && !how.keep => {
+            b"GET" => options.get = true,
+            b"KEEPTTL" if expiry.is_none() => options.keep_ttl = true,
+            unit @ (b"EX" | b"PX" | b"EXAT" | b"PXAT") if expiry.is_none() && !options.keep_ttl => {
                 let factor = if unit.starts_with(b"E") { 1000 } else { 1 };
-                let number = rest.next().ok_or_else(syntax)?;
+                let number = rest.next().ok_or_else(syntax_error)?;
                 expiry = Some((factor, !unit.ends_with(b"AT"), number));
             }
-            _ => return Err(syntax()),
+            _ => return Err(syntax_error()),
         }
     }
-    if let Some((factor, from_now, number)) = expiry {
-        how.expiry = Some((factor, from_now, int(number)?));
+    if let Some((factor, relative, number)) = expiry {
+        options.expiry = Some((factor, relative, int(number)?));
     }
-    Ok(how)
+    Ok(options)
 }
 
-fn expires(on: &Engine, expiry: (i64, bool, i64), command: &str) -> Result<i64, Reply> {
-    let (factor, from_now, number) = expiry;
+fn expiry_time(engine: &Engine, expiry: (i64, bool, i64), command: &str) -> Result<i64, Reply> {
+    let (factor, relative, number) = expiry;
     let invalid = || Reply::error(format!("ERR invalid expire time in '{command}' command"));
     if number <= 0 {
         return Err(invalid());
     }
     let ms = number.checked_mul(factor).ok_or_else(invalid)?;
-    if from_now { ms.checked_add(on.now_ms()).ok_or_else(invalid) } else { Ok(ms) }
+    if relative { ms.checked_add(engine.now_ms()).ok_or_else(invalid) } else { Ok(ms) }
 }
 
-fn set(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let how = how(&args[3..])?;
-    let (key, now) = (&args[1], on.now_ms());
-    let expires_ms = how.expiry.map(|expiry| expires(on, expiry, "set")).transpose()?;
-    let old = if how.get { Some(on.db.string(key, now)?.cloned()) } else { None };
+fn set(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let options = parse_set_options(&args[3..])?;
+    let (key, now) = (&args[1], engine.now_ms());
+    let expires_ms = options.expiry.map(|expiry| expiry_time(engine, expiry, "set")).transpose()?;
+    let old = if options.get { Some(engine.db.string(key, now)?.cloned()) } else { None };
     let old = old.map(|old| old.map_or(Reply::Null, Reply::Bulk));
-    if let Some(equal) = &how.equal
-        && on.db.string(key, now)?.as_deref() != Some(equal)
+    if let Some(equal) = &options.equal
+        && engine.db.string(key, now)?.as_deref() != Some(equal)
     {
         return Ok(old.unwrap_or(Reply::Null));
     }
-    let there = on.db.get(key, now).map(|entry| entry.expires_ms);
-    if (how.nx && there.is_some()) || (how.xx && there.is_none()) {
+    let existing = engine.db.get(key, now).map(|entry| entry.expires_ms);
+    if (options.nx && existing.is_some()) || (options.xx && existing.is_none()) {
         return Ok(old.unwrap_or(Reply::Null));
     }
-    let expires_ms = if how.keep { there.flatten() } else { expires_ms };
-    on.db.put(key, Value::String(args[2].clone()), expires_ms);
+    let expires_ms = if options.keep_ttl { existing.flatten() } else { expires_ms };
+    engine.db.put(key, Value::String(args[2].clone()), expires_ms);
     Ok(old.unwrap_or_else(Reply::ok))
 }
 
-fn setnx(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    if on.db.get(&args[1], now).is_some() {
+fn setnx(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let now = engine.now_ms();
+    if engine.db.get(&args[1], now).is_some() {
         return Ok(Reply::Int(0));
     }
-    on.db.put(&args[1], Value::String(args[2].clone()), None);
+    engine.db.put(&args[1], Value::String(args[2].clone()), None);
     Ok(Reply::Int(1))
 }
 
-fn psetex(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    timed(on, args, 1, "psetex")
+fn psetex(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    set_with_ttl(engine, args, 1, "psetex")
 }
 
-fn setex(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    timed(on, args, 1000, "setex")
+fn setex(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    set_with_ttl(engine, args, 1000, "setex")
 }
 
-fn timed(on: &mut Engine, args: &[Vec<u8>], unit: i64, name: &str) -> Result<Reply, Reply> {
-    let expires_ms = expires(on, (unit, true, int(&args[2])?), name)?;
-    on.db.put(&args[1], Value::String(args[3].clone()), Some(expires_ms));
+fn set_with_ttl(
+    engine: &mut Engine,
+    args: &[Vec<u8>],
+    unit: i64,
+    name: &str,
+) -> Result<Reply, Reply> {
+    let expires_ms = expiry_time(engine, (unit, true, int(&args[2])?), name)?;
+    engine.db.put(&args[1], Value::String(args[3].clone()), Some(expires_ms));
     Ok(Reply::ok())
 }
 
-fn mget(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    let one = |key: &Vec<u8>| match on.db.string(key, now) {
+fn mget(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let now = engine.now_ms();
+    let get_or_null = |key: &Vec<u8>| match engine.db.string(key, now) {
         Ok(Some(text)) => Reply::Bulk(text.clone()),
         _ => Reply::Null,
     };
-    Ok(Reply::Array(args[1..].iter().map(one).collect()))
+    Ok(Reply::Array(args[1..].iter().map(get_or_null).collect()))
 }
 
-fn mset(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+fn mset(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
     if args.len().is_multiple_of(2) {
         return Err(Reply::error("ERR wrong number of arguments for MSET"));
     }
     for pair in args[1..].chunks(2) {
-        on.db.put(&pair[0], Value::String(pair[1].clone()), None);
+        engine.db.put(&pair[0], Value::String(pair[1].clone()), None);
     }
     Ok(Reply::ok())
 }
 
-/// All or none.
-fn msetnx(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    if args[1..].iter().step_by(2).any(|key| on.db.get(key, now).is_some()) {
+/// Sets all the keys, or none if any of them exists.
+fn msetnx(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let now = engine.now_ms();
+    if args[1..].iter().step_by(2).any(|key| engine.db.get(key, now).is_some()) {
         return Ok(Reply::Int(0));
     }
-    mset(on, args).map(|_| Reply::Int(1))
+    mset(engine, args).map(|_| Reply::Int(1))
 }
 
-fn incr(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    add(on, &args[1], 1)
+fn incr(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    add(engine, &args[1], 1)
 }
 
-fn incrby(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    add(on, &args[1], int(&args[2])?)
+fn incrby(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    add(engine, &args[1], int(&args[2])?)
 }
 
-fn add(on: &mut Engine, key: &[u8], by: i64) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    let old = on.db.string(key, now)?.map_or(Ok(0), |text| int(text))?;
+fn add(engine: &mut Engine, key: &[u8], increment: i64) -> Result<Reply, Reply> {
+    let now = engine.now_ms();
+    let old = engine.db.string(key, now)?.map_or(Ok(0), |text| int(text))?;
     let sum = old
-        .checked_add(by)
+        .checked_add(increment)
         .ok_or_else(|| Reply::error("ERR increment or decrement would overflow"))?;
-    *on.db.string_mut(key, now)? = sum.to_string().into_bytes();
+    *engine.db.string_mut(key, now)? = sum.to_string().into_bytes();
     Ok(Reply::Int(sum))
 }
 
-fn strlen(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    Ok(super::super::engine::count(on.db.string(&args[1], now)?.map_or(0, |text| text.len())))
+fn strlen(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let now = engine.now_ms();
+    Ok(super::super::engine::count(engine.db.string(&args[1], now)?.map_or(0, |text| text.len())))
 }
 
-fn getdel(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let old = get(on, args)?;
-    let now = on.now_ms();
-    on.db.remove(&args[1], now);
+fn getdel(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let old = get(engine, args)?;
+    let now = engine.now_ms();
+    engine.db.remove(&args[1], now);
     Ok(old)
 }
 
-/// Of Valkey 9 (valkey.io/commands/delifeq).
-fn delifeq(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
-    let now = on.now_ms();
-    let equal = on.db.string(&args[1], now)?.as_deref() == Some(&args[2]);
+/// DELIFEQ, from Valkey 9 (valkey.io/commands/delifeq).
+fn delifeq(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+    let now = engine.now_ms();
+    let equal = engine.db.string(&args[1], now)?.as_deref() == Some(&args[2]);
     if equal {
-        on.db.remove(&args[1], now);
+        engine.db.remove(&args[1], now);
     }
     Ok(Reply::Int(i64::from(equal)))
 }
 
-/// Of Redis 8.4 (redis.io/commands/delex), as far as it compares values.
-fn delex(on: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
+/// DELEX, from Redis 8.4 (redis.io/commands/delex). Only the IFEQ form is implemented.
+fn delex(engine: &mut Engine, args: &[Vec<u8>]) -> Result<Reply, Reply> {
     match &args[2..] {
-        [word, _] if word.eq_ignore_ascii_case(b"IFEQ") => {
-            let other = "ERR Key should be of string type if conditions are specified";
-            delifeq(on, &[args[0].clone(), args[1].clone(), args[3].clone()])
-                .map_err(|_| Reply::error(other))
+        [arg, _] if arg.eq_ignore_ascii_case(b"IFEQ") => {
+            let wrong_type = "ERR Key should be of string type if conditions are specified";
+            delifeq(engine, &[args[0].clone(), args[1].clone(), args[3].clone()])
+                .map_err(|_| Reply::error(wrong_type))
         }
-        _ => Err(syntax()),
+        _ => Err(syntax_error()),
     }
 }

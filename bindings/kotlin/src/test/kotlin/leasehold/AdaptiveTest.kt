@@ -17,72 +17,72 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
-/** A ttl from a lock's history. Its numbers are shown in core/src/recipes; here it is what Kotlin makes of them. */
+/** The Kotlin API of adaptive ttls. The core's tests cover how the estimate is computed. */
 internal class AdaptiveTest {
     @ParameterizedTest
     @EnumSource
-    fun `it follows what is taken`(store: Store) = store.test { client ->
-        val reports = AdaptiveTtl()
-        assertEquals(30.seconds to 0, reports.estimate().let { it.ttl.toKotlinDuration() to it.samples })
-        assertContains(reports.estimate().summary, "not enough samples")
-        val report = reports.wrap(client.lock("report", ttl = 1.hours, note = "a report"))
+    fun `the estimate follows the recorded hold times`(store: Store) = store.test { client ->
+        val adaptiveTtl = AdaptiveTtl()
+        assertEquals(30.seconds to 0, adaptiveTtl.estimate().let { it.ttl.toKotlinDuration() to it.samples })
+        assertContains(adaptiveTtl.estimate().summary, "not enough samples")
+        val lock = adaptiveTtl.wrap(client.lock("report", ttl = 1.hours, note = "a report"))
         repeat(5) {
-            report.withLock { lease ->
+            lock.withLock { lease ->
                 assertTrue(lease.remaining > 25.seconds && lease.remaining <= 30.seconds, "${lease.remaining}")
                 assertEquals("a report", client.inspect("report").holders.firstOrNull()?.client?.note)
             }
         }
-        val choice = reports.estimate()
-        assertEquals(Triple(1.seconds, 1.seconds, 5), Triple(choice.ttl.toKotlinDuration(), choice.wait.toKotlinDuration(), choice.samples))
-        assertTrue(choice.holdP95.toKotlinDuration() in 0.seconds..1.seconds)
-        val lease = report.acquire()
+        val estimate = adaptiveTtl.estimate()
+        assertEquals(Triple(1.seconds, 1.seconds, 5), Triple(estimate.ttl.toKotlinDuration(), estimate.wait.toKotlinDuration(), estimate.samples))
+        assertTrue(estimate.holdP95.toKotlinDuration() in 0.seconds..1.seconds)
+        val lease = lock.acquire()
         assertTrue(lease.remaining > 0.seconds && lease.remaining <= 1.seconds, "${lease.remaining}")
-        assertEquals(5, reports.estimate().samples)
+        assertEquals(5, adaptiveTtl.estimate().samples)
         lease.release()
         assertEquals(ReleaseStatus.ALREADY_RELEASED, lease.release())
-        assertEquals(6, reports.estimate().samples)
-        assertEquals("<AdaptiveLock \"report\">", "$report")
-        assertEquals("<AdaptiveTtl: ${reports.estimate().summary}>", "$reports")
-        nothingLeft(client, "report")
+        assertEquals(6, adaptiveTtl.estimate().samples)
+        assertEquals("<AdaptiveLock \"report\">", "$lock")
+        assertEquals("<AdaptiveTtl: ${adaptiveTtl.estimate().summary}>", "$adaptiveTtl")
+        awaitFree(client, "report")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `the chosen wait runs out, and a cancelled one leaves nothing`(store: Store) = store.test { client ->
-        val reports = AdaptiveTtl()
+    fun `the estimated wait times out, and a cancelled waiter leaves the queue`(store: Store) = store.test { client ->
+        val adaptiveTtl = AdaptiveTtl()
         repeat(10) {
-            reports.recordWait(0.seconds)
-            reports.recordHold(4.seconds)
+            adaptiveTtl.recordWait(0.seconds)
+            adaptiveTtl.recordHold(4.seconds)
         }
-        assertTrue((reports.estimate().ttl.toKotlinDuration() - 6.seconds).absoluteValue < 1.milliseconds)
-        assertEquals(0.0, reports.estimate().contention)
-        val report = reports.wrap(client.lock("report"))
+        assertTrue((adaptiveTtl.estimate().ttl.toKotlinDuration() - 6.seconds).absoluteValue < 1.milliseconds)
+        assertEquals(0.0, adaptiveTtl.estimate().contention)
+        val lock = adaptiveTtl.wrap(client.lock("report"))
         client.withLock("report") {
-            assertFailsWith<LockTimeoutException> { report.acquire() }
+            assertFailsWith<LockTimeoutException> { lock.acquire() }
             coroutineScope {
-                val waiter = launch(Dispatchers.Default, CoroutineStart.UNDISPATCHED) { report.acquire() }
-                queued(client, "report")
+                val waiter = launch(Dispatchers.Default, CoroutineStart.UNDISPATCHED) { lock.acquire() }
+                awaitWaiters(client, "report")
                 waiter.cancelAndJoin()
             }
         }
-        assertTrue(reports.estimate().contention > 0)
-        nothingLeft(client, "report")
+        assertTrue(adaptiveTtl.estimate().contention > 0)
+        awaitFree(client, "report")
     }
 
     @Test
-    fun `what is wrong is said`() {
-        val reports = AdaptiveTtl()
-        assertFailsWith<InvalidInputException> { reports.recordHold((-1).seconds) }
-        assertFailsWith<InvalidInputException> { reports.recordWait((-1).seconds) }
-        assertEquals(0, reports.estimate().samples)
+    fun `negative samples are rejected`() {
+        val adaptiveTtl = AdaptiveTtl()
+        assertFailsWith<InvalidInputException> { adaptiveTtl.recordHold((-1).seconds) }
+        assertFailsWith<InvalidInputException> { adaptiveTtl.recordWait((-1).seconds) }
+        assertEquals(0, adaptiveTtl.estimate().samples)
     }
 
     @Test
-    fun `a manager's lock has a history, too`() {
-        val reports = AdaptiveTtl()
+    fun `a manager's lock can be wrapped`() {
+        val adaptiveTtl = AdaptiveTtl()
         val manager = Manager.fromToml("[stores]\nmain = { url = \"memory://\" }\n[defaults]\nstore = \"main\"\n")
-        reports.wrap(manager.lock("a")).blocking().acquire().close()
+        adaptiveTtl.wrap(manager.lock("a")).blocking().acquire().close()
         manager.blocking().close()
-        assertEquals(1, reports.estimate().samples)
+        assertEquals(1, adaptiveTtl.estimate().samples)
     }
 }

@@ -2,9 +2,7 @@ package leasehold
 
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
-import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.atomic.AtomicInteger
-import kotlin.coroutines.CoroutineContext
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
 import kotlin.test.assertIs
@@ -13,10 +11,8 @@ import kotlin.time.Duration.Companion.hours
 import kotlin.time.Duration.Companion.milliseconds
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CompletableDeferred
-import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.Dispatchers
-import kotlinx.coroutines.Runnable
 import kotlinx.coroutines.TimeoutCancellationException
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitCancellation
@@ -32,34 +28,22 @@ import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
 /**
- * An attempt that is given up at any point leaves neither a held lock nor a place in the queue. Each
- * moment is tried 1,000 times.
+ * An attempt that is cancelled at any point leaves neither a held lock nor a queue entry.
  *
- * The ttl of every lock here is an hour: what is free at the end was given back.
+ * The locks have a ttl of one hour, so a lock that becomes free was released and did not expire.
  */
 internal class CancelTest {
-    private val tries = 1000
-    private fun Client.hour(name: String = "a") = lock(name, ttl = 1.hours)
-
-    /** Keeps what it is to run until it is told to: the time between READY and dispatch, held open. */
-    private class Held : CoroutineDispatcher() {
-        private val work = ConcurrentLinkedQueue<Runnable>()
-        override fun dispatch(context: CoroutineContext, block: Runnable) {
-            work.add(block)
-        }
-
-        fun waiting() = work.isNotEmpty()
-        fun run() = generateSequence { work.poll() }.forEach { it.run() }
-    }
+    private val iterations = 1000
+    private fun Client.hourLock() = lock("a", ttl = 1.hours)
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled before it began`(store: Store) = store.test { client ->
-        repeat(tries) {
+    fun `an already cancelled coroutine acquires nothing`(store: Store) = store.test { client ->
+        repeat(iterations) {
             coroutineScope {
                 val job = launch(start = CoroutineStart.UNDISPATCHED) {
                     currentCoroutineContext().cancel()
-                    if (it % 2 == 0) client.hour().acquire() else client.hour().tryAcquire()
+                    if (it % 2 == 0) client.hourLock().acquire() else client.hourLock().tryAcquire()
                 }
                 job.join()
                 assertTrue(job.isCancelled)
@@ -70,60 +54,60 @@ internal class CancelTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled while it waits`(store: Store) = store.test { client ->
-        val first = client.hour().acquire()
-        for (round in 0 until tries / 50) {
+    fun `a cancelled waiter leaves the queue`(store: Store) = store.test { client ->
+        val holder = client.hourLock().acquire()
+        for (round in 0 until iterations / 50) {
             coroutineScope {
-                val waiting = List(50) { launch(start = CoroutineStart.UNDISPATCHED) { client.hour().acquire() } }
+                val waiters = List(50) { launch(start = CoroutineStart.UNDISPATCHED) { client.hourLock().acquire() } }
                 if (round % 2 == 0) {
-                    queued(client, "a", 50)
+                    awaitWaiters(client, "a", 50)
                 }
-                waiting.forEach { it.cancel() }
-                waiting.joinAll()
-                assertTrue(waiting.all { it.isCancelled })
+                waiters.forEach { it.cancel() }
+                waiters.joinAll()
+                assertTrue(waiters.all { it.isCancelled })
             }
-            queued(client, "a", 0)
+            awaitWaiters(client, "a", 0)
         }
-        assertTrue(first.isHeld)
-        assertEquals(ReleaseStatus.RELEASED, first.release())
-        nothingLeft(client, "a")
+        assertTrue(holder.isHeld)
+        assertEquals(ReleaseStatus.RELEASED, holder.release())
+        awaitFree(client, "a")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled after READY, before dispatch`(store: Store) = store.test { client ->
-        var late = 0
-        repeat(tries) {
-            val held = Held()
-            val first = client.hour().acquire()
+    fun `cancelling between the grant and dispatch releases the lock`(store: Store) = store.test { client ->
+        var heldBeforeCancel = 0
+        repeat(iterations) {
+            val dispatcher = ManualDispatcher()
+            val holder = client.hourLock().acquire()
             coroutineScope {
-                val taken = async(held) { client.hour().acquire() }
-                held.run()
-                queued(client, "a")
-                first.release()
-                // The grant has been told, and lies between the thread that told it and the coroutine.
-                eventually("the grant lies there") { held.waiting() }
-                late += if (client.isLocked("a")) 1 else 0
-                taken.cancel()
-                held.run()
-                assertFailsWith<CancellationException> { taken.await() }
+                val attempt = async(dispatcher) { client.hourLock().acquire() }
+                dispatcher.runPending()
+                awaitWaiters(client, "a")
+                holder.release()
+                // The lock has been granted, but the coroutine has not run yet to receive the lease.
+                eventually("the coroutine to be resumed") { dispatcher.hasPending() }
+                heldBeforeCancel += if (client.isLocked("a")) 1 else 0
+                attempt.cancel()
+                dispatcher.runPending()
+                assertFailsWith<CancellationException> { attempt.await() }
             }
-            nothingLeft(client, "a")
+            awaitFree(client, "a")
         }
-        println("$store: seen held in $late of $tries before the cancellation")
-        assertEquals(tries, late)
+        println("$store: the lock was held in $heldBeforeCancel of $iterations attempts before the cancellation")
+        assertEquals(iterations, heldBeforeCancel)
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled at any time around the grant`(store: Store) = store.test { client ->
-        val random = randomness()
+    fun `cancellation that races with the grant leaks nothing`(store: Store) = store.test { client ->
+        val random = seededRandom()
         var granted = 0
-        repeat(tries) {
+        repeat(iterations) {
             val lease = arrayOfNulls<Lease>(1)
             coroutineScope {
-                val job = launch(Dispatchers.Default) { lease[0] = client.hour().acquire() }
-                repeat(random.nextInt(12)) { turn -> if (turn % 2 == 0) yield() else Thread.onSpinWait() }
+                val job = launch(Dispatchers.Default) { lease[0] = client.hourLock().acquire() }
+                repeat(random.nextInt(12)) { spin -> if (spin % 2 == 0) yield() else Thread.onSpinWait() }
                 if (random.nextBoolean()) {
                     java.util.concurrent.locks.LockSupport.parkNanos(random.nextLong(300_000))
                 }
@@ -134,28 +118,28 @@ internal class CancelTest {
                 assertEquals(ReleaseStatus.RELEASED, it.release())
             }
             if (it % 10 == 0) {
-                nothingLeft(client, "a")
+                awaitFree(client, "a")
             }
         }
-        nothingLeft(client, "a")
-        println("$store: $granted granted, ${tries - granted} cancelled")
+        awaitFree(client, "a")
+        println("$store: $granted granted, ${iterations - granted} cancelled")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled in the body`(store: Store) = store.test { client ->
-        repeat(tries) {
+    fun `cancelling the body releases the lock`(store: Store) = store.test { client ->
+        repeat(iterations) {
             coroutineScope {
-                val inside = CompletableDeferred<Lease>()
+                val entered = CompletableDeferred<Lease>()
                 val job = launch {
                     client.withLock("a", ttl = 1.hours) { lease ->
-                        inside.complete(lease)
+                        entered.complete(lease)
                         awaitCancellation()
                     }
                 }
-                val lease = inside.await()
+                val lease = entered.await()
                 job.cancelAndJoin()
-                // The scope's end waited for the release: nobody needs to wait here.
+                // No polling is needed, because withLock waits for the release.
                 assertTrue(!lease.isHeld)
                 assertEquals(null, client.inspect("a").holders.firstOrNull())
             }
@@ -164,27 +148,27 @@ internal class CancelTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `a timeout around an acquire`(store: Store) = store.test { client ->
-        val first = client.hour().acquire()
-        assertFailsWith<TimeoutCancellationException> { withTimeout(20.milliseconds) { client.hour().acquire() } }
-        queued(client, "a", 0)
-        first.release()
+    fun `withTimeout removes the waiter from the queue`(store: Store) = store.test { client ->
+        val holder = client.hourLock().acquire()
+        assertFailsWith<TimeoutCancellationException> { withTimeout(20.milliseconds) { client.hourLock().acquire() } }
+        awaitWaiters(client, "a", 0)
+        holder.release()
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled in a storm of grants`(store: Store) = store.test { client ->
-        val inside = AtomicInteger()
+    fun `cancellation under contention preserves mutual exclusion`(store: Store) = store.test { client ->
+        val holders = AtomicInteger()
         repeat(10) { round ->
             coroutineScope {
                 val jobs = List(20) {
                     launch {
                         client.withLock("a", ttl = 1.hours) {
-                            assertEquals(1, inside.incrementAndGet())
+                            assertEquals(1, holders.incrementAndGet())
                             try {
                                 yield()
                             } finally {
-                                inside.decrementAndGet()
+                                holders.decrementAndGet()
                             }
                         }
                     }
@@ -192,57 +176,57 @@ internal class CancelTest {
                 jobs.filterIndexed { n, _ -> n % 3 == round % 3 }.forEach { it.cancel(); yield() }
             }
         }
-        nothingLeft(client, "a")
+        awaitFree(client, "a")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `an interrupted thread`(store: Store) = store.test { client ->
-        val first = client.hour().acquire()
+    fun `an interrupted thread leaves the queue`(store: Store) = store.test { client ->
+        val holder = client.hourLock().acquire()
         repeat(20) {
             var error: Throwable? = null
             val thread = Thread { error = runCatching { client.blocking().acquire("a") }.exceptionOrNull() }
             thread.start()
-            queued(client, "a")
+            awaitWaiters(client, "a")
             thread.interrupt()
             thread.join()
             assertIs<InterruptedException>(error)
-            queued(client, "a", 0)
+            awaitWaiters(client, "a", 0)
         }
-        first.release()
-        nothingLeft(client, "a")
+        holder.release()
+        awaitFree(client, "a")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `an interrupted close gives back, and stays interrupted`(store: Store) = store.test { client ->
+    fun `an interrupted close releases the lock and keeps the interrupt flag`(store: Store) = store.test { client ->
         val lease = client.blocking().acquire("a", LockOptions().ttl(Duration.ofHours(1)))
-        val seen = CompletableFuture<Boolean>()
+        val stillInterrupted = CompletableFuture<Boolean>()
         Thread {
             Thread.currentThread().interrupt()
             lease.close()
-            seen.complete(Thread.interrupted())
+            stillInterrupted.complete(Thread.interrupted())
         }.start()
-        assertTrue(seen.join())
-        nothingLeft(client, "a")
+        assertTrue(stillInterrupted.join())
+        awaitFree(client, "a")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `a future that is cancelled`(store: Store) = store.test { client ->
+    fun `a cancelled future leaks nothing`(store: Store) = store.test { client ->
         val blocking = client.blocking()
         repeat(100) {
-            val first = blocking.acquire("a")
+            val holder = blocking.acquire("a")
             val future = blocking.acquireAsync("a")
             if (it % 2 == 0) {
-                queued(client, "a")
+                awaitWaiters(client, "a")
             }
-            first.release()
+            holder.release()
             if (!future.cancel(false)) {
-                // The grant was first: it is the caller's.
+                // The grant won the race, so the caller must release the lease.
                 future.join().close()
             }
-            nothingLeft(client, "a")
+            awaitFree(client, "a")
         }
     }
 }

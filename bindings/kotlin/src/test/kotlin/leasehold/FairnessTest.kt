@@ -11,34 +11,34 @@ import kotlinx.coroutines.yield
 import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
-/** A lock that many coroutines of one process contend for. What the order promises is tested in the core. */
+/** An unfair lock that many coroutines of one process contend for. The core's tests cover the ordering guarantees. */
 internal class FairnessTest {
     @ParameterizedTest
     @EnumSource
-    fun `coroutines pass a hot lock on`(store: Store) = store.test { client ->
-        val fences = mutableListOf<Long>()
-        val inside = AtomicInteger()
+    fun `coroutines hand off a contended unfair lock locally`(store: Store) = store.test { client ->
+        val tokens = mutableListOf<Long>()
+        val holders = AtomicInteger()
         coroutineScope {
             List(8) {
                 async {
                     repeat(20) {
                         client.lock("hot", fair = false).withLock { lease ->
-                            assertEquals(1, inside.incrementAndGet())
-                            fences.add(lease.fencingToken)
+                            assertEquals(1, holders.incrementAndGet())
+                            tokens.add(lease.fencingToken)
                             yield()
-                            inside.decrementAndGet()
+                            holders.decrementAndGet()
                         }
                     }
                 }
             }.awaitAll()
         }
-        val steps = fences.zipWithNext { before, after -> after - before }
-        assertEquals(160, fences.size)
-        assertTrue(steps.all { it > 0 }, "each has a larger fence")
-        assertTrue(1L in steps, "none went from hand to hand")
+        val increments = tokens.zipWithNext { before, after -> after - before }
+        assertEquals(160, tokens.size)
+        assertTrue(increments.all { it > 0 }, "fencing tokens must increase")
+        assertTrue(1L in increments, "expected at least one local hand-off")
         assertFailsWith<UnsupportedException> {
             client.lock("hot", fair = false, owner = client.newOwner()).acquire()
         }
-        nothingLeft(client, "hot")
+        awaitFree(client, "hot")
     }
 }

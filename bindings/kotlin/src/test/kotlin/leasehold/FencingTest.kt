@@ -26,37 +26,37 @@ import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
 /**
- * Guards refuse what a holder writes after its time, on real databases and a real Redis. Their rules are shown in
- * core/tests; here it is what Kotlin makes of them. In Java: BlockingTest.
+ * The fencing helpers reject writes from a stale holder, on real databases and a real Redis. The core's tests
+ * cover the details, and BlockingTest covers the Java API.
  */
 internal class FencingTest {
-    private val newest = (1L shl 53) - 1
+    private val maxToken = (1L shl 53) - 1
 
-    private fun superseded(fence: Long, write: () -> Unit) {
+    private fun assertSuperseded(token: Long, write: () -> Unit) {
         val error = assertFailsWith<LockLostException> { write() }
         assertEquals(LostReason.SUPERSEDED, error.reason)
-        assertContains(error.message.orEmpty(), "$fence")
+        assertContains(error.message.orEmpty(), "$token")
     }
 
-    private fun Connection.run(sql: String): Int = createStatement().use { it.executeUpdate(sql) }
+    private fun Connection.executeSql(sql: String): Int = createStatement().use { it.executeUpdate(sql) }
 
-    private fun Connection.numbers(sql: String): List<Long> = createStatement().use { statement ->
+    private fun Connection.queryLongs(sql: String): List<Long> = createStatement().use { statement ->
         statement.executeQuery(sql).use { rows -> generateSequence { if (rows.next()) rows.getLong(1) else null }.toList() }
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `an older holder is kept out, and then refused`(database: Database): Unit = database.connect().use { first ->
+    fun `a stale holder waits for the newer transaction and is then rejected`(database: Database): Unit = database.connect().use { first ->
         val second = database.connect()
-        val fences = FencingTable("fences", database.dialect)
-        repeat(2) { fences.create(first) }
-        first.run("CREATE TABLE log (fence BIGINT)")
-        assertFailsWith<InvalidInputException> { fences.validate(first, "the log", 7) }
+        val table = FencingTable("fences", database.dialect)
+        repeat(2) { table.create(first) }
+        first.executeSql("CREATE TABLE log (fence BIGINT)")
+        assertFailsWith<InvalidInputException> { table.validate(first, "the log", 7) }
         listOf(first, second).forEach { it.autoCommit = false }
-        fun append(connection: Connection, fence: Long) {
+        fun append(connection: Connection, token: Long) {
             try {
-                fences.validate(connection, "the log", fence)
-                connection.run("INSERT INTO log VALUES ($fence)")
+                table.validate(connection, "the log", token)
+                connection.executeSql("INSERT INTO log VALUES ($token)")
                 connection.commit()
             } catch (error: Exception) {
                 connection.rollback()
@@ -67,47 +67,47 @@ internal class FencingTest {
         append(first, 7)
         append(second, 9)
         append(second, 9)
-        superseded(8) { append(first, 8) }
-        // The newer one has the row; the older one asks while it does.
-        fences.validate(second, "the log", newest)
+        assertSuperseded(8) { append(first, 8) }
+        // The stale holder validates its token while the newer holder's transaction has the row locked.
+        table.validate(second, "the log", maxToken)
         runBlocking {
-            val late = async(Dispatchers.IO) { runCatching { append(first, newest - 1) } }
-            second.run("INSERT INTO log VALUES (11)")
+            val staleWrite = async(Dispatchers.IO) { runCatching { append(first, maxToken - 1) } }
+            second.executeSql("INSERT INTO log VALUES (11)")
             second.commit()
-            superseded(newest - 1) { runBlocking { late.await().getOrThrow() } }
+            assertSuperseded(maxToken - 1) { runBlocking { staleWrite.await().getOrThrow() } }
         }
-        assertEquals(listOf(7L, 7, 9, 9, 11), first.numbers("SELECT fence FROM log ORDER BY fence"))
-        fences.remove(first, "the log")
+        assertEquals(listOf(7L, 7, 9, 9, 11), first.queryLongs("SELECT fence FROM log ORDER BY fence"))
+        table.remove(first, "the log")
         append(first, 1)
         second.close()
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `a row with a column of its own`(database: Database): Unit = database.connect().use { connection ->
-        val fence = FencingColumn("fence", database.dialect)
-        connection.run("CREATE TABLE account (balance INT, ${fence.definitionSql})")
-        connection.run("INSERT INTO account (balance) VALUES (100)")
-        val update = "UPDATE account SET balance = 70, ${fence.setSql} WHERE ${fence.whereSql}"
-        val changed = listOf(7L, 7, 6, 8).map { value ->
+    fun `a fencing column rejects an update with a stale token`(database: Database): Unit = database.connect().use { connection ->
+        val column = FencingColumn("fence", database.dialect)
+        connection.executeSql("CREATE TABLE account (balance INT, ${column.definitionSql})")
+        connection.executeSql("INSERT INTO account (balance) VALUES (100)")
+        val update = "UPDATE account SET balance = 70, ${column.setSql} WHERE ${column.whereSql}"
+        val updatedRows = listOf(7L, 7, 6, 8).map { token ->
             connection.prepareStatement(update).use { statement ->
-                statement.setLong(1, value)
-                statement.setLong(2, value)
+                statement.setLong(1, token)
+                statement.setLong(2, token)
                 statement.executeUpdate()
             }
         }
-        assertEquals(listOf(1, 1, 0, 1), changed)
+        assertEquals(listOf(1, 1, 0, 1), updatedRows)
     }
 
     @Test
-    fun `a dialect and each driver's parameters`() {
-        for ((style, resource, fence) in listOf(
+    fun `generated SQL follows the dialect and parameter style`() {
+        for ((style, resource, token) in listOf(
             Triple(ParamStyle.QMARK, "?", "?"),
             Triple(ParamStyle.DOLLAR, "$1", "$2"),
             Triple(ParamStyle.NAMED, ":resource", ":fence"),
         )) {
             val table = FencingTable("f", Dialect.SQLITE, style)
-            assertContains(table.validateSql.single(), "VALUES ($resource, $fence)")
+            assertContains(table.validateSql.single(), "VALUES ($resource, $token)")
             assertEquals("DELETE FROM f WHERE resource = $resource", table.removeSql)
         }
         assertEquals(2, FencingTable("f", Dialect.MYSQL).validateSql.size)
@@ -116,17 +116,17 @@ internal class FencingTest {
     }
 
     @Test
-    fun `a gate in this process`() {
-        val gate = FencingValidator()
-        listOf(7, 7, 9, newest).forEach { gate.validate("a", it) }
-        gate.validate("b", 1)
-        superseded(newest - 1) { gate.validate("a", newest - 1) }
-        gate.remove("a")
-        gate.validate("a", 1)
+    fun `the in-process validator rejects a stale token`() {
+        val validator = FencingValidator()
+        listOf(7, 7, 9, maxToken).forEach { validator.validate("a", it) }
+        validator.validate("b", 1)
+        assertSuperseded(maxToken - 1) { validator.validate("a", maxToken - 1) }
+        validator.remove("a")
+        validator.validate("a", 1)
     }
 
     @Test
-    fun `the header`() = Store.MEMORY.test { client ->
+    fun `the HTTP header is ASCII and round-trips`() = Store.MEMORY.test { client ->
         assertEquals("Leasehold-Fence" to 412, HttpFencing.header to HttpFencing.staleStatus)
         client.withLock("größe 1;2") { lease ->
             val value = HttpFencing.format(lease)
@@ -136,8 +136,8 @@ internal class FencingTest {
     }
 
     @Test
-    fun `what is wrong is said`() {
-        for (wrong in listOf<() -> Any>(
+    fun `invalid input is rejected`() {
+        for (call in listOf<() -> Any>(
             { FencingTable("a; DROP TABLE b", Dialect.SQLITE) },
             { FencingColumn("a b", Dialect.MYSQL) },
             { HttpFencing.parse("7") },
@@ -145,66 +145,66 @@ internal class FencingTest {
             { HttpFencing.parse("0; lock=a") },
             { FencingValidator().validate("a", -1) },
             { FencingValidator().validate("a", 0) },
-            { FencingValidator().validate("a", newest + 1) },
+            { FencingValidator().validate("a", maxToken + 1) },
             { FencingValidator().validate("\uD800", 1) },
             { RedisFencing.arguments(-1, "PING") },
             { RedisFencing.arguments(0, "PING") },
         )) {
-            assertFailsWith<InvalidInputException> { wrong() }
+            assertFailsWith<InvalidInputException> { call() }
         }
     }
 
     @Test
-    fun `a Redis command with a fence`() {
-        val where = URI(Redis.get().direct)
-        Socket(where.host, where.port).use { socket ->
-            val answers = DataInputStream(socket.getInputStream())
-            fun ask(words: List<String>): String {
-                val sent = words.joinToString("", "*${words.size}\r\n") { "$${it.toByteArray().size}\r\n$it\r\n" }
-                socket.getOutputStream().write(sent.toByteArray())
+    fun `a fenced Redis command rejects a stale token`() {
+        val address = URI(Redis.get().directUrl)
+        Socket(address.host, address.port).use { socket ->
+            val input = DataInputStream(socket.getInputStream())
+            fun send(arguments: List<String>): String {
+                val request = arguments.joinToString("", "*${arguments.size}\r\n") { "$${it.toByteArray().size}\r\n$it\r\n" }
+                socket.getOutputStream().write(request.toByteArray())
                 @Suppress("DEPRECATION")
-                val line = answers.readLine()
+                val line = input.readLine()
                 return when (line[0]) {
                     '-' -> throw IllegalStateException(line.drop(1))
-                    '$' -> String(answers.readNBytes(line.drop(1).toInt() + 2)).trim()
+                    '$' -> String(input.readNBytes(line.drop(1).toInt() + 2)).trim()
                     else -> line.drop(1)
                 }
             }
-            fun guarded(fence: Long, vararg command: String): String {
+            fun sendFenced(token: Long, vararg command: String): String {
                 val keys = RedisFencing.keys("{stock}:fence", "{stock}:left")
-                return ask(listOf("EVAL", RedisFencing.script, "${keys.size}") + keys + RedisFencing.arguments(fence, *command))
+                return send(listOf("EVAL", RedisFencing.script, "${keys.size}") + keys + RedisFencing.arguments(token, *command))
             }
-            fun sell(fence: Long) = guarded(fence, "DECRBY", "{stock}:left", "1")
-            ask(listOf("SET", "{stock}:left", "10"))
-            assertEquals(listOf("9", "8", "7"), listOf(7, 7, newest).map(::sell))
-            assertTrue(RedisFencing.isStaleTokenError(assertFailsWith<IllegalStateException> { sell(newest - 1) }))
-            assertEquals("7", ask(listOf("GET", "{stock}:left")))
-            assertEquals("$newest", ask(listOf("GET", "{stock}:fence")))
-            // Another error is none of the fence's.
-            assertFalse(RedisFencing.isStaleTokenError(assertFailsWith<IllegalStateException> { guarded(newest, "NOSUCH") }))
+            fun sell(token: Long) = sendFenced(token, "DECRBY", "{stock}:left", "1")
+            send(listOf("SET", "{stock}:left", "10"))
+            assertEquals(listOf("9", "8", "7"), listOf(7, 7, maxToken).map(::sell))
+            assertTrue(RedisFencing.isStaleTokenError(assertFailsWith<IllegalStateException> { sell(maxToken - 1) }))
+            assertEquals("7", send(listOf("GET", "{stock}:left")))
+            assertEquals("$maxToken", send(listOf("GET", "{stock}:fence")))
+            // Other errors are not mistaken for a stale token.
+            assertFalse(RedisFencing.isStaleTokenError(assertFailsWith<IllegalStateException> { sendFenced(maxToken, "NOSUCH") }))
         }
     }
 }
 
-/** A database of our own (testkit/src/bin/database.rs). */
+/** A database server for the tests (testkit/src/bin/database.rs). */
 internal enum class Database(val dialect: Dialect, private val options: String) {
     POSTGRESQL(Dialect.POSTGRESQL, ""),
     MARIADB(Dialect.MYSQL, "?sslMode=disable");
 
-    /** One for all tests; or why there is none. It ends with its standard input, and so with us. */
-    private val found: Result<URI> by lazy { runCatching { start() } }
+    /** The server that all tests share. It exits when its stdin is closed, and therefore with this JVM. */
+    private val server: Result<URI> by lazy { runCatching { start() } }
 
     private fun start(): URI {
         val name = name.lowercase()
-        val line = testkit("database", name).inputReader().readLine() ?: fail("$name has ended")
+        val line = startTestkit("database", name).inputReader().readLine() ?: fail("the $name helper has exited")
         check(line.startsWith("ready ")) { line.removePrefix("absent ") }
         return URI(line.removePrefix("ready "))
     }
 
-    /** A connection; without the server the test is ignored, or fails where REQUIRE names it. */
+    /** Opens a connection. See [assumeAvailable] for what happens if the server cannot start. */
     fun connect(): Connection {
         val name = name.lowercase()
-        val url = available(name, found)
+        val url = assumeAvailable(name, server)
         return DriverManager.getConnection("jdbc:$name://${url.host}:${url.port}${url.path}$options", url.userInfo, "")
     }
 }

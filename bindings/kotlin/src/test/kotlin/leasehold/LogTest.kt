@@ -24,7 +24,7 @@ internal class LogTest {
     }
 
     @Test
-    fun `a lost lease is a warning`() = Store.MEMORY.test { client ->
+    fun `a lost lease is logged as a warning`() = Store.MEMORY.test { client ->
         val lease = client.lock("logged", ttl = 1.hours).acquire()
         client.forceRelease("logged", "a test")
         assertFailsWith<LockLostException> { lease.extend(1.hours) }
@@ -44,9 +44,9 @@ internal class LogTest {
 
     @Test
     fun `without a provider, an unreachable lease is reported on stderr`() {
-        val end = run("leasehold.TestExitKt", "memory://", "unreachable")
-        assertEquals(0, end.code)
-        assertContains(end.err, "is unreachable but was never released")
-        assertFalse("SLF4J" in end.err, end.err)
+        val result = runMain("leasehold.ChildMainKt", "memory://", "unreachable-lease")
+        assertEquals(0, result.exitCode)
+        assertContains(result.stderr, "is unreachable but was never released")
+        assertFalse("SLF4J" in result.stderr, result.stderr)
     }
 }

@@ -35,157 +35,157 @@ import org.junit.jupiter.api.BeforeEach
 import org.junit.jupiter.api.Test
 
 /**
- * A real Redis on a network that fails: what a coroutine that holds a lock is told, and when.
+ * How and when a holder learns that its lease is lost. The tests use a real Redis behind a fault proxy.
  *
- * The lock is kept by a thread that the JVM's can't hold up. So a dispatcher that is blocked costs
- * nobody the lock; and where it is lost at the same time, the first look says so.
+ * A native thread renews the leases, so a blocked dispatcher does not cause a loss. If a lease is lost while the
+ * dispatcher is blocked, the next check of `isHeld` reports it.
  */
 internal class LossTest {
-    /** Short enough to be waited out. */
-    private val ttl = 1.seconds
+    /** For leases that a test lets expire. */
+    private val shortTtl = 1.seconds
 
-    /** Where the lease must survive: a busy machine may stand still for two thirds of it. */
-    private val kept = 3.seconds
+    /** For leases that must stay held. It tolerates a stall of two thirds of the ttl on a busy machine. */
+    private val safeTtl = 3.seconds
 
-    /** What a loaded machine may add. */
+    /** The extra delay that timing assertions allow for a busy machine. */
     private val slack = 2.seconds
     private lateinit var redis: Redis
 
     @BeforeEach
-    fun find() {
+    fun startRedis() {
         redis = Redis.get()
     }
 
     @AfterEach
-    fun heal() = listOf("heal", "plug", "wake", "admin FLUSHALL").forEach { redis.tell(it) }
+    fun resetRedis() = listOf("heal", "plug", "wake", "admin FLUSHALL").forEach { redis.sendBlocking(it) }
 
-    private fun on(body: suspend (client: Client, other: Client) -> Unit) {
-        val client = Leasehold.connect(redis.url)
-        // Another program, on a network that doesn't fail.
-        val other = Leasehold.connect(redis.direct)
+    private fun test(body: suspend (client: Client, other: Client) -> Unit) {
+        val client = Leasehold.connect(redis.proxyUrl)
+        // This client bypasses the proxy, so faults do not affect it.
+        val other = Leasehold.connect(redis.directUrl)
         runBlocking(Dispatchers.Default) {
             body(client, other)
-            redis.say("heal")
+            redis.send("heal")
             client.close()
             other.close()
         }
     }
 
     @Test
-    fun `cut off in a body, which is cancelled`() = on { client, other ->
-        val told = AtomicReference<Throwable>()
+    fun `a partition cancels the body`() = test { client, other ->
+        val childCancellation = AtomicReference<Throwable>()
         var start = TimeSource.Monotonic.markNow()
-        var remaining = ttl
-        var fence = 0L
+        var remaining = shortTtl
+        var token = 0L
         val error = assertFailsWith<LockLostException> {
-            client.withLock("a", ttl = ttl) { lease ->
-                redis.say("black-hole")
+            client.withLock("a", ttl = shortTtl) { lease ->
+                redis.send("black-hole")
                 start = TimeSource.Monotonic.markNow()
                 remaining = lease.remaining
-                fence = lease.fencingToken
-                assertTrue(remaining <= ttl)
-                // What the body started is cancelled, too.
+                token = lease.fencingToken
+                assertTrue(remaining <= shortTtl)
+                // Child coroutines of the body are cancelled too.
                 launch {
                     try {
                         awaitCancellation()
                     } catch (error: CancellationException) {
-                        assertTrue(!lease.isHeld, "told before the lease ended")
-                        told.set(error)
+                        assertTrue(!lease.isHeld, "cancelled while the lease was still held")
+                        childCancellation.set(error)
                         throw error
                     }
                 }
-                delay(PATIENCE)
+                delay(HANG_TIMEOUT)
             }
         }
-        assertTrue(start.elapsedNow() <= remaining + slack, "${start.elapsedNow()} after $remaining")
+        assertTrue(start.elapsedNow() <= remaining + slack, "took ${start.elapsedNow()} with $remaining left on the lease")
         assertEquals(listOf("LOCK_LOST", LostReason.STORE_UNREACHABLE, "a"), listOf(error.code, error.reason, error.lock))
-        assertIs<LockLostException>(generateSequence(told.get()) { it.cause }.first { it is LockLostException })
-        redis.say("heal")
-        other.withLock("a", wait = PATIENCE) { assertTrue(it.fencingToken > fence) }
+        assertIs<LockLostException>(generateSequence(childCancellation.get()) { it.cause }.first { it is LockLostException })
+        redis.send("heal")
+        other.withLock("a", wait = HANG_TIMEOUT) { assertTrue(it.fencingToken > token) }
     }
 
     @Test
-    fun `a body without a dispatcher cleans up where it may wait`() = on { client, _ ->
-        val cleaning = CompletableDeferred<String>()
+    fun `an unconfined body does not clean up on the dispatcher thread`() = test { client, _ ->
+        val cleanupThread = CompletableDeferred<String>()
         assertFailsWith<LockLostException> {
             withContext(Dispatchers.Unconfined) {
                 client.withLock("a", ttl = 200.milliseconds, renew = false) {
                     try {
                         awaitCancellation()
                     } finally {
-                        cleaning.complete(Thread.currentThread().name)
+                        cleanupThread.complete(Thread.currentThread().name)
                     }
                 }
             }
         }
-        // On that thread all news would wait for it.
-        val thread = cleaning.await()
+        // Blocking cleanup code on that thread would delay all other completions.
+        val thread = cleanupThread.await()
         assertTrue("leasehold-dispatcher" !in thread, thread)
     }
 
     @Test
-    fun `the next holder never believes at the same time`() = on { client, other ->
-        val lease = client.lock("a", ttl = ttl).acquire()
+    fun `a partitioned holder stops before the next one starts`() = test { client, other ->
+        val lease = client.lock("a", ttl = shortTtl).acquire()
         coroutineScope {
-            val rival = async {
-                other.lock("a", wait = PATIENCE).acquire().also {
-                    // The one thing that must never be: at this moment both believe.
+            val waiter = async {
+                other.lock("a", wait = HANG_TIMEOUT).acquire().also {
+                    // Mutual exclusion: the two leases must never be valid at the same time.
                     assertTrue(!lease.isHeld)
                 }
             }
-            queued(other, "a")
-            redis.say("black-hole")
-            val event = withTimeout(PATIENCE) { lease.events.first() }
+            awaitWaiters(other, "a")
+            redis.send("black-hole")
+            val event = withTimeout(HANG_TIMEOUT) { lease.events.first() }
             assertEquals(LeaseEvent.Lost(LostReason.STORE_UNREACHABLE), event)
             assertTrue(!lease.isHeld)
-            val theirs = rival.await()
-            assertTrue(theirs.fencingToken > lease.fencingToken)
-            redis.say("heal")
+            val nextLease = waiter.await()
+            assertTrue(nextLease.fencingToken > lease.fencingToken)
+            redis.send("heal")
             assertEquals(ReleaseStatus.LOST, lease.release())
-            assertEquals(ReleaseStatus.RELEASED, theirs.release())
+            assertEquals(ReleaseStatus.RELEASED, nextLease.release())
         }
     }
 
     @Test
-    fun `the body's own error is not masked by the loss`() = on { client, _ ->
-        val mine = IllegalStateException("mine")
+    fun `a loss does not mask the body's exception`() = test { client, _ ->
+        val bodyError = IllegalStateException("from the body")
         val error = assertFailsWith<IllegalStateException> {
-            client.withLock("a", ttl = ttl) {
-                redis.say("black-hole")
+            client.withLock("a", ttl = shortTtl) {
+                redis.send("black-hole")
                 try {
                     awaitCancellation()
                 } catch (_: CancellationException) {
-                    throw mine
+                    throw bodyError
                 }
             }
         }
-        // Coroutines may copy an exception on its way, and then keep the first as its cause.
-        assertTrue(error === mine || error.cause === mine)
+        // Stack trace recovery may copy the exception and keep the original as its cause.
+        assertTrue(error === bodyError || error.cause === bodyError)
     }
 
     @Test
-    fun `the caller's cancellation is not taken for a loss`() = on { client, _ ->
-        val reason = CancellationException("the caller's")
+    fun `the caller's cancellation is not reported as a loss`() = test { client, _ ->
+        val reason = CancellationException("cancelled by the caller")
         coroutineScope {
-            val job = async { client.withLock("a", ttl = ttl) { awaitCancellation() } }
-            eventually("held") { client.isLocked("a") }
-            redis.say("black-hole")
+            val job = async { client.withLock("a", ttl = shortTtl) { awaitCancellation() } }
+            eventually("the lock to be held") { client.isLocked("a") }
+            redis.send("black-hole")
             job.cancel(reason)
             val error = runCatching { job.await() }.exceptionOrNull()
             assertIs<CancellationException>(error)
-            assertEquals("the caller's", error.message)
+            assertEquals("cancelled by the caller", error.message)
         }
     }
 
     @Test
-    fun `a blocked dispatcher keeps its lock`() = on { client, other ->
-        Executors.newSingleThreadExecutor().asCoroutineDispatcher().use { single ->
-            withContext(single) {
-                client.withLock("a", ttl = kept) { lease ->
-                    Thread.sleep((kept * 2).inWholeMilliseconds)
+    fun `a blocked dispatcher keeps its lock`() = test { client, other ->
+        Executors.newSingleThreadExecutor().asCoroutineDispatcher().use { dispatcher ->
+            withContext(dispatcher) {
+                client.withLock("a", ttl = safeTtl) { lease ->
+                    Thread.sleep((safeTtl * 2).inWholeMilliseconds)
                     assertTrue(lease.isHeld, "${lease.lostReason}")
                     assertEquals(lease.fencingToken, other.inspect("a").holders.firstOrNull()?.fencingToken)
-                    // Nothing that was put off meanwhile says otherwise.
+                    // Tasks that were delayed while the thread was blocked must not report a loss either.
                     delay(50.milliseconds)
                     assertTrue(lease.isHeld)
                 }
@@ -194,14 +194,14 @@ internal class LossTest {
     }
 
     @Test
-    fun `a blocked dispatcher knows of its loss at the first look`() = on { client, _ ->
-        Executors.newSingleThreadExecutor().asCoroutineDispatcher().use { single ->
-            withContext(single) {
+    fun `isHeld reports a loss even if the dispatcher is blocked`() = test { client, _ ->
+        Executors.newSingleThreadExecutor().asCoroutineDispatcher().use { dispatcher ->
+            withContext(dispatcher) {
                 assertFailsWith<LockLostException> {
-                    client.withLock("a", ttl = ttl) { lease ->
-                        redis.tell("black-hole")
-                        Thread.sleep((ttl * 3).inWholeMilliseconds)
-                        assertTrue(!lease.isHeld, "the first look")
+                    client.withLock("a", ttl = shortTtl) { lease ->
+                        redis.sendBlocking("black-hole")
+                        Thread.sleep((shortTtl * 3).inWholeMilliseconds)
+                        assertTrue(!lease.isHeld, "the first check must report the loss")
                         assertSame(LostReason.STORE_UNREACHABLE, lease.lostReason)
                     }
                 }
@@ -210,77 +210,77 @@ internal class LossTest {
     }
 
     @Test
-    fun `an attempt that is cut off ends with its wait, or its caller`() = on { client, other ->
+    fun `a partitioned attempt ends on timeout or cancellation`() = test { client, other ->
         val first = other.lock("a").acquire()
         client.ping()
-        redis.say("black-hole")
+        redis.send("black-hole")
         val start = TimeSource.Monotonic.markNow()
         assertFailsWith<LockException> { client.lock("a", wait = 200.milliseconds).acquire() }
         assertFailsWith<CancellationException> { withTimeout(200.milliseconds) { client.lock("a").acquire() } }
         assertTrue(start.elapsedNow() < 400.milliseconds + slack)
-        redis.say("heal")
+        redis.send("heal")
         first.release()
-        queued(other, "a", 0)
-        other.withLock("a", wait = PATIENCE) { assertTrue(it.isHeld) }
+        awaitWaiters(other, "a", 0)
+        other.withLock("a", wait = HANG_TIMEOUT) { assertTrue(it.isHeld) }
     }
 
     @Test
-    fun `a release that is cut off goes on in the background`() = on { client, other ->
+    fun `a partitioned release continues in the background`() = test { client, other ->
         val lease = client.lock("a", ttl = 1.hours).acquire()
-        redis.say("black-hole")
+        redis.send("black-hole")
         val start = TimeSource.Monotonic.markNow()
         assertEquals(ReleaseStatus.PENDING, lease.release())
         assertTrue(start.elapsedNow() < 1.seconds + slack)
-        redis.say("heal")
-        other.withLock("a", wait = PATIENCE) { assertTrue(it.fencingToken > lease.fencingToken) }
+        redis.send("heal")
+        other.withLock("a", wait = HANG_TIMEOUT) { assertTrue(it.fencingToken > lease.fencingToken) }
     }
 
     @Test
-    fun `a callback that throws spoils neither a release nor the body's own error`() = on { client, other ->
+    fun `a throwing onLost callback affects neither the release nor the body's exception`() = test { client, other ->
         val lease = client.lock("a", ttl = 1.hours).acquire()
         assertEquals(lease.fencingToken, other.forceRelease("a", "a test"))
-        // The eviction is heard of at a renewal.
+        // The holder learns of a force release at its next renewal.
         assertFailsWith<LockLostException> { lease.extend(1.hours) }
         assertEquals(LeaseEvent.Lost(LostReason.REVOKED), lease.events.first())
-        val told = mutableListOf<LostReason>()
-        // Lost already: it is called here.
+        val reasons = mutableListOf<LostReason>()
+        // The lease is already lost, so the callback runs immediately.
         lease.onLost {
-            told.add(it)
-            error("the callback's")
+            reasons.add(it)
+            error("from the callback")
         }
-        assertEquals(listOf(LostReason.REVOKED), told)
+        assertEquals(listOf(LostReason.REVOKED), reasons)
         assertEquals(ReleaseStatus.LOST, lease.release())
-        val mine = IllegalStateException("mine")
+        val bodyError = IllegalStateException("from the body")
         val error = assertFailsWith<IllegalStateException> {
             client.withLock("a", ttl = 1.hours) { second ->
-                second.onLost { error("the callback's") }
+                second.onLost { error("from the callback") }
                 other.forceRelease("a", "a test")
-                // Fails, or is cancelled with the body.
+                // This call either fails or is cancelled with the body.
                 runCatching { second.extend(1.hours) }
-                throw mine
+                throw bodyError
             }
         }
-        assertTrue(error === mine || error.cause === mine, "$error")
+        assertTrue(error === bodyError || error.cause === bodyError, "$error")
     }
 
     @Test
-    fun `nobody listens for the loss of a lease that is over`() = on { client, _ ->
+    fun `loss listeners are removed when a lease is released or unreachable`() = test { client, _ ->
         val before = Dispatcher.lossListenerCount
         repeat(100) { client.withLock("a") {} }
         val lease = client.lock("a").acquire()
         lease.release()
         lease.onLost {}
         assertEquals(LeaseEvent.Released(ReleaseStatus.RELEASED), lease.events.first())
-        assertTrue(Dispatcher.lossListenerCount <= before, "${Dispatcher.lossListenerCount} listen, before it were $before")
+        assertTrue(Dispatcher.lossListenerCount <= before, "${Dispatcher.lossListenerCount} listeners, up from $before")
         withTimeoutOrNull(200.milliseconds) { client.lock("a").acquire().events.first() }
-        eventually("a lease that is forgotten listens no more") {
+        eventually("the listener of the unreachable lease to be removed") {
             System.gc()
             Dispatcher.lossListenerCount <= before
         }
     }
 
     @Test
-    fun `an unreachable lease stays held, with one warning`() = on { client, other ->
+    fun `an unreachable lease stays held, with one warning`() = test { client, other ->
         val warnings = ConcurrentLinkedQueue<String>()
         val logger = Logger.getLogger("leasehold")
         logger.filter = Filter { record -> "unreachable-" !in record.message || !warnings.add(record.message) }
@@ -292,7 +292,7 @@ internal class LossTest {
                 System.gc()
                 warnings.size >= 3
             }
-            // Longer than the store keeps a lease that is not renewed.
+            // The wait is longer than the store would keep the lease without renewal.
             assertFailsWith<LockTimeoutException> { other.lock("unreachable-a", wait = 2.seconds).acquire() }
             assertEquals(4, other.list("unreachable-").size)
             assertEquals(3, warnings.size)
@@ -302,36 +302,38 @@ internal class LossTest {
     }
 
     @Test
-    fun `whoever is to be told of a loss keeps the lease`() = on { client, other ->
-        val told = CompletableDeferred<LostReason>()
-        client.lock("a", ttl = kept).acquire().onLost { told.complete(it) }
+    fun `an onLost callback survives garbage collection`() = test { client, other ->
+        val lostReason = CompletableDeferred<LostReason>()
+        client.lock("a", ttl = safeTtl).acquire().onLost { lostReason.complete(it) }
         repeat(5) {
             System.gc()
             delay(20.milliseconds)
         }
         assertTrue(other.isLocked("a"))
         other.forceRelease("a", reason = "a test")
-        assertEquals(LostReason.REVOKED, withTimeout(PATIENCE) { told.await() })
+        assertEquals(LostReason.REVOKED, withTimeout(HANG_TIMEOUT) { lostReason.await() })
     }
 
     @Test
     @OptIn(DelicateCoroutinesApi::class)
-    fun `what runs under a lock keeps it, though nobody refers to that`() = on { client, other ->
-        val told = ConcurrentLinkedQueue<String>()
-        val inside = CompletableDeferred<Unit>()
+    fun `an unreferenced coroutine keeps its lock and is notified of a loss`() = test { client, other ->
+        val notified = ConcurrentLinkedQueue<String>()
+        val entered = CompletableDeferred<Unit>()
         GlobalScope.launch {
-            runCatching { client.lock("a", ttl = kept).withLock {
-                    inside.complete(Unit)
+            runCatching {
+                client.lock("a", ttl = safeTtl).withLock {
+                    entered.complete(Unit)
                     awaitCancellation()
-                } }
-            told.add("a")
+                }
+            }
+            notified.add("a")
         }
         GlobalScope.launch {
-            client.lock("b", ttl = kept).acquire().events.first()
-            told.add("b")
+            client.lock("b", ttl = safeTtl).acquire().events.first()
+            notified.add("b")
         }
-        inside.await()
-        eventually("b is held") { other.isLocked("b") }
+        entered.await()
+        eventually("lock b to be held") { other.isLocked("b") }
         repeat(5) {
             System.gc()
             delay(20.milliseconds)
@@ -339,17 +341,17 @@ internal class LossTest {
         for (name in listOf("a", "b")) {
             assertTrue(other.isLocked(name))
             other.forceRelease(name, reason = "a test")
-            eventually("$name is told") { name in told }
+            eventually("the holder of $name to be notified") { name in notified }
         }
     }
 
     @Test
-    fun `an unreachable server is named, its password isn't`() = on { _, _ ->
-        redis.say("unplug")
-        val client = Leasehold.connect(redis.url.replace("://", "://locks:c4n4ry@"))
+    fun `a connection error names the server but not the password`() = test { _, _ ->
+        redis.send("unplug")
+        val client = Leasehold.connect(redis.proxyUrl.replace("://", "://locks:c4n4ry@"))
         val error = assertFailsWith<StoreUnavailableException> { client.lock("a").acquire() }
         assertTrue("127.0.0.1" in error.message.orEmpty())
         assertTrue("c4n4ry" !in "${error.stackTraceToString()} ${client.url} $client")
-        redis.say("plug")
+        redis.send("plug")
     }
 }

@@ -23,23 +23,23 @@ import kotlinx.coroutines.runBlocking
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.io.TempDir
 
-/** Locks by name from one configuration. The rules are shown in core/tests/system/manager. */
+/** The Kotlin API of the manager, which configures locks by name. The core's tests cover the details. */
 internal class ManagerTest {
     @TempDir
-    lateinit var folder: Path
+    lateinit var directory: Path
 
-    private val local get() = "sqlite://$folder/locks.db"
+    private val localUrl get() = "sqlite://$directory/locks.db"
 
     private fun toml() = """
         [stores.main]
         url = "memory://${UUID.randomUUID()}"
         [stores.local]
-        url = "$local"
+        url = "$localUrl"
 
         [defaults]
         store = "main"
         ttl = "20s"
-        note = "by default"
+        note = "from the defaults"
 
         [prefix."report:"]
         store = "local"
@@ -62,44 +62,44 @@ internal class ManagerTest {
     }
 
     @Test
-    fun `the configuration says what a name is`() = test { manager ->
+    fun `the configuration sets the type, store and options of each name`() = test { manager ->
         manager.lock("a").withLock { lease ->
             assertTrue(lease.remaining <= 20.seconds)
             assertTrue(manager.isLocked("a"))
             val holder = assertNotNull(manager.holder("a"))
             assertEquals(lease.fencingToken, holder.fencingToken)
-            val expected = listOf("kotlin", "by default", ProcessHandle.current().pid().toInt())
+            val expected = listOf("kotlin", "from the defaults", ProcessHandle.current().pid().toInt())
             assertEquals(expected, holder.client.run { listOf(language, note, pid) })
         }
         assertNull(manager.holder("a"))
-        manager.lock("report:1", ttl = 5.seconds, note = "said here").withLock { lease ->
+        manager.lock("report:1", ttl = 5.seconds, note = "from the caller").withLock { lease ->
             assertTrue(lease.remaining <= 5.seconds)
             assertFailsWith<LockTimeoutException> { manager.lock("report:1").acquire() }
-            // In the other store, by its plain name.
-            val held = assertNotNull(Leasehold.connect(local).inspect("report:1").holders.firstOrNull())
-            assertEquals(lease.fencingToken to "said here", held.fencingToken to held.client.note)
+            // The lock is in the store that its prefix selects, under the same name.
+            val holder = assertNotNull(Leasehold.connect(localUrl).inspect("report:1").holders.firstOrNull())
+            assertEquals(lease.fencingToken to "from the caller", holder.fencingToken to holder.client.note)
             assertEquals(listOf("local" to "report:1"), manager.list().map { it.store to it.lock.name })
         }
         val readers = List(2) { manager.rwlock("prices").read().acquire() }
         assertNull(manager.rwlock("prices").write().tryAcquire())
-        val slots = manager.semaphore("workers")
-        assertEquals(3, slots.capacity)
-        val all = slots.permits(3).acquire()
-        slots.resize(4)
-        slots.permits().withLock { }
-        (readers + all).forEach { it.release() }
+        val semaphore = manager.semaphore("workers")
+        assertEquals(3, semaphore.capacity)
+        val permits = semaphore.permits(3).acquire()
+        semaphore.resize(4)
+        semaphore.permits().withLock { }
+        (readers + permits).forEach { it.release() }
         assertFailsWith<InvalidInputException> { manager.lock("workers") }
         assertFailsWith<InvalidInputException> { manager.semaphore("a") }
         assertFailsWith<InvalidInputException> { Leasehold.connect("memory://").acquireAll(listOf(manager.lock("a"))) }
     }
 
     @Test
-    fun `a lock is taken away`() = test { manager ->
+    fun `revoke and forceRelease end a lease`() = test { manager ->
         val lease = manager.lock("a").acquire()
         coroutineScope {
-            val heard = async(start = CoroutineStart.UNDISPATCHED) { lease.releaseRequests.first() }
+            val request = async(start = CoroutineStart.UNDISPATCHED) { lease.releaseRequests.first() }
             val revoked = manager.revoke("a", "now", 1.seconds)
-            assertEquals("now", heard.await().reason)
+            assertEquals("now", request.await().reason)
             assertEquals(RequestReleaseStatus.FORCE_RELEASED to lease.fencingToken, revoked.status to revoked.fencingToken)
         }
         assertFailsWith<LockLostException> { lease.extend(20.seconds) }
@@ -111,8 +111,8 @@ internal class ManagerTest {
     }
 
     @Test
-    fun `what is not permitted is refused and told`() = runBlocking {
-        val audit = folder.resolve("audit.jsonl")
+    fun `actions without permission are rejected and audited`() = runBlocking {
+        val audit = directory.resolve("audit.jsonl")
         val manager = Manager.fromToml("stores.main.url = \"memory://\"", audit = audit)
         manager.lock("a").withLock { lease ->
             assertFailsWith<UnsupportedException> { manager.forceRelease("a", "now") }
@@ -123,29 +123,29 @@ internal class ManagerTest {
     }
 
     @Test
-    fun `what is wrong is named, without a secret`() {
+    fun `configuration errors name the problem and omit credentials`() {
         val stores = "stores.m.url = \"memory://\"\n"
-        for ((text, part) in listOf(
+        for ((text, messagePart) in listOf(
             "" to "no store",
             "$stores nmae.x = 1" to "nmae",
             "stores.m.url = \"redis://u:canary@host:port\"" to "store",
             "$stores defaults.store = \"redis://u:canary@host\"" to "no store",
         )) {
             val error = assertFailsWith<InvalidInputException> { Manager.fromToml(text) }
-            assertContains(assertNotNull(error.message), part)
+            assertContains(assertNotNull(error.message), messagePart)
             assertTrue("canary" !in "$error")
         }
-        val path = folder.resolve("locks.toml")
+        val path = directory.resolve("locks.toml")
         assertFailsWith<StoreFailedException> { Manager.fromFile(path) }
         path.writeText("stores = 1\n")
         assertContains("${assertFailsWith<InvalidInputException> { Manager.fromFile(path) }}", "line 1")
     }
 
     @Test
-    fun `usage and health`() = runBlocking {
-        val nowhere = Files.createFile(folder.resolve("file"))
+    fun `usage and health are reported`() = runBlocking {
+        val notADirectory = Files.createFile(directory.resolve("file"))
         val manager = Manager.fromToml(
-            "stores.good.url = \"memory://\"\nstores.bad.url = \"sqlite://$nowhere/locks.db\"\ndefaults.store = \"good\"",
+            "stores.good.url = \"memory://\"\nstores.bad.url = \"sqlite://$notADirectory/locks.db\"\ndefaults.store = \"good\"",
         )
         assertNull(manager.usage("a"))
         val lease = manager.lock("a").acquire()
@@ -163,22 +163,22 @@ internal class ManagerTest {
     }
 
     @Test
-    fun `by calls that block`() {
+    fun `the blocking API works`() {
         Manager.fromToml(toml()).blocking().use { manager ->
-            val lock = manager.lock("a", LockOptions().note("said here"))
+            val lock = manager.lock("a", LockOptions().note("from the caller"))
             manager.withLock(lock) { lease ->
                 assertTrue(lease.remaining <= JavaDuration.ofSeconds(20))
-                assertEquals("said here", manager.holder("a")?.client?.note)
+                assertEquals("from the caller", manager.holder("a")?.client?.note)
                 assertTrue(manager.tryAcquire(manager.lock("a")).isEmpty)
                 assertEquals(RequestReleaseStatus.STILL_HELD, manager.requestRelease("a", "now", JavaDuration.ofMillis(20)).status)
                 assertEquals(listOf("a"), manager.list().map { it.lock.name })
             }
-            val slots = manager.semaphore("workers")
-            manager.acquire(slots.permits(3)).use {
-                assertTrue(manager.resize(slots, 4) > 0)
-                manager.tryAcquire(slots.permits()).orElseThrow().close()
+            val semaphore = manager.semaphore("workers")
+            manager.acquire(semaphore.permits(3)).use {
+                assertTrue(manager.resize(semaphore, 4) > 0)
+                manager.tryAcquire(semaphore.permits()).orElseThrow().close()
             }
-            // The options may be those that readers are asked for with.
+            // The write lock is exclusive even if the options specify shared mode.
             val prices = manager.rwlock("prices", LockOptions().shared())
             manager.acquire(prices.write()).use { assertTrue(manager.tryAcquire(prices.read()).isEmpty) }
             assertTrue(!manager.isLocked("a"))

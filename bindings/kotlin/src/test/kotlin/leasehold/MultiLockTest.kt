@@ -31,20 +31,20 @@ import kotlinx.coroutines.yield
 import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
-/** Locks that are taken together. The rules are shown in core/tests/api/multi.rs; here it is what Kotlin makes of them. */
+/** The Kotlin API for acquiring multiple locks together. The core's tests cover the details. */
 internal class MultiLockTest {
     private val names = listOf("d", "b", "a", "c")
 
     private fun Client.locks(names: List<String> = this@MultiLockTest.names, ttl: Duration = 1.hours) = names.map { lock(it, ttl = ttl) }
 
-    private suspend fun Client.held() = list().filter { it.holders.firstOrNull() != null }.map { it.name }
+    private suspend fun Client.heldNames() = list().filter { it.holders.firstOrNull() != null }.map { it.name }
 
     @ParameterizedTest
     @EnumSource
-    fun `all are held in the body`(store: Store) = store.test { client ->
-        val done = client.withLocks(client.locks(ttl = 20.seconds)) { leases ->
+    fun `withLocks holds all locks during the body`(store: Store) = store.test { client ->
+        val released = client.withLocks(client.locks(ttl = 20.seconds)) { leases ->
             assertEquals(names, leases.map { it.name })
-            assertEquals(names.sorted(), client.held())
+            assertEquals(names.sorted(), client.heldNames())
             assertTrue(leases.isHeld && leases.size == 4)
             assertTrue(leases.remaining > 15.seconds && leases.remaining <= 20.seconds, "${leases.remaining}")
             for (lease in leases) {
@@ -55,71 +55,71 @@ internal class MultiLockTest {
             leases.extend(60.seconds)
             assertTrue(leases.all { it.remaining > 50.seconds })
             assertNull(client.tryAcquireAll(client.locks(listOf("x", "a"))))
-            assertEquals(names.sorted(), client.held(), "x was left alone")
+            assertEquals(names.sorted(), client.heldNames(), "x must not stay locked")
             assertEquals("<MultiLease of \"d, b, a, c\", held>", "$leases")
             leases
         }
-        assertEquals(emptyList(), client.held())
-        assertEquals(ReleaseStatus.ALREADY_RELEASED, done.release())
-        assertFalse(done.isHeld || done.any { it.isHeld })
-        assertNull(done.lostReason)
+        assertEquals(emptyList(), client.heldNames())
+        assertEquals(ReleaseStatus.ALREADY_RELEASED, released.release())
+        assertFalse(released.isHeld || released.any { it.isHeld })
+        assertNull(released.lostReason)
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `each of them ends when all are given back`(store: Store) = store.test { client ->
+    fun `releasing a multi-lease sends an event to each lease`(store: Store) = store.test { client ->
         val leases = client.acquireAll(client.locks())
         coroutineScope {
-            val heard = leases.map { async(start = CoroutineStart.UNDISPATCHED) { it.events.first() } }
+            val events = leases.map { async(start = CoroutineStart.UNDISPATCHED) { it.events.first() } }
             leases.release()
-            assertEquals(names.map { LeaseEvent.Released(ReleaseStatus.RELEASED) }, heard.map { it.await() })
+            assertEquals(names.map { LeaseEvent.Released(ReleaseStatus.RELEASED) }, events.map { it.await() })
         }
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `kinds and options are mixed`(store: Store) = store.test { client ->
+    fun `lock modes and options can be mixed`(store: Store) = store.test { client ->
         val leases = client.acquireAll(
             listOf(
                 client.rwlock("prices", ttl = 10.seconds).read(),
                 client.semaphore("slots", 5, ttl = 50.seconds).permits(2),
-                client.lock("alone", note = "mixed"),
+                client.lock("exclusive", note = "mixed"),
             ),
-            wait = PATIENCE,
+            wait = HANG_TIMEOUT,
         )
         assertEquals(listOf(LockMode.SHARED, LockMode.PERMITS, LockMode.EXCLUSIVE), leases.map { it.mode })
         assertTrue(leases[0].remaining <= 10.seconds && leases[1].remaining > 40.seconds)
-        assertEquals("mixed", client.inspect("alone").holders.firstOrNull()?.client?.note)
+        assertEquals("mixed", client.inspect("exclusive").holders.firstOrNull()?.client?.note)
         assertEquals(ReleaseStatus.RELEASED, leases.release())
         assertEquals(LeaseEvent.Released(ReleaseStatus.RELEASED), leases.events.first())
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `one is given back alone, and taken apart they stay held`(store: Store) = store.test { client ->
-        val (one, other) = client.acquireAll(client.locks(listOf("a", "b")))
-        val gone = WeakReference(Any())
-        while (gone.get() != null) {
+    fun `leases outlive their multi-lease and can be released separately`(store: Store) = store.test { client ->
+        val (first, second) = client.acquireAll(client.locks(listOf("a", "b")))
+        val sentinel = WeakReference(Any())
+        while (sentinel.get() != null) {
             System.gc()
         }
-        assertTrue(one.isHeld && other.isHeld)
-        assertEquals(ReleaseStatus.RELEASED, one.release())
-        assertEquals(listOf("b"), client.held())
-        assertEquals(ReleaseStatus.RELEASED, other.release())
-        assertEquals(emptyList(), client.held())
+        assertTrue(first.isHeld && second.isHeld)
+        assertEquals(ReleaseStatus.RELEASED, first.release())
+        assertEquals(listOf("b"), client.heldNames())
+        assertEquals(ReleaseStatus.RELEASED, second.release())
+        assertEquals(emptyList(), client.heldNames())
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `a wait for all runs out, and leaves nothing`(store: Store) = store.test { client ->
+    fun `a timeout leaves no lock held`(store: Store) = store.test { client ->
         val lease = client.lock("c").acquire()
         val error = assertFailsWith<LockTimeoutException> { client.acquireAll(client.locks(), wait = 50.milliseconds) }
         assertEquals("d, b, a, c", error.lock)
         assertNull(client.tryAcquireAll(client.locks()))
-        assertEquals(listOf("c"), client.held())
+        assertEquals(listOf("c"), client.heldNames())
         coroutineScope {
-            val next = async { client.acquireAll(client.locks(), wait = PATIENCE) }
-            queued(client, "c")
+            val next = async { client.acquireAll(client.locks(), wait = HANG_TIMEOUT) }
+            awaitWaiters(client, "c")
             lease.release()
             val leases = next.await()
             assertTrue(leases.isHeld)
@@ -130,11 +130,11 @@ internal class MultiLockTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `the loss of one is told once, and ends the body`(store: Store) = store.test { client ->
-        val short = client.lock("b", ttl = 300.milliseconds, renew = false)
+    fun `losing one lock is reported once and cancels the body`(store: Store) = store.test { client ->
+        val expiring = client.lock("b", ttl = 300.milliseconds, renew = false)
         val reasons = CopyOnWriteArrayList<LostReason>()
         val error = assertFailsWith<LockLostException> {
-            client.withLocks(listOf(client.lock("a"), short)) { leases ->
+            client.withLocks(listOf(client.lock("a"), expiring)) { leases ->
                 leases.onLost(reasons::add)
                 try {
                     awaitCancellation()
@@ -145,20 +145,20 @@ internal class MultiLockTest {
             }
         }
         assertEquals(LostReason.EXPIRED, error.reason)
-        eventually("told") { reasons.isNotEmpty() }
+        eventually("the onLost callback") { reasons.isNotEmpty() }
         assertEquals(listOf(LostReason.EXPIRED), reasons.toList())
-        nothingLeft(client, "a")
-        val own = IllegalStateException("own")
+        awaitFree(client, "a")
+        val bodyError = IllegalStateException("from the body")
         val thrown = assertFailsWith<IllegalStateException> {
-            client.withLocks(listOf(client.lock("a"), short)) { throw own }
+            client.withLocks(listOf(client.lock("a"), expiring)) { throw bodyError }
         }
-        assertTrue(thrown === own || thrown.cause === own)
-        nothingLeft(client, "b")
+        assertTrue(thrown === bodyError || thrown.cause === bodyError)
+        awaitFree(client, "b")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled before it began`(store: Store) = store.test { client ->
+    fun `an already cancelled coroutine acquires nothing`(store: Store) = store.test { client ->
         coroutineScope {
             val job = launch(start = CoroutineStart.UNDISPATCHED) {
                 currentCoroutineContext().cancel()
@@ -172,17 +172,17 @@ internal class MultiLockTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled at any time around the grant`(store: Store) = store.test { client ->
-        val random = randomness()
+    fun `cancellation that races with the grant leaks nothing`(store: Store) = store.test { client ->
+        val random = seededRandom()
         var granted = 0
         repeat(200) {
-            val first = if (random.nextBoolean()) client.lock("c", ttl = 1.hours).acquire() else null
+            val holder = if (random.nextBoolean()) client.lock("c", ttl = 1.hours).acquire() else null
             var leases: MultiLease? = null
             coroutineScope {
                 val job = launch(Dispatchers.Default) { leases = client.acquireAll(client.locks()) }
-                repeat(random.nextInt(12)) { turn -> if (turn % 2 == 0) yield() else Thread.onSpinWait() }
+                repeat(random.nextInt(12)) { spin -> if (spin % 2 == 0) yield() else Thread.onSpinWait() }
                 LockSupport.parkNanos(random.nextLong(400_000))
-                val release = launch { first?.release() }
+                val release = launch { holder?.release() }
                 if (random.nextBoolean()) {
                     yield()
                 }
@@ -193,87 +193,87 @@ internal class MultiLockTest {
                 granted += 1
                 assertEquals(ReleaseStatus.RELEASED, it.release())
             }
-            eventually("nothing is left") { client.list().isEmpty() }
+            awaitNoLocks(client)
         }
         println("$store: $granted granted, ${200 - granted} cancelled")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `cancelled in the body`(store: Store) = store.test { client ->
+    fun `cancelling the body releases all locks`(store: Store) = store.test { client ->
         coroutineScope {
-            val inside = CompletableDeferred<MultiLease>()
+            val entered = CompletableDeferred<MultiLease>()
             val job = launch {
                 client.withLocks(client.locks()) { leases ->
-                    inside.complete(leases)
+                    entered.complete(leases)
                     awaitCancellation()
                 }
             }
-            val leases = inside.await()
+            val leases = entered.await()
             job.cancelAndJoin()
-            // The scope's end waited for the release: nobody needs to wait here.
+            // No polling is needed, because withLocks waits for the release.
             assertFalse(leases.isHeld)
-            assertEquals(emptyList(), client.held())
+            assertEquals(emptyList(), client.heldNames())
         }
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `an interrupted thread`(store: Store) = store.test { client ->
-        val first = client.lock("c").acquire()
+    fun `an interrupted thread leaks nothing`(store: Store) = store.test { client ->
+        val holder = client.lock("c").acquire()
         repeat(20) {
             var error: Throwable? = null
             val thread = Thread { error = runCatching { client.blocking().acquireAll(client.locks()) }.exceptionOrNull() }
             thread.start()
-            queued(client, "c")
+            awaitWaiters(client, "c")
             thread.interrupt()
             thread.join()
             assertIs<InterruptedException>(error)
-            eventually("only c is held") { client.list().map { it.name } == listOf("c") && client.inspect("c").waiterCount == 0L }
+            eventually("only lock c to be held") { client.list().map { it.name } == listOf("c") && client.inspect("c").waiterCount == 0L }
         }
-        assertTrue(first.isHeld)
+        assertTrue(holder.isHeld)
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `a future that is cancelled`(store: Store) = store.test { client ->
+    fun `a cancelled future leaks nothing`(store: Store) = store.test { client ->
         val blocking = client.blocking()
         repeat(50) {
-            val first = blocking.acquire("c")
+            val holder = blocking.acquire("c")
             val future = blocking.acquireAllAsync(client.locks())
             if (it % 2 == 0) {
-                queued(client, "c")
+                awaitWaiters(client, "c")
             }
-            first.release()
+            holder.release()
             if (!future.cancel(false)) {
-                // The grant was first: it is the caller's.
+                // The grant won the race, so the caller must release the leases.
                 future.join().close()
             }
-            eventually("nothing is left") { client.list().isEmpty() }
+            awaitNoLocks(client)
         }
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `what is wrong is said`(store: Store) = store.test { client ->
+    fun `invalid lists are rejected, and an empty list is accepted`(store: Store) = store.test { client ->
         val other = Leasehold.connect("memory://")
-        val many = List(1001) { "$it" }
-        for ((locks, says) in listOf(
+        val tooMany = List(1001) { "$it" }
+        for ((locks, messagePart) in listOf(
             client.locks(listOf("a", "b", "a")) to "in the list twice",
             client.locks(listOf("a", "")) to "name",
-            client.locks(many) to "1001 locks at once",
+            client.locks(tooMany) to "1001 locks at once",
             listOf(other.lock("a")) to "another client",
             client.locks(ttl = Duration.ZERO) to "ttl is 0",
         )) {
             val error = assertFailsWith<InvalidInputException> { client.acquireAll(locks) }
-            assertContains(error.message.orEmpty(), says)
+            assertContains(error.message.orEmpty(), messagePart)
         }
         val error = assertFailsWith<InvalidInputException> { client.acquireAll(client.locks(), wait = (-1).seconds) }
         assertContains(error.message.orEmpty(), "wait is -1")
         assertEquals(emptyList(), client.list())
-        val none = assertNotNull(client.tryAcquireAll(emptyList()))
-        assertTrue(none.isEmpty() && none.isHeld)
-        assertTrue(none.remaining.isInfinite())
-        none.release()
+        val empty = assertNotNull(client.tryAcquireAll(emptyList()))
+        assertTrue(empty.isEmpty() && empty.isHeld)
+        assertTrue(empty.remaining.isInfinite())
+        empty.release()
     }
 }

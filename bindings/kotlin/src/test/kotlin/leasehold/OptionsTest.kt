@@ -26,10 +26,10 @@ internal class OptionsTest {
     }
 
     @Test
-    fun `maxQueue rejects a further waiter`() = Store.MEMORY.test { client ->
+    fun `maxQueue rejects a waiter when the queue is full`() = Store.MEMORY.test { client ->
         val next = client.withLock("a") {
             client.blocking().acquireAsync("a").also {
-                queued(client, "a")
+                awaitWaiters(client, "a")
                 assertFailsWith<QueueFullException> { client.lock("a", maxQueue = 1).acquire() }
                 assertFailsWith<QueueFullException> { client.blocking().acquire("a", LockOptions().maxQueue(1)) }
             }
@@ -50,11 +50,11 @@ internal class OptionsTest {
     }
 
     @Test
-    fun `a store without fencing tokens rejects reading one`(): Unit = runBlocking {
+    fun `reading the fencing token fails on a store that has none`(): Unit = runBlocking {
         val program = File("${System.getenv("LEASEHOLD_SERVERS")}/valkey9/bin/valkey-server")
-        available("valkey9", runCatching { check(program.exists()) { "$program is missing: make servers" } })
+        assumeAvailable("valkey9", runCatching { check(program.exists()) { "$program is missing: make servers" } })
         val port = ServerSocket(0).use { it.localPort }
-        val server = ProcessBuilder("$program", "--bind", "127.0.0.1", "--port", "$port", "--dir", "${folder()}").start()
+        val server = ProcessBuilder("$program", "--bind", "127.0.0.1", "--port", "$port", "--dir", "${tempDir()}").start()
         try {
             check(server.inputReader().lineSequence().any { "Ready to accept" in it }) { "the server did not start" }
             val client = Leasehold.connect("redis://127.0.0.1:$port?lua=no")

@@ -25,13 +25,13 @@ import org.junit.jupiter.api.BeforeAll
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.TestInstance
 
-/** What waits, blocks, follows a future and is told of a loss. */
-private const val MORE = """
+/** A Java program that exercises blocking calls, futures and loss callbacks. */
+private const val ASYNC_EXAMPLE = """
     import java.time.Duration;
     import java.util.concurrent.CompletableFuture;
     import leasehold.*;
 
-    class More {
+    class AsyncExample {
         public static void main(String[] arguments) throws Exception {
             BlockingClient client = Leasehold.connect().blocking();
             BlockingLease held = client.acquire("a");
@@ -44,30 +44,30 @@ private const val MORE = """
     }
 """
 
-/** What is installed works in an empty project, with nothing but Maven; and says so where it can't. */
+/** The installed jar works in an empty Maven project, and reports a clear error if its native library cannot load. */
 @TestInstance(TestInstance.Lifecycle.PER_CLASS)
 internal class PackageTest {
-    private val project = folder()
+    private val project = tempDir()
     private val library = "leasehold/native/${Platform.RESOURCE_PREFIX}/${System.mapLibraryName("leasehold_uniffi")}"
     private val repository = System.getProperty("maven.repo.local")
 
-    /** The project's class path: the jar, and what it depends on. */
+    /** The project's dependencies: the leasehold jar and the libraries that it needs. */
     private val classPath by lazy { project.resolve("classpath").readText().trim().split(File.pathSeparator) }
     private val jar by lazy { classPath.single { "leasehold-kotlin" in it } }
 
-    /** Its own classes and the rest, with another jar in the place of ours. */
-    private fun with(jar: String) =
+    /** Returns the project's full class path, with [jar] in place of the leasehold jar. */
+    private fun classPathWith(jar: String) =
         (listOf("$project/target/classes") + classPath.map { if (it == this.jar) jar else it }).joinToString(File.pathSeparator)
 
     @BeforeAll
     fun build() {
-        val without = "the repository is not named: -Dmaven.repo.local=..."
-        check(repository != null || !required("kotlin")) { without }
-        assumeTrue(repository != null) { without }
-        // What is tested is what the sources are now.
+        val message = "the local Maven repository is not set: pass -Dmaven.repo.local=..."
+        check(repository != null || !isRequired("kotlin")) { message }
+        assumeTrue(repository != null) { message }
+        // Installs a fresh jar, so that the tests do not use one from an earlier build.
         maven(Path.of("."), "jar:jar", "install:install")
-        val own = Path.of("pom.xml").readText()
-        fun version(artifact: String) = own.substringAfter("<artifactId>$artifact</artifactId>").substringAfter("<version>").substringBefore("<")
+        val pom = Path.of("pom.xml").readText()
+        fun version(artifact: String) = pom.substringAfter("<artifactId>$artifact</artifactId>").substringAfter("<version>").substringBefore("<")
         val plugins = listOf("maven-resources-plugin", "maven-compiler-plugin", "maven-dependency-plugin")
         project.resolve("pom.xml").writeText(
             """
@@ -97,40 +97,40 @@ internal class PackageTest {
         )
         val sources = project.resolve("src/main/java").createDirectories()
         Files.copy(Path.of("src/test/java/First.java"), sources.resolve("First.java"))
-        sources.resolve("More.java").writeText(MORE)
+        sources.resolve("AsyncExample.java").writeText(ASYNC_EXAMPLE)
         maven(project, "compile", "dependency:build-classpath", "-Dmdep.outputFile=$project/classpath", "-DincludeScope=runtime")
     }
 
     @Test
-    fun `the jar takes a lock in an empty project`() {
+    fun `the jar acquires a lock in an empty project`() {
         val url = Store.SQLITE.url()
-        val temporary = folder()
-        val end = first(jar, temporary, url)
-        assertEquals(0 to "", end.code to end.err)
-        assertTrue(end.out.substringAfterLast(' ').trim().toLong() > 0, end.out)
-        assertEquals(emptyList(), ours(temporary), "what was unpacked is gone")
+        val tmpDir = tempDir()
+        val result = runFirstExample(jar, tmpDir, url)
+        assertEquals(0 to "", result.exitCode to result.stderr)
+        assertTrue(result.stdout.substringAfterLast(' ').trim().toLong() > 0, result.stdout)
+        assertEquals(emptyList(), extractedFiles(tmpDir), "the extracted library must be deleted")
         runBlocking {
             val client = Leasehold.connect(url)
-            nothingLeft(client, "invoice:42")
+            awaitFree(client, "invoice:42")
             client.close()
         }
     }
 
-    /** Its parent pins what we depend on, whatever we ask for. */
+    /** Spring Boot's parent POM pins the Kotlin version, regardless of the version that leasehold requests. */
     @Test
-    fun `the jar works beside the Kotlin of Spring Boot 3`() {
-        val older = Path.of("target/older").listDirectoryEntries().single().toString()
-        val classPath = with(jar).split(File.pathSeparator).map { if ("/kotlin-stdlib/" in it) older else it }
-        assertContains(classPath, older)
+    fun `the jar works with the Kotlin standard library of Spring Boot 3`() {
+        val oldStdlib = Path.of("target/older").listDirectoryEntries().single().toString()
+        val classPath = classPathWith(jar).split(File.pathSeparator).map { if ("/kotlin-stdlib/" in it) oldStdlib else it }
+        assertContains(classPath, oldStdlib)
         val env = mapOf("LEASEHOLD_URL" to Store.SQLITE.url())
-        val end = ended(java(classPath.joinToString(File.pathSeparator), "More", env = env), "More")
-        assertEquals(End(0, "EXPIRED\n", ""), end)
+        val result = awaitExit(startJvm(classPath.joinToString(File.pathSeparator), "AsyncExample", env = env), "AsyncExample")
+        assertEquals(ProcessResult(0, "EXPIRED\n", ""), result)
     }
 
     @Test
-    fun `a copy is this user's own`() {
-        val place = folder()
-        val copies = List(2) { extract(java.net.URL("jar:file:$jar!/$library"), place) }
+    fun `each extracted library is in its own private directory`() {
+        val directory = tempDir()
+        val copies = List(2) { extract(java.net.URL("jar:file:$jar!/$library"), directory) }
         assertEquals(2, copies.toSet().size)
         for (copy in copies) {
             assertEquals("rwx------", PosixFilePermissions.toString(Files.getPosixFilePermissions(copy.parent)))
@@ -140,60 +140,60 @@ internal class PackageTest {
     }
 
     @Test
-    fun `a folder that can't be written to is named, and another is used`() {
-        val none = folder().resolve("none")
-        val home = folder()
+    fun `extraction falls back to the home directory, and an error names an unusable directory`() {
+        val missingDir = tempDir().resolve("none")
+        val home = tempDir()
         val url = Store.SQLITE.url()
-        val end = first(jar, none, url, "-Duser.home=$home")
-        assertEquals(0 to "", end.code to end.err)
-        assertEquals(emptyList(), ours(home.resolve(".cache")))
-        val nowhere = first(jar, none, url, "-Djna.tmpdir=$none", "-Djna.nosys=true", "-Djna.boot.library.path=${boot()}")
-        assertEquals(1, nowhere.code)
-        assertContains(nowhere.err, "cannot extract the native library to $none")
+        val result = runFirstExample(jar, missingDir, url, "-Duser.home=$home")
+        assertEquals(0 to "", result.exitCode to result.stderr)
+        assertEquals(emptyList(), extractedFiles(home.resolve(".cache")))
+        val failed = runFirstExample(jar, missingDir, url, "-Djna.tmpdir=$missingDir", "-Djna.nosys=true", "-Djna.boot.library.path=${extractJnaLibrary()}")
+        assertEquals(1, failed.exitCode)
+        assertContains(failed.stderr, "cannot extract the native library to $missingDir")
     }
 
     @Test
-    fun `a jar without its library names the system, the file and what to do`() {
-        val end = first(altered(null), folder(), Store.SQLITE.url())
-        assertEquals(1, end.code)
-        assertContains(end.err, "leasehold.UnsupportedException: leasehold has no native library for ${Platform.RESOURCE_PREFIX}")
-        assertContains(end.err, library)
-        assertContains(end.err, "make build-kotlin")
+    fun `a missing native library is reported with the platform, file and fix`() {
+        val result = runFirstExample(jarWithLibrary(null), tempDir(), Store.SQLITE.url())
+        assertEquals(1, result.exitCode)
+        assertContains(result.stderr, "leasehold.UnsupportedException: leasehold has no native library for ${Platform.RESOURCE_PREFIX}")
+        assertContains(result.stderr, library)
+        assertContains(result.stderr, "make build-kotlin")
     }
 
     @Test
-    fun `a library that does not load is named, with the reason`() {
-        val temporary = folder()
-        val end = first(altered("not a library".toByteArray()), temporary, Store.SQLITE.url())
-        assertEquals(1, end.code)
-        val says = end.err.lineSequence().first { "UnsupportedException" in it }
-        assertContains(says, "cannot load the native library for ${Platform.RESOURCE_PREFIX} ($library): ")
-        assertFalse(says.endsWith(": null"), says)
-        assertEquals(emptyList(), ours(temporary))
+    fun `an invalid native library is reported with the reason`() {
+        val tmpDir = tempDir()
+        val result = runFirstExample(jarWithLibrary("not a library".toByteArray()), tmpDir, Store.SQLITE.url())
+        assertEquals(1, result.exitCode)
+        val errorLine = result.stderr.lineSequence().first { "UnsupportedException" in it }
+        assertContains(errorLine, "cannot load the native library for ${Platform.RESOURCE_PREFIX} ($library): ")
+        assertFalse(errorLine.endsWith(": null"), errorLine)
+        assertEquals(emptyList(), extractedFiles(tmpDir))
     }
 
-    /** The README's program in Java. */
-    private fun first(jar: String, temporary: Path, url: String, vararg options: String): End = ended(
-        java(with(jar), "First", options = listOf("-Djava.io.tmpdir=$temporary", *options), env = mapOf("LEASEHOLD_URL" to url)),
+    /** Runs First.java, the README's Java example. */
+    private fun runFirstExample(jar: String, tmpDir: Path, url: String, vararg options: String): ProcessResult = awaitExit(
+        startJvm(classPathWith(jar), "First", options = listOf("-Djava.io.tmpdir=$tmpDir", *options), env = mapOf("LEASEHOLD_URL" to url)),
         "First",
     )
 
-    private fun ours(place: Path) = place.listDirectoryEntries().filter { it.name.startsWith("leasehold-") }
+    private fun extractedFiles(directory: Path) = directory.listDirectoryEntries().filter { it.name.startsWith("leasehold-") }
 
-    /** A folder with JNA's own library, which would go where the copy can't. */
-    private fun boot(): Path = folder().also { folder ->
+    /** Returns a directory with JNA's native library, so that JNA itself does not need to extract anything. */
+    private fun extractJnaLibrary(): Path = tempDir().also { directory ->
         val jna = classPath.single { "/jna/" in it }
         val name = System.mapLibraryName("jnidispatch")
         ZipFile(jna).use { zip ->
-            Files.copy(zip.getInputStream(zip.getEntry("com/sun/jna/${Platform.RESOURCE_PREFIX}/$name")), folder.resolve(name))
+            Files.copy(zip.getInputStream(zip.getEntry("com/sun/jna/${Platform.RESOURCE_PREFIX}/$name")), directory.resolve(name))
         }
     }
 
-    /** Our jar, with [binary] as the library of this system. */
-    private fun altered(binary: ByteArray?): String {
-        val altered = folder().resolve("leasehold-kotlin.jar").toString()
+    /** Returns a copy of the jar whose native library is replaced by [binary], or removed if that is null. */
+    private fun jarWithLibrary(binary: ByteArray?): String {
+        val path = tempDir().resolve("leasehold-kotlin.jar").toString()
         ZipFile(jar).use { from ->
-            ZipOutputStream(File(altered).outputStream()).use { to ->
+            ZipOutputStream(File(path).outputStream()).use { to ->
                 for (entry in from.entries()) {
                     val bytes = if (entry.name == library) binary else from.getInputStream(entry).readBytes()
                     if (bytes != null) {
@@ -204,16 +204,16 @@ internal class PackageTest {
                 }
             }
         }
-        return altered
+        return path
     }
 
-    /** Runs Maven without a network. */
-    private fun maven(folder: Path, vararg goals: String) {
+    /** Runs Maven offline. */
+    private fun maven(directory: Path, vararg goals: String) {
         val command = listOf("mvn", "--batch-mode", "--quiet", "--offline", "-Dmaven.repo.local=$repository", *goals)
-        val builder = ProcessBuilder(command).directory(folder.toFile()).redirectErrorStream(true)
-        // Of the Maven that runs this test.
+        val builder = ProcessBuilder(command).directory(directory.toFile()).redirectErrorStream(true)
+        // Removes the variables that were set by the Maven process running this test.
         builder.environment().keys.removeIf { it.startsWith("MAVEN_") && it != "MAVEN_OPTS" }
-        val end = ended(builder.start(), "mvn")
-        check(end.code == 0) { end.out }
+        val result = awaitExit(builder.start(), "mvn")
+        check(result.exitCode == 0) { result.stdout }
     }
 }

@@ -8,34 +8,35 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.CsvSource
 
-/** The programs of the README, which are First.kt, First.java and Tour.kt, run as they stand. */
+/** Checks that First.kt, First.java and Tour.kt appear verbatim in the README, and runs them. */
 internal class ReadmeTest {
     @ParameterizedTest
     @CsvSource("FirstKt,First.kt,kotlin", "First,First.java,java")
-    fun `a program runs`(main: String, file: String, language: String) {
+    fun `the first example runs`(main: String, file: String, language: String) {
         val url = Store.SQLITE.url()
-        val end = played(main, file, language, url)
-        val fence = assertTrue(end.out.lines().size == 2, end.out).let { end.out.trim().substringAfterLast(' ').toLong() }
+        val result = runExample(main, file, language, url)
+        assertTrue(result.stdout.lines().size == 2, result.stdout)
+        val token = result.stdout.trim().substringAfterLast(' ').toLong()
         runBlocking {
             val client = Leasehold.connect(url)
-            nothingLeft(client, "invoice:42")
-            client.withLock("invoice:42") { assertTrue(it.fencingToken > fence) }
+            awaitFree(client, "invoice:42")
+            client.withLock("invoice:42") { assertTrue(it.fencingToken > token) }
             client.close()
         }
     }
 
     @Test
     fun `the tour runs`() {
-        val end = played("TourKt", "Tour.kt", "kotlin", Store.SQLITE.url())
-        val (fences, leads, inside) = end.out.lines()
-        assertContains(fences, Regex("""\[\d+, \d+]"""))
-        assertEquals("10.0.0.7:5432 leads" to "all parties have arrived", leads to inside)
+        val result = runExample("TourKt", "Tour.kt", "kotlin", Store.SQLITE.url())
+        val (tokensLine, leaderLine, barrierLine) = result.stdout.lines()
+        assertContains(tokensLine, Regex("""\[\d+, \d+]"""))
+        assertEquals("10.0.0.7:5432 leads" to "all parties have arrived", leaderLine to barrierLine)
     }
 
-    /** The end of a program that the README shows. */
-    private fun played(main: String, file: String, language: String, url: String): End {
+    /** Checks that the README contains the example, then runs it and asserts that it succeeds. */
+    private fun runExample(main: String, file: String, language: String, url: String): ProcessResult {
         val program = REPOSITORY.resolve("bindings/kotlin/src/test/$language/$file").toFile().readText()
         assertContains(REPOSITORY.resolve("bindings/kotlin/README.md").toFile().readText(), program, message = file)
-        return run(main, env = mapOf("LEASEHOLD_URL" to url)).also { assertEquals(0 to "", it.code to it.err) }
+        return runMain(main, env = mapOf("LEASEHOLD_URL" to url)).also { assertEquals(0 to "", it.exitCode to it.stderr) }
     }
 }

@@ -26,37 +26,34 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.EnumSource
 
-/**
- * Asking for a lock back, and hearing that one is asked; permits that change. The rules are shown in
- * core/tests/system/manager; here it is what Kotlin makes of them.
- */
+/** The Kotlin API of release requests, semaphore resizing and deadlock priority. The core's tests cover the details. */
 internal class ReleaseRequestTest {
     @ParameterizedTest
     @EnumSource
-    fun `a holder hears and gives back`(store: Store) = store.test { client ->
-        val lease = client.lock("a", ttl = 1.hours, note = "mine").acquire()
+    fun `a holder receives a request and releases`(store: Store) = store.test { client ->
+        val lease = client.lock("a", ttl = 1.hours, note = "the holder").acquire()
         coroutineScope {
-            val asking = async { client.requestRelease("a", "a newer one", PATIENCE) }
-            val asked = lease.releaseRequests.first()
-            assertEquals("a newer one", asked.reason)
-            assertEquals("kotlin", asked.requester.language)
-            assertTrue(asked.gracePeriod.toKotlinDuration().let { it > Duration.ZERO && it <= PATIENCE })
+            val pending = async { client.requestRelease("a", "deploy", HANG_TIMEOUT) }
+            val request = lease.releaseRequests.first()
+            assertEquals("deploy", request.reason)
+            assertEquals("kotlin", request.requester.language)
+            assertTrue(request.gracePeriod.toKotlinDuration().let { it > Duration.ZERO && it <= HANG_TIMEOUT })
             lease.release()
-            val returned = asking.await()
-            assertEquals(RequestReleaseStatus.RELEASED to lease.fencingToken, returned.status to returned.fencingToken)
-            assertEquals("mine", returned.holder?.note)
+            val result = pending.await()
+            assertEquals(RequestReleaseStatus.RELEASED to lease.fencingToken, result.status to result.fencingToken)
+            assertEquals("the holder", result.holder?.note)
         }
         assertEquals(emptyList(), lease.releaseRequests.toList())
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `a holder that holds on`(store: Store) = store.test { client ->
+    fun `a holder can ignore a request`(store: Store) = store.test { client ->
         client.withLock("a") { lease ->
-            val returned = client.requestRelease("a", "now", 50.milliseconds, lease.fencingToken)
-            assertEquals(RequestReleaseStatus.STILL_HELD to lease.fencingToken, returned.status to returned.fencingToken)
-            val other = client.requestRelease("a", "now", 50.milliseconds, lease.fencingToken + 1)
-            assertEquals(RequestReleaseResult(RequestReleaseStatus.NOT_HELD, null, null, emptyList()), other)
+            val result = client.requestRelease("a", "now", 50.milliseconds, lease.fencingToken)
+            assertEquals(RequestReleaseStatus.STILL_HELD to lease.fencingToken, result.status to result.fencingToken)
+            val wrongToken = client.requestRelease("a", "now", 50.milliseconds, lease.fencingToken + 1)
+            assertEquals(RequestReleaseResult(RequestReleaseStatus.NOT_HELD, null, null, emptyList()), wrongToken)
             assertFailsWith<InvalidInputException> { client.requestRelease("a", "now", Duration.ZERO) }
             assertFailsWith<InvalidInputException> { client.requestRelease("a", "now", 1.seconds, -1) }
         }
@@ -64,48 +61,48 @@ internal class ReleaseRequestTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `a callback is called with each request`(store: Store) = store.test { client ->
+    fun `the callback runs for each request, even after it throws`(store: Store) = store.test { client ->
         val lease = client.lock("a", ttl = 1.hours).acquire()
-        val told = LinkedBlockingQueue<String>()
+        val reasons = LinkedBlockingQueue<String>()
         lease.onReleaseRequested {
-            told.add(it.reason)
-            error("it is told the next all the same")
+            reasons.add(it.reason)
+            error("from the callback")
         }
-        for (why in listOf("one", "other")) {
-            assertEquals(RequestReleaseStatus.STILL_HELD, client.requestRelease("a", why, 1.seconds).status)
-            assertEquals(why, told.poll(PATIENCE.inWholeSeconds, TimeUnit.SECONDS))
+        for (reason in listOf("first", "second")) {
+            assertEquals(RequestReleaseStatus.STILL_HELD, client.requestRelease("a", reason, 1.seconds).status)
+            assertEquals(reason, reasons.poll(HANG_TIMEOUT.inWholeSeconds, TimeUnit.SECONDS))
         }
         lease.release()
         assertEquals(RequestReleaseStatus.NOT_HELD, client.requestRelease("a", "late", 50.milliseconds).status)
-        assertNull(told.poll())
+        assertNull(reasons.poll())
     }
 
     @Test
-    fun `a callback may wait for leasehold`() {
-        // In a JVM of its own: a callback that hangs may hold up all others there.
-        val end = run("leasehold.TestExitKt", "memory://", "asked")
-        assertEquals(5, end.code, "$end")
+    fun `a callback can block on leasehold calls`() {
+        // Uses a child JVM, because a callback that hangs could block the callbacks of other tests.
+        val result = runMain("leasehold.ChildMainKt", "memory://", "blocking-callback")
+        assertEquals(5, result.exitCode, "$result")
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `what a cancelled collector was told is told again`(store: Store) = store.test { client ->
+    fun `a request is not lost when its collector is cancelled`(store: Store) = store.test { client ->
         val lease = client.lock("a", ttl = 1.hours).acquire()
-        for (turn in 0..<300) {
+        for (round in 0..<300) {
             coroutineScope {
-                val asking = async(start = CoroutineStart.UNDISPATCHED) { client.requestRelease("a", "$turn", PATIENCE) }
-                var told: ReleaseRequest? = null
-                // Not by what `first` returns: a job that is cancelled at the last moment drops that.
-                val collecting = launch(start = CoroutineStart.UNDISPATCHED) {
-                    lease.releaseRequests.onEach { told = it }.first()
+                val pending = async(start = CoroutineStart.UNDISPATCHED) { client.requestRelease("a", "$round", HANG_TIMEOUT) }
+                var received: ReleaseRequest? = null
+                // Records the request in onEach, because a late cancellation discards the result of first().
+                val collector = launch(start = CoroutineStart.UNDISPATCHED) {
+                    lease.releaseRequests.onEach { received = it }.first()
                 }
-                // At any moment of the request's coming.
-                val end = System.nanoTime() + turn * 5_000
-                while (System.nanoTime() < end) Thread.onSpinWait()
-                collecting.cancelAndJoin()
-                val asked = told ?: withTimeout(PATIENCE) { lease.releaseRequests.first() }
-                assertEquals("$turn", asked.reason)
-                asking.cancelAndJoin()
+                // Varies the delay, so that the cancellation hits each stage of the delivery.
+                val cancelAt = System.nanoTime() + round * 5_000
+                while (System.nanoTime() < cancelAt) Thread.onSpinWait()
+                collector.cancelAndJoin()
+                val request = received ?: withTimeout(HANG_TIMEOUT) { lease.releaseRequests.first() }
+                assertEquals("$round", request.reason)
+                pending.cancelAndJoin()
             }
         }
         lease.release()
@@ -113,40 +110,40 @@ internal class ReleaseRequestTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `by calls that block`(store: Store) = store.test { client ->
+    fun `the blocking API can request a release and resize a semaphore`(store: Store) = store.test { client ->
         val blocking = client.blocking()
         val lease = blocking.acquire("a", LockOptions().ttl(JavaDuration.ofHours(1)))
-        val grace = JavaDuration.ofMillis(50)
-        val told = LinkedBlockingQueue<String>()
-        lease.onReleaseRequested { told.add(it.reason) }
-        assertEquals(RequestReleaseStatus.STILL_HELD, blocking.requestRelease("a", "one", grace).status)
-        assertEquals("one", told.poll(PATIENCE.inWholeSeconds, TimeUnit.SECONDS))
+        val gracePeriod = JavaDuration.ofMillis(50)
+        val reasons = LinkedBlockingQueue<String>()
+        lease.onReleaseRequested { reasons.add(it.reason) }
+        assertEquals(RequestReleaseStatus.STILL_HELD, blocking.requestRelease("a", "one", gracePeriod).status)
+        assertEquals("one", reasons.poll(HANG_TIMEOUT.inWholeSeconds, TimeUnit.SECONDS))
         lease.release()
         assertNull(lease.awaitReleaseRequest())
-        val slots = LockOptions().permits(2, 2)
-        blocking.acquire("s", slots).use {
+        val twoPermits = LockOptions().permits(2, 2)
+        blocking.acquire("s", twoPermits).use {
             assertTrue(blocking.resize("s", 2, 3) > 0)
             blocking.tryAcquire("s", LockOptions().permits(1, 3)).orElseThrow().use {
-                assertEquals(false, blocking.tryAcquire("s", slots).isPresent)
+                assertEquals(false, blocking.tryAcquire("s", twoPermits).isPresent)
             }
         }
     }
 
     @ParameterizedTest
     @EnumSource
-    fun `the number of permits is changed`(store: Store) = store.test { client ->
-        val slots = client.semaphore("slots", 2, ttl = 1.hours)
-        val both = slots.permits(2).acquire()
+    fun `a semaphore can be resized`(store: Store) = store.test { client ->
+        val semaphore = client.semaphore("slots", 2, ttl = 1.hours)
+        val both = semaphore.permits(2).acquire()
         coroutineScope {
-            val waiting = async { slots.permits().acquire() }
-            eventually("one waits") { client.inspect("slots").waiterCount == 1L }
-            val first = slots.resize(3)
-            val third = waiting.await()
+            val waiter = async { semaphore.permits().acquire() }
+            eventually("a waiter") { client.inspect("slots").waiterCount == 1L }
+            val firstResize = semaphore.resize(3)
+            val third = waiter.await()
             assertNull(client.semaphore("slots", 3).permits().tryAcquire())
-            assertFailsWith<InvalidInputException> { slots.resize(5) }
+            assertFailsWith<InvalidInputException> { semaphore.resize(5) }
             assertFailsWith<InvalidInputException> { client.semaphore("slots", 3).resize(0) }
-            assertTrue(client.semaphore("slots", 3).resize(4) > first)
-            slots.permits().withLock { }
+            assertTrue(client.semaphore("slots", 3).resize(4) > firstResize)
+            semaphore.permits().withLock { }
             both.release()
             third.release()
         }
@@ -154,17 +151,17 @@ internal class ReleaseRequestTest {
 
     @ParameterizedTest
     @EnumSource
-    fun `the victim is the wait of smallest deadlock priority`(store: Store) = store.test { client ->
-        val (one, other) = List(2) { client.newOwner() }
-        val first = client.lock("a", owner = one).acquire()
-        val second = client.lock("b", owner = other).acquire()
+    fun `the deadlock victim is the waiter with the lowest deadlock priority`(store: Store) = store.test { client ->
+        val (firstOwner, secondOwner) = List(2) { client.newOwner() }
+        val first = client.lock("a", owner = firstOwner).acquire()
+        val second = client.lock("b", owner = secondOwner).acquire()
         coroutineScope {
-            // Not that of smallest priority in the queue, and not the last that came.
+            // The victim has the higher queue priority and arrives first, so neither of those explains the choice.
             val victim = async {
-                runCatching { client.lock("b", owner = one, priority = 5, deadlockPriority = -1).acquire() }
+                runCatching { client.lock("b", owner = firstOwner, priority = 5, deadlockPriority = -1).acquire() }
             }
-            eventually("one waits") { client.inspect("b").waiterCount == 1L }
-            val last = async { client.lock("a", owner = other, priority = -5, deadlockPriority = 1).acquire() }
+            eventually("a waiter") { client.inspect("b").waiterCount == 1L }
+            val last = async { client.lock("a", owner = secondOwner, priority = -5, deadlockPriority = 1).acquire() }
             assertTrue(victim.await().exceptionOrNull() is DeadlockException)
             first.release()
             last.await().release()

@@ -40,21 +40,21 @@ import org.junit.jupiter.api.DynamicContainer.dynamicContainer
 import org.junit.jupiter.api.DynamicTest.dynamicTest
 import org.junit.jupiter.api.TestFactory
 
-/** What every language must do alike: the scenarios of testkit/scenarios/`*`.json, on every store. */
+/** Runs the scenarios in testkit/scenarios, which all bindings share, on every store. */
 internal class ScenariosTest {
     @TestFactory
     fun scenarios(): List<DynamicContainer> {
         val files = checkNotNull(File("$REPOSITORY/testkit/scenarios").listFiles { file -> file.name !in setOf("schema.json", "README.md") }).sorted()
         check(files.isNotEmpty())
-        played.parentFile.mkdirs()
-        played.writeText("")
+        report.parentFile.mkdirs()
+        report.writeText("")
         return Store.entries.map { store ->
             dynamicContainer(store.name.lowercase(), files.flatMap { tests(it, store) })
         }
     }
 
-    /** The file for what this run plays, from which the table in FEATURES.md is made. */
-    private val played = File("$TARGET/scenarios/kotlin.tsv")
+    /** Lists the scenarios that passed. The table in FEATURES.md is generated from it. */
+    private val report = File("$CARGO_TARGET/scenarios/kotlin.tsv")
 
     private fun tests(file: File, store: Store) =
         Json.parseToJsonElement(file.readText()).jsonObject.getValue("scenarios").jsonArray.map { it.jsonObject }.filter {
@@ -69,16 +69,16 @@ internal class ScenariosTest {
                     try {
                         steps.forEachIndexed { index, step ->
                             try {
-                                runner.step(Step(step))
+                                runner.perform(Step(step))
                             } catch (error: Throwable) {
                                 throw AssertionError("${file.name}: step ${index + 1}: $step", error)
                             }
                         }
                     } finally {
-                        runner.end()
+                        runner.close()
                     }
                 }
-                played.appendText("${file.nameWithoutExtension}\t$name\t${store.name.lowercase()}\n")
+                report.appendText("${file.nameWithoutExtension}\t$name\t${store.name.lowercase()}\n")
             }
         }
 }
@@ -101,122 +101,122 @@ private class Step(private val json: JsonObject) {
 private class Runner(store: Store) {
     private val url = store.url()
 
-    /** The network between the first client and the store, where it can be cut. */
-    private val network = if (store == Store.REDIS) Redis.get() else null
-    private val clients = listOf(network?.let { url.replace(it.direct, it.url) } ?: url, url).map { Leasehold.connect(it) }
-    private val others = mutableMapOf<String, Process>()
+    /** The fault proxy between the first client and the store. Only Redis has one. */
+    private val proxy = if (store == Store.REDIS) Redis.get() else null
+    private val clients = listOf(proxy?.let { url.replace(it.directUrl, it.proxyUrl) } ?: url, url).map { Leasehold.connect(it) }
+    private val processes = mutableMapOf<String, Process>()
     private val leases = ConcurrentHashMap<String, Lease>()
-    private val several = ConcurrentHashMap<String, MultiLease>()
+    private val multiLeases = ConcurrentHashMap<String, MultiLease>()
     private val observers = mutableMapOf<String, ReceiveChannel<Leader?>>()
-    private val started = mutableMapOf<String, Deferred<String>>()
-    private val asks = mutableMapOf<String, Deferred<String>>()
+    private val attempts = mutableMapOf<String, Deferred<String>>()
+    private val releaseRequests = mutableMapOf<String, Deferred<String>>()
     private val tickets = mutableMapOf<String, String>()
     private val scope = CoroutineScope(SupervisorJob() + Dispatchers.Default)
-    private val observer = clients[1]
+    private val adminClient = clients[1]
 
-    suspend fun step(step: Step) {
-        when (val word = step.string("do")) {
-            "acquire", "try" -> assertEquals(step.expect, take(step))
-            // To its first suspension before the next step.
-            "start" -> started[step.who] = scope.async(Dispatchers.Unconfined) { take(step) }
-            "outcome" -> assertEquals(step.expect, outcome(started.getValue(step.who)))
-            "cancel" -> started.getValue(step.who).cancel()
-            "release" -> assertEquals(step.expect, (several[step.who]?.release() ?: lease(step).release()).name.lowercase())
-            "extend" -> assertEquals(step.expect, code { lease(step).extend(step.ms("ttl") ?: Duration.ZERO) })
-            "downgrade" -> assertEquals(step.expect, code { lease(step).downgrade() })
-            "upgrade" -> assertEquals(step.expect, code { lease(step).upgrade() })
+    suspend fun perform(step: Step) {
+        when (val action = step.string("do")) {
+            "acquire", "try" -> assertEquals(step.expect, acquire(step))
+            // With Unconfined, the coroutine reaches its first suspension before the next step runs.
+            "start" -> attempts[step.who] = scope.async(Dispatchers.Unconfined) { acquire(step) }
+            "outcome" -> assertEquals(step.expect, outcome(attempts.getValue(step.who)))
+            "cancel" -> attempts.getValue(step.who).cancel()
+            "release" -> assertEquals(step.expect, (multiLeases[step.who]?.release() ?: lease(step).release()).name.lowercase())
+            "extend" -> assertEquals(step.expect, okOrErrorCode { lease(step).extend(step.ms("ttl") ?: Duration.ZERO) })
+            "downgrade" -> assertEquals(step.expect, okOrErrorCode { lease(step).downgrade() })
+            "upgrade" -> assertEquals(step.expect, okOrErrorCode { lease(step).upgrade() })
             "proclaim" ->
-                assertEquals(step.expect, code { (lease(step) as Leadership).proclaim(step.string("value").orEmpty()) })
-            "leave" -> assertEquals(step.expect, code { (lease(step) as BarrierGuard).leave(step.wait) })
-            "each" -> assertEquals(step.expect, each(step))
+                assertEquals(step.expect, okOrErrorCode { (lease(step) as Leadership).proclaim(step.string("value").orEmpty()) })
+            "leave" -> assertEquals(step.expect, okOrErrorCode { (lease(step) as BarrierGuard).leave(step.wait) })
+            "each" -> assertEquals(step.expect, tryAcquireEach(step))
             "observe" -> observers[step.who] = client(step).election(step.lock).observe().produceIn(scope)
-            // Of several changes in a row it may be told only the last, and of more than the step names: that
-            // nobody led in between.
-            "change" -> withTimeout(PATIENCE) {
-                while (!shows(step, observers.getValue(step.who).receive())) { }
+            // An observer may see only the last of several quick changes. It may also see changes that the
+            // scenario does not list, such as a moment without a leader.
+            "change" -> withTimeout(HANG_TIMEOUT) {
+                while (!isExpectedLeader(step, observers.getValue(step.who).receive())) { }
             }
-            "leader" -> assertTrue(shows(step, client(step).election(step.lock).leader()))
-            "count_down" -> assertEquals(step.expect, number { latch(step).countDown(step.long("count") ?: 1) })
-            "count" -> assertEquals(step.expect, number { latch(step).count() })
+            "leader" -> assertTrue(isExpectedLeader(step, client(step).election(step.lock).leader()))
+            "count_down" -> assertEquals(step.expect, countOrErrorCode { latch(step).countDown(step.long("count") ?: 1) })
+            "count" -> assertEquals(step.expect, countOrErrorCode { latch(step).count() })
             "mode" -> assertEquals(step.expect, lease(step).mode.name.lowercase())
             "epoch" -> assertEquals(step.string("holder")?.let { leases.getValue(it).fencingToken }, lease(step).epoch)
             "resize" -> {
-                val slots = client(step).semaphore(step.lock, step.int("capacity") ?: 0)
-                assertEquals(step.expect, code { slots.resize(step.int("permits") ?: 0) })
+                val semaphore = client(step).semaphore(step.lock, step.int("capacity") ?: 0)
+                assertEquals(step.expect, okOrErrorCode { semaphore.resize(step.int("permits") ?: 0) })
             }
-            "request_release" -> asks[step.who] = scope.async(Dispatchers.Unconfined) { ask(step) }
+            "request_release" -> releaseRequests[step.who] = scope.async(Dispatchers.Unconfined) { requestRelease(step) }
             "release_requested" -> assertEquals(step.string("note"), lease(step).releaseRequests.first().reason)
-            "request_result" -> assertEquals(step.expect, asks.getValue(step.who).await())
+            "request_result" -> assertEquals(step.expect, releaseRequests.getValue(step.who).await())
             "force_release" -> {
-                val fence = if (step.who.isEmpty()) null else lease(step).fencingToken
-                assertEquals(step.boolean("expect"), observer.forceRelease(step.lock, "a test", fence) != null)
+                val token = if (step.who.isEmpty()) null else lease(step).fencingToken
+                assertEquals(step.boolean("expect"), adminClient.forceRelease(step.lock, "a test", token) != null)
             }
-            "check" -> assertEquals(step.expect, code { lease(step).check(step.ms("min") ?: Duration.ZERO) })
-            "held" -> assertEquals(step.boolean("expect"), several[step.who]?.isHeld ?: lease(step).isHeld)
+            "check" -> assertEquals(step.expect, okOrErrorCode { lease(step).check(step.ms("min") ?: Duration.ZERO) })
+            "held" -> assertEquals(step.boolean("expect"), multiLeases[step.who]?.isHeld ?: lease(step).isHeld)
             "lost" -> {
-                val lease = several[step.who]?.combined ?: lease(step)
-                val event = withTimeoutOrNull(PATIENCE) { lease.events.firstOrNull() }
+                val lease = multiLeases[step.who]?.combined ?: lease(step)
+                val event = withTimeoutOrNull(HANG_TIMEOUT) { lease.events.firstOrNull() }
                 assertEquals(step.expect, (event as? LeaseEvent.Lost)?.reason?.code)
                 assertEquals(step.expect, lease.lostReason?.code)
             }
-            "queued" -> queued(observer, step.lock, (step.int("count") ?: 1).toLong())
-            "free" -> nothingLeft(observer, step.lock)
+            "queued" -> awaitWaiters(adminClient, step.lock, (step.int("count") ?: 1).toLong())
+            "free" -> awaitFree(adminClient, step.lock)
             "inspect" -> {
-                val info = observer.inspect(step.lock)
+                val info = adminClient.inspect(step.lock)
                 assertEquals(step.string("holder")?.let { leases.getValue(it).fencingToken }, info.holders.firstOrNull()?.fencingToken)
                 assertEquals(step.int("waiting")?.toLong(), info.waiterCount)
                 step.string("note")?.let { assertEquals(it, info.holders.firstOrNull()?.client?.note) }
             }
             "fencing_tokens" -> {
-                val fences = step.strings("order").map { leases.getValue(it).fencingToken }
-                assertEquals(fences.sorted().distinct(), fences)
+                val tokens = step.strings("order").map { leases.getValue(it).fencingToken }
+                assertEquals(tokens.sorted().distinct(), tokens)
             }
-            "detach" -> assertEquals(step.expect, code { tickets[step.who] = lease(step).detach() })
+            "detach" -> assertEquals(step.expect, okOrErrorCode { tickets[step.who] = lease(step).detach() })
             "resume" -> assertEquals(step.expect, resume(step))
             "holders" -> {
-                val info = observer.inspect(step.lock)
+                val info = adminClient.inspect(step.lock)
                 val expected = step.strings("order").map { leases.getValue(it).fencingToken }
                 assertEquals(expected.sorted(), info.holders.mapNotNull { it.fencingToken }.sorted())
                 assertEquals(expected.size.toLong(), info.holderCount)
             }
             "shutdown" -> client(step).close(5.seconds)
-            "partition" -> checkNotNull(network).say("black-hole")
-            "heal" -> checkNotNull(network).say("heal")
-            "process" -> others[step.who] = process(step)
-            "kill" -> others.getValue(step.who).destroyForcibly().waitFor()
-            "connect" -> assertEquals(step.expect, code { Leasehold.connect(step.string("url")) })
-            else -> fail("$word is unknown")
+            "partition" -> checkNotNull(proxy).send("black-hole")
+            "heal" -> checkNotNull(proxy).send("heal")
+            "process" -> processes[step.who] = startHolder(step)
+            "kill" -> processes.getValue(step.who).destroyForcibly().waitFor()
+            "connect" -> assertEquals(step.expect, okOrErrorCode { Leasehold.connect(step.string("url")) })
+            else -> fail("unknown step $action")
         }
     }
 
-    suspend fun end() {
-        network?.say("heal")
+    suspend fun close() {
+        proxy?.send("heal")
         scope.coroutineContext.job.cancelAndJoin()
-        others.values.forEach { it.destroyForcibly() }
+        processes.values.forEach { it.destroyForcibly() }
         clients.forEach { it.close(5.seconds) }
     }
 
-    /** Another process that takes the lock, or waits for it: testkit/src/bin/holder.rs. */
-    private fun process(step: Step): Process {
+    /** Starts a process that acquires the lock or waits for it (testkit/src/bin/holder.rs). */
+    private fun startHolder(step: Step): Process {
         val ttl = (step.ms("ttl") ?: 30.seconds).inWholeMilliseconds
-        val child = ProcessBuilder("$TARGET/debug/holder", url, step.lock, "$ttl").redirectError(INHERIT).start()
+        val child = ProcessBuilder("$CARGO_TARGET/debug/holder", url, step.lock, "$ttl").redirectError(INHERIT).start()
         if (step.expect == "held") {
-            check(child.inputReader().lineSequence().any { it.startsWith("granted") }) { "it was never granted" }
+            check(child.inputReader().lineSequence().any { it.startsWith("granted") }) { "the process exited without acquiring the lock" }
         }
         return child
     }
 
-    private suspend fun take(step: Step): String = try {
+    private suspend fun acquire(step: Step): String = try {
         if (step.has("latch")) {
             latch(step).await(step.wait)
             "ok"
         } else if (step.has("locks")) {
             val locks = step.strings("locks").map { lock(step, it) }
             val leases = if (step.string("do") == "try") client(step).tryAcquireAll(locks) else client(step).acquireAll(locks, step.wait)
-            leases?.let { several[step.who] = it }
+            leases?.let { multiLeases[step.who] = it }
             if (leases == null) "busy" else "held"
         } else {
-            val lease = takeOne(step)
+            val lease = acquireOne(step)
             lease?.let { leases[step.who] = it }
             if (lease == null) "busy" else "held"
         }
@@ -233,7 +233,7 @@ private class Runner(store: Store) {
         error.code
     }
 
-    private suspend fun takeOne(step: Step): Lease? {
+    private suspend fun acquireOne(step: Step): Lease? {
         val value = step.string("value")
         val parties = step.int("parties")
         return when {
@@ -247,35 +247,35 @@ private class Runner(store: Store) {
         }
     }
 
-    /** What each of several locks came to. */
-    private suspend fun each(step: Step): String = try {
+    /** Returns the outcome of `tryAcquireEach` for each lock. */
+    private suspend fun tryAcquireEach(step: Step): String = try {
         val names = step.strings("locks")
-        val each = client(step).tryAcquireEach(names.map { lock(step, it) })
-        val words = each.zip(names) { one, name ->
-            val lease = one.getOrElse { return@zip (it as LockException).code }
+        val results = client(step).tryAcquireEach(names.map { lock(step, it) })
+        val outcomes = results.zip(names) { result, name ->
+            val lease = result.getOrElse { return@zip (it as LockException).code }
             lease?.let { leases["${step.who}.$name"] = it }
             if (lease == null) "busy" else "held"
         }
-        "$words"
+        "$outcomes"
     } catch (error: LockException) {
         error.code
     }
 
-    private suspend fun ask(step: Step): String = try {
-        val grace = step.ms("wait") ?: Duration.ZERO
-        client(step).requestRelease(step.lock, step.string("note").orEmpty(), grace).status.name.lowercase()
+    private suspend fun requestRelease(step: Step): String = try {
+        val gracePeriod = step.ms("wait") ?: Duration.ZERO
+        client(step).requestRelease(step.lock, step.string("note").orEmpty(), gracePeriod).status.name.lowercase()
     } catch (error: LockException) {
         error.code
     }
 
-    private fun shows(step: Step, leader: Leader?): Boolean {
+    private fun isExpectedLeader(step: Step, leader: Leader?): Boolean {
         val holder = step.string("holder")?.let { leases.getValue(it).fencingToken }
         return leader?.fencingToken == holder && leader?.text == step.string("value")
     }
 
     private fun latch(step: Step) = client(step).countDownLatch(step.lock, checkNotNull(step.long("latch")))
 
-    private suspend fun number(action: suspend () -> Long): String = try {
+    private suspend fun countOrErrorCode(action: suspend () -> Long): String = try {
         "${action()}"
     } catch (error: LockException) {
         error.code
@@ -289,19 +289,19 @@ private class Runner(store: Store) {
         val owner = step.int("owner")?.let { Owner(it.toBigInteger()) }
         val (priority, note) = (step.int("priority") ?: 0) to step.string("note").orEmpty()
         val (permits, capacity) = step.int("permits") to (step.int("capacity") ?: 0)
-        val rank = step.int("deadlock_priority")
+        val deadlockPriority = step.int("deadlock_priority")
         return when {
             permits != null ->
-                client.semaphore(name, capacity, ttl, wait, renew, maxHold, owner, priority, note, rank, minHold, maxQueue)
+                client.semaphore(name, capacity, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue)
                     .permits(permits)
             step.boolean("read") == true ->
-                client.rwlock(name, ttl, wait, renew, maxHold, owner, priority, note, rank, minHold, maxQueue).read()
-            else -> client.lock(name, ttl, wait, renew, maxHold, owner, priority, note, null, rank, minHold, maxQueue)
+                client.rwlock(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue).read()
+            else -> client.lock(name, ttl, wait, renew, maxHold, owner, priority, note, null, deadlockPriority, minHold, maxQueue)
         }
     }
 
-    private suspend fun outcome(started: Deferred<String>): String = try {
-        started.await()
+    private suspend fun outcome(attempt: Deferred<String>): String = try {
+        attempt.await()
     } catch (_: CancellationException) {
         "cancelled"
     }
@@ -310,7 +310,7 @@ private class Runner(store: Store) {
 
     private fun lease(step: Step) = leases.getValue(step.who)
 
-    private suspend fun code(action: suspend () -> Unit): String = try {
+    private suspend fun okOrErrorCode(action: suspend () -> Unit): String = try {
         action()
         "ok"
     } catch (error: LockException) {

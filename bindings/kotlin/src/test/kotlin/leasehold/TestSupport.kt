@@ -1,99 +1,96 @@
-/**
- * What the tests share: a place of its own on each store, a real Redis behind a network that fails on
- * command, child processes, and the one bounded wait.
- */
+/** Shared test helpers: isolated store URLs, a Redis server behind a fault proxy, child processes, and polling. */
 package leasehold
 
 import java.io.File
 import java.nio.file.Files
 import java.nio.file.Path
 import java.util.UUID
+import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.TimeUnit
 import kotlin.concurrent.thread
+import kotlin.coroutines.CoroutineContext
 import kotlin.random.Random
 import kotlin.test.fail
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
 import kotlin.time.TimeSource
+import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withContext
 import org.junit.jupiter.api.Assumptions.assumeTrue
 
-/** Beyond it something hangs. Never a measure: the machine may be slow and busy. */
-internal val PATIENCE: Duration = 60.seconds
+/** A wait that takes longer than this has hung. It is generous because the machine may be overloaded. */
+internal val HANG_TIMEOUT: Duration = 60.seconds
 
-/** The repository. Maven runs the tests in the package's folder. */
+/** The repository root. Maven runs the tests in bindings/kotlin. */
 internal val REPOSITORY: Path = Path.of("../..").toRealPath()
 
-/** What cargo has built. */
-internal val TARGET: String = System.getenv("CARGO_TARGET_DIR") ?: "$REPOSITORY/target"
+/** Cargo's output directory. */
+internal val CARGO_TARGET: String = System.getenv("CARGO_TARGET_DIR") ?: "$REPOSITORY/target"
 
-internal fun required(name: String): Boolean =
+internal fun isRequired(name: String): Boolean =
     name in System.getenv("REQUIRE").orEmpty().split(' ', ',')
 
-/** A Redis of our own, and the testkit's fault proxy before it (testkit/src/bin/redis.rs). */
+/** A Redis server for the tests, with a fault proxy in front of it (testkit/src/bin/redis.rs). */
 internal class Redis private constructor(private val child: Process, urls: String) {
-    /** Through the proxy. */
-    val url: String = urls.split(' ')[0]
+    val proxyUrl: String = urls.split(' ')[0]
+    val directUrl: String = urls.split(' ')[1]
 
-    /** Not through the proxy. */
-    val direct: String = urls.split(' ')[1]
-
-    /** Tells it something and waits until that is done. */
+    /** Sends a command to the helper process and waits until it has been carried out. */
     @Synchronized
-    fun tell(command: String): String {
+    fun sendBlocking(command: String): String {
         child.outputWriter().apply { appendLine(command) }.flush()
-        val answer = child.inputReader().readLine() ?: fail("the server has ended")
-        check(!answer.startsWith("error ")) { answer }
-        return answer
+        val response = child.inputReader().readLine() ?: fail("the Redis helper has exited")
+        check(!response.startsWith("error ")) { response }
+        return response
     }
 
-    suspend fun say(command: String): String = withContext(Dispatchers.IO) { tell(command) }
+    suspend fun send(command: String): String = withContext(Dispatchers.IO) { sendBlocking(command) }
 
     companion object {
-        /** One for all tests; or why there is none. It ends with its standard input, and so with us. */
-        private val found: Result<Redis> by lazy { runCatching { start() } }
+        /** The server that all tests share. It exits when its stdin is closed, and therefore with this JVM. */
+        private val shared: Result<Redis> by lazy { runCatching { start() } }
 
         private fun start(): Redis {
-            val child = testkit("redis")
-            val (word, rest) = child.inputReader().readLine().orEmpty().let { it.substringBefore(' ') to it.substringAfter(' ') }
-            check(word == "ready") { rest }
+            val child = startTestkit("redis")
+            val (status, rest) = child.inputReader().readLine().orEmpty().let { it.substringBefore(' ') to it.substringAfter(' ') }
+            check(status == "ready") { rest }
             return Redis(child, rest)
         }
 
-        /** The server; without it the test is ignored, or fails where REQUIRE names it. */
-        fun get(): Redis = available("redis", found)
+        /** Returns the shared server. See [assumeAvailable] for what happens if it cannot start. */
+        fun get(): Redis = assumeAvailable("redis", shared)
     }
 }
 
-/** A program of the testkit's, which ends with its standard input. */
-internal fun testkit(vararg command: String): Process {
-    val program = File("$TARGET/debug/${command[0]}")
+/** Starts a testkit program, which exits when its stdin is closed. */
+internal fun startTestkit(vararg command: String): Process {
+    val program = File("$CARGO_TARGET/debug/${command[0]}")
     check(program.exists()) { "$program is missing: cargo build -p leasehold-testkit --bins" }
-    val all = listOf(program.path) + command.drop(1)
-    return ProcessBuilder(all).redirectError(ProcessBuilder.Redirect.INHERIT).start()
+    val commandLine = listOf(program.path) + command.drop(1)
+    return ProcessBuilder(commandLine).redirectError(ProcessBuilder.Redirect.INHERIT).start()
 }
 
-/** What was [found]; without it the test is ignored, or fails where REQUIRE names it. */
-internal fun <T> available(name: String, found: Result<T>): T {
-    val why = found.exceptionOrNull()
-    check(why == null || !required(name)) { "REQUIRE names $name, which can't be had: $why" }
-    assumeTrue(why == null) { why.toString() }
-    return found.getOrThrow()
+/** Returns the dependency in [result]. If it is missing, skips the test, or fails it if `REQUIRE` lists [name]. */
+internal fun <T> assumeAvailable(name: String, result: Result<T>): T {
+    val error = result.exceptionOrNull()
+    check(error == null || !isRequired(name)) { "REQUIRE lists $name, but it is not available: $error" }
+    assumeTrue(error == null) { error.toString() }
+    return result.getOrThrow()
 }
 
-/** A store that tests run on. */
+/** The stores that the tests run on. */
 internal enum class Store {
     MEMORY, SQLITE, REDIS;
 
-    /** A place of its own, on each call. */
+    /** Returns the URL of a new, empty namespace. */
     fun url(): String = when (this) {
         MEMORY -> "memory://${UUID.randomUUID()}"
-        SQLITE -> "sqlite://${folder()}/locks.db"
-        REDIS -> "${Redis.get().direct}?prefix=${UUID.randomUUID()}:"
+        SQLITE -> "sqlite://${tempDir()}/locks.db"
+        REDIS -> "${Redis.get().directUrl}?prefix=${UUID.randomUUID()}:"
     }
 
     fun test(body: suspend (Client) -> Unit) {
@@ -106,53 +103,68 @@ internal enum class Store {
     }
 }
 
-private val folders = mutableListOf<Path>().also { all ->
-    Runtime.getRuntime().addShutdownHook(thread(start = false) { all.forEach { it.toFile().deleteRecursively() } })
+private val tempDirs = mutableListOf<Path>().also { dirs ->
+    Runtime.getRuntime().addShutdownHook(thread(start = false) { dirs.forEach { it.toFile().deleteRecursively() } })
 }
 
-/** A folder of the test's own, removed at the end. */
-internal fun folder(): Path = Files.createTempDirectory("leasehold-kotlin-").also { synchronized(folders) { folders.add(it) } }
+/** Creates a directory that is deleted when the JVM exits. */
+internal fun tempDir(): Path = Files.createTempDirectory("leasehold-kotlin-").also { synchronized(tempDirs) { tempDirs.add(it) } }
 
 /**
- * Waits until [condition] holds. What a dropped attempt or lease leaves is cleared in the background,
- * and nothing tells when: hence the polling.
+ * Polls until [condition] is true. Use it for changes that produce no event, such as the background cleanup
+ * after a cancelled attempt.
  */
-internal suspend fun eventually(what: String, condition: suspend () -> Boolean) {
+internal suspend fun eventually(description: String, condition: suspend () -> Boolean) {
     val start = TimeSource.Monotonic.markNow()
     while (!condition()) {
-        check(start.elapsedNow() < PATIENCE) { "never came true: $what" }
+        check(start.elapsedNow() < HANG_TIMEOUT) { "timed out waiting for $description" }
         delay(1.milliseconds)
     }
 }
 
-/** Asserts that the lock becomes free and its queue empty. The callers' ttls are far longer. */
-internal suspend fun nothingLeft(client: Client, name: String) =
-    eventually("lock $name free and without waiters") {
+/** Waits until the lock has no holders and no waiters. To detect a leaked lease, use a ttl above [HANG_TIMEOUT]. */
+internal suspend fun awaitFree(client: Client, name: String) =
+    eventually("lock $name to have no holders and no waiters") {
         client.inspect(name).let { it.holders.firstOrNull() == null && it.waiterCount == 0L }
     }
 
-/** Waits until [count] attempts wait for the lock. */
-internal suspend fun queued(client: Client, name: String, count: Long = 1) =
-    eventually("$count waiters of $name") { client.inspect(name).waiterCount == count }
+/** Waits until the store has no holders and no waiters for any lock. */
+internal suspend fun awaitNoLocks(client: Client) = eventually("all locks to be free") { client.list().isEmpty() }
 
-/** Numbers from a seed that is printed: SEED=… replays it. */
-internal fun randomness(): Random {
+/** Waits until the lock has exactly [count] waiters. */
+internal suspend fun awaitWaiters(client: Client, name: String, count: Long = 1) =
+    eventually("$count waiters on lock $name") { client.inspect(name).waiterCount == count }
+
+/** Returns a random generator and prints its seed. Set the `SEED` environment variable to reuse a seed. */
+internal fun seededRandom(): Random {
     val seed = System.getenv("SEED")?.toLong() ?: Random.nextLong()
     println("SEED=$seed")
     return Random(seed)
 }
 
-/** How a program ended. */
-internal data class End(val code: Int, val out: String, val err: String)
+/** Queues tasks until [runPending] is called, so that a test can act after a coroutine is resumed but before it runs. */
+internal class ManualDispatcher : CoroutineDispatcher() {
+    private val tasks = ConcurrentLinkedQueue<Runnable>()
 
-/** Starts a main function of the tests' classes in a JVM of its own, without an SLF4J provider. */
-internal fun start(main: String, vararg arguments: String, env: Map<String, String> = emptyMap()): Process {
-    val classPath = System.getProperty("java.class.path").split(File.pathSeparator).filter { "slf4j-jdk14" !in it }
-    return java(classPath.joinToString(File.pathSeparator), main, *arguments, env = env)
+    override fun dispatch(context: CoroutineContext, block: Runnable) {
+        tasks.add(block)
+    }
+
+    fun hasPending() = tasks.isNotEmpty()
+
+    fun runPending() = generateSequence { tasks.poll() }.forEach { it.run() }
 }
 
-/** Starts a main function of the classes in [classPath]. */
-internal fun java(
+internal data class ProcessResult(val exitCode: Int, val stdout: String, val stderr: String)
+
+/** Runs the test class [main] to completion in a child JVM that has no SLF4J provider. */
+internal fun runMain(main: String, vararg arguments: String, env: Map<String, String> = emptyMap()): ProcessResult {
+    val classPath = System.getProperty("java.class.path").split(File.pathSeparator).filter { "slf4j-jdk14" !in it }
+    return awaitExit(startJvm(classPath.joinToString(File.pathSeparator), main, *arguments, env = env), main)
+}
+
+/** Starts the class [main] in a child JVM. */
+internal fun startJvm(
     classPath: String,
     main: String,
     vararg arguments: String,
@@ -160,26 +172,22 @@ internal fun java(
     env: Map<String, String> = emptyMap(),
 ): Process {
     val java = "${System.getProperty("java.home")}/bin/java"
-    // From 24 on the JVM warns of native code that was not announced.
-    val access = if (Runtime.version().feature() < 24) emptyList() else listOf("--enable-native-access=ALL-UNNAMED")
-    val all = listOf(java, "-XX:TieredStopAtLevel=1") + access + options + listOf("-cp", classPath, main) + arguments
-    return ProcessBuilder(all).apply { environment().putAll(env) }.start()
+    // Java 24 and later print a warning if native access has not been enabled.
+    val nativeAccess = if (Runtime.version().feature() < 24) emptyList() else listOf("--enable-native-access=ALL-UNNAMED")
+    val commandLine = listOf(java, "-XX:TieredStopAtLevel=1") + nativeAccess + options + listOf("-cp", classPath, main) + arguments
+    return ProcessBuilder(commandLine).apply { environment().putAll(env) }.start()
 }
 
-/** Runs one to its end; it is never left behind. */
-internal fun run(main: String, vararg arguments: String, env: Map<String, String> = emptyMap()): End =
-    ended(start(main, *arguments, env = env), main)
-
-/** The end of [child], which never outlives this. */
-internal fun ended(child: Process, what: String): End {
+/** Waits for [child] to exit and returns its output. Kills the child if the wait fails. */
+internal fun awaitExit(child: Process, description: String): ProcessResult {
     try {
         child.outputStream.close()
-        var err = ""
-        val reader = thread { err = child.errorReader().readText() }
-        val out = child.inputReader().readText()
-        check(child.waitFor(PATIENCE.inWholeSeconds, TimeUnit.SECONDS)) { "$what hangs" }
+        var stderr = ""
+        val reader = thread { stderr = child.errorReader().readText() }
+        val stdout = child.inputReader().readText()
+        check(child.waitFor(HANG_TIMEOUT.inWholeSeconds, TimeUnit.SECONDS)) { "$description did not exit" }
         reader.join()
-        return End(child.exitValue(), out, err)
+        return ProcessResult(child.exitValue(), stdout, stderr)
     } finally {
         child.destroyForcibly()
     }

@@ -1,0 +1,146 @@
+//! Expiry, renewal, force release and transfer of leases.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use leasehold::store::LockMode::{Exclusive, Shared};
+use leasehold::store::{
+    AcquireRequest, ForceReleaseOptions, ForceReleaseResult, LeaseRef, LockMode, ReleaseResponse,
+    RenewResponse, Store, TransferRequest, Wait,
+};
+use leasehold::sys::BootTime;
+use leasehold::{ErrorKind, Owner};
+
+use super::{
+    Fixture, LOCK_DELAY, SHORT_TTL, TTL, granted, permits, rejected, release, renew, try_one,
+};
+
+pub(super) async fn unrenewed_lease_expires_after_deadline(fixture: &Fixture) {
+    for (lock, auto_renew) in [("crashed", true), ("fixed", false)] {
+        let holder =
+            AcquireRequest { ttl: SHORT_TTL, auto_renew, ..fixture.request(lock, Exclusive) };
+        let grant = granted(try_one(&*fixture.a, &holder).await);
+        let next = fixture
+            .b
+            .acquire(&fixture.waiting(lock, Exclusive), &Wait::until(BootTime::NEVER))
+            .await;
+        assert!(
+            fixture.env.now() > grant.valid_until + LOCK_DELAY,
+            "granted within the lock-delay"
+        );
+        assert!(next.expect("granted").fencing_token > grant.fencing_token);
+        assert!(matches!(renew(&*fixture.a, &holder).await, RenewResponse::Lost(_)));
+    }
+}
+
+pub(super) async fn renewal_can_increase_ttl(fixture: &Fixture) {
+    for auto_renew in [true, false] {
+        let short = |lock| AcquireRequest {
+            ttl: 2 * SHORT_TTL,
+            auto_renew,
+            ..fixture.request(&format!("{lock}{auto_renew}"), Exclusive)
+        };
+        let (extended, control) = (short("extended"), short("control"));
+        granted(try_one(&*fixture.a, &extended).await);
+        granted(try_one(&*fixture.a, &control).await);
+        let response = renew(&*fixture.a, &AcquireRequest { ttl: TTL, ..extended.clone() }).await;
+        assert!(
+            matches!(response, RenewResponse::Renewed { granted_ttl } if granted_ttl >= TTL + LOCK_DELAY)
+        );
+        // A renewal for the original ttl must not shorten the lease again.
+        renew(&*fixture.a, &extended).await;
+        let waiter = fixture.waiting(control.name.as_str(), Exclusive);
+        fixture.b.acquire(&waiter, &Wait::until(BootTime::NEVER)).await.expect("granted");
+        assert!(
+            fixture.inspect(extended.name.as_str()).await.holder.expect("held").store_ttl > TTL / 2
+        );
+    }
+}
+
+pub(super) async fn force_release_ends_only_specified_lease(fixture: &Fixture) {
+    let (victim, grant) = fixture.hold("x", Exclusive).await;
+    let (bystander, _) = fixture.hold("y", Exclusive).await;
+    let request = fixture.waiting("x", Exclusive);
+    let waiter = fixture.enqueue(&request).await;
+    let options = ForceReleaseOptions {
+        fencing_token: grant.fencing_token,
+        ..ForceReleaseOptions::because("a test")
+    };
+    let result = fixture.b.force_release(&victim.name, &options).await.expect("a response");
+    assert!(
+        matches!(result, ForceReleaseResult::Released { fencing_token, .. } if Some(fencing_token) == grant.fencing_token)
+    );
+    waiter.await.expect("granted");
+    assert_eq!(
+        fixture.b.force_release(&victim.name, &options).await.expect("a response"),
+        ForceReleaseResult::NotHeld
+    );
+    let responses =
+        fixture.a.renew(&[&victim, &bystander].map(LeaseRef::of)).await.expect("a response");
+    assert!(
+        matches!(responses[..], [RenewResponse::Lost(_), RenewResponse::Renewed { .. }]),
+        "{responses:?}"
+    );
+    assert_eq!(rejected(try_one(&*fixture.a, &victim).await), ErrorKind::Cancelled);
+}
+
+pub(super) async fn transfer_keeps_token_and_succeeds_once(fixture: &Fixture) {
+    for (lock, mode) in [("exclusive", Exclusive), ("shared", Shared), ("permits", permits(3))] {
+        let first =
+            AcquireRequest { owner: Some(Owner::from_id(7)), ..fixture.request(lock, mode) };
+        let token = granted(try_one(&*fixture.a, &first).await).fencing_token;
+        let [detached, one, other] = [(); 3].map(|()| fixture.request(lock, mode));
+        let detach =
+            TransferRequest { from: first.attempt_id, to: LeaseRef::of(&detached), resumer: None };
+        for _ in 0..2 {
+            let grant = fixture.a.transfer(&detach).await.expect("a response");
+            assert_eq!(grant.expect("held").fencing_token, token);
+        }
+        let holder = fixture.inspect(lock).await.holder.expect("held");
+        assert_eq!((holder.owner, holder.client_info), (None, first.client_info.clone()));
+        assert!(matches!(renew(&*fixture.a, &first).await, RenewResponse::Lost(_)));
+        assert_eq!(release(&*fixture.a, &first, false).await, ReleaseResponse::NotHeld);
+
+        let resumers = [(&fixture.a, &one), (&fixture.b, &other)];
+        let resume = async |(store, request): (&Arc<dyn Store>, &AcquireRequest)| {
+            let (to, resumer) = (LeaseRef::of(request), Some(Arc::clone(&request.client_info)));
+            let request = TransferRequest { from: detached.attempt_id, to, resumer };
+            store.transfer(&request).await.expect("a response").map(|grant| grant.fencing_token)
+        };
+        let tokens = join_all(resumers.map(resume)).await;
+        assert_eq!(tokens.iter().flatten().collect::<Vec<_>>(), [&token]);
+        let winner = usize::from(tokens[0].is_none());
+        let ((store, request), (loser_store, loser)) = (resumers[winner], resumers[1 - winner]);
+        assert_eq!(release(&**loser_store, loser, true).await, ReleaseResponse::NotHeld);
+        let conflicting = if mode == Shared { Exclusive } else { mode };
+        assert!(fixture.is_busy(lock, conflicting).await);
+        assert!(matches!(renew(&**store, request).await, RenewResponse::Renewed { .. }));
+        assert_eq!(release(&**store, request, false).await, ReleaseResponse::Released);
+        assert!(!fixture.is_busy(lock, conflicting).await);
+    }
+}
+
+pub(super) async fn transfer_can_shorten_lease(fixture: &Fixture) {
+    let shorten = async |(lock, mode): (&str, LockMode)| {
+        let (first, _) = fixture.hold(lock, mode).await;
+        let to = LeaseRef { ttl: SHORT_TTL, ..LeaseRef::of(&fixture.request(lock, mode)) };
+        let sent = fixture.env.now();
+        let request = TransferRequest { from: first.attempt_id, to, resumer: None };
+        fixture.a.transfer(&request).await.expect("a response").expect("held");
+        let waiter = fixture.waiting(lock, Exclusive);
+        fixture.b.acquire(&waiter, &Wait::until(BootTime::NEVER)).await.expect("granted");
+        let waited = fixture.env.now().since(sent);
+        assert!(SHORT_TTL < waited && waited < TTL / 2, "{waited:?}");
+    };
+    join_all([("exclusive", Exclusive), ("shared", Shared)].map(shorten)).await;
+}
+
+pub(super) async fn closed_store_rejects_requests(fixture: &Fixture) {
+    fixture.hold("x", Exclusive).await;
+    fixture.a.close().await;
+    assert!(fixture.is_busy("x", Exclusive).await, "closing a store ends no lease");
+    // The memory store has nothing to close.
+    if fixture.a.capabilities().store != "memory" {
+        assert_eq!(fixture.a.ping().await.expect_err("closed").kind(), ErrorKind::ShutDown);
+    }
+}

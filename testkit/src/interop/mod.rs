@@ -1,0 +1,14 @@
+//! Runs unmodified third-party lock libraries ("peers") as child processes that tests control.
+
+mod library;
+mod locate;
+mod monitor;
+mod peer;
+mod raw_client;
+mod trial;
+
+pub use library::{LIBRARIES, Layout, Library, WakeStrategy};
+pub use monitor::Monitor;
+pub use peer::{AcquireArgs, AcquireOutcome, Peer, ReleaseOutcome};
+pub use raw_client::RawClient;
+pub use trial::on_peers;
