@@ -135,6 +135,12 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Result<()> {
     Ok(())
 }
 
+/// Runs `task` on the runtime of the calling task, which must be the pool or the watchdog.
+#[cfg(feature = "postgres")]
+pub(crate) fn spawn_here(task: impl Future<Output = ()> + Send + 'static) {
+    Handle::current().spawn(task);
+}
+
 /// Returns the pool's handle, for registering a socket.
 #[cfg(feature = "sqlite")]
 pub(crate) fn io_handle() -> Result<Handle> {

@@ -14,6 +14,8 @@ mod time;
 pub use block_on::block_on;
 #[cfg(feature = "sqlite")]
 pub(crate) use executor::io_handle;
+#[cfg(feature = "postgres")]
+pub(crate) use executor::spawn_here;
 #[cfg(feature = "native")]
 pub use executor::{default_env, spawn};
 #[cfg(not(feature = "native"))]

@@ -18,9 +18,12 @@ pub(super) struct ClientRecord {
 }
 
 impl ClientRecord {
+    pub(super) fn new(info: &ClientInfo, owner: Option<Owner>) -> Self {
+        Self { info: info.clone(), owner: owner.map(|owner| format!("{:032x}", owner.id())) }
+    }
+
     pub(super) fn of(request: &AcquireRequest) -> Self {
-        let owner = request.owner.map(|owner| format!("{:032x}", owner.id()));
-        Self { info: ClientInfo::clone(&request.client_info), owner }
+        Self::new(&request.client_info, request.owner)
     }
 
     pub(super) fn without_owner(info: &ClientInfo) -> Self {

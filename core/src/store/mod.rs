@@ -1,6 +1,6 @@
 //! The [`Store`] trait and its implementations.
 //!
-//! Memory, SQLite and Redis keep an explicit queue of waiters and share the [`queue`] protocol.
+//! Memory, Redis and the SQL databases keep a queue of waiters and share the [`queue`] protocol.
 //! etcd orders waiters by revision and keeps locks alive through sessions.
 
 mod availability;
@@ -11,11 +11,13 @@ pub mod etcd;
 mod info;
 mod kv;
 pub mod memory;
+mod net;
 mod open;
 pub mod queue;
 pub mod redis;
 #[cfg(feature = "etcd")]
 mod session;
+pub mod sql;
 #[cfg(feature = "sqlite")]
 pub mod sqlite;
 mod types;
@@ -35,6 +37,7 @@ pub use info::{
 };
 pub(crate) use kv::KvWatchers;
 pub use kv::{KvEntry, KvStore, WatchResponse};
+pub use net::{TlsOptions, TlsVerify};
 pub use open::open;
 pub use types::{
     AcquireRequest, BatchMode, CurrentHolder, Grant, LeaseRef, LockMode, QueueOptions,

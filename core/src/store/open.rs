@@ -36,21 +36,23 @@ pub fn open(
             let transport = super::redis::Standalone::new(connector, env, &url.config());
             super::redis::open(Arc::new(transport), env, &url.config())
         }
+        #[cfg(feature = "sql")]
+        StoreUrl::Sql(url) => Arc::new(super::sql::SqlStore::new(url, env)?),
         #[cfg(feature = "etcd")]
         StoreUrl::Etcd(url) => return Ok(Arc::new(super::etcd::EtcdStore::new(url, env))),
         #[allow(unreachable_patterns, reason = "reachable if a store's feature is off")]
-        url => {
-            let feature = url.store_name();
-            let message = match cfg!(target_arch = "wasm32") {
-                true => format!(
-                    "WebAssembly cannot open {url}: use memory://, or Redis with a transport"
-                ),
-                false => {
-                    format!("this build has no {feature} store: enable the feature `{feature}`")
-                }
-            };
+        url if cfg!(target_arch = "wasm32") => {
+            let message =
+                format!("WebAssembly cannot open {url}: use memory://, or Redis with a transport");
             return Err(Error::new(ErrorKind::Unsupported, message));
         }
+        #[allow(unreachable_patterns, reason = "reachable if a store's feature is off")]
+        url => return Err(missing_feature(url.store_name())),
     };
     Ok(Arc::new(QueueStore::new(backend, env)))
+}
+
+pub(super) fn missing_feature(store: &str) -> Error {
+    let message = format!("this build has no {store} store: enable the feature `{store}`");
+    Error::new(ErrorKind::Unsupported, message)
 }

@@ -7,6 +7,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use crate::name::quote_truncated;
 use crate::store::etcd::EtcdUrl;
 use crate::store::redis::RedisUrl;
+use crate::store::sql::{SqlDialect, SqlUrl};
 use crate::{Error, ErrorKind, Result};
 
 /// A parsed store URL. Its `Display` and `Debug` output hides credentials.
@@ -26,11 +27,12 @@ pub enum StoreUrl {
     Redis(RedisUrl),
     /// `etcd://[user:password@]host[:port][,host[:port]…]`: the members of one cluster.
     Etcd(EtcdUrl),
+    /// `postgres://` or `mysql://user[:password]@host[:port]/database`: a SQL database server.
+    Sql(Box<SqlUrl>),
 }
 
 /// Schemes of stores that are planned but not implemented.
-const PLANNED_SCHEMES: [&str; 6] =
-    ["redis+sentinel", "redis+cluster", "redlock", "postgres", "mysql", "zookeeper"];
+const PLANNED_SCHEMES: [&str; 4] = ["redis+sentinel", "redis+cluster", "redlock", "zookeeper"];
 
 /// The characters that are percent-encoded when a path is displayed.
 const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
@@ -50,13 +52,15 @@ impl StoreUrl {
                 RedisUrl::from_url(&parse_with_host(text)?).map(StoreUrl::Redis)
             }
             Some(("etcd", _)) => EtcdUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Etcd),
+            Some(("postgres" | "postgresql", _)) => parse_sql(SqlDialect::Postgres, text),
+            Some(("mysql" | "mariadb", _)) => parse_sql(SqlDialect::Mysql, text),
             Some((scheme, _)) if PLANNED_SCHEMES.contains(&scheme) => {
                 Err(unsupported_scheme(text, scheme))
             }
             // Without the slashes, the text before the colon may be a user name.
             Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
                 Err(Error::invalid_input(format!(
-                    "unknown scheme {} in the store URL {}: expected memory, sqlite, redis or etcd",
+                    "unknown scheme {} in the store URL {}: expected memory, sqlite, redis, etcd, postgres or mysql",
                     quote_truncated(scheme),
                     quote_truncated(&redacted(text))
                 )))
@@ -68,6 +72,10 @@ impl StoreUrl {
             ))),
         }
     }
+}
+
+fn parse_sql(dialect: SqlDialect, text: &str) -> Result<StoreUrl> {
+    Ok(StoreUrl::Sql(Box::new(SqlUrl::from_hosts(dialect, &split_hosts(text)?)?)))
 }
 
 fn parse_memory(text: &str, rest: &str) -> Result<StoreUrl> {
@@ -207,6 +215,7 @@ impl fmt::Display for StoreUrl {
             }
             Self::Redis(url) => fmt::Display::fmt(url, f),
             Self::Etcd(url) => fmt::Display::fmt(url, f),
+            Self::Sql(url) => fmt::Display::fmt(url, f),
         }
     }
 }
@@ -225,6 +234,7 @@ impl StoreUrl {
             Self::Sqlite { .. } => "sqlite",
             Self::Redis(_) => "redis",
             Self::Etcd(_) => "etcd",
+            Self::Sql(url) => url.dialect.name(),
         }
     }
 
@@ -294,7 +304,6 @@ mod tests {
             ("redis://", ErrorKind::InvalidInput, "no host"),
             ("redis:///0", ErrorKind::InvalidInput, "no host"),
             ("redis://h/database", ErrorKind::InvalidInput, "database"),
-            ("mysql://localhost", ErrorKind::Unsupported, "mysql store is not supported"),
             ("memory://a/b", ErrorKind::InvalidInput, "name"),
             ("sqlite://host/path", ErrorKind::InvalidInput, "cannot have a host"),
             ("sqlite://", ErrorKind::InvalidInput, "path is missing"),
@@ -325,6 +334,8 @@ mod tests {
                 format!("pigeon://canary:{password}@host"),
                 format!("etcd://canary:{password}@host"),
                 format!("etcd://canary:1,{password}@host,other:bad"),
+                format!("postgres://canary:{password}@host/db"),
+                format!("mysql://canary@host/db?password={password}"),
                 format!("canary:{password}@host"),
                 format!("host:6379,password={password}"),
             ] {

@@ -189,11 +189,11 @@ impl QueueBackend for MemoryStore {
     fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         resolved(self.transact(|locks, at, _| {
             Ok(match query {
-                InspectQuery::Name(name) => vec![snapshot(locks, name, at)],
+                InspectQuery::Name(name) => vec![locks.snapshot(name, at.now)],
                 InspectQuery::Prefix { prefix, after, limit } => locks
                     .names(prefix, after.as_ref(), at.now)
                     .take(*limit as usize)
-                    .map(|name| snapshot(locks, name, at))
+                    .map(|name| locks.snapshot(name, at.now))
                     .collect(),
             })
         }))
@@ -248,10 +248,4 @@ impl Drop for MemoryStore {
     fn drop(&mut self) {
         self.shared.state().listeners.remove(&self.channel);
     }
-}
-
-fn snapshot(locks: &Locks, name: &Name, at: Timestamp) -> LockInfo {
-    let (leases, queue) = locks.live_records(name, at.now);
-    let (holder_count, waiter_count) = (leases.len() as u64, queue.len() as u64);
-    LockInfo::of(name, at.now, (leases, holder_count), (queue, waiter_count))
 }

@@ -7,14 +7,14 @@ use crate::store::queue::rules::{
     CapacityRecord, EXPIRED_TOMBSTONE_TTL, HolderTotals, LeaseRecord, LockTable, QueueHead,
     TombstoneReason, Transaction, WaiterRecord,
 };
-use crate::store::{LockMode, WaitEdge};
+use crate::store::{LockInfo, LockMode, WaitEdge};
 use crate::sys::{AttemptId, BootTime};
 use crate::{Error, Name, Owner, Result};
 
 /// A waiter's sort key: readers last, then by descending priority, then by arrival.
 type QueueKey = (bool, i64, u64);
 
-/// All locks of one memory store. Property tests also run the state machine on it directly.
+/// All locks of one memory store. The SQL store and property tests run the state machine on it too.
 #[derive(Default, Debug)]
 pub struct Locks {
     locks: BTreeMap<Name, Lock>,
@@ -80,6 +80,19 @@ impl Locks {
                 lock.queue.values().filter(|waiter| waiter.alive_until > now).collect(),
             ),
         }
+    }
+
+    /// Returns a snapshot of a lock.
+    #[must_use]
+    pub fn snapshot(&self, name: &Name, now: BootTime) -> LockInfo {
+        let (leases, queue) = self.live_records(name, now);
+        let (holder_count, waiter_count) = (leases.len() as u64, queue.len() as u64);
+        LockInfo::of(name, now, (leases, holder_count), (queue, waiter_count))
+    }
+
+    /// Returns all tombstones with their expiries, in the order of expiry.
+    pub fn tombstones(&self) -> impl Iterator<Item = (AttemptId, TombstoneReason, BootTime)> {
+        self.tombstone_expiries.iter().map(|&(until, id)| (id, self.tombstones[&id].0, until))
     }
 
     /// Returns a wait-for edge for each live waiter of `owner`.
@@ -275,6 +288,7 @@ impl LockTable for MemoryLockTable<'_> {
             lock.queue.remove(&old);
         }
         lock.queue.insert(queue_key(waiter), waiter.clone());
+        self.locks.last_seq = self.locks.last_seq.max(waiter.seq);
         if let Some(owner) = waiter.owner {
             let own = self.locks.waiters_by_owner.entry(owner).or_default();
             own.insert(waiter.attempt_id, self.name.clone());

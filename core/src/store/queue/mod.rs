@@ -1,4 +1,4 @@
-//! The queue protocol, which memory, SQLite and Redis share.
+//! The queue protocol, which memory, Redis and the SQL databases share.
 //!
 //! The backend keeps a queue of waiters per lock. A release grants a short provisional lease to the
 //! next waiter in the same atomic operation, and notifies it. Waiters repeat their request as a

@@ -80,7 +80,8 @@ pub struct HolderTotals {
 }
 
 /// The reason why an attempt can no longer be granted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TombstoneReason {
     /// The attempt was cancelled.
     Cancelled,

@@ -1,0 +1,31 @@
+//! TCP and TLS connections to a store's servers.
+
+#[cfg(feature = "net")]
+#[cfg_attr(not(any(feature = "redis", feature = "postgres")), allow(dead_code))]
+pub(super) mod tcp;
+#[cfg(feature = "net")]
+#[cfg_attr(not(any(feature = "redis", feature = "postgres")), allow(dead_code))]
+pub(super) mod tls;
+
+/// The TLS settings of a store URL. Files are read for each new connection, so they can be rotated.
+#[derive(Clone, PartialEq, Eq, Hash, Default, Debug)]
+pub struct TlsOptions {
+    /// How the server's certificate is verified.
+    pub verify: TlsVerify,
+    /// A PEM file of certificates to trust instead of the system's.
+    pub ca: Option<String>,
+    /// The PEM files of the client's certificate and private key.
+    pub identity: Option<(String, String)>,
+}
+
+/// How a server's certificate is verified.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
+pub enum TlsVerify {
+    /// It must be signed by a trusted CA and match the host name, or be a trusted certificate itself.
+    #[default]
+    Full,
+    /// Like `Full`, for any host name.
+    Ca,
+    /// Any certificate is accepted. The connection is encrypted, but the server is not authenticated.
+    None,
+}

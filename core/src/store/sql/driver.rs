@@ -1,0 +1,116 @@
+//! The interface between the SQL store and a database's client library.
+
+use std::sync::Arc;
+
+use super::SqlUrl;
+use crate::sys::BoxFuture;
+use crate::{Error, ErrorKind, Result};
+
+const MAX_QUOTED_CHARS: usize = 300;
+
+/// The columns of one result row, as text.
+pub(super) type Row = Vec<Option<String>>;
+
+/// Receives the payload of each notification, and `None` when the connection ends.
+pub(super) type OnNotification = Arc<dyn Fn(Option<&str>) + Send + Sync>;
+
+/// Opens connections. It is called on the runtime that will drive the connection.
+pub(super) trait Driver: Send + Sync {
+    /// Connects to the URL's host with index `host`.
+    fn connect(
+        &self,
+        host: usize,
+        on_notification: Option<OnNotification>,
+    ) -> BoxFuture<'_, Result<Box<dyn Connection>>>;
+}
+
+/// An open connection. Dropping it closes it, which rolls back its transaction.
+pub(super) trait Connection: Send {
+    /// Runs one or more statements in one round trip, and returns the rows of all of them.
+    fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>>;
+}
+
+/// The kinds of failure that the store distinguishes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Failure {
+    /// The connection was lost or closed by the server. The statements may have been executed.
+    Disconnected,
+    /// The database rolled the transaction back because of another one. A retry is safe.
+    Conflict,
+    /// The server is overloaded or starting, or a row stayed locked for too long.
+    Busy,
+    ReadOnly,
+    OutOfSpace,
+    MissingTable,
+    Authentication,
+    Permission,
+    Other,
+}
+
+/// A classified error.
+pub(super) struct SqlError {
+    pub(super) failure: Failure,
+    pub(super) error: Error,
+}
+
+impl SqlError {
+    /// Converts an error message of the server, hiding the credentials.
+    pub(super) fn from_server(url: &SqlUrl, failure: Failure, message: &str) -> Self {
+        use ErrorKind::{StoreFailed, StoreUnavailable};
+        let (kind, advice) = match failure {
+            Failure::Disconnected | Failure::Conflict | Failure::Busy => (StoreUnavailable, ""),
+            Failure::ReadOnly => (StoreUnavailable, ": connect to the primary"),
+            Failure::Authentication => (StoreFailed, ": check the user and password in the URL"),
+            Failure::Permission => (StoreFailed, ": docs/sql.md lists the required privileges"),
+            Failure::OutOfSpace | Failure::MissingTable | Failure::Other => (StoreFailed, ""),
+        };
+        let mut text = message.to_owned();
+        for quote in ['"', '\''] {
+            text = text.replace(&format!("{quote}{}{quote}", url.user), "***");
+        }
+        let text: String =
+            text.chars().filter(|c| !c.is_control()).take(MAX_QUOTED_CHARS).collect();
+        let error = Error::new(kind, format!("{url} replied {text:?}{advice}"));
+        Self {
+            failure,
+            error: if failure == Failure::OutOfSpace { error.transient() } else { error },
+        }
+    }
+
+    pub(super) fn disconnected(url: &SqlUrl, cause: String) -> Self {
+        let message = format!("the connection to {url} was lost");
+        let error = Error::new(ErrorKind::StoreUnavailable, message).with_source(cause);
+        Self { failure: Failure::Disconnected, error }
+    }
+}
+
+impl From<Error> for SqlError {
+    fn from(error: Error) -> Self {
+        Self { failure: Failure::Other, error }
+    }
+}
+
+/// Returns the error for a connection that failed before the server could send an error message.
+pub(super) fn connect_error(
+    url: &SqlUrl,
+    cause: impl std::error::Error + Send + Sync + 'static,
+) -> Error {
+    let (kind, message) = match crate::store::net::tls::is_certificate_error(&cause) {
+        true => (ErrorKind::StoreFailed, format!("the TLS handshake with {url} failed")),
+        false => (ErrorKind::StoreUnavailable, format!("cannot connect to {url}")),
+    };
+    Error::new(kind, message).with_source(cause)
+}
+
+pub(super) fn tls_not_offered(url: &SqlUrl) -> Error {
+    Error::new(ErrorKind::StoreFailed, format!("{url} does not offer TLS, which the URL requires"))
+}
+
+/// Returns the URL's password, or the current content of its password file.
+pub(super) fn password(url: &SqlUrl) -> Result<Option<String>> {
+    let Some(path) = &url.password_file else { return Ok(url.password.clone()) };
+    let text = std::fs::read_to_string(path).map_err(|cause| {
+        Error::invalid_input(format!("cannot read the password file {path:?}")).with_source(cause)
+    })?;
+    Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()))
+}

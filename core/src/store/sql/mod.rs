@@ -1,0 +1,36 @@
+//! The store for PostgreSQL, MySQL and MariaDB. `docs/sql.md` describes its behaviour.
+//!
+//! Each lock is one row, which contains its leases, waiters and tombstones. An operation takes two
+//! round trips: the first locks and reads the row, and the second writes what the
+//! [state machine](super::queue::rules) decided and commits. An uncontended acquire or release takes
+//! one. All times come from the database's clock.
+//!
+//! No lease depends on a connection, and statements are never prepared, so a connection pooler in
+//! transaction mode works.
+
+mod schema;
+mod url;
+
+pub use url::{SqlDialect, SqlUrl};
+
+#[cfg(feature = "sql")]
+mod driver;
+#[cfg(feature = "sql")]
+mod kv;
+#[cfg(feature = "sql")]
+mod lock_row;
+#[cfg(feature = "mysql")]
+mod mysql;
+#[cfg(feature = "sql")]
+mod notify;
+#[cfg(feature = "sql")]
+mod pool;
+#[cfg(feature = "postgres")]
+mod postgres;
+#[cfg(feature = "sql")]
+mod statements;
+#[cfg(feature = "sql")]
+mod store;
+
+#[cfg(feature = "sql")]
+pub use store::SqlStore;

@@ -1,0 +1,284 @@
+//! Tells a client about hand-offs to its waiters, and about changes of the entries that it watches.
+//!
+//! On PostgreSQL, the writer sends `NOTIFY` to the client's own channel. A connection pooler accepts
+//! `LISTEN` but delivers nothing, so the channel is used only after a test message has arrived.
+//! Until then, and always on MySQL, the client polls with one read-only query for all its waiters.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
+
+use tokio::sync::{Notify, mpsc};
+use tokio_util::sync::CancellationToken;
+
+use super::pool::{Connector, Pool};
+use super::statements::{Statements, StoredRow, parse_name};
+use crate::options::{REQUEST_TIMEOUT, WAITER_TTL};
+use crate::runtime::{run_unless, timeout_at};
+use crate::store::AcquireRequest;
+use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice};
+use crate::sys::{AttemptId, BootTime, lock};
+use crate::{Name, Result};
+
+/// The polling interval is a tenth of the time since the last new wait, within these bounds.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(3);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const TEST_MESSAGE: &str = "test";
+const TEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) struct Notifier {
+    connector: Arc<Connector>,
+    pool: Arc<Pool>,
+    pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
+    /// This client's channel. It is never 0, which stands for a client that polls.
+    pub(super) own_channel: u64,
+    pub(super) closed: CancellationToken,
+    state: Mutex<State>,
+    new_wait: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    subscription: Subscription,
+    waiters: HashMap<AttemptId, Waiter>,
+    /// The entries to poll, each with the last token that was seen and the end of the watch.
+    watches: HashMap<Name, (u64, BootTime)>,
+    last_new_wait: BootTime,
+    polling: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Default)]
+enum Subscription {
+    #[default]
+    Idle,
+    Starting,
+    Active,
+    Unsupported,
+}
+
+struct Waiter {
+    name: Name,
+    /// Whether the last request was answered with `Queued`. The client counts a provisional lease
+    /// from that request, so a notice is passed on only then.
+    queued: bool,
+    /// Whether a notice has arrived since the last request was sent.
+    notified: bool,
+    polled: bool,
+    expires: BootTime,
+}
+
+pub(super) fn grant_message(attempt_id: AttemptId, fencing_token: u64) -> String {
+    format!("grant {} {fencing_token}", attempt_id.to_hex())
+}
+
+pub(super) fn kv_message(name: &Name) -> String {
+    format!("kv {}", hex::encode(name.as_str()))
+}
+
+impl Notifier {
+    pub(super) fn new(connector: &Arc<Connector>, pool: &Arc<Pool>) -> Arc<Self> {
+        let random = u128::from_be_bytes(*connector.env.attempt_id().as_bytes());
+        let subscription =
+            if connector.sql.url.listen { Subscription::Idle } else { Subscription::Unsupported };
+        Arc::new(Self {
+            connector: Arc::clone(connector),
+            pool: Arc::clone(pool),
+            listener: OnceLock::new(),
+            own_channel: random as u64 | 1,
+            closed: CancellationToken::new(),
+            state: Mutex::new(State { subscription, ..State::default() }),
+            new_wait: Notify::new(),
+        })
+    }
+
+    /// Returns the channel to record with a waiter or a watch.
+    pub(super) fn channel(&self) -> u64 {
+        if lock(&self.state).subscription == Subscription::Active { self.own_channel } else { 0 }
+    }
+
+    pub(super) fn is_waiting(&self, attempt_id: AttemptId) -> bool {
+        lock(&self.state).waiters.contains_key(&attempt_id)
+    }
+
+    /// Records that `requests` are about to be sent.
+    pub(super) fn on_requests(&self, requests: &[AcquireRequest], channel: u64) {
+        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        if state.waiters.len() == state.waiters.capacity() {
+            state.waiters.retain(|_, waiter| waiter.expires > now);
+        }
+        for request in requests.iter().filter(|request| request.wait.is_some()) {
+            let (name, polled, expires) =
+                (request.name.clone(), channel == 0, now + REQUEST_TIMEOUT);
+            let waiter = Waiter { name, queued: false, notified: false, polled, expires };
+            if state.waiters.insert(request.attempt_id, waiter).is_none() {
+                state.last_new_wait = now;
+            }
+        }
+    }
+
+    /// Records the response to a request. If a notice has overtaken it, the waiter retries immediately.
+    pub(super) fn on_response(
+        self: &Arc<Self>,
+        attempt_id: AttemptId,
+        response: &mut AcquireResponse,
+    ) {
+        let mut state = lock(&self.state);
+        let (Some(waiter), AcquireResponse::Queued { is_head, retry_after }) =
+            (state.waiters.get_mut(&attempt_id), response)
+        else {
+            state.waiters.remove(&attempt_id);
+            return;
+        };
+        if waiter.notified {
+            (*is_head, *retry_after) = (true, Duration::ZERO);
+        }
+        (waiter.queued, waiter.expires) = (true, self.connector.env.now() + WAITER_TTL);
+        if waiter.polled {
+            self.start_tasks(&mut state);
+        }
+    }
+
+    pub(super) fn forget(&self, attempt_id: AttemptId) {
+        lock(&self.state).waiters.remove(&attempt_id);
+    }
+
+    /// Polls an entry for `duration`, until its row's last token differs from `last_token`.
+    pub(super) fn poll_entry(self: &Arc<Self>, name: &Name, last_token: u64, duration: Duration) {
+        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        if !state.watches.contains_key(name) {
+            state.last_new_wait = now;
+        }
+        // An older token is kept, because its watcher has not been notified yet.
+        let (seen, until) = state.watches.entry(name.clone()).or_insert((last_token, now));
+        (*seen, *until) = (last_token.min(*seen), (now + duration).max(*until));
+        self.start_tasks(&mut state);
+    }
+
+    /// Handles a [`grant_message`] or a [`kv_message`]. Others are ignored.
+    pub(super) fn dispatch(&self, message: &str) -> Option<()> {
+        let listener = self.listener.get()?.upgrade()?;
+        match message.split(' ').collect::<Vec<_>>()[..] {
+            ["kv", name] => {
+                let name = parse_name(name)?;
+                lock(&self.state).watches.remove(&name);
+                listener.on_kv_change(&name);
+            }
+            ["grant", attempt_id, token] => {
+                let (attempt_id, fencing_token) =
+                    (AttemptId::from_hex(attempt_id)?, token.parse().ok()?);
+                // Still locked during the call, so that no new request of the attempt can start.
+                let mut state = lock(&self.state);
+                let waiter = state.waiters.get_mut(&attempt_id)?;
+                waiter.notified = true;
+                if waiter.queued {
+                    state.waiters.remove(&attempt_id);
+                    listener.on_grant(HandOffNotice {
+                        attempt_id,
+                        fencing_token,
+                        provisional_until: None,
+                    });
+                }
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn start_tasks(self: &Arc<Self>, state: &mut State) {
+        if !std::mem::replace(&mut state.polling, true) {
+            self.spawn(Arc::clone(self).poll());
+        }
+        self.new_wait.notify_one();
+        if state.subscription == Subscription::Idle {
+            state.subscription = Subscription::Starting;
+            self.spawn(Arc::clone(self).subscribe());
+        }
+    }
+
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let task = run_unless(self.closed.clone().cancelled_owned(), task);
+        self.connector.env.spawn(Box::pin(async { task.await.unwrap_or(()) }));
+    }
+
+    async fn poll(self: Arc<Self>) {
+        let env = &self.connector.env;
+        let mut last_poll = env.now();
+        loop {
+            let waited = env.now().since(lock(&self.state).last_new_wait);
+            let due = last_poll + (waited / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
+            if env.now() < due && timeout_at(env, due, self.new_wait.notified()).await.is_some() {
+                continue;
+            }
+            let Some((locks, entries)) = self.names_to_poll() else { return };
+            // After an error, heartbeats find the grants and report the outage.
+            let _ = self.poll_once(&locks, &entries).await;
+            last_poll = env.now();
+        }
+    }
+
+    /// Returns the locks and the entries to poll, or ends polling if there are none.
+    fn names_to_poll(&self) -> Option<(Vec<Name>, Vec<Name>)> {
+        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        state.waiters.retain(|_, waiter| waiter.expires > now);
+        state.watches.retain(|_, (_, until)| *until > now);
+        let waiters = state.waiters.values().filter(|waiter| waiter.polled);
+        let locks: BTreeSet<_> = waiters.map(|waiter| waiter.name.clone()).collect();
+        state.polling = !locks.is_empty() || !state.watches.is_empty();
+        state
+            .polling
+            .then(|| (locks.into_iter().collect(), state.watches.keys().cloned().collect()))
+    }
+
+    async fn poll_once(&self, locks: &[Name], entries: &[Name]) -> Result<()> {
+        let sql = &self.connector.sql;
+        if !locks.is_empty() {
+            let rows = self.pool.query(sql.read_handoffs(locks)).await?.value;
+            for message in rows.iter().flatten().flatten().flat_map(|column| column.lines()) {
+                self.dispatch(message);
+            }
+        }
+        if !entries.is_empty() {
+            let rows = self.pool.query(sql.read_versions(entries)).await?.value;
+            for StoredRow { name, last_token, .. } in StoredRow::parse_all(rows)?.0 {
+                if lock(&self.state).watches.get(&name).is_some_and(|(seen, _)| last_token > *seen)
+                {
+                    self.dispatch(&kv_message(&name));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn subscribe(self: Arc<Self>) {
+        let next = self.listen().await.unwrap_or(Subscription::Idle);
+        let previous = std::mem::replace(&mut lock(&self.state).subscription, next);
+        if let (Subscription::Active, Some(listener)) =
+            (previous, self.listener.get().and_then(Weak::upgrade))
+        {
+            listener.on_disconnect();
+        }
+    }
+
+    /// Receives notifications until the connection ends, and returns the next state.
+    async fn listen(&self) -> Option<Subscription> {
+        let Connector { env, sql, .. } = &*self.connector;
+        let (sender, mut messages) = mpsc::unbounded_channel();
+        let forward = move |message: Option<&str>| drop(sender.send(message.map(str::to_owned)));
+        let mut connection = self.connector.connect(Some(Arc::new(forward))).await.ok()?;
+        let listen = Statements::listen(self.own_channel);
+        timeout_at(env, env.now() + REQUEST_TIMEOUT, connection.run(&listen)).await?.ok()?;
+        self.pool.query(sql.notify(self.own_channel, TEST_MESSAGE)).await.ok()?;
+        let Some(test) = timeout_at(env, env.now() + TEST_TIMEOUT, messages.recv()).await else {
+            let url = sql.url.to_string();
+            env.log(move || tracing::info!(%url, "notifications do not arrive; waiters poll"));
+            timeout_at(env, env.now() + REQUEST_TIMEOUT, connection.run(&format!("UN{listen}")))
+                .await;
+            return Some(Subscription::Unsupported);
+        };
+        test??;
+        lock(&self.state).subscription = Subscription::Active;
+        loop {
+            self.dispatch(&messages.recv().await??);
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! The driver for PostgreSQL, on tokio-postgres. It uses only the simple query protocol, which
+//! works behind every connection pooler.
+
+use std::error::Error as _;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+
+use tokio_postgres::config::{ChannelBinding, SslMode};
+use tokio_postgres::tls::MakeTlsConnect;
+use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
+use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::SqlUrl;
+use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
+use crate::runtime::{run_unless, spawn_here};
+use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
+use crate::sys::BoxFuture;
+use crate::{Error, ErrorKind, Result};
+
+pub(super) struct PostgresDriver {
+    url: Arc<SqlUrl>,
+    preferred_address: AtomicUsize,
+}
+
+struct PostgresConnection {
+    client: Client,
+    url: Arc<SqlUrl>,
+    /// tokio-postgres would keep the socket open until all responses have arrived.
+    _close_on_drop: DropGuard,
+}
+
+impl PostgresDriver {
+    pub(super) fn new(url: Arc<SqlUrl>) -> Self {
+        Self { url, preferred_address: AtomicUsize::new(0) }
+    }
+
+    fn config(&self) -> Result<Config> {
+        let (url, mut config) = (&self.url, Config::new());
+        config.user(&url.user).dbname(&url.database);
+        config.application_name(url.parameter("application_name").unwrap_or("leasehold"));
+        config.ssl_mode(match (&url.tls, url.require_tls) {
+            (None, _) => SslMode::Disable,
+            (Some(_), false) => SslMode::Prefer,
+            (Some(_), true) => SslMode::Require,
+        });
+        config.channel_binding(match url.parameter("channel_binding") {
+            Some("disable") => ChannelBinding::Disable,
+            Some("require") => ChannelBinding::Require,
+            _ => ChannelBinding::Prefer,
+        });
+        if let Some(password) = driver::password(url)? {
+            config.password(password);
+        }
+        if let Some(options) = url.parameter("options") {
+            config.options(options);
+        }
+        Ok(config)
+    }
+
+    fn connect_error(&self, error: tokio_postgres::Error) -> Error {
+        // tokio-postgres has no typed errors for these cases.
+        match error.source().map(ToString::to_string).as_deref() {
+            _ if error.as_db_error().is_some() => classify(&self.url, &error).error,
+            Some("server does not support TLS") => driver::tls_not_offered(&self.url),
+            Some(cause) if cause == "password missing" || cause.contains("channel binding") => {
+                let message = format!("cannot authenticate to {}: {cause}", self.url);
+                Error::new(ErrorKind::StoreFailed, message)
+            }
+            _ => driver::connect_error(&self.url, error),
+        }
+    }
+}
+
+impl Driver for PostgresDriver {
+    fn connect(
+        &self,
+        host: usize,
+        on_notification: Option<OnNotification>,
+    ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
+        Box::pin(async move {
+            let (url, (host, port)) = (&self.url, &self.url.hosts[host]);
+            let unused = TlsOptions { verify: TlsVerify::None, ..TlsOptions::default() };
+            let tls = tls::client_config(url.tls.as_ref().unwrap_or(&unused))?;
+            let tls = MakeTlsConnect::<tcp::Socket>::make_tls_connect(
+                &mut MakeRustlsConnect::new(tls),
+                host,
+            )
+            .map_err(|cause| driver::connect_error(url, cause))?;
+            let config = self.config()?;
+            let socket = tcp::connect(host, *port, &self.preferred_address).await;
+            let socket = socket.map_err(|cause| driver::connect_error(url, cause))?;
+            let (client, mut connection) =
+                config.connect_raw(socket, tls).await.map_err(|error| self.connect_error(error))?;
+
+            let closed = CancellationToken::new();
+            let notify = on_notification.unwrap_or_else(|| Arc::new(|_| {}));
+            let drive = async move {
+                while let Some(Ok(message)) =
+                    poll_fn(|context| connection.poll_message(context)).await
+                {
+                    if let AsyncMessage::Notification(notification) = message {
+                        notify(Some(notification.payload()));
+                    }
+                }
+                notify(None);
+            };
+            let drive = run_unless(closed.clone().cancelled_owned(), drive);
+            spawn_here(async { drive.await.unwrap_or(()) });
+            let (url, _close_on_drop) = (Arc::clone(url), closed.drop_guard());
+            Ok(Box::new(PostgresConnection { client, url, _close_on_drop }) as _)
+        })
+    }
+}
+
+impl Connection for PostgresConnection {
+    fn run<'a>(&'a mut self, sql: &'a str) -> BoxFuture<'a, Result<Vec<Row>, SqlError>> {
+        Box::pin(async move {
+            let messages = self.client.simple_query(sql).await;
+            let messages = messages.map_err(|error| classify(&self.url, &error))?;
+            let rows = messages.into_iter().filter_map(|message| match message {
+                SimpleQueryMessage::Row(row) => {
+                    let column = |index| row.try_get(index).ok().flatten().map(str::to_owned);
+                    Some((0..row.len()).map(column).collect())
+                }
+                _ => None,
+            });
+            Ok(rows.collect())
+        })
+    }
+}
+
+/// Classifies an error by its SQLSTATE (PostgreSQL manual, appendix A).
+fn classify(url: &SqlUrl, error: &tokio_postgres::Error) -> SqlError {
+    let Some(error) = error.as_db_error() else {
+        let cause = error.source().map_or_else(|| error.to_string(), ToString::to_string);
+        return SqlError::disconnected(url, cause);
+    };
+    let failure = match error.code().code() {
+        "40001" | "40P01" => Failure::Conflict,
+        "55P03" | "57014" | "57P03" | "53300" => Failure::Busy,
+        "25006" => Failure::ReadOnly,
+        "53100" | "53200" => Failure::OutOfSpace,
+        "42P01" => Failure::MissingTable,
+        "28000" | "28P01" => Failure::Authentication,
+        "42501" => Failure::Permission,
+        // pgbouncer reports all of its errors as protocol violations.
+        "08P01" if error.message().contains("authentication failed") => Failure::Authentication,
+        "25P03" => Failure::Disconnected,
+        code if code.starts_with("08") || code.starts_with("57P") => Failure::Disconnected,
+        _ => Failure::Other,
+    };
+    SqlError::from_server(url, failure, error.message())
+}

@@ -1,0 +1,56 @@
+//! The tables.
+
+use super::{SqlDialect, SqlUrl};
+
+impl SqlUrl {
+    /// Returns the statements that create the tables, unless they exist.
+    #[must_use]
+    pub fn create_tables_sql(&self) -> String {
+        let (locks, values, prefix) = (self.table("locks"), self.table("kv"), &self.table_prefix);
+        let (name, text, engine) = match self.dialect {
+            SqlDialect::Postgres => ("BYTEA", "TEXT", ""),
+            SqlDialect::Mysql => ("VARBINARY(1024)", "LONGBLOB", " ENGINE = InnoDB"),
+        };
+        let (inline_index, index) = match self.dialect {
+            SqlDialect::Postgres => (
+                String::new(),
+                format!(
+                    "CREATE INDEX IF NOT EXISTS {prefix}owned_waiters ON {locks} (owned_waiters) \
+                     WHERE owned_waiters = 1;\n"
+                ),
+            ),
+            SqlDialect::Mysql => {
+                (format!(",\n  KEY {prefix}owned_waiters (owned_waiters)"), String::new())
+            }
+        };
+        format!(
+            "\
+-- Times are microseconds since the Unix epoch, by the database's clock.
+CREATE TABLE IF NOT EXISTS {locks} (
+  name {name} PRIMARY KEY,
+  last_token BIGINT NOT NULL, -- the highest fencing token so far
+  expires_at BIGINT NOT NULL, -- when the last record in the state expires
+  state {text}, -- leases, waiters and tombstones as JSON, or NULL if there are none
+  time_base BIGINT, -- the origin of the times in the state
+  holder_token BIGINT, -- the fencing token of the exclusive lease
+  sole_holder CHAR(32), -- that lease's attempt id, if the state contains nothing else
+  handoffs {text}, -- provisional leases, for waiters that poll
+  owned_waiters SMALLINT, -- 1 if a waiter has an owner, for deadlock detection
+  CONSTRAINT {prefix}holder UNIQUE (name, holder_token){inline_index}
+){engine};
+{index}CREATE TABLE IF NOT EXISTS {values} (
+  name {name} PRIMARY KEY,
+  last_token BIGINT NOT NULL, -- the highest version so far
+  expires_at BIGINT NOT NULL,
+  state {text} -- the value and its watchers as JSON
+){engine};
+"
+        )
+    }
+
+    /// Returns the qualified name of a table.
+    pub(super) fn table(&self, suffix: &str) -> String {
+        let schema = self.schema.as_ref().map(|it| format!("\"{it}\".")).unwrap_or_default();
+        format!("{schema}{}{suffix}", self.table_prefix)
+    }
+}

@@ -1,0 +1,372 @@
+//! The SQL text, in both dialects.
+//!
+//! Values are written into the text, because several statements with parameters cannot share a round
+//! trip. They are only numbers and hexadecimal literals, so nothing needs escaping.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::driver::Row;
+use super::{SqlDialect, SqlUrl};
+use crate::sys::{AttemptId, BootTime, Timestamp};
+use crate::{Error, ErrorKind, Name, Owner, Result};
+
+/// How long an unused row is kept. Its last fencing token guards against a backward clock step.
+const ROW_RETENTION: Duration = Duration::from_secs(3600);
+
+/// The columns that [`StoredRow::parse`] expects after the name, in each table.
+const LOCK_COLUMNS: &str = "last_token, state, time_base, holder_token";
+const KV_COLUMNS: &str = "last_token, state, NULL, NULL";
+
+#[derive(Clone, Copy)]
+pub(super) enum Table {
+    Locks,
+    Kv,
+}
+
+/// Builds the statements for one database.
+pub(super) struct Statements {
+    pub(super) url: Arc<SqlUrl>,
+    pub(super) locks: String,
+    kv: String,
+    postgres: bool,
+    /// The current time in microseconds.
+    clock: &'static str,
+    /// A time that is constant within a statement, and not earlier than the statement's arrival.
+    statement_time: &'static str,
+}
+
+/// A row of either table.
+pub(super) struct StoredRow {
+    pub(super) name: Name,
+    pub(super) last_token: u64,
+    pub(super) state: Option<String>,
+    pub(super) time_base: Option<u64>,
+    pub(super) holder_token: Option<u64>,
+}
+
+/// The columns that are written for a lock.
+pub(super) struct LockColumns {
+    pub(super) state: Option<String>,
+    pub(super) time_base: u64,
+    pub(super) expires_at: u64,
+    pub(super) last_token: u64,
+    pub(super) holder_token: Option<u64>,
+    pub(super) sole_holder: Option<AttemptId>,
+    pub(super) handoffs: Option<String>,
+    pub(super) owned_waiters: bool,
+}
+
+impl Statements {
+    pub(super) fn new(url: Arc<SqlUrl>, test_clock: Option<&'static str>) -> Self {
+        let postgres = url.dialect == SqlDialect::Postgres;
+        let (clock, statement_time) = match (test_clock, postgres) {
+            (Some(clock), _) => (clock, clock),
+            (None, true) => (
+                "(extract(epoch FROM clock_timestamp()) * 1000000)::bigint",
+                "(extract(epoch FROM statement_timestamp()) * 1000000)::bigint",
+            ),
+            // Independent of the session's time zone.
+            (None, false) => {
+                ["TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"; 2].into()
+            }
+        };
+        Self {
+            locks: url.table("locks"),
+            kv: url.table("kv"),
+            url,
+            postgres,
+            clock,
+            statement_time,
+        }
+    }
+
+    /// Returns a row if the server accepts writes.
+    pub(super) fn if_writable(&self) -> &'static str {
+        match self.postgres {
+            true => "SELECT 1 WHERE current_setting('transaction_read_only') = 'off'",
+            false => "SELECT 1 FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')",
+        }
+    }
+
+    pub(super) fn create_tables(&self) -> String {
+        // In PostgreSQL, concurrent `CREATE TABLE IF NOT EXISTS` statements can fail.
+        let serialize = "SELECT pg_advisory_xact_lock(hashtext('leasehold schema'));\n";
+        format!("{}{}", if self.postgres { serialize } else { "" }, self.url.create_tables_sql())
+    }
+
+    pub(super) fn ping(&self) -> String {
+        format!("SELECT 1 FROM {}, {} LIMIT 0", self.locks, self.kv)
+    }
+
+    /// Starts a transaction. The server ends it if the client is silent for a second, so that a
+    /// paused or partitioned client cannot keep a row locked.
+    fn begin(&self) -> &'static str {
+        match self.postgres {
+            true => {
+                "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '2s'; \
+                 SET LOCAL idle_in_transaction_session_timeout = '1s'"
+            }
+            false => "SET SESSION wait_timeout = 1; START TRANSACTION",
+        }
+    }
+
+    /// Ends a transaction with `writes`. Without any, a rollback saves the flush to disk.
+    pub(super) fn end(&self, writes: &[String]) -> String {
+        let end = if writes.is_empty() { "ROLLBACK" } else { "; COMMIT" };
+        let reset = if self.postgres { "" } else { "; SET SESSION wait_timeout = DEFAULT" };
+        format!("{}{end}{reset}", writes.join("; "))
+    }
+
+    /// Starts a transaction, locks and reads the rows of `names`, and then reads the clock. The names
+    /// must be sorted, which avoids deadlocks.
+    pub(super) fn lock_rows(&self, table: Table, names: &[Name]) -> String {
+        // Unlike FOR UPDATE, this does not wait for a holder's check (docs/sql.md). On MySQL, the
+        // insert has locked the rows.
+        let lock = if self.postgres { " ORDER BY name FOR NO KEY UPDATE" } else { "" };
+        let select = self.select(table, &format!("{}{lock}", self.name_in(names)));
+        format!("{}; {}; {select}", self.begin(), self.insert_missing(table, names))
+    }
+
+    /// A new row's last token is the current time, which exceeds the tokens of any deleted row.
+    fn insert_missing(&self, table: Table, names: &[Name]) -> String {
+        let (table, now) = (self.table(table), self.statement_time);
+        let rows: Vec<_> =
+            names.iter().map(|name| format!("({}, {now}, 0)", self.name(name))).collect();
+        let ignore = if self.postgres {
+            "ON CONFLICT DO NOTHING"
+        } else {
+            "ON DUPLICATE KEY UPDATE name = name"
+        };
+        format!(
+            "INSERT INTO {table} (name, last_token, expires_at) VALUES {} {ignore}",
+            rows.join(", ")
+        )
+    }
+
+    /// Reads the rows that match `condition`, and then the clock.
+    fn select(&self, table: Table, condition: &str) -> String {
+        let name = if self.postgres { "encode(name, 'hex')" } else { "HEX(name)" };
+        let columns = if matches!(table, Table::Locks) { LOCK_COLUMNS } else { KV_COLUMNS };
+        let (table, clock) = (self.table(table), self.clock);
+        format!("SELECT {name}, {columns} FROM {table} WHERE {condition}; SELECT {clock}")
+    }
+
+    pub(super) fn read_rows(&self, table: Table, names: &[Name]) -> String {
+        self.select(table, &self.name_in(names))
+    }
+
+    /// Reads, in order, up to `limit` locks that may be in use.
+    pub(super) fn list_locks(&self, prefix: &str, after: Option<&Name>, limit: usize) -> String {
+        let (start, after) =
+            (self.bytes(prefix.as_bytes()), self.bytes(after.map_or("", Name::as_str).as_bytes()));
+        // UTF-8 never contains the byte 0xFF.
+        let (end, now) = (self.bytes(&[prefix.as_bytes(), &[0xFF]].concat()), self.statement_time);
+        let range = format!("name >= {start} AND name > {after} AND name < {end}");
+        self.select(
+            Table::Locks,
+            &format!("{range} AND expires_at > {now} ORDER BY name LIMIT {limit}"),
+        )
+    }
+
+    /// Reads the locks for which `owner` may be waiting.
+    pub(super) fn awaited_locks(&self, owner: Owner) -> String {
+        self.select(
+            Table::Locks,
+            &format!("owned_waiters = 1 AND state LIKE '%{:032x}%'", owner.id()),
+        )
+    }
+
+    /// Reads the rows of entries, without their values.
+    pub(super) fn read_versions(&self, names: &[Name]) -> String {
+        self.read_rows(Table::Kv, names).replacen(KV_COLUMNS, "last_token, NULL, NULL, NULL", 1)
+    }
+
+    pub(super) fn read_handoffs(&self, names: &[Name]) -> String {
+        format!("SELECT handoffs FROM {} WHERE {}", self.locks, self.name_in(names))
+    }
+
+    pub(super) fn write_lock(&self, name: &Name, row: &LockColumns) -> String {
+        let LockColumns { time_base, expires_at, last_token, .. } = row;
+        let holder_token = row.holder_token.map_or("NULL".to_owned(), |token| token.to_string());
+        format!(
+            "UPDATE {} SET {}, holder_token = {holder_token}, last_token = {last_token}, \
+             time_base = {time_base}, expires_at = {expires_at} WHERE name = {}",
+            self.locks,
+            self.set_state(row),
+            self.name(name)
+        )
+    }
+
+    /// Grants a lock if it is unused, and then returns a row with the fencing token. `row` is the
+    /// result of the same grant at time 0.
+    pub(super) fn acquire_unused(&self, name: &Name, row: &LockColumns) -> String {
+        let now = self.statement_time;
+        let token = format!("GREATEST(last_token + 1, {now})");
+        let set = format!(
+            "{}, holder_token = {token}, last_token = {token}, time_base = {now}, expires_at = {now} + {}",
+            self.set_state(row),
+            row.expires_at
+        );
+        let insert = self.insert_missing(Table::Locks, std::slice::from_ref(name));
+        let max = crate::store::queue::rules::MAX_FENCING_TOKEN;
+        let update = self.update_if(name, &set, &format!("state IS NULL AND {token} <= {max}"));
+        format!("{}; {}", self.begin(), self.end(&[insert, update]))
+    }
+
+    /// Releases a live lease if the lock has no other records, and then returns a row.
+    pub(super) fn release_sole_holder(&self, name: &Name, attempt_id: AttemptId) -> String {
+        let now = self.statement_time;
+        let set = format!(
+            "state = NULL, sole_holder = NULL, handoffs = NULL, holder_token = NULL, expires_at = {now}"
+        );
+        let condition = format!("sole_holder = '{}' AND expires_at > {now}", attempt_id.to_hex());
+        format!("{}; {}", self.begin(), self.end(&[self.update_if(name, &set, &condition)]))
+    }
+
+    /// Updates a lock's row if it meets `condition`, and then returns its last token.
+    fn update_if(&self, name: &Name, set: &str, condition: &str) -> String {
+        let (locks, name) = (&self.locks, self.name(name));
+        let update = format!("UPDATE {locks} SET {set} WHERE name = {name} AND {condition}");
+        match self.postgres {
+            true => format!("{update} RETURNING last_token"),
+            false => format!(
+                "{update}; SELECT last_token FROM {locks} WHERE name = {name} AND ROW_COUNT() = 1"
+            ),
+        }
+    }
+
+    fn set_state(&self, row: &LockColumns) -> String {
+        format!(
+            "state = {}, handoffs = {}, sole_holder = {}, owned_waiters = {}",
+            self.text(row.state.as_deref()),
+            self.text(row.handoffs.as_deref()),
+            row.sole_holder.map_or("NULL".to_owned(), |id| format!("'{}'", id.to_hex())),
+            if row.owned_waiters { "1" } else { "NULL" }
+        )
+    }
+
+    pub(super) fn write_kv(
+        &self,
+        name: &Name,
+        last_token: u64,
+        expires_at: u64,
+        state: &str,
+    ) -> String {
+        let (kv, name, state) = (&self.kv, self.name(name), self.text(Some(state)));
+        format!(
+            "UPDATE {kv} SET last_token = {last_token}, expires_at = {expires_at}, state = {state} WHERE name = {name}"
+        )
+    }
+
+    pub(super) fn notify(&self, channel: u64, payload: &str) -> String {
+        format!("SELECT pg_notify('leasehold_{channel:x}', {})", self.text(Some(payload)))
+    }
+
+    pub(super) fn listen(channel: u64) -> String {
+        format!("LISTEN leasehold_{channel:x}")
+    }
+
+    /// Deletes some of the rows that have long been unused.
+    pub(super) fn sweep(&self, table: Table) -> String {
+        let (table, cutoff) =
+            (self.table(table), format!("{} - {}", self.statement_time, ROW_RETENTION.as_micros()));
+        let unused = format!("expires_at < {cutoff} AND last_token < {cutoff} LIMIT 10000");
+        match self.postgres {
+            true => format!(
+                "DELETE FROM {table} WHERE name IN (SELECT name FROM {table} WHERE {unused} FOR UPDATE SKIP LOCKED)"
+            ),
+            // A DELETE that scans the table would wait for each locked row.
+            false => format!(
+                "DELETE t FROM (SELECT name FROM {table} WHERE {unused} FOR UPDATE SKIP LOCKED) unused \
+                 STRAIGHT_JOIN {table} t ON t.name = unused.name"
+            ),
+        }
+    }
+
+    fn table(&self, table: Table) -> &str {
+        match table {
+            Table::Locks => &self.locks,
+            Table::Kv => &self.kv,
+        }
+    }
+
+    fn name_in(&self, names: &[Name]) -> String {
+        format!(
+            "name IN ({})",
+            names.iter().map(|name| self.name(name)).collect::<Vec<_>>().join(", ")
+        )
+    }
+
+    fn name(&self, name: &Name) -> String {
+        self.bytes(name.as_str().as_bytes())
+    }
+
+    fn bytes(&self, bytes: &[u8]) -> String {
+        match self.postgres {
+            true => format!("decode('{}', 'hex')", hex::encode(bytes)),
+            false => format!("x'{}'", hex::encode(bytes)),
+        }
+    }
+
+    fn text(&self, text: Option<&str>) -> String {
+        match text.map(|text| self.bytes(text.as_bytes())) {
+            Some(bytes) if self.postgres => format!("convert_from({bytes}, 'UTF8')"),
+            bytes => bytes.unwrap_or_else(|| "NULL".to_owned()),
+        }
+    }
+}
+
+impl StoredRow {
+    /// Parses the result of a statement that reads rows and then the clock.
+    pub(super) fn parse_all(mut rows: Vec<Row>) -> Result<(Vec<Self>, Timestamp)> {
+        let wall_us = rows.pop().and_then(|row| number(row.first()?)).ok_or_else(unexpected_row)?;
+        let rows = rows.into_iter().map(|row| Self::parse(row).ok_or_else(unexpected_row));
+        Ok((rows.collect::<Result<_>>()?, Timestamp { now: from_micros(wall_us), wall_us }))
+    }
+
+    fn parse(row: Row) -> Option<Self> {
+        let [name, last_token, state, time_base, holder_token] = row.try_into().ok()?;
+        Some(Self {
+            name: parse_name(&name?)?,
+            last_token: number(&last_token)?,
+            state,
+            time_base: number(&time_base),
+            holder_token: number(&holder_token),
+        })
+    }
+
+    /// Returns the error for a state that cannot be parsed. Such a row is never overwritten.
+    pub(super) fn corrupt(&self) -> Error {
+        let message = format!(
+            "the database row for {} was not written by this version of leasehold",
+            self.name
+        );
+        Error::new(ErrorKind::StoreFailed, message)
+    }
+}
+
+/// Parses a name from hexadecimal.
+pub(super) fn parse_name(text: &str) -> Option<Name> {
+    Name::new(String::from_utf8(hex::decode(text).ok()?).ok()?).ok()
+}
+
+pub(super) fn number(column: &Option<String>) -> Option<u64> {
+    column.as_ref()?.parse().ok()
+}
+
+pub(super) fn unexpected_row() -> Error {
+    Error::new(
+        ErrorKind::StoreFailed,
+        "the database returned an unexpected row: check the table's definition",
+    )
+}
+
+pub(super) fn from_micros(micros: u64) -> BootTime {
+    BootTime::from_nanos(micros.saturating_mul(1000))
+}
+
+/// Rounds up, so that no lease is shortened.
+pub(super) fn to_micros(time: BootTime) -> u64 {
+    time.as_nanos().div_ceil(1000)
+}
