@@ -74,7 +74,7 @@ fn contend_in_threads(arguments: &Arguments, client: &Client, tasks: u64) -> lea
 #[allow(clippy::disallowed_methods, reason = "simulates work under the lock")]
 fn contend(arguments: &Arguments, client: &Client, task: u64) -> leasehold::Result<()> {
     let log_error = |cause: std::io::Error| {
-        leasehold::Error::new(ErrorKind::Internal, "report_error to write the oracle's log")
+        leasehold::Error::new(ErrorKind::Internal, "failed to write the oracle's log")
             .with_source(cause)
     };
     let lock = client.lock(&arguments.name).ttl(arguments.ttl).fair(arguments.tasks.is_none());

@@ -4,11 +4,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use libtest_mimic::{Completion, Failed};
 use tempfile::TempDir;
 
+use super::Shared;
 use super::daemon::Daemon;
 use super::ports::free_port;
 use super::trial::completion;
@@ -231,14 +232,9 @@ pub fn on_own_etcd(
 /// # Errors
 /// If etcd is not available and `REQUIRE` names it.
 pub fn on_etcd(body: impl FnOnce(&str)) -> Result<Completion, Failed> {
-    static SHARED: Mutex<Weak<EtcdCluster>> = Mutex::new(Weak::new());
+    static SHARED: Shared<EtcdCluster> = Shared::new();
     static TESTS: AtomicU32 = AtomicU32::new(0);
-    let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
-    let cluster = shared
-        .upgrade()
-        .map_or_else(|| EtcdCluster::start(EtcdSetup::Replicated).map(Arc::new), Ok);
-    *shared = cluster.as_ref().map(Arc::downgrade).unwrap_or_default();
-    drop(shared);
+    let cluster = SHARED.get(|| EtcdCluster::start(EtcdSetup::Replicated));
     let test = TESTS.fetch_add(1, Ordering::Relaxed);
     let url =
         |cluster: &EtcdCluster| format!("{}?prefix=test{test}:", cluster.url_from(test as usize));

@@ -46,7 +46,10 @@ impl SharedSqlServer {
 }
 
 /// Converts an unavailable server into an ignored test, or into a failure if `REQUIRE` names it.
-pub(super) fn completion(name: &str, result: Result<(), String>) -> Result<Completion, Failed> {
+///
+/// # Errors
+/// If `result` is an error and `REQUIRE` names the server.
+pub fn completion(name: &str, result: Result<(), String>) -> Result<Completion, Failed> {
     match result {
         Ok(()) => Ok(Completion::Completed),
         Err(reason) if required(name) => {

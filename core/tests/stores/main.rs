@@ -1,0 +1,27 @@
+//! Tests of the stores that run on servers, as they are deployed.
+//!
+//! [`shared`] has the failures that every store must survive. Each other module runs them on one
+//! store, and adds what is specific to it.
+#![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
+
+mod deployment;
+mod redis;
+mod shared;
+mod support;
+
+use std::process::ExitCode;
+
+use libtest_mimic::Arguments;
+
+/// The tests spend most of their time waiting for deadlines.
+const THREADS: usize = 6;
+
+fn main() -> ExitCode {
+    let suites = [
+        // One store after the other, so that its tests overlap and share a server.
+        redis::trials(),
+    ];
+    let mut arguments = Arguments::from_args();
+    arguments.test_threads.get_or_insert(THREADS);
+    libtest_mimic::run(&arguments, suites.into_iter().flatten().collect()).exit_code()
+}

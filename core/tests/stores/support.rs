@@ -1,0 +1,49 @@
+//! Helpers for all stores' tests.
+
+use std::time::{Duration, Instant};
+
+use leasehold::{Client, Error, Lease, block_on};
+
+/// The ttl of a lease that a test lets expire.
+pub(crate) const SHORT_TTL: Duration = Duration::from_secs(2);
+/// The ttl of a lease that must survive a loaded machine.
+pub(crate) const TTL: Duration = Duration::from_secs(10);
+/// A test that waits longer for one event is considered hung.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) fn connect(url: &str) -> Client {
+    Client::connect(url).expect("a client")
+}
+
+#[track_caller]
+pub(crate) fn acquire(client: &Client, name: &str, ttl: Duration) -> Lease {
+    client.lock(name).ttl(ttl).wait(TIMEOUT).acquire_blocking().expect("granted")
+}
+
+#[track_caller]
+pub(crate) fn is_busy(client: &Client, name: &str) -> bool {
+    block_on(client.lock(name).ttl(TTL).try_acquire()).expect("a response").is_none()
+}
+
+/// Polls for a condition that has no event.
+#[track_caller]
+pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Returns the error of an acquire from a misconfigured URL, whose passwords are all `canary`.
+/// Checks that it arrives within seconds, and contains `expected` but no password.
+#[track_caller]
+pub(crate) fn acquire_error(url: &str, expected: &str) -> Error {
+    let start = Instant::now();
+    let lock = connect(url).lock("misconfigured").ttl(TTL).wait(Duration::from_secs(2));
+    let error = lock.acquire_blocking().expect_err("an error");
+    assert!(start.elapsed() < Duration::from_secs(20), "{error} took {:?}", start.elapsed());
+    let text = format!("{error:?}");
+    assert!(text.contains(expected) && !text.contains("canary"), "{text}");
+    error
+}
