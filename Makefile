@@ -88,7 +88,7 @@ test-quick: preflight $(VENV)/ready ## Run the unit, model and contract tests on
 	$(CARGO_TEST) --quiet --lib --test api
 	$(CARGO_TEST) --quiet --test contract -- $(QUICK_SKIPS)
 # Skips the contract suite's other server variants and its real-time cases.
-QUICK_SKIPS := $(addprefix --skip ,redis- redis6 redis8 valkey nolua etcd universal)
+QUICK_SKIPS := $(addprefix --skip ,redis- redis6 redis8 valkey nolua etcd postgres mariadb mysql universal)
 
 .PHONY: test
 test: export SUITE_SUMMARY := test
@@ -258,7 +258,7 @@ build-swift: preflight $(VENV)/ready ## Build the Swift package
 # The suites of `make test` and the steps of `make check`. Each is one row of the final summary.
 
 # If a server is unavailable, its tests are ignored, unless REQUIRE lists it.
-SERVERS := redis valkey redis6 redis8 valkey9 etcd postgresql mariadb
+SERVERS := redis valkey redis6 redis8 valkey9 etcd postgresql pgbouncer mariadb mysql
 .PHONY: servers
 servers: ## Download the servers that tests run against
 	@code=0; for server in $(SERVERS); do \
@@ -369,7 +369,7 @@ check-lints: preflight-check $(VENV)/ready
 
 .PHONY: check-features
 check-features: preflight-check $(VENV)/ready
-	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd manager; do (set -x; \
+	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd postgres mysql manager; do (set -x; \
 	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done'
 
 .PHONY: check-docs

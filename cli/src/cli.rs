@@ -10,7 +10,9 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
-use crate::commands::{completions, elect, force_release, ls, man, request_release, run, show};
+use crate::commands::{
+    completions, elect, force_release, ls, man, migrate, request_release, run, show,
+};
 use crate::exit::{Exit, code};
 use crate::output;
 
@@ -48,6 +50,7 @@ pub(crate) enum Command {
     Show(show::ShowArgs),
     RequestRelease(request_release::RequestReleaseArgs),
     ForceRelease(force_release::ForceReleaseArgs),
+    Migrate(migrate::MigrateArgs),
     Completions(completions::CompletionsArgs),
     Man(man::ManArgs),
 }

@@ -6,15 +6,16 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 
 use leasehold::store::redis::Dialect;
 use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
 use leasehold_testkit::contract::{
     ClientId, HarnessFactory, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness,
-    SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase, all_cases, basic_cases,
-    results_tsv, trials,
+    SqlHarness, SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase, all_cases,
+    basic_cases, results_tsv, trials,
 };
-use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::server::{RedisSetup, ServerKind, SharedSqlServer, SqlKind, on_redis};
 use libtest_mimic::{Arguments, Failed, Trial};
 
 fn main() {
@@ -80,6 +81,7 @@ fn main() {
     ] {
         all.extend(trials(store, make, &cases));
     }
+    all.extend([SqlKind::Postgres, SqlKind::MariaDb, SqlKind::Mysql].into_iter().flat_map(sql));
     // Sorted by store, so that the etcd cases overlap and share one cluster.
     let mut universal: Vec<_> = UNIVERSAL_CASES.iter().flat_map(universal).collect();
     universal.sort_by(|a, b| a.name().cmp(b.name()));
@@ -93,6 +95,29 @@ fn main() {
         fs::write(dir.join("contract.tsv"), results_tsv()).expect("the results are written");
     }
     conclusion.exit();
+}
+
+/// Returns the queue cases and the universal cases for one database. Each has its own tables.
+fn sql(kind: SqlKind) -> Vec<Trial> {
+    let server = Arc::new(SharedSqlServer::new(kind));
+    let universal = UNIVERSAL_CASES.iter().enumerate().map(|(index, &(name, case))| {
+        let server = Arc::clone(&server);
+        let run = move || server.run(|url| case(&format!("{url}?table_prefix=universal{index}_")));
+        Trial::ignorable_test(format!("{}::universal::{name}", kind.name()), run)
+    });
+    let universal: Vec<_> = universal.collect();
+    let inapplicable = [
+        // A lock's queue is stored in one row.
+        "independent_of_queue_length",
+        // A database does not report that a client is gone.
+        "waiter_of_crashed_client_is_skipped",
+        // A client that polls keeps its watches itself, on its own clock.
+        "expired_watch_leaves_no_records",
+    ];
+    let mut cases = all_cases();
+    cases.retain(|case| !inapplicable.iter().any(|name| case.name.ends_with(name)));
+    let factory = move || Ok(Box::new(SqlHarness::new(server.get()?)) as _);
+    trials(kind.name(), factory, &cases).into_iter().chain(universal).collect()
 }
 
 /// Returns the trials of one universal case, one for each store.

@@ -5,6 +5,7 @@ pub(crate) mod elect;
 pub(crate) mod force_release;
 pub(crate) mod ls;
 pub(crate) mod man;
+pub(crate) mod migrate;
 pub(crate) mod request_release;
 pub(crate) mod run;
 pub(crate) mod show;
@@ -23,6 +24,7 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Show(args) => show::execute(&args, store),
         Command::RequestRelease(args) => request_release::execute(args, store),
         Command::ForceRelease(args) => force_release::execute(args, store),
+        Command::Migrate(args) => migrate::execute(&args, store),
         Command::Completions(args) => completions::execute(&args),
         Command::Man(args) => man::execute(&args),
     }

@@ -15,7 +15,7 @@ pub use case::Case;
 pub use cases::{all_cases, basic_cases};
 pub use fixture::{Fixture, HANDOFF_TTL, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL, WAITER_TTL};
 pub use harness::{
-    ClientId, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness,
+    ClientId, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness, SqlHarness,
     SqliteHarness, StoreHarness, dialect_acl, sim_redis,
 };
 pub use listener::RecordingListener;

@@ -16,9 +16,16 @@ static RESULTS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Returns one test per case, named `<store>::<case>`.
 #[must_use]
-pub fn trials(store: &'static str, factory: HarnessFactory, cases: &[&'static Case]) -> Vec<Trial> {
+pub fn trials(
+    store: &'static str,
+    factory: impl Fn() -> Result<Box<dyn StoreHarness>, String> + Clone + Send + 'static,
+    cases: &[&'static Case],
+) -> Vec<Trial> {
     let trial = |case: &'static Case| {
-        Trial::ignorable_test(format!("{store}::{}", case.name), move || run(store, factory, case))
+        let factory = factory.clone();
+        Trial::ignorable_test(format!("{store}::{}", case.name), move || {
+            run(store, factory(), case)
+        })
     };
     cases.iter().copied().map(trial).collect()
 }
@@ -40,8 +47,12 @@ pub fn results_tsv() -> String {
     lines.concat()
 }
 
-fn run(store: &str, factory: HarnessFactory, case: &Case) -> Result<Completion, Failed> {
-    let mut harness = match factory() {
+fn run(
+    store: &str,
+    harness: Result<Box<dyn StoreHarness>, String>,
+    case: &Case,
+) -> Result<Completion, Failed> {
+    let mut harness = match harness {
         Ok(harness) => harness,
         Err(reason) if required(store) => {
             return Err(format!("REQUIRE lists {store}, but it is unavailable: {reason}").into());

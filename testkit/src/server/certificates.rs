@@ -40,5 +40,5 @@ pub(super) fn write(dir: &Path, names: &[String]) {
 }
 
 fn generate_key() -> KeyPair {
-    KeyPair::generate().expect("generate_key a key")
+    KeyPair::generate().expect("generate a key")
 }

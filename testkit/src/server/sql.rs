@@ -1,5 +1,6 @@
-//! A real PostgreSQL or MariaDB server.
+//! A real PostgreSQL, MariaDB or MySQL server.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,9 +9,8 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use super::daemon::Daemon;
-use super::locate;
 use super::ports::free_port;
-use super::unprivileged;
+use super::{SqlConnection, certificates, locate, unprivileged};
 
 /// Another process can take a port between the check and the server's start.
 const MAX_START_TRIES: u32 = 20;
@@ -22,10 +22,12 @@ pub enum SqlKind {
     Postgres,
     /// MariaDB.
     MariaDb,
+    /// MySQL, which takes about 10 seconds to start.
+    Mysql,
 }
 
 impl SqlKind {
-    /// All products.
+    /// The products that start quickly.
     pub const ALL: [Self; 2] = [Self::Postgres, Self::MariaDb];
 
     /// Returns the name used by `REQUIRE` and `scripts/servers`.
@@ -34,20 +36,23 @@ impl SqlKind {
         match self {
             Self::Postgres => "postgresql",
             Self::MariaDb => "mariadb",
+            Self::Mysql => "mysql",
         }
     }
 
-    fn scheme(self) -> &'static str {
+    /// Returns the URL scheme.
+    #[must_use]
+    pub fn scheme(self) -> &'static str {
         match self {
             Self::Postgres => "postgres",
-            Self::MariaDb => "mysql",
+            Self::MariaDb | Self::Mysql => "mysql",
         }
     }
 
     fn ready_message(self) -> &'static str {
         match self {
-            Self::Postgres => "ready to accept connections",
-            Self::MariaDb => "ready for connections",
+            Self::Postgres => "database system is ready to accept",
+            Self::MariaDb | Self::Mysql => "ready for connections",
         }
     }
 
@@ -56,13 +61,13 @@ impl SqlKind {
     fn exit_signal(self) -> Signal {
         match self {
             Self::Postgres => Signal::QUIT,
-            Self::MariaDb => Signal::KILL,
+            Self::MariaDb | Self::Mysql => Signal::KILL,
         }
     }
 }
 
 /// A server on 127.0.0.1 with an empty database `leasehold`, and a superuser `leasehold` without a
-/// password.
+/// password. Other users need a password.
 ///
 /// It does not sync to disk, so its data survives a server crash but not a system crash. It is
 /// terminated on drop, or by the kernel if the test process dies.
@@ -71,6 +76,7 @@ pub struct SqlServer {
     kind: SqlKind,
     bin_dir: PathBuf,
     port: u16,
+    tls: bool,
     // Declared before the directories, so that the process exits before they are removed.
     running: Mutex<Option<Daemon>>,
     dir: TempDir,
@@ -88,23 +94,61 @@ impl SqlServer {
     /// # Panics
     /// If the server fails to start.
     pub fn start(kind: SqlKind) -> Result<Self, String> {
+        Self::launch(kind, false, Self::initialize)
+    }
+
+    /// Like [`start`](Self::start), but the server also offers TLS, with a certificate for
+    /// `localhost`. Its directory contains `ca.crt`, `client.crt` and `client.key`.
+    ///
+    /// # Errors
+    /// If the server is not available on this machine.
+    pub fn start_with_tls(kind: SqlKind) -> Result<Self, String> {
+        Self::launch(kind, true, |server| {
+            server.initialize();
+            certificates::write(server.dir(), &["localhost".to_owned()]);
+            let key = server.dir().join("server.key");
+            std::fs::set_permissions(&key, PermissionsExt::from_mode(0o600)).expect("hide the key");
+            unprivileged::chown(&key);
+        })
+    }
+
+    /// Starts a streaming replica of this PostgreSQL server, which is restarted to copy its data.
+    ///
+    /// # Panics
+    /// If either server fails to start.
+    #[must_use]
+    pub fn start_standby(&self) -> Self {
+        let copy = |standby: &Self| {
+            self.kill();
+            let mut command = Command::new("cp");
+            command.arg("-a").arg(self.data_dir()).arg(standby.data_dir());
+            run_to_completion(command);
+            self.restart();
+            let primary =
+                format!("primary_conninfo = 'host=127.0.0.1 port={} user=leasehold'", self.port);
+            standby.write_file("data/postgresql.auto.conf", &primary);
+            standby.write_file("data/standby.signal", "");
+        };
+        Self::launch(self.kind, false, copy).expect("the server is available")
+    }
+
+    fn launch(kind: SqlKind, tls: bool, initialize: impl FnOnce(&Self)) -> Result<Self, String> {
         let (bin_dir, copy) = unprivileged::accessible_bin_dir(locate::bin_dir(kind.name())?)?;
         let dir = crate::tempdir_in_memory(kind.name()).map_err(|error| error.to_string())?;
+        unprivileged::chown(dir.path());
         let running = Mutex::new(None);
-        let mut server = Self { kind, bin_dir, port: 0, running, dir, _copy: copy };
-        server.initialize();
-        for _ in 0..MAX_START_TRIES {
-            server.port = free_port();
-            match server.spawn() {
-                Ok(daemon) => {
-                    *server.lock() = Some(daemon);
-                    return Ok(server);
-                }
-                Err(log) if log.contains("in use") => {}
-                Err(log) => panic!("{} failed to start:\n{log}", kind.name()),
-            }
-        }
-        panic!("no free port after {MAX_START_TRIES} tries");
+        let mut server = Self { kind, bin_dir, port: 0, tls, running, dir, _copy: copy };
+        initialize(&server);
+        let (daemon, port) = start_on_free_port(kind.name(), |port| server.spawn(port));
+        *server.lock() = Some(daemon);
+        server.port = port;
+        Ok(server)
+    }
+
+    /// Connects as the superuser.
+    #[must_use]
+    pub fn connect(&self) -> SqlConnection {
+        SqlConnection::open(&self.url())
     }
 
     /// Returns the database product.
@@ -144,7 +188,8 @@ impl SqlServer {
         let mut running = self.lock();
         // The old process must release the port and the data directory first.
         *running = None;
-        *running = Some(self.spawn().unwrap_or_else(|log| panic!("failed to restart:\n{log}")));
+        *running =
+            Some(self.spawn(self.port).unwrap_or_else(|log| panic!("failed to restart:\n{log}")));
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Daemon>> {
@@ -159,7 +204,6 @@ impl SqlServer {
     fn initialize(&self) {
         let data = self.data_dir();
         std::fs::create_dir(&data).expect("create the data directory");
-        unprivileged::chown(self.dir.path());
         unprivileged::chown(&data);
         match self.kind {
             SqlKind::Postgres => {
@@ -171,6 +215,14 @@ impl SqlServer {
                 let mut command = self.command("postgres");
                 command.args(["--single", "-F", "-D"]).arg(&data).arg("postgres");
                 command.stdin(self.write_file("bootstrap.sql", "CREATE DATABASE leasehold\n"));
+                run_to_completion(command);
+                let access = "host all,replication leasehold 127.0.0.1/32 trust\n\
+                              host all all 127.0.0.1/32 scram-sha-256\n";
+                self.write_file("data/pg_hba.conf", access);
+            }
+            SqlKind::Mysql => {
+                let mut command = self.mysql_command();
+                command.arg("--initialize-insecure");
                 run_to_completion(command);
             }
             SqlKind::MariaDb => {
@@ -184,8 +236,8 @@ impl SqlServer {
                     sql += &std::fs::read_to_string(path).expect("read the bootstrap SQL");
                 }
                 unprivileged::chown(&data.join("mysql"));
-                let mut command = self.command("mariadbd");
-                command.args(self.mariadb_options()).args(["--bootstrap", "--log-warnings=0"]);
+                let mut command = self.mysql_command();
+                command.args(["--bootstrap", "--log-warnings=0"]);
                 command.stdin(self.write_file("bootstrap.sql", &sql));
                 run_to_completion(command);
             }
@@ -193,8 +245,7 @@ impl SqlServer {
     }
 
     /// Starts the process and waits until it accepts connections. Returns its log on failure.
-    fn spawn(&self) -> Result<Daemon, String> {
-        let port = self.port;
+    fn spawn(&self, port: u16) -> Result<Daemon, String> {
         let mut command = match self.kind {
             SqlKind::Postgres => {
                 let mut command = self.command("postgres");
@@ -202,25 +253,36 @@ impl SqlServer {
                 for option in [
                     "listen_addresses=127.0.0.1",
                     "unix_socket_directories=",
-                    "max_connections=100",
+                    "max_connections=200",
                     "jit=off",
                     "lc_messages=C",
                 ] {
                     command.args(["-c", option]);
                 }
+                if self.tls {
+                    command.arg("--ssl=on");
+                    command.args(self.tls_options([
+                        "ssl_ca_file",
+                        "ssl_cert_file",
+                        "ssl_key_file",
+                    ]));
+                }
                 command
             }
-            SqlKind::MariaDb => {
+            SqlKind::MariaDb | SqlKind::Mysql => {
                 let user = "CREATE DATABASE IF NOT EXISTS leasehold;\n\
                             CREATE USER IF NOT EXISTS leasehold@'127.0.0.1';\n\
                             GRANT ALL ON *.* TO leasehold@'127.0.0.1' WITH GRANT OPTION;\n";
                 drop(self.write_file("init.sql", user));
                 let socket = self.dir.path().join("socket");
-                let mut command = self.command("mariadbd");
-                command.args(self.mariadb_options()).arg(format!("--port={port}"));
+                let mut command = self.mysql_command();
+                command.arg(format!("--port={port}"));
                 command.args(["--bind-address=127.0.0.1", "--skip-name-resolve"]);
                 command.arg(format!("--socket={}", socket.display()));
                 command.arg(format!("--init-file={}", self.dir.path().join("init.sql").display()));
+                if self.tls {
+                    command.args(self.tls_options(["ssl-ca", "ssl-cert", "ssl-key"]));
+                }
                 command
             }
         };
@@ -235,17 +297,32 @@ impl SqlServer {
         self.bin_dir.parent().unwrap_or(Path::new("/")).join("usr")
     }
 
-    fn mariadb_options(&self) -> Vec<String> {
-        vec![
-            "--no-defaults".to_owned(),
-            format!("--basedir={}", self.base_dir().display()),
-            format!("--datadir={}", self.data_dir().display()),
-            // Use little memory, and avoid native AIO, which containers may forbid.
-            "--innodb-log-file-size=8M".to_owned(),
-            "--innodb-buffer-pool-size=16M".to_owned(),
-            "--innodb-use-native-aio=0".to_owned(),
-            "--innodb-flush-log-at-trx-commit=0".to_owned(),
-        ]
+    /// Returns the `options` that name the CA certificate, the server's certificate and its key.
+    fn tls_options(&self, options: [&str; 3]) -> Vec<String> {
+        let files = options.into_iter().zip(["ca.crt", "server.crt", "server.key"]);
+        files
+            .map(|(option, file)| format!("--{option}={}", self.dir().join(file).display()))
+            .collect()
+    }
+
+    /// Returns the command for MariaDB or MySQL, with the options that all its modes need.
+    fn mysql_command(&self) -> Command {
+        let is_mariadb = self.kind == SqlKind::MariaDb;
+        let mut command = self.command(if is_mariadb { "mariadbd" } else { "mysqld" });
+        command.arg("--no-defaults").arg(format!("--datadir={}", self.data_dir().display()));
+        // Use little memory, and avoid native AIO, which containers may forbid.
+        command.args(["--innodb-buffer-pool-size=16M", "--innodb-use-native-aio=0"]);
+        command.args(["--innodb-flush-log-at-trx-commit=0", "--performance-schema=OFF"]);
+        // Far from UTC, because nothing may depend on the time zone.
+        command.arg("--default-time-zone=+09:00");
+        if is_mariadb {
+            command.arg(format!("--basedir={}", self.base_dir().display()));
+            command.arg("--innodb-log-file-size=8M");
+        } else {
+            command.args(["--innodb-redo-log-capacity=32M", "--skip-log-bin", "--mysqlx=OFF"]);
+            command.args(["--auto-generate-certs=OFF", "--secure-file-priv=NULL"]);
+        }
+        command
     }
 
     fn command(&self, program: &str) -> Command {
@@ -259,6 +336,20 @@ impl SqlServer {
         unprivileged::chown(&path);
         std::fs::File::open(&path).expect("reopen the file")
     }
+}
+
+/// Calls `spawn` with free ports until the server starts, and returns it with its port.
+pub(super) fn start_on_free_port(
+    name: &str,
+    spawn: impl Fn(u16) -> Result<Daemon, String>,
+) -> (Daemon, u16) {
+    for port in (0..MAX_START_TRIES).map(|_| free_port()) {
+        match spawn(port) {
+            Ok(daemon) => return (daemon, port),
+            Err(log) => assert!(log.contains("in use"), "{name} failed to start:\n{log}"),
+        }
+    }
+    panic!("no free port after {MAX_START_TRIES} tries");
 }
 
 fn run_to_completion(mut command: Command) {

@@ -1,6 +1,6 @@
 //! Runs tests that need a server. A test is reported as ignored if its server is not available.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use libtest_mimic::{Completion, Failed};
 
@@ -20,7 +20,7 @@ pub fn on_redis(setup: &RedisSetup, body: impl FnOnce(&RedisServer)) -> Result<C
 #[derive(Debug)]
 pub struct SharedSqlServer {
     kind: SqlKind,
-    state: Mutex<Option<Result<SqlServer, String>>>,
+    state: Mutex<Option<Result<Arc<SqlServer>, String>>>,
 }
 
 impl SharedSqlServer {
@@ -36,12 +36,16 @@ impl SharedSqlServer {
     /// # Errors
     /// If the server is not available and `REQUIRE` names it.
     pub fn run(&self, body: impl FnOnce(&str)) -> Result<Completion, Failed> {
-        let url = {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            let server = state.get_or_insert_with(|| SqlServer::start(self.kind));
-            server.as_ref().map(SqlServer::url).map_err(Clone::clone)
-        };
-        completion(self.kind.name(), url.map(|url| body(&url)))
+        completion(self.kind.name(), self.get().map(|server| body(&server.url())))
+    }
+
+    /// Returns the server, which offers TLS.
+    ///
+    /// # Errors
+    /// If the server is not available.
+    pub fn get(&self) -> Result<Arc<SqlServer>, String> {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.get_or_insert_with(|| SqlServer::start_with_tls(self.kind).map(Arc::new)).clone()
     }
 }
 

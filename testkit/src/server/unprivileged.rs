@@ -1,4 +1,4 @@
-//! PostgreSQL and MariaDB refuse to run as root. If the tests run as root, these servers run as the
+//! The SQL servers and pgbouncer refuse to run as root. If the tests run as root, these servers run as the
 //! user `nobody`.
 
 use std::os::unix::fs::PermissionsExt;

@@ -7,6 +7,9 @@ use crate::sys::BoxFuture;
 use crate::{Error, ErrorKind, Result};
 
 const MAX_QUOTED_CHARS: usize = 300;
+/// MySQL does not tell a user without privileges whether a table exists.
+const PERMISSION_ADVICE: &str =
+    ": create the tables with `leasehold migrate`, and grant the privileges listed in docs/sql.md";
 
 /// The columns of one result row, as text.
 pub(super) type Row = Vec<Option<String>>;
@@ -61,7 +64,7 @@ impl SqlError {
             Failure::Disconnected | Failure::Conflict | Failure::Busy => (StoreUnavailable, ""),
             Failure::ReadOnly => (StoreUnavailable, ": connect to the primary"),
             Failure::Authentication => (StoreFailed, ": check the user and password in the URL"),
-            Failure::Permission => (StoreFailed, ": docs/sql.md lists the required privileges"),
+            Failure::Permission => (StoreFailed, PERMISSION_ADVICE),
             Failure::OutOfSpace | Failure::MissingTable | Failure::Other => (StoreFailed, ""),
         };
         let mut text = message.to_owned();

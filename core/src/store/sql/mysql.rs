@@ -77,6 +77,7 @@ fn ssl_options(options: &TlsOptions) -> Result<SslOpts> {
         .with_root_certs(roots)
         .with_client_identity(identity)
         .with_danger_accept_invalid_certs(options.verify == TlsVerify::None)
+        // Has no effect in mysql_async 0.37, which looks for an error text that rustls has changed.
         .with_danger_skip_domain_validation(options.verify == TlsVerify::Ca))
 }
 

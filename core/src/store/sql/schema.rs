@@ -1,4 +1,4 @@
-//! The tables.
+//! The tables, and the SQL that users run on them.
 
 use super::{SqlDialect, SqlUrl};
 
@@ -46,6 +46,24 @@ CREATE TABLE IF NOT EXISTS {locks} (
 ){engine};
 "
         )
+    }
+
+    /// Returns a query that checks, inside the caller's own transaction, that an exclusive lease has
+    /// not been superseded. Its parameters are the lock's name and the lease's fencing token.
+    ///
+    /// If the query returns a row, the lock cannot change hands until that transaction ends. If it
+    /// returns none, roll back. The lease can still be renewed meanwhile. See `docs/sql.md`.
+    #[must_use]
+    pub fn check_lease_sql(&self) -> String {
+        let (locks, prefix) = (self.table("locks"), &self.table_prefix);
+        match self.dialect {
+            SqlDialect::Postgres => format!(
+                "SELECT 1 FROM {locks} WHERE name = convert_to($1, 'UTF8') AND holder_token = $2 FOR KEY SHARE"
+            ),
+            SqlDialect::Mysql => format!(
+                "SELECT 1 FROM {locks} FORCE INDEX ({prefix}holder) WHERE name = ? AND holder_token = ? LOCK IN SHARE MODE"
+            ),
+        }
     }
 
     /// Returns the qualified name of a table.

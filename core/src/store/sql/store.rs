@@ -89,6 +89,12 @@ impl SqlStore {
         async move { pool.query(statements.join("; ")).await.map(drop) }
     }
 
+    /// Returns whether PostgreSQL notifies this client. It subscribes when it first has to wait.
+    #[must_use]
+    pub fn is_listening(&self) -> bool {
+        self.notifier.channel() != 0
+    }
+
     pub(super) fn sweep_occasionally(&self) {
         if self.request_count.fetch_add(1, Ordering::Relaxed).is_multiple_of(SWEEP_INTERVAL) {
             let sweep = self.sweep();

@@ -190,10 +190,12 @@ fn watcher_is_notified_of_next_write(fixture: &mut Fixture<'_>) {
     write(fixture, "last", last, b"two");
     if fixture.capabilities().push {
         for client in [ClientId::First, ClientId::Second] {
-            let notices = fixture.listener(client).wait_for_changes(2);
+            let mut notices = fixture.listener(client).wait_for_changes(2);
+            // A client that polls can find both changes at once, in any order.
+            notices.sort();
             assert_eq!(
                 notices,
-                [parse_name("watched"), parse_name("last")],
+                [parse_name("last"), parse_name("watched")],
                 "one notification per watch for {client:?}"
             );
         }

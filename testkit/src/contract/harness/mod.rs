@@ -3,6 +3,7 @@
 mod memory;
 mod redis;
 mod sim_redis;
+mod sql;
 mod sqlite;
 
 use std::future::Future;
@@ -16,6 +17,7 @@ use super::RecordingListener;
 pub use memory::MemoryHarness;
 pub use redis::{MINIMAL_ACL, RedisHarness, RedisVariant, dialect_acl};
 pub use sim_redis::{SimRedisHarness, sim_redis};
+pub use sql::SqlHarness;
 pub use sqlite::SqliteHarness;
 
 /// Selects one of a harness's two clients, which are as independent as two processes.

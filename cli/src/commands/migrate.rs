@@ -1,0 +1,36 @@
+//! `leasehold migrate`: creates the tables of a SQL store.
+
+use std::ffi::OsStr;
+
+use clap::Args;
+use leasehold::StoreUrl;
+
+use crate::exit::{Exit, Failure, code};
+use crate::output;
+
+/// Creates the tables in a PostgreSQL, MySQL or MariaDB database
+///
+/// Run it with a user that may create tables, if the application's user may not. Existing tables are
+/// left unchanged.
+#[derive(Debug, Args)]
+pub(crate) struct MigrateArgs {
+    /// Prints the SQL instead of running it, without connecting
+    #[arg(long)]
+    print: bool,
+}
+
+pub(crate) fn execute(args: &MigrateArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
+    let client = crate::store::client(store)?;
+    let Some(StoreUrl::Sql(url)) = client.url() else {
+        let message = "only postgres:// and mysql:// stores need tables: select one with --store";
+        return Err(Failure::new(code::USAGE, message));
+    };
+    if args.print {
+        output::write_stdout(url.create_tables_sql().as_bytes())?;
+    } else {
+        // The store creates its tables when a request finds them missing.
+        leasehold::block_on(client.ping())?;
+        output::write_stdout(format!("the tables exist in {url}\n").as_bytes())?;
+    }
+    Ok(Exit::Code(0))
+}

@@ -1,0 +1,66 @@
+//! PostgreSQL, MariaDB and MySQL. The contract suite covers the lock protocol on each.
+
+mod connecting;
+mod failover;
+mod pooler;
+mod transactions;
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use leasehold::StoreUrl;
+use leasehold::store::sql::SqlUrl;
+use leasehold_testkit::server::{SharedSqlServer, SqlKind, SqlServer, completion};
+use leasehold_testkit::soak;
+use libtest_mimic::Trial;
+
+use crate::deployment::Deployment;
+use crate::shared;
+
+type Test = (&'static str, fn(&SqlServer));
+
+macro_rules! tests {
+    ($($test:ident),* $(,)?) => { &[$((stringify!($test), $test)),*] };
+}
+use tests;
+
+pub(crate) fn trials() -> Vec<Trial> {
+    let mut trials =
+        shared::trials("postgresql", "postgresql", || SqlServer::start(SqlKind::Postgres));
+    trials.extend(shared::trials("mariadb", "mariadb", || SqlServer::start(SqlKind::MariaDb)));
+    if soak() {
+        trials.extend(shared::trials("mysql", "mysql", || SqlServer::start(SqlKind::Mysql)));
+    }
+    for kind in [SqlKind::Mysql, SqlKind::Postgres, SqlKind::MariaDb] {
+        let server = Arc::new(SharedSqlServer::new(kind));
+        trials.extend(connecting::TESTS.iter().chain(transactions::TESTS).map(|&(name, test)| {
+            let server = Arc::clone(&server);
+            let run = move || completion(kind.name(), server.get().map(|server| test(&server)));
+            Trial::ignorable_test(format!("{}::{name}", kind.name()), run)
+        }));
+    }
+    trials.into_iter().chain(failover::trials()).chain(pooler::trials()).collect()
+}
+
+impl Deployment for SqlServer {
+    fn addresses(&self) -> Vec<SocketAddr> {
+        vec![(Ipv4Addr::LOCALHOST, self.port()).into()]
+    }
+
+    fn url_with(&self, hosts: &str) -> String {
+        format!("{}://leasehold@{hosts}/leasehold", self.kind().scheme())
+    }
+
+    fn restart(&self) {
+        self.restart();
+    }
+
+    fn encoded_name(&self, name: &str) -> String {
+        name.bytes().map(|byte| format!("{byte:02x}")).collect()
+    }
+}
+
+fn parse(url: &str) -> SqlUrl {
+    let Ok(StoreUrl::Sql(parsed)) = StoreUrl::parse(url) else { panic!("cannot parse {url}") };
+    *parsed
+}

@@ -1,0 +1,90 @@
+//! Row locks, the check in a user's transaction, and the removal of unused rows.
+
+use leasehold::store::sql::SqlStore;
+use leasehold::{LostReason, ReleaseStatus, block_on};
+use leasehold_testkit::proxy::{Action, Direction};
+use leasehold_testkit::server::SqlServer;
+
+use super::{Test, parse, tests};
+use crate::deployment::Deployment;
+use crate::support::{SHORT_TTL, TTL, acquire, connect, eventually, is_busy};
+
+pub(super) const TESTS: &[Test] = tests![
+    check_in_a_transaction_delays_the_next_holder,
+    client_that_stalls_in_a_transaction_does_not_block_the_lock,
+    unused_rows_are_deleted_without_reusing_tokens,
+    overlapping_multi_locks_all_succeed,
+];
+
+fn check_in_a_transaction_delays_the_next_holder(server: &SqlServer) {
+    let url = format!("{}?table_prefix=checked_", server.url());
+    let (holder, other, check) = (connect(&url), connect(&url), parse(&url).check_lease_sql());
+    let (lease, mut user) = (acquire(&holder, "x", TTL), server.connect());
+    user.run("BEGIN");
+    assert!(user.has_row(&check, "x", lease.fencing_token()));
+    block_on(lease.extend(TTL * 2)).expect("the check does not block renewals");
+    assert!(is_busy(&other, "x"));
+    // Even an explicit release must wait, because it would let the next holder start.
+    std::thread::scope(|scope| {
+        scope.spawn(|| block_on(lease.release()));
+        let early = other.lock("x").wait(SHORT_TTL).acquire_blocking();
+        assert!(early.is_err(), "granted before the transaction ended");
+        user.run("COMMIT");
+    });
+    let successor = acquire(&other, "x", TTL);
+    assert!(!user.has_row(&check, "x", lease.fencing_token()));
+    assert!(user.has_row(&check, "x", successor.fencing_token()));
+}
+
+fn client_that_stalls_in_a_transaction_does_not_block_the_lock(server: &SqlServer) {
+    let query = "?table_prefix=stalled_&sslmode=disable";
+    let (url, proxies) = server.behind_proxies();
+    let stalled = connect(&format!("{url}{query}"));
+    let lease = acquire(&stalled, "x", SHORT_TTL);
+    // The first half of a renewal locks the row, and the second half never arrives.
+    let trigger = proxies[0].add_trigger(Direction::ToServer, "; COMMIT", Action::BlackHole, 1);
+    proxies[0].wait_for(|stats| stats.fired(trigger) == 1);
+    proxies[0].refuse_connections();
+    proxies[0].set_all(leasehold_testkit::proxy::Fault::BlackHole);
+    assert!(acquire(&connect(&format!("{}{query}", server.url())), "x", TTL).is_held());
+    assert_eq!(lease.lost_reason(), Some(LostReason::StoreUnreachable));
+}
+
+fn unused_rows_are_deleted_without_reusing_tokens(server: &SqlServer) {
+    let url = format!("{}?table_prefix=swept_", server.url());
+    let (client, mut admin) = (connect(&url), server.connect());
+    let [held, old, recent] = ["held", "old", "recent"].map(|name| acquire(&client, name, TTL));
+    block_on(old.release());
+    block_on(recent.release());
+    let two_hours = 2 * 3600 * 1_000_000_u64;
+    admin.run(&format!(
+        "UPDATE swept_locks SET expires_at = expires_at - {two_hours}, \
+         last_token = last_token - {two_hours} WHERE name = 'old'"
+    ));
+    let env = leasehold::runtime::default_env().expect("a runtime");
+    let store = SqlStore::new(&parse(&url), &env).expect("a store");
+    eventually("one row is deleted", || {
+        block_on(store.sweep()).expect("swept");
+        admin.run("SELECT count(*) FROM swept_locks") == ["2"]
+    });
+    assert!(acquire(&client, "old", TTL).fencing_token() > old.fencing_token());
+    assert_eq!(block_on(held.release()), ReleaseStatus::Released);
+}
+
+/// Concurrent first inserts of overlapping rows are a known cause of deadlocks in InnoDB.
+fn overlapping_multi_locks_all_succeed(server: &SqlServer) {
+    let url = format!("{}?table_prefix=overlap_", server.url());
+    std::thread::scope(|scope| {
+        for first in 0..4 {
+            let client = connect(&url);
+            scope.spawn(move || {
+                for round in 0..10 {
+                    let locks = [0, 1, 2]
+                        .map(|offset| client.lock(format!("{round}-{}", (first + offset) % 4)));
+                    let lock = client.multi_lock(locks).wait(crate::support::TIMEOUT);
+                    block_on(lock.acquire_blocking().expect("granted").release());
+                }
+            });
+        }
+    });
+}
