@@ -264,7 +264,7 @@ mod tests {
         }
     }
 
-    /// Hazard 21: zero never means forever, and large values do not overflow.
+    /// Zero never means forever, and large values do not overflow.
     #[test]
     fn rejects_ttl_out_of_range() {
         for ttl in [Duration::ZERO, Duration::from_millis(9), MAX_TTL * 2, Duration::MAX] {

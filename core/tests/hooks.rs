@@ -1,6 +1,6 @@
-//! What a program does where leasehold calls it, and where it calls leasehold at its end: none of that costs a lease, or
-//! hangs. In real time, with threads that really block.
-#![allow(clippy::disallowed_methods, reason = "real threads, and their ends")]
+//! User code that leasehold calls (loggers, wakers, listeners) or that runs at thread exit must not
+//! cause a lost lease or a hang. These tests use real time and real threads.
+#![allow(clippy::disallowed_methods, reason = "tests real threads and thread exit")]
 
 use std::cell::RefCell;
 use std::sync::mpsc::channel;
@@ -13,28 +13,28 @@ use leasehold::{Client, Lease, block_on};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// `release_all` is of the whole process.
-fn alone() -> MutexGuard<'static, ()> {
-    static ALONE: Mutex<()> = Mutex::new(());
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+/// Serializes the tests, because `release_all` affects the whole process.
+fn serialize() -> MutexGuard<'static, ()> {
+    static MUTEX: Mutex<()> = Mutex::new(());
+    MUTEX.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn client() -> Client {
-    Client::connect("memory://hooks").expect("a client")
+    Client::connect("memory://hooks").expect("client is created")
 }
 
-/// A lease that is lost in a moment.
-fn short(client: &Client, millis: u64) -> Lease {
+/// Acquires a lease that expires after `millis` milliseconds.
+fn expiring_lease(client: &Client, millis: u64) -> Lease {
     let lock = client.lock(format!("short-{millis}")).ttl(Duration::from_millis(millis));
-    lock.auto_renew(false).acquire_blocking().expect("free")
+    lock.auto_renew(false).acquire_blocking().expect("lock is free")
 }
 
-/// As one that writes to a full disk, and says so to a stream that nobody reads any more.
-struct Broken;
+/// A logger that panics, for example because its disk is full and stderr is closed.
+struct PanickingLogger;
 
-impl Subscriber for Broken {
+impl Subscriber for PanickingLogger {
     fn enabled(&self, _: &Metadata<'_>) -> bool {
         true
     }
@@ -51,87 +51,89 @@ impl Subscriber for Broken {
 }
 
 #[test]
-fn a_log_that_panics_ends_no_renewal() {
-    let _alone = alone();
-    tracing::subscriber::set_global_default(Broken).expect("the first");
+fn panicking_logger_does_not_stop_renewal() {
+    let _serial = serialize();
+    tracing::subscriber::set_global_default(PanickingLogger).expect("no subscriber is set yet");
     let client = client();
-    block_on(short(&client, 50).lost());
-    let kept = client.lock("kept").ttl(Duration::from_secs(1)).acquire_blocking().expect("free");
-    block_on(short(&client, 3000).lost());
-    assert!(kept.is_held(), "{:?}", kept.lost_reason());
+    block_on(expiring_lease(&client, 50).lost());
+    let renewed =
+        client.lock("kept").ttl(Duration::from_secs(1)).acquire_blocking().expect("lock is free");
+    block_on(expiring_lease(&client, 3000).lost());
+    assert!(renewed.is_held(), "{:?}", renewed.lost_reason());
 }
 
-/// As of a program's own executor, which has ended.
+/// A waker can panic if the application's executor has shut down.
 #[test]
-fn a_waker_that_panics_ends_no_renewal() {
-    struct Gone;
-    impl Wake for Gone {
+fn panicking_waker_does_not_stop_renewal() {
+    struct PanickingWaker;
+    impl Wake for PanickingWaker {
         fn wake(self: Arc<Self>) {
-            panic!("the executor has ended");
+            panic!("the executor has shut down");
         }
     }
-    let (_alone, client) = (alone(), client());
-    let lease = short(&client, 100);
+    let (_serial, client) = (serialize(), client());
+    let lease = expiring_lease(&client, 100);
     let mut lost = Box::pin(lease.lost());
-    let waker = Waker::from(Arc::new(Gone));
+    let waker = Waker::from(Arc::new(PanickingWaker));
     assert!(lost.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
-    let kept = client.lock("woken").ttl(Duration::from_secs(1)).acquire_blocking().expect("free");
-    block_on(short(&client, 3000).lost());
-    assert!(kept.is_held(), "{:?}", kept.lost_reason());
+    let renewed =
+        client.lock("woken").ttl(Duration::from_secs(1)).acquire_blocking().expect("lock is free");
+    block_on(expiring_lease(&client, 3000).lost());
+    assert!(renewed.is_held(), "{:?}", renewed.lost_reason());
 }
 
 #[test]
-fn a_listener_may_give_all_back_and_end_the_process() {
-    let _alone = alone();
-    let (client, (told, hears)) = (client(), channel());
-    let lease = short(&client, 100);
+fn listener_can_call_release_all() {
+    let _serial = serialize();
+    let (client, (sender, receiver)) = (client(), channel());
+    let lease = expiring_lease(&client, 100);
     lease.on_lost(move |_| {
         release_all(Duration::from_millis(100));
-        told.send(()).expect("it is waited for");
+        sender.send(()).expect("receiver exists");
     });
-    hears.recv_timeout(PATIENCE).expect("it hangs");
+    receiver.recv_timeout(TIMEOUT).expect("release_all returns");
 }
 
-/// What belongs to a thread goes in the order in which it was first used, the last one first: this one after all that
-/// leasehold keeps there. So it is for what the system calls at the end of a process.
+/// Thread-locals are destroyed in reverse order of first use, so this destructor runs after
+/// leasehold's own thread-locals are gone. Process exit hooks run in the same state.
 #[test]
-fn a_thread_may_give_back_with_its_last_breath() {
-    struct Kept(RefCell<Option<Lease>>);
-    impl Drop for Kept {
+fn thread_local_destructor_can_release() {
+    struct ReleaseOnDrop(RefCell<Option<Lease>>);
+    impl Drop for ReleaseOnDrop {
         fn drop(&mut self) {
             if let Some(lease) = self.0.take() {
                 block_on(lease.release());
             }
         }
     }
-    thread_local!(static KEPT: Kept = const { Kept(RefCell::new(None)) });
-    let _alone = alone();
+    thread_local!(static SLOT: ReleaseOnDrop = const { ReleaseOnDrop(RefCell::new(None)) });
+    let _serial = serialize();
     let client = client();
     let other = client.clone();
     let thread = std::thread::spawn(move || {
-        KEPT.with(|kept| {
-            assert!(kept.0.borrow().is_none());
-            let lock = other.lock("breath").ttl(Duration::from_secs(3600));
-            *kept.0.borrow_mut() = Some(lock.acquire_blocking().expect("free"));
+        SLOT.with(|slot| {
+            assert!(slot.0.borrow().is_none());
+            let lock = other.lock("thread-exit").ttl(Duration::from_secs(3600));
+            *slot.0.borrow_mut() = Some(lock.acquire_blocking().expect("lock is free"));
         });
     });
     thread.join().expect("no panic");
-    let next = client.lock("breath").wait(PATIENCE).acquire_blocking();
-    assert!(next.expect("given back").is_held());
+    let next = client.lock("thread-exit").wait(TIMEOUT).acquire_blocking();
+    assert!(next.expect("lock was released").is_held());
 }
 
-/// As in a handler of a web server, which may go from thread to thread.
+/// Web server handlers need this, because they move between threads.
 #[test]
-fn what_runs_under_a_lock_may_borrow_and_be_sent() {
-    fn sent<T: Send>(future: T) -> T {
+fn with_lock_future_can_borrow_and_is_send() {
+    fn assert_send<T: Send>(future: T) -> T {
         future
     }
-    let _alone = alone();
+    let _serial = serialize();
     let (client, texts) = (client(), vec!["a".to_owned()]);
     let lock = client.lock("sent");
-    let run = sent(lock.with_lock(async |lease| {
+    let run = assert_send(lock.with_lock(async |lease| {
         std::future::ready(()).await;
         (lease.is_held(), texts.len())
     }));
-    assert_eq!(block_on(run).expect("free"), (true, 1));
+    assert_eq!(block_on(run).expect("lock is free"), (true, 1));
 }

@@ -1,5 +1,5 @@
-//! Many names: those that were used once leave no memory behind, and those that are held at once are
-//! each a lock of its own (hazards 42 and 76, and the leaks of lists by name that locks have had).
+//! Tests with many lock names. Names that were used once must not leak memory, and names that are
+//! held at the same time must not collide.
 #![allow(clippy::disallowed_methods, reason = "real stores in real time")]
 
 mod common;
@@ -17,203 +17,219 @@ use rusqlite::Connection;
 
 fn main() {
     let mut arguments = Arguments::from_args();
-    // One at a time: they look at the memory of the whole process.
+    // Run serially, because the tests measure the memory of the whole process.
     arguments.test_threads = Some(1);
     let trials = vec![
-        Trial::ignorable_test("memory::used_once_leave_nothing", || {
-            Ok(used_once("memory://used-once", |_| {}))
+        Trial::ignorable_test("memory::used_names_do_not_leak", || {
+            Ok(check_used_names_do_not_leak("memory://used-once", |_| {}))
         }),
-        Trial::ignorable_test("sqlite::used_once_leave_nothing", || {
-            Ok(on_sqlite(|url| used_once(url, |_| assert_no_row(url))))
+        Trial::ignorable_test("sqlite::used_names_do_not_leak", || {
+            Ok(on_sqlite(|url| check_used_names_do_not_leak(url, |_| assert_no_lock_rows(url))))
         }),
-        Trial::ignorable_test("redis::used_once_leave_nothing", || {
+        Trial::ignorable_test("redis::used_names_do_not_leak", || {
             on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
-                // What the process keeps is looked at; where that can't be, what the server keeps.
-                used_once(&server.url(), |names| assert_forgotten(server, names));
+                // The server's keys are checked even if the process's memory cannot be measured.
+                check_used_names_do_not_leak(&server.url(), |names| {
+                    assert_keys_expire(server, names)
+                });
             })
         }),
-        Trial::test("memory::held_at_once_are_apart", || {
-            held_at_once("memory://held-at-once");
+        Trial::test("memory::held_names_do_not_collide", || {
+            check_held_names_do_not_collide("memory://collisions");
             Ok(())
         }),
-        Trial::test("sqlite::held_at_once_are_apart", || {
-            on_sqlite(held_at_once);
+        Trial::test("sqlite::held_names_do_not_collide", || {
+            on_sqlite(check_held_names_do_not_collide);
             Ok(())
         }),
-        Trial::ignorable_test("redis::held_at_once_are_apart", || {
-            on_redis(&RedisSetup::new(ServerKind::Redis), |server| held_at_once(&server.url()))
+        Trial::ignorable_test("redis::held_names_do_not_collide", || {
+            on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
+                check_held_names_do_not_collide(&server.url())
+            })
         }),
-        Trial::ignorable_test("redis::a_fence_ahead_of_the_clock_is_kept", || {
-            on_redis(&RedisSetup::new(ServerKind::Redis), ahead_of_the_clock)
+        Trial::ignorable_test("redis::token_ahead_of_clock_is_kept", || {
+            on_redis(&RedisSetup::new(ServerKind::Redis), check_token_ahead_of_clock_is_kept)
         }),
-        Trial::ignorable_test("redis::waited_for_share_two_connections", || {
-            on_redis(&RedisSetup::new(ServerKind::Redis), waited_for)
+        Trial::ignorable_test("redis::waiters_share_two_connections", || {
+            on_redis(&RedisSetup::new(ServerKind::Redis), check_waiters_share_connections)
         }),
     ];
     libtest_mimic::run(&arguments, trials).exit();
 }
 
 fn on_sqlite<T>(test: impl FnOnce(&str) -> T) -> T {
-    let folder = tempdir("names").expect("a folder");
-    test(&format!("sqlite://{}", folder.path().join("locks.db").display()))
+    let dir = tempdir("names").expect("temp dir is created");
+    test(&format!("sqlite://{}", dir.path().join("locks.db").display()))
 }
 
-/// The memory of this process, in bytes; none where it can't be known.
+/// Returns the resident memory of this process in bytes, or `None` if it is unavailable.
 fn resident() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(resident.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
 }
 
-/// Each name once: most alone, some with an owner, some by two of which one waits. `left` looks at what
-/// the store has after so many.
-fn used_once(url: &str, left: impl FnOnce(usize)) -> Completion {
-    // Long, so that whatever keeps a name shows.
+/// Uses each name once: mostly uncontended, sometimes with an owner or a second client.
+/// `check_store` is then called with the number of names.
+fn check_used_names_do_not_leak(url: &str, check_store: impl FnOnce(usize)) -> Completion {
+    // Long names make a leak easy to measure.
     let name = |number: usize| format!("{number:0400}");
-    let [client, other] = [0; 2].map(|_| Client::connect(url).expect("a client"));
+    let [client, other] = [0; 2].map(|_| Client::connect(url).expect("client is created"));
     let use_once = |number: usize| {
         block_on(async {
             let (client, other) = (client.lock(name(number)), other.lock(name(number)));
             let (client, other) = (client.ttl(seconds(2)), other.ttl(seconds(2)));
             match number % 16 {
-                3 => give_back(client.owner(leasehold::Owner::from_id(number as u128))).await,
+                3 => {
+                    acquire_and_release(client.owner(leasehold::Owner::from_id(number as u128)))
+                        .await
+                }
                 7 => {
-                    let (one, two) = tokio::join!(give_back(client), give_back(other));
+                    let (one, two) =
+                        tokio::join!(acquire_and_release(client), acquire_and_release(other));
                     one.and(two)
                 }
                 11 => client.try_acquire().await.map(drop),
-                _ => give_back(client).await,
+                _ => acquire_and_release(client).await,
             }
         })
         .expect("granted");
     };
-    let (warm, all) = (scaled(3_000, 50_000), scaled(12_000, 1_000_000));
-    (0..warm).for_each(use_once);
-    let (before, begun) = (resident(), Instant::now());
-    (warm..warm + all).for_each(use_once);
-    let took = begun.elapsed();
+    let (warm_up, all) = (scaled(3_000, 50_000), scaled(12_000, 1_000_000));
+    (0..warm_up).for_each(use_once);
+    let (before, start) = (resident(), Instant::now());
+    (warm_up..warm_up + all).for_each(use_once);
+    let elapsed = start.elapsed();
     let after = resident();
-    left(warm + all);
+    check_store(warm_up + all);
     let (Some(before), Some(after)) = (before, after) else {
-        return Completion::ignored_with("this system doesn't tell a process's memory");
+        return Completion::ignored_with("this system does not report process memory");
     };
-    let grown = after.saturating_sub(before);
+    let growth = after.saturating_sub(before);
     println!(
-        "{all} names in {took:.1?}: this process has {} kB more, of {} kB",
-        grown >> 10,
+        "{all} names in {elapsed:.1?}: memory grew by {} kB to {} kB",
+        growth >> 10,
         after >> 10
     );
-    // A name is 400 bytes, and so much would be a token of each.
+    // Allow 8 bytes per name, which is far less than a leaked name of 400 bytes.
     let bound = (2 << 20) + 8 * all as u64;
-    assert!(grown < bound, "{grown} bytes more after {all} names");
+    assert!(growth < bound, "memory grew by {growth} bytes after {all} names");
     Completion::Completed
 }
 
-async fn give_back(lock: leasehold::Lock) -> Result<()> {
+async fn acquire_and_release(lock: leasehold::Lock) -> Result<()> {
     let lease = lock.acquire().await?;
     lease.release().await;
     Ok(())
 }
 
-/// Beside the rows without a name, which keep the last fence and the last version.
-fn assert_no_row(url: &str) {
-    let path = url.strip_prefix("sqlite://").expect("a path");
+/// Asserts that only two rows remain: those that store the last fencing token and the last version.
+fn assert_no_lock_rows(url: &str) {
+    let path = url.strip_prefix("sqlite://").expect("SQLite URL");
     let rows = || {
-        let database = Connection::open(path).expect("a database");
+        let database = Connection::open(path).expect("database opens");
         let count = "SELECT (SELECT count(*) FROM lease) + (SELECT count(*) FROM waiter)
             + (SELECT count(*) FROM tombstone) + (SELECT count(*) FROM kv)
             + (SELECT count(*) FROM watch)";
-        database.query_row(count, [], |row| row.get::<_, i64>(0)).expect("a number")
+        database.query_row(count, [], |row| row.get::<_, i64>(0)).expect("query succeeds")
     };
-    // What was dropped is given back by another thread.
+    // Dropped leases are released in the background.
     eventually("two rows are left", || rows() == 2);
-    let size = std::fs::metadata(path).expect("a file").len();
+    let size = std::fs::metadata(path).expect("file exists").len();
     println!("the database has {} kB", size >> 10);
-    assert!(size < 1 << 20, "its file has {size} bytes");
+    assert!(size < 1 << 20, "the database has {size} bytes");
 }
 
-/// The server keeps one small string of each name, which is gone after an hour.
-fn assert_forgotten(server: &RedisServer, names: usize) {
-    const LOOK: &str = "
-        local cursor, strings, rest, last = '0', 0, 0, 0
+/// Asserts that the server keeps at most one state key per name, which expires within an hour.
+fn assert_keys_expire(server: &RedisServer, names: usize) {
+    const COUNT_KEYS: &str = "
+        local cursor, state_keys, other_keys, max_ttl = '0', 0, 0, 0
         repeat
           local found = redis.call('SCAN', cursor, 'COUNT', 1000)
           cursor = found[1]
           for _, key in ipairs(found[2]) do
-            if string.find(key, '^leasehold:{[^}]*}:state:') then strings = strings + 1
-            else rest = rest + 1 end
-            local left = redis.call('PTTL', key)
-            last = left < 0 and math.huge or math.max(last, left)
+            if string.find(key, '^leasehold:{[^}]*}:state:') then state_keys = state_keys + 1
+            else other_keys = other_keys + 1 end
+            local ttl = redis.call('PTTL', key)
+            max_ttl = ttl < 0 and math.huge or math.max(max_ttl, ttl)
           end
         until cursor == '0'
-        return { strings, rest, last == math.huge and -1 or last }";
-    let look = || {
-        let reply = server.admin(&["EVAL", LOOK, "0"]);
+        return { state_keys, other_keys, max_ttl == math.huge and -1 or max_ttl }";
+    let count_keys = || {
+        let reply = server.admin(&["EVAL", COUNT_KEYS, "0"]);
         let numbers: Vec<i64> = reply.list().iter().map(Reply::integer).collect();
-        let [strings, rest, last] = numbers[..] else { panic!("{numbers:?}") };
-        assert!(strings <= names as i64 && last > 0, "{numbers:?}: -1 is for ever");
-        (strings, rest, last)
+        let [state_keys, other_keys, max_ttl] = numbers[..] else { panic!("{numbers:?}") };
+        assert!(state_keys <= names as i64 && max_ttl > 0, "{numbers:?} (-1 means no expiry)");
+        (state_keys, other_keys, max_ttl)
     };
-    eventually("no lock, queue, tombstone or note is left", || look().1 == 0);
-    let (strings, _, last) = look();
+    eventually("only state keys are left", || count_keys().1 == 0);
+    let (state_keys, _, max_ttl) = count_keys();
     let info = server.admin(&["INFO", "memory"]).text();
-    let used = info.lines().find_map(|line| line.strip_prefix("used_memory:")).expect("a line");
-    println!("the server has {strings} strings in {used} bytes, the last for {last} ms");
-    assert!(last <= 3_603_000, "it lasts {last} ms: longer than an hour after the lease");
+    let used = info
+        .lines()
+        .find_map(|line| line.strip_prefix("used_memory:"))
+        .expect("INFO has used_memory");
+    println!(
+        "the server has {state_keys} state keys in {used} bytes; the longest ttl is {max_ttl} ms"
+    );
+    assert!(max_ttl <= 3_603_000, "a ttl of {max_ttl} ms outlasts the lease by more than an hour");
 }
 
-/// The clock numbers a name that was forgotten, so a name whose fences are ahead of it must not be: those of a
-/// lock that is handed on faster than a microsecond each, or of a server whose clock was set back (hazard 12).
-fn ahead_of_the_clock(server: &RedisServer) {
-    const HOURS: i64 = 3 * 3_600_000;
+/// After a name's state has expired, its next fencing token comes from the server's clock. The
+/// state must therefore be kept while its last token is ahead of the clock. That happens if the
+/// clock is set back, or if there is more than one grant per microsecond.
+fn check_token_ahead_of_clock_is_kept(server: &RedisServer) {
+    const AHEAD_MS: i64 = 3 * 3_600_000;
     let state =
-        |name: &str| LockKeys::new("", Dialect::Plain, &Name::new(name).expect("a name")).state;
-    // Puts the last fence so far ahead; what it is then.
+        |name: &str| LockKeys::new("", Dialect::Plain, &Name::new(name).expect("valid name")).state;
+    // Sets the last token ahead of the clock, and returns it.
     let set_ahead = |name: &str| {
         let (key, time) = (state(name), server.admin(&["TIME"]));
         let now: i64 = time.list()[0].text().parse().expect("seconds");
-        let fence = (now * 1000 + HOURS) * 1000;
-        server.admin(&["HSET", &key, "last_token", &fence.to_string()]);
-        u64::try_from(fence).expect("a fence")
+        let token = (now * 1000 + AHEAD_MS) * 1000;
+        server.admin(&["HSET", &key, "last_token", &token.to_string()]);
+        u64::try_from(token).expect("token is positive")
     };
-    let [client, other] = [0; 2].map(|_| Client::connect(&server.url()).expect("a client"));
+    let [client, other] =
+        [0; 2].map(|_| Client::connect(&server.url()).expect("client is created"));
     block_on(async {
-        let take = async |name: &str| client.lock(name).await.expect("granted");
-        let give_back =
+        let acquire = async |name: &str| client.lock(name).await.expect("granted");
+        let release =
             async |lease: Lease| assert_eq!(lease.release().await, ReleaseStatus::Released);
-        for name in ["alone", "handed on", "one", "two"] {
-            give_back(take(name).await).await;
+        for name in ["uncontended", "handed off", "one", "two"] {
+            release(acquire(name).await).await;
         }
-        let last = set_ahead("alone");
-        let lease = take("alone").await;
+        let last = set_ahead("uncontended");
+        let lease = acquire("uncontended").await;
         assert!(lease.fencing_token() > last);
-        give_back(lease).await;
+        release(lease).await;
 
-        let lease = take("handed on").await;
-        let last = set_ahead("handed on");
-        let (next, ()) = tokio::join!(other.lock("handed on").acquire(), async {
-            while client.inspect("handed on").await.expect("a view").waiters.is_empty() {}
-            give_back(lease).await;
+        let lease = acquire("handed off").await;
+        let last = set_ahead("handed off");
+        let (next, ()) = tokio::join!(other.lock("handed off").acquire(), async {
+            while client.inspect("handed off").await.expect("inspect succeeds").waiters.is_empty() {
+            }
+            release(lease).await;
         });
-        let next = next.expect("handed over");
+        let next = next.expect("handed off");
         assert!(next.fencing_token() > last);
-        give_back(next).await;
+        release(next).await;
 
         let last = set_ahead("two");
         let both = client.multi_lock([client.lock("one"), client.lock("two")]);
-        let leases = both.acquire().await.expect("both");
+        let leases = both.acquire().await.expect("both locks are free");
         assert!(leases[1].fencing_token() > last);
         leases.release().await;
     });
-    for name in ["alone", "handed on", "two"] {
-        let left = server.admin(&["PTTL", &state(name)]).integer();
-        assert!(left > HOURS, "the last fence of {name} is forgotten after {left} ms");
+    for name in ["uncontended", "handed off", "two"] {
+        let key_ttl = server.admin(&["PTTL", &state(name)]).integer();
+        assert!(key_ttl > AHEAD_MS, "the last token of {name} expires after {key_ttl} ms");
     }
 }
 
-/// Every name differs from others by little: in case, space, zeros, a NUL, normal form, length, and by
-/// what stores give a meaning to.
-fn confusing(number: usize) -> String {
+/// Returns names that differ only slightly: in case, whitespace, leading zeros, a NUL, Unicode
+/// normalization, length, or characters that are special to a store.
+fn similar_name(number: usize) -> String {
     let base = number / 20;
     match number % 20 {
         0 => format!("name {base}"),
@@ -239,61 +255,67 @@ fn confusing(number: usize) -> String {
     }
 }
 
-/// All locks that are held.
-fn held(client: &Client) -> BTreeSet<String> {
+/// Returns the names of all held locks.
+fn held_names(client: &Client) -> BTreeSet<String> {
     let (mut all, mut after) = (BTreeSet::new(), None);
     loop {
-        let page = block_on(client.list("", after.as_ref(), 2_000)).expect("views");
+        let page = block_on(client.list("", after.as_ref(), 2_000)).expect("list succeeds");
         let Some(last) = page.last() else { return all };
         after = Some(last.name.clone());
-        all.extend(page.into_iter().map(|view| view.name.as_str().to_owned()));
+        all.extend(page.into_iter().map(|info| info.name.as_str().to_owned()));
     }
 }
 
-fn held_at_once(url: &str) {
+fn check_held_names_do_not_collide(url: &str) {
     const NAMES: usize = 10_000;
-    let [client, other] = [0; 2].map(|_| Client::connect(url).expect("a client"));
-    let names: Vec<String> = (0..NAMES).map(confusing).collect();
+    let [client, other] = [0; 2].map(|_| Client::connect(url).expect("client is created"));
+    let names: Vec<String> = (0..NAMES).map(similar_name).collect();
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), NAMES);
-    let (owner, random) = (client.new_owner().expect("an owner"), SeededRandom::new(seed()));
-    let begun = Instant::now();
+    let (owner, random) =
+        (client.new_owner().expect("owner is created"), SeededRandom::new(seed()));
+    let start = Instant::now();
     let leases: Vec<Lease> = block_on(async {
         let mut leases = Vec::new();
         for (index, name) in names.iter().enumerate() {
             let lock = client.lock(name).ttl(seconds(300));
-            // With one owner, an alias would be entered again; without, it would be taken.
+            // A collision causes re-entry if the lock has an owner, and a busy result otherwise.
             let lock = if index % 2 == 0 { lock.owner(owner) } else { lock };
-            leases.push(lock.try_acquire().await.expect("an answer").expect("an alias holds it"));
+            leases.push(
+                lock.try_acquire().await.expect("store responds").expect("no name collision"),
+            );
         }
         leases
     });
-    let taken = begun.elapsed();
-    assert_eq!(held(&other), names.iter().cloned().collect(), "each is a lock of its own");
+    let acquire_time = start.elapsed();
+    assert_eq!(held_names(&other), names.iter().cloned().collect(), "each name is a separate lock");
     block_on(async {
         let free: Vec<bool> = (0..NAMES).map(|_| random.below(2) == 0).collect();
         for (lease, _) in leases.iter().zip(&free).filter(|(_, free)| **free) {
             assert_eq!(lease.release().await, ReleaseStatus::Released);
         }
         for ((name, lease), free) in names.iter().zip(&leases).zip(free) {
-            let theirs = other.lock(name).ttl(seconds(300)).try_acquire().await.expect("an answer");
-            assert_eq!(theirs.is_some(), free, "{name:?}");
+            let other_lease =
+                other.lock(name).ttl(seconds(300)).try_acquire().await.expect("store responds");
+            assert_eq!(other_lease.is_some(), free, "{name:?}");
             assert_eq!(lease.is_held(), !free, "{name:?}");
         }
     });
-    println!("{NAMES} names taken in {taken:.1?} and looked through in {:.1?}", begun.elapsed());
+    println!("{NAMES} names acquired in {acquire_time:.1?} and checked in {:.1?}", start.elapsed());
 }
 
-/// Hazard 42: each of so many locks is waited for by one client, which is told of each grant. Each wait asks
-/// once a second, and twice as many take all of a slow server's time.
-fn waited_for(server: &RedisServer) {
+/// One client waits for many locks and is notified of each grant over a single channel. Each waiter
+/// sends one heartbeat per second, so twice as many would saturate a slow server.
+fn check_waiters_share_connections(server: &RedisServer) {
     let names: Vec<String> = (0..scaled(1_000, 10_000)).map(|it| format!("name {it}")).collect();
-    let [client, other] = [0; 2].map(|_| Client::connect(&server.url()).expect("a client"));
-    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+    let [client, other] =
+        [0; 2].map(|_| Client::connect(&server.url()).expect("client is created"));
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().build().expect("runtime is created");
     runtime.block_on(async {
-        client.ping().await.expect("an answer");
-        let mut held = Vec::new();
+        client.ping().await.expect("store responds");
+        let mut leases = Vec::new();
         for name in &names {
-            held.push(other.lock(name).ttl(seconds(300)).acquire().await.expect("free"));
+            leases.push(other.lock(name).ttl(seconds(300)).acquire().await.expect("lock is free"));
         }
         let connected = || server.admin(&["CLIENT", "LIST"]).text().lines().count();
         let before = connected();
@@ -303,16 +325,19 @@ fn waited_for(server: &RedisServer) {
         });
         let waits: Vec<_> = waits.collect();
         for (name, wait) in names.iter().zip(&waits) {
-            while other.inspect(name).await.expect("a view").waiter_count == 0 {
-                assert!(!wait.is_finished(), "nobody waits for {name} any more");
+            while other.inspect(name).await.expect("inspect succeeds").waiter_count == 0 {
+                assert!(!wait.is_finished(), "the wait for {name} ended early");
                 tokio::task::yield_now().await;
             }
         }
         let channels = server.admin(&["PUBSUB", "CHANNELS", "leasehold:*"]).list().len();
-        let more = connected() - before;
-        println!("{} locks waited for: {channels} channels, {more} connections more", names.len());
-        assert!(channels <= 2 && more <= 1, "one channel for each client, renewals apart");
-        for lease in held {
+        let new_connections = connected() - before;
+        println!("{} waiters: {channels} channels, {new_connections} new connections", names.len());
+        assert!(
+            channels <= 2 && new_connections <= 1,
+            "expected one channel per client and at most one new connection"
+        );
+        for lease in leases {
             lease.release().await;
         }
         for wait in waits {

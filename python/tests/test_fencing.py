@@ -1,5 +1,5 @@
 """The Python API of the fencing helpers, against real databases and a real Redis. The validation
-rules are tested in core/tests/api/guards.rs."""
+rules are tested in core/tests/api/fencing.rs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The Python API of multi-locks. The behaviour is tested in core/tests/api/multi.rs."""
+"""The Python API of multi-locks. The behaviour is tested in core/tests/api/multi_lock.rs."""
 
 from __future__ import annotations
 

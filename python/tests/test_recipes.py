@@ -1,4 +1,4 @@
-"""The Python API of latches and barriers. The behaviour is tested in core/tests/system/parties."""
+"""The Python API of latches and barriers. The behaviour is tested in core/tests/system/recipes."""
 
 from __future__ import annotations
 

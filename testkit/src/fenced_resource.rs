@@ -18,8 +18,8 @@ impl FencedResource {
         let connection = Connection::open(path).expect("open the database");
         connection
             .execute_batch(
-                "CREATE TABLE guarded (fence INTEGER NOT NULL, writes INTEGER NOT NULL);
-                 INSERT INTO guarded VALUES (0, 0);",
+                "CREATE TABLE resource (token INTEGER NOT NULL, writes INTEGER NOT NULL);
+                 INSERT INTO resource VALUES (0, 0);",
             )
             .expect("create the table");
         Self(connection)
@@ -32,10 +32,10 @@ impl FencedResource {
     #[must_use]
     pub fn row(&self) -> (u64, u64) {
         let number = |column: &str| {
-            let query = format!("SELECT {column} FROM guarded");
+            let query = format!("SELECT {column} FROM resource");
             let value: i64 = self.0.query_row(&query, [], |row| row.get(0)).expect("read the row");
             value.unsigned_abs()
         };
-        (number("fence"), number("writes"))
+        (number("token"), number("writes"))
     }
 }

@@ -1,43 +1,64 @@
-//! Randomness from a seed, so that a failing run can be played again.
-//!
-//! Not for secrets: the generator is SplitMix64 (Steele, Lea, Flood, OOPSLA 2014), small and whole.
+//! Seeded random numbers, so that a failing run can be reproduced. They are not suitable for
+//! secrets.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use leasehold::sys::Rng;
-
-/// A generator with a seed. Each call draws on: two tokens of one generator never agree.
+/// A seeded generator that can be shared between threads.
 #[derive(Debug)]
-pub struct SeededRandom(AtomicU64);
-
-const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
+pub struct SeededRandom(Mutex<fastrand::Rng>);
 
 impl SeededRandom {
-    /// A generator that repeats itself for the same `seed`.
+    /// Creates a generator whose output depends only on `seed`.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
-        Self(AtomicU64::new(seed))
+        Self(Mutex::new(fastrand::Rng::with_seed(seed)))
     }
 
-    /// The next 64 bits.
+    /// Returns 64 random bits.
     pub fn next(&self) -> u64 {
-        let mut z = self.0.fetch_add(GOLDEN, Ordering::Relaxed).wrapping_add(GOLDEN);
-        z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
+        self.rng().u64(..)
     }
 
-    /// A number below `bound`, which is at least 1.
+    /// Returns a number below `bound`, or 0 if `bound` is 0.
     pub fn below(&self, bound: u64) -> u64 {
-        self.next() % bound.max(1)
+        self.rng().u64(..bound.max(1))
+    }
+
+    /// Returns an independent generator that is seeded from this one.
+    pub(crate) fn fork(&self) -> Self {
+        Self::new(self.next())
+    }
+
+    pub(crate) fn index(&self, len: usize) -> usize {
+        self.below(len as u64) as usize
+    }
+
+    /// Returns true with a probability of `1 / count`.
+    pub(crate) fn one_in(&self, count: u64) -> bool {
+        self.below(count) == 0
+    }
+
+    pub(crate) fn choose<T: Copy>(&self, items: &[T]) -> T {
+        items[self.index(items.len())]
+    }
+
+    pub(crate) fn shuffle<T>(&self, items: &mut [T]) {
+        self.rng().shuffle(items);
+    }
+
+    /// Samples an exponential distribution: most values are below `mean`, and a few are far above.
+    pub(crate) fn exponential(&self, mean: u64) -> u64 {
+        let uniform = (self.below(1_000_000) + 1) as f64 / 1_000_000.0;
+        (mean as f64 * -uniform.ln()) as u64
+    }
+
+    fn rng(&self) -> MutexGuard<'_, fastrand::Rng> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Rng for SeededRandom {
+impl leasehold::sys::Rng for SeededRandom {
     fn fill(&self, bytes: &mut [u8]) {
-        for chunk in bytes.chunks_mut(8) {
-            let bits = self.next().to_le_bytes();
-            chunk.copy_from_slice(&bits[..chunk.len()]);
-        }
+        self.rng().fill(bytes);
     }
 }

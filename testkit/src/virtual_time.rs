@@ -1,10 +1,14 @@
-//! Virtual time: a clock that only the test moves, and the executor that goes with it.
+//! A virtual clock that only the test advances, and a single-threaded executor that uses it.
 //!
-//! Expiry, heartbeats and renewals of minutes then take no time at all, and "exactly at the
-//! deadline" can be tested. There are two clocks: boot time never steps, wall time may. The trap: a
-//! store with threads of its own wakes tasks from outside, so when all wait that is not always the
-//! end. [`VirtualRuntime::block_on`] therefore waits for such a wake-up and never moves the clock;
-//! [`VirtualRuntime::run`] moves it, and is for code that has no thread of its own.
+//! Tests of long timeouts finish immediately, and can check the exact instant of a deadline. Boot
+//! time is monotonic, while wall time can be stepped.
+//!
+//! [`VirtualRuntime::run`] advances the clock whenever all tasks are idle. That is wrong for a
+//! store with its own threads, which may be about to wake a task. For such a store, use
+//! [`VirtualRuntime::block_on`], which waits in real time and never advances the clock.
+//!
+//! Tasks run in FIFO order, which tests rely on. The simulator has a separate scheduler, with
+//! multiple nodes and a random order.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fmt;
@@ -18,28 +22,28 @@ use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Timestamp};
 
 use crate::SeededRandom;
 
-/// The main future of a run; spawned tasks count from 1.
+/// The task id of the future passed to `run` or `block_on`. Spawned tasks count from 1.
 const MAIN: u64 = 0;
-/// 2026-01-01, in microseconds since 1970.
-const FIRST_WALL_US: i64 = 1_767_225_600_000_000;
-/// A real wait for a store's own thread that takes longer than this is a hang.
-const HANG: Duration = Duration::from_secs(60);
+/// 2026-01-01, in microseconds since the Unix epoch.
+const INITIAL_WALL_US: i64 = 1_767_225_600_000_000;
+/// The longest real time for which `block_on` waits for a wake-up from another thread.
+const HANG_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A machine with a clock that stands still until the test moves it. Cheap to clone.
+/// An executor whose clock advances only under the test's control. Clones share their state.
 #[derive(Clone)]
 pub struct VirtualRuntime {
     inner: Arc<Inner>,
     random: Arc<SeededRandom>,
-    // Ends the background tasks with the last handle: they hold the machine and would keep it.
-    _end: Arc<End>,
+    _shutdown: Arc<ShutdownGuard>,
 }
 
 struct Inner {
     state: Mutex<State>,
-    bell: Condvar,
+    task_ready: Condvar,
 }
 
-struct End(Arc<Inner>);
+/// Drops all tasks and timers with the last handle, to break their reference cycles with `Inner`.
+struct ShutdownGuard(Arc<Inner>);
 
 type Task = BoxFuture<'static, ()>;
 
@@ -53,121 +57,121 @@ struct State {
 }
 
 impl VirtualRuntime {
-    /// A machine that was started 1,000 s ago, with randomness from `seed`.
+    /// Creates a runtime with a boot time of 1,000 s, and random numbers from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let inner = Arc::new(Inner {
             state: Mutex::new(State {
                 now: BootTime::from_nanos(1_000_000_000_000),
-                wall_us: FIRST_WALL_US,
+                wall_us: INITIAL_WALL_US,
                 ready: VecDeque::new(),
                 tasks: HashMap::new(),
                 timers: BTreeMap::new(),
                 last_id: MAIN,
             }),
-            bell: Condvar::new(),
+            task_ready: Condvar::new(),
         });
-        let end = Arc::new(End(Arc::clone(&inner)));
-        Self { inner, random: Arc::new(SeededRandom::new(seed)), _end: end }
+        let shutdown = Arc::new(ShutdownGuard(Arc::clone(&inner)));
+        Self { inner, random: Arc::new(SeededRandom::new(seed)), _shutdown: shutdown }
     }
 
-    /// Its time, randomness and executor, as the library takes them.
+    /// Returns the clock, random number generator and executor for the library.
     #[must_use]
     pub fn env(&self) -> Env {
-        let inner = Arc::clone(&self.inner);
-        let executor: Arc<dyn Executor> = Arc::new(Spawner(Arc::clone(&inner)));
-        Env::new(Arc::new(Hands(inner)), Arc::clone(&self.random) as _, executor)
+        let env = Arc::new(VirtualEnv(Arc::clone(&self.inner)));
+        Env::new(Arc::clone(&env) as _, Arc::clone(&self.random) as _, env)
     }
 
-    /// Its randomness, for the test's own choices.
+    /// Returns the random number generator, for the test's own use.
     #[must_use]
     pub fn random(&self) -> &SeededRandom {
         &self.random
     }
 
-    /// Boot time.
+    /// Returns the boot time.
     #[must_use]
     pub fn now(&self) -> BootTime {
         self.inner.state().now
     }
 
-    /// Boot time and wall time.
+    /// Returns the boot time and the wall time.
     #[must_use]
     pub fn timestamp(&self) -> Timestamp {
-        self.inner.state().moment()
+        self.inner.state().timestamp()
     }
 
-    /// Lets `span` pass: every timer in it fires in order, and what it wakes runs before the next.
-    pub fn advance(&self, span: Duration) {
-        let target = self.now() + span;
+    /// Advances the clock. Timers fire in order, and the tasks that each one wakes run before the
+    /// next.
+    pub fn advance(&self, duration: Duration) {
+        let target = self.now() + duration;
         self.settle();
         while self.inner.fire_next(target) {
             self.settle();
         }
-        self.inner.state().pass(target);
+        self.inner.state().advance_to(target);
         self.settle();
     }
 
-    /// Lets `span` pass with nothing running: the process was paused or the machine slept. What
-    /// became due meanwhile runs at the next [`settle`](Self::settle) or run, all late.
-    pub fn pause(&self, span: Duration) {
+    /// Advances the clock without running tasks, like a process pause or a system suspend. Overdue
+    /// timers fire at the next [`settle`](Self::settle) or run.
+    pub fn pause(&self, duration: Duration) {
         let mut state = self.inner.state();
-        let target = state.now + span;
-        state.pass(target);
+        let target = state.now + duration;
+        state.advance_to(target);
     }
 
-    /// Steps the wall clock by `seconds`; boot time stays.
+    /// Steps the wall clock by `seconds`. Boot time is unaffected.
     pub fn step_wall(&self, seconds: i64) {
         self.inner.state().wall_us += seconds * 1_000_000;
     }
 
-    /// Sets the wall clock, in microseconds since 1970; boot time stays.
+    /// Sets the wall clock, in microseconds since the Unix epoch. Boot time is unaffected.
     pub fn set_wall_us(&self, wall_us: u64) {
         self.inner.state().wall_us = i64::try_from(wall_us).unwrap_or(i64::MAX);
     }
 
-    /// Runs the background tasks until none can go on at this instant.
+    /// Runs the background tasks until all are idle, without advancing the clock.
     pub fn settle(&self) {
         self.inner.fire_due();
-        while self.step() {
+        while self.poll_next_task() {
             self.inner.fire_due();
         }
     }
 
-    /// Runs `future` and the background tasks; whenever all wait, the clock moves to the next
-    /// timer.
+    /// Runs `future` and the background tasks. Whenever all are idle, the clock advances to the
+    /// next timer.
     ///
     /// # Panics
-    /// Where all wait and there is no timer: a lost wake-up.
+    /// If all tasks are idle and no timer is set, which indicates a lost wake-up.
     pub fn run<T>(&self, future: impl Future<Output = T>) -> T {
         self.drive(future, |inner| {
             let idle = inner.state().ready.is_empty();
             assert!(
                 !idle || inner.fire_next(BootTime::NEVER),
-                "everything waits and no timer is set: a wake-up was lost"
+                "all tasks are idle and no timer is set: a wake-up was lost"
             );
         })
     }
 
-    /// Runs `future` and the background tasks at this instant; waits, in real time, for what a
-    /// store's own thread answers.
+    /// Runs `future` and the background tasks without advancing the clock. Whenever all are idle,
+    /// waits in real time for a wake-up from a store's own thread.
     ///
     /// # Panics
-    /// Where nothing happens for a minute.
+    /// If no task is woken for a minute.
     pub fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
         self.drive(future, |inner| {
             let state = inner.state();
             let (state, waited) = inner
-                .bell
-                .wait_timeout_while(state, HANG, |state| state.ready.is_empty())
+                .task_ready
+                .wait_timeout_while(state, HANG_TIMEOUT, |state| state.ready.is_empty())
                 .unwrap_or_else(PoisonError::into_inner);
             drop(state);
-            assert!(!waited.timed_out(), "nothing happened for {HANG:?}");
+            assert!(!waited.timed_out(), "no task was woken for {HANG_TIMEOUT:?}");
         })
     }
 
-    /// Polls `future` once, then lets the background tasks run at this instant. For a future that
-    /// is to be dropped between two polls.
+    /// Polls `future` once, then runs the background tasks until all are idle. Use it to drop a
+    /// future between two polls.
     pub fn poll_once<T>(&self, future: Pin<&mut (impl Future<Output = T> + ?Sized)>) -> Poll<T> {
         let waker = self.waker(MAIN);
         let polled = future.poll(&mut Context::from_waker(&waker));
@@ -175,7 +179,7 @@ impl VirtualRuntime {
         polled
     }
 
-    fn drive<T>(&self, future: impl Future<Output = T>, stalled: impl Fn(&Inner)) -> T {
+    fn drive<T>(&self, future: impl Future<Output = T>, on_idle: impl Fn(&Inner)) -> T {
         let mut future = pin!(future);
         let waker = self.waker(MAIN);
         let mut context = Context::from_waker(&waker);
@@ -190,13 +194,13 @@ impl VirtualRuntime {
             match next {
                 Some(MAIN) => woken = true,
                 Some(id) => self.poll_task(id),
-                None => stalled(&self.inner),
+                None => on_idle(&self.inner),
             }
         }
     }
 
-    /// Polls one ready background task; false where there is none.
-    fn step(&self) -> bool {
+    /// Polls one ready background task. Returns false if there is none.
+    fn poll_next_task(&self) -> bool {
         let Some(id) = self.inner.state().ready.pop_front() else { return false };
         if id != MAIN {
             self.poll_task(id);
@@ -209,8 +213,8 @@ impl VirtualRuntime {
         let Some(mut task) = taken else { return };
         let waker = self.waker(id);
         let done = task.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
-        // Dropped outside the mutex: a task's parts may set timers or spawn.
-        let rest = {
+        // Drop a finished task outside the mutex, because its destructors may set timers or spawn.
+        let finished = {
             let mut state = self.inner.state();
             if done {
                 state.tasks.remove(&id);
@@ -220,11 +224,11 @@ impl VirtualRuntime {
                 None
             }
         };
-        drop(rest);
+        drop(finished);
     }
 
     fn waker(&self, id: u64) -> Waker {
-        Waker::from(Arc::new(Bell { inner: Arc::clone(&self.inner), id }))
+        Waker::from(Arc::new(TaskWaker { inner: Arc::clone(&self.inner), id }))
     }
 }
 
@@ -234,7 +238,7 @@ impl fmt::Debug for VirtualRuntime {
     }
 }
 
-impl Drop for End {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
         let (tasks, timers) = {
             let mut state = self.0.state();
@@ -249,20 +253,20 @@ impl Inner {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes what is due now. Outside the mutex: a waker takes it.
+    /// Fires the timers that are due. Wakers lock the mutex, so they run outside it.
     fn fire_due(&self) {
         let due = self.state().take_due();
         due.into_iter().for_each(Waker::wake);
     }
 
-    /// Moves to the next timer until `target`, and wakes it; false where there is none.
+    /// Advances to the next timer and fires it. Returns false if none is due by `target`.
     fn fire_next(&self, target: BootTime) -> bool {
         let mut state = self.state();
         let Some((at, _)) = state.timers.keys().next().copied() else { return false };
         if at > target {
             return false;
         }
-        state.pass(at);
+        state.advance_to(at);
         drop(state);
         self.fire_due();
         true
@@ -270,14 +274,14 @@ impl Inner {
 }
 
 impl State {
-    fn moment(&self) -> Timestamp {
+    fn timestamp(&self) -> Timestamp {
         Timestamp { now: self.now, wall_us: u64::try_from(self.wall_us).unwrap_or_default() }
     }
 
-    fn pass(&mut self, to: BootTime) {
-        let span = to.since(self.now);
+    fn advance_to(&mut self, to: BootTime) {
+        let duration = to.since(self.now);
         self.now = self.now.max(to);
-        self.wall_us += i64::try_from(span.as_micros()).unwrap_or(i64::MAX / 2);
+        self.wall_us += i64::try_from(duration.as_micros()).unwrap_or(i64::MAX / 2);
     }
 
     fn take_due(&mut self) -> Vec<Waker> {
@@ -292,17 +296,15 @@ impl State {
     }
 }
 
-struct Hands(Arc<Inner>);
+struct VirtualEnv(Arc<Inner>);
 
-impl Clock for Hands {
+impl Clock for VirtualEnv {
     fn timestamp(&self) -> Timestamp {
-        self.0.state().moment()
+        self.0.state().timestamp()
     }
 }
 
-struct Spawner(Arc<Inner>);
-
-impl Executor for Spawner {
+impl Executor for VirtualEnv {
     fn spawn(&self, task: BoxFuture<'static, ()>) {
         let mut state = self.0.state();
         state.last_id += 1;
@@ -310,11 +312,11 @@ impl Executor for Spawner {
         state.tasks.insert(id, Some(task));
         state.ready.push_back(id);
         drop(state);
-        self.0.bell.notify_all();
+        self.0.task_ready.notify_all();
     }
 
     fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
-        // One thread runs all: in virtual time nothing can be starved.
+        // The watchdog needs no thread of its own, because polling a task takes no virtual time.
         self.spawn(task);
     }
 
@@ -355,19 +357,19 @@ impl Drop for Sleep {
     }
 }
 
-struct Bell {
+struct TaskWaker {
     inner: Arc<Inner>,
     id: u64,
 }
 
-impl Wake for Bell {
+impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
         let mut state = self.inner.state();
         if !state.ready.contains(&self.id) {
             state.ready.push_back(self.id);
         }
         drop(state);
-        self.inner.bell.notify_all();
+        self.inner.task_ready.notify_all();
     }
 }
 
@@ -379,54 +381,58 @@ mod tests {
 
     #[test]
     fn timers_fire_in_order_and_on_time() {
-        let world = VirtualRuntime::new(1);
-        let (start, sys) = (world.now(), world.env());
+        let runtime = VirtualRuntime::new(1);
+        let (start, env) = (runtime.now(), runtime.env());
         let fired = Arc::<Mutex<Vec<Duration>>>::default();
         for millis in [30, 10, 20] {
-            let (sys, fired) = (sys.clone(), Arc::clone(&fired));
-            world.env().spawn(Box::pin(async move {
-                sys.sleep_until(start + Duration::from_millis(millis)).await;
-                fired.lock().unwrap().push(sys.now().since(start));
+            let (env, fired) = (env.clone(), Arc::clone(&fired));
+            runtime.env().spawn(Box::pin(async move {
+                env.sleep_until(start + Duration::from_millis(millis)).await;
+                fired.lock().unwrap().push(env.now().since(start));
             }));
         }
-        world.advance(Duration::from_millis(20));
+        runtime.advance(Duration::from_millis(20));
         assert_eq!(*fired.lock().unwrap(), [10, 20].map(Duration::from_millis));
-        world.pause(Duration::from_millis(100));
+        runtime.pause(Duration::from_millis(100));
         assert_eq!(fired.lock().unwrap().len(), 2, "nothing runs during a pause");
-        world.settle();
-        assert_eq!(fired.lock().unwrap().last(), Some(&Duration::from_millis(120)), "late");
+        runtime.settle();
+        assert_eq!(
+            fired.lock().unwrap().last(),
+            Some(&Duration::from_millis(120)),
+            "the timer fires late"
+        );
     }
 
     #[test]
-    fn a_run_jumps_to_the_next_timer() {
-        let world = VirtualRuntime::new(1);
-        let (start, sys) = (world.now(), world.env());
-        world.run(sys.sleep_until(start + Duration::from_secs(86_400)));
-        assert_eq!(world.now().since(start), Duration::from_secs(86_400));
+    fn run_advances_to_next_timer() {
+        let runtime = VirtualRuntime::new(1);
+        let (start, env) = (runtime.now(), runtime.env());
+        runtime.run(env.sleep_until(start + Duration::from_secs(86_400)));
+        assert_eq!(runtime.now().since(start), Duration::from_secs(86_400));
     }
 
     #[test]
     #[should_panic(expected = "a wake-up was lost")]
-    fn a_run_that_waits_for_nothing_is_a_lost_wake_up() {
+    fn run_panics_on_lost_wake_up() {
         VirtualRuntime::new(1).run(pending::<()>());
     }
 
     #[test]
-    fn the_wall_clock_steps_alone() {
-        let world = VirtualRuntime::new(1);
-        let before = world.timestamp();
-        world.step_wall(-3600);
-        let after = world.timestamp();
+    fn wall_clock_step_does_not_change_boot_time() {
+        let runtime = VirtualRuntime::new(1);
+        let before = runtime.timestamp();
+        runtime.step_wall(-3600);
+        let after = runtime.timestamp();
         assert_eq!(after.now, before.now);
         assert_eq!(after.wall_us, before.wall_us - 3_600_000_000);
-        world.advance(Duration::from_secs(1));
-        assert_eq!(world.timestamp().wall_us, after.wall_us + 1_000_000);
+        runtime.advance(Duration::from_secs(1));
+        assert_eq!(runtime.timestamp().wall_us, after.wall_us + 1_000_000);
     }
 
     #[test]
-    fn a_seed_repeats_itself() {
-        let tokens = |seed| [0; 3].map(|_: u8| VirtualRuntime::new(seed).env().attempt_id());
-        assert_eq!(tokens(7), tokens(7));
-        assert_ne!(tokens(7), tokens(8));
+    fn seed_determines_attempt_ids() {
+        let attempt_ids = |seed| [0; 3].map(|_: u8| VirtualRuntime::new(seed).env().attempt_id());
+        assert_eq!(attempt_ids(7), attempt_ids(7));
+        assert_ne!(attempt_ids(7), attempt_ids(8));
     }
 }

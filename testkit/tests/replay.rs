@@ -1,19 +1,19 @@
-//! A schedule that broke something is of use only if its seed plays it again, in another process too.
+//! A failing schedule can be debugged only if its seed reproduces it, even in another process.
 
 use std::process::Command;
 
-fn played(seed: u64) -> String {
+fn replay(seed: u64) -> String {
     let mut simulate = Command::new(env!("CARGO_BIN_EXE_simulate"));
-    let ran = simulate.args(["--replay", &seed.to_string(), "--lines", "0"]).output();
-    String::from_utf8(ran.expect("the simulator runs").stdout).expect("text")
+    let output = simulate.args(["--replay", &seed.to_string(), "--lines", "0"]).output();
+    String::from_utf8(output.expect("the simulator runs").stdout).expect("the output is UTF-8")
 }
 
 #[test]
-fn a_seed_is_the_same_history_in_each_process() {
-    // Those that differed while releases were grouped by a table without an order.
+fn seed_produces_same_history_in_every_process() {
+    // This detects, for example, code that depends on the iteration order of a `HashMap`.
     for seed in [20, 44, 80, 85, 100] {
-        let first = played(seed);
+        let first = replay(seed);
         assert!(first.contains("fingerprint"), "{first}");
-        assert_eq!(first, played(seed));
+        assert_eq!(first, replay(seed));
     }
 }

@@ -1,5 +1,6 @@
 //! Supervises a program that runs under a lease.
 
+mod group;
 mod killer;
 mod process;
 mod signals;

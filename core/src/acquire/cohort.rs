@@ -8,11 +8,11 @@
 //! that the store reserved with the grant (`store/queue/rules/fencing_token.rs`).
 //!
 //! Invariants:
-//! * A cohort does not starve other clients (hazard 48). After a bounded number of holders and a
+//! * A cohort does not starve other clients. After a bounded number of holders and a
 //!   bounded time, it releases the lock and queues again in the store.
-//! * Names never share state (hazard 76). An entry exists exactly as long as this client holds or
+//! * Names never share state. An entry exists exactly as long as this client holds or
 //!   waits for the lock, with no striping or eviction.
-//! * A hand-off to a cancelled waiter is not lost (hazard 46). The channel carries the lease or the
+//! * A hand-off to a cancelled waiter is not lost. The channel carries the lease or the
 //!   leader guard itself, and dropping either passes it to the next waiter.
 //!
 //! The store sees only the leader, so owners are not supported: reentrancy and deadlock detection

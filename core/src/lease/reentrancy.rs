@@ -1,7 +1,7 @@
 //! Reentrancy: acquiring a lock again as the owner that already holds it.
 //!
 //! The client tracks this, never the store. A count in the store would drift with every retry after
-//! a lost response (hazard 36), and two processes that were given the same owner by mistake would
+//! a lost response, and two processes that were given the same owner by mistake would
 //! both get the lock. All reentrant handles share one lease in the store, and one fencing token.
 
 use std::collections::HashMap;

@@ -35,7 +35,7 @@ use crate::store::{KvEntry, LockInfo, LockMode};
 use crate::sys::BootTime;
 use crate::{Client, ClientInfo, Error, ErrorKind, Lease, Name, Result};
 
-pub(super) const RECORD_TAG: &str = "ask-back";
+pub(super) const RECORD_TAG: &str = "release-request";
 /// A holder polls at least this often, whatever its ttl, in case a notification was lost.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a request outlives its grace period, so that the requester still finds it to remove it.

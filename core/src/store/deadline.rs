@@ -2,7 +2,7 @@
 //!
 //! The deadline is counted from the time the request was *sent*. The store cannot have started the
 //! lease before that, so it cannot end the lease before the deadline. Counting from the response,
-//! as etcd's Go client does, is unsafe (docs/hazards.md, hazard 3).
+//! as etcd's Go client does, is unsafe.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     /// For any ttl, the holder stops before the store can grant the next lease, even if the local
-    /// clock is slow by the maximum drift (hazards 3 and 61).
+    /// clock is slow by the maximum drift.
     #[test]
     fn deadline_precedes_store_expiry_at_maximum_drift() {
         let sent = BootTime::from_nanos(1_000_000_000);

@@ -1,55 +1,55 @@
-//! A ttl from the lock's own history, over the shipped client in virtual time: what was chosen is what is
-//! held, and a change is followed.
+//! Adaptive ttl in virtual time: the estimate is applied to leases and follows changes in hold
+//! time.
 
 use std::time::Duration;
 
-use crate::common::{Stage, millis, seconds};
+use crate::common::{Fixture, millis, seconds};
 use leasehold::{AdaptiveTtl, ErrorKind};
 
-/// Holds the lock for `span`; what the store kept it for.
-fn hold(stage: &Stage, adaptive: &AdaptiveTtl, span: Duration) -> Duration {
-    let sys = stage.world.env();
-    let done = stage.world.run(adaptive.run(stage.client.lock("report"), async |lease| {
-        let left = lease.remaining();
-        sys.sleep_until(sys.now() + span).await;
-        left
+/// Holds the lock for `duration`, and returns the lease's remaining time at the start.
+fn hold(fixture: &Fixture, adaptive: &AdaptiveTtl, duration: Duration) -> Duration {
+    let env = fixture.runtime.env();
+    let result = fixture.runtime.run(adaptive.run(fixture.client.lock("report"), async |lease| {
+        let remaining = lease.remaining();
+        env.sleep_until(env.now() + duration).await;
+        remaining
     }));
-    done.expect("held to the end")
+    result.expect("lease is not lost")
 }
 
 #[test]
-fn the_ttl_follows_the_holds() {
-    let (stage, adaptive) = (Stage::new(), AdaptiveTtl::new());
-    let left = hold(&stage, &adaptive, millis(20));
-    assert!(left > seconds(29), "nothing is known: {left:?}");
+fn ttl_follows_hold_times() {
+    let (fixture, adaptive) = (Fixture::new(), AdaptiveTtl::new());
+    let remaining = hold(&fixture, &adaptive, millis(20));
+    assert!(remaining > seconds(29), "expected the default ttl: {remaining:?}");
     for _ in 0..10 {
-        hold(&stage, &adaptive, millis(20));
+        hold(&fixture, &adaptive, millis(20));
     }
-    let left = hold(&stage, &adaptive, millis(20));
-    assert!(left > millis(900) && left <= seconds(1), "{left:?}");
-    // A hold that outlives its ttl is renewed meanwhile, and is news.
+    let remaining = hold(&fixture, &adaptive, millis(20));
+    assert!(remaining > millis(900) && remaining <= seconds(1), "{remaining:?}");
+    // A hold that is longer than its ttl is renewed, and raises the estimate.
     for _ in 0..50 {
-        hold(&stage, &adaptive, seconds(4));
+        hold(&fixture, &adaptive, seconds(4));
     }
-    let left = hold(&stage, &adaptive, seconds(4));
-    assert!(left > millis(5900) && left <= millis(6000), "{left:?}");
+    let remaining = hold(&fixture, &adaptive, seconds(4));
+    assert!(remaining > millis(5900) && remaining <= millis(6000), "{remaining:?}");
     println!("{}", adaptive.estimate());
 }
 
 #[test]
-fn a_wait_in_vain_is_a_part_of_the_history() {
-    let (stage, adaptive) = (Stage::new(), AdaptiveTtl::new());
+fn timeouts_increase_estimated_wait() {
+    let (fixture, adaptive) = (Fixture::new(), AdaptiveTtl::new());
     for _ in 0..10 {
-        hold(&stage, &adaptive, millis(20));
+        hold(&fixture, &adaptive, millis(20));
     }
     assert_eq!(adaptive.estimate().wait, AdaptiveTtl::MIN_TTL);
-    let _other = stage.world.run(stage.other.lock("report").acquire()).expect("free");
+    let _other = fixture.runtime.run(fixture.other.lock("report").acquire()).expect("lock is free");
     for _ in 0..5 {
-        let run = adaptive.run(stage.client.lock("report"), async |_| ());
-        let error = stage.world.run(run).expect_err("another holds it");
+        let run = adaptive.run(fixture.client.lock("report"), async |_| ());
+        let error = fixture.runtime.run(run).expect_err("lock is held");
         assert_eq!(error.kind(), ErrorKind::Timeout);
     }
-    let choice = adaptive.estimate();
-    assert!(choice.wait > AdaptiveTtl::MIN_TTL * 2, "{choice}");
-    assert_eq!(choice.samples, 10, "nothing was held");
+    let estimate = adaptive.estimate();
+    assert!(estimate.wait > AdaptiveTtl::MIN_TTL * 2, "{estimate}");
+    assert_eq!(estimate.samples, 10, "a timeout adds no hold sample");
 }

@@ -1,5 +1,5 @@
-//! Concurrent callers that are collected, in virtual time: how many requests they make, and that what
-//! becomes of one is no other's.
+//! `Batcher` in virtual time: how many requests it sends, and that callers do not affect each
+//! other.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -7,44 +7,36 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::common::counting::Counting;
+use crate::common::instrumented::{InstrumentedStore, instrumented_client};
 use crate::common::{millis, seconds};
-use leasehold::Runtime;
-use leasehold::store::queue::QueueBackend;
-
-use leasehold::{Batcher, Client, ClientOptions, ErrorKind, Lease, Lock, Result};
+use leasehold::{Batcher, Client, ErrorKind, Lease, Lock, Result};
 use leasehold_testkit::VirtualRuntime;
 
-const FLUSH: Duration = millis(5);
+const FLUSH_INTERVAL: Duration = millis(5);
 
-struct Stage {
-    world: VirtualRuntime,
-    store: Arc<Counting>,
+struct Fixture {
+    runtime: VirtualRuntime,
+    store: Arc<InstrumentedStore>,
     client: Client,
     batcher: Batcher,
 }
 
-type Trying = Pin<Box<dyn Future<Output = Result<Option<Lease>>>>>;
+type TryAcquireFuture = Pin<Box<dyn Future<Output = Result<Option<Lease>>>>>;
 
-impl Stage {
+impl Fixture {
     fn new(size: usize) -> Self {
-        let world = VirtualRuntime::new(0);
-        let store = Arc::new(Counting::new(&world));
-        let runtime = Some(Arc::new(Runtime::new(world.env())));
-        let options = ClientOptions { runtime, ..ClientOptions::default() };
-        let client =
-            Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
-                .expect("a client");
-        let batcher = Batcher::new(&client, size, FLUSH).expect("a batcher");
-        Self { world, store, client, batcher }
+        let (runtime, store, client) = instrumented_client();
+        let batcher = Batcher::new(&client, size, FLUSH_INTERVAL).expect("batcher is created");
+        Self { runtime, store, client, batcher }
     }
 
-    /// Callers that have asked and wait for their answer.
-    fn callers(&self, locks: impl IntoIterator<Item = Lock>) -> Vec<Trying> {
+    /// Starts one `try_acquire` per lock, and returns the pending calls.
+    fn callers(&self, locks: impl IntoIterator<Item = Lock>) -> Vec<TryAcquireFuture> {
         let callers = locks.into_iter().map(|lock| {
             let batcher = self.batcher.clone();
-            let mut caller: Trying = Box::pin(async move { batcher.try_acquire(lock).await });
-            assert!(self.world.poll_once(caller.as_mut()).is_pending());
+            let mut caller: TryAcquireFuture =
+                Box::pin(async move { batcher.try_acquire(lock).await });
+            assert!(self.runtime.poll_once(caller.as_mut()).is_pending());
             caller
         });
         callers.collect()
@@ -55,152 +47,166 @@ impl Stage {
     }
 
     fn is_free(&self, name: &str) -> bool {
-        self.world.settle();
-        self.world.run(self.client.inspect(name)).expect("a view").holder.is_none()
+        self.runtime.settle();
+        self.runtime.run(self.client.inspect(name)).expect("inspect succeeds").holder.is_none()
     }
 }
 
 #[test]
-fn a_full_batch_is_sent_at_once() {
-    let stage = Stage::new(50);
-    let callers = stage.callers(stage.locks(100));
-    stage.world.settle();
-    assert_eq!(stage.store.take(), [50, 50], "before any time has passed");
-    let leases: Vec<Lease> =
-        callers.into_iter().map(|it| stage.world.run(it).expect("asked").expect("free")).collect();
+fn full_batch_is_sent_immediately() {
+    let fixture = Fixture::new(50);
+    let callers = fixture.callers(fixture.locks(100));
+    fixture.runtime.settle();
+    assert_eq!(fixture.store.take_batch_sizes(), [50, 50], "before any time has passed");
+    let leases: Vec<Lease> = callers
+        .into_iter()
+        .map(|it| fixture.runtime.run(it).expect("request succeeds").expect("lock is free"))
+        .collect();
     assert!(leases.iter().all(Lease::is_held));
-    stage.world.advance(2 * FLUSH);
-    assert_eq!(stage.store.take(), [0_usize; 0], "nothing is sent twice");
+    fixture.runtime.advance(2 * FLUSH_INTERVAL);
+    assert_eq!(fixture.store.take_batch_sizes(), [0_usize; 0], "no request is sent twice");
 }
 
 #[test]
-fn a_batch_is_sent_when_its_interval_is_over() {
-    let stage = Stage::new(50);
-    let mut callers = stage.callers(stage.locks(2));
-    stage.world.advance(FLUSH - millis(1));
-    callers.extend(stage.callers([stage.client.lock("late")]));
-    assert_eq!(stage.store.take(), [0_usize; 0], "it is collected yet");
-    stage.world.advance(millis(1));
-    assert_eq!(stage.store.take(), [3], "counted from the first");
+fn partial_batch_is_sent_after_flush_interval() {
+    let fixture = Fixture::new(50);
+    let mut callers = fixture.callers(fixture.locks(2));
+    fixture.runtime.advance(FLUSH_INTERVAL - millis(1));
+    callers.extend(fixture.callers([fixture.client.lock("late")]));
+    assert_eq!(fixture.store.take_batch_sizes(), [0_usize; 0], "the interval has not elapsed");
+    fixture.runtime.advance(millis(1));
+    assert_eq!(fixture.store.take_batch_sizes(), [3], "the interval starts with the first caller");
     for caller in callers {
-        assert!(stage.world.run(caller).expect("asked").is_some());
+        assert!(fixture.runtime.run(caller).expect("request succeeds").is_some());
     }
-    let next = stage.callers([stage.client.lock("next")]);
-    stage.world.advance(FLUSH);
-    assert_eq!(stage.store.take(), [1]);
+    let next = fixture.callers([fixture.client.lock("next")]);
+    fixture.runtime.advance(FLUSH_INTERVAL);
+    assert_eq!(fixture.store.take_batch_sizes(), [1]);
     drop(next);
 }
 
-/// One lock of two callers is one's; who waits does so in its queue, and the batch does not.
+/// If several callers request one lock, the first gets it. A caller that waits joins the lock's
+/// queue, and the rest of the batch completes.
 #[test]
-fn who_waits_does_so_alone() {
-    let stage = Stage::new(4);
-    let batcher = stage.batcher.clone();
-    let lock = |name: &str| stage.client.lock(name);
-    let mut first = stage.callers([lock("one"), lock("one"), lock("other")]);
-    let patient = lock("one").wait(seconds(60));
-    let mut waiter = Box::pin(async move { batcher.acquire(patient).await });
-    assert!(stage.world.poll_once(waiter.as_mut()).is_pending());
-    stage.world.settle();
-    assert_eq!(stage.store.take(), [4]);
-    let other = stage.world.run(first.remove(2)).expect("asked").expect("free");
-    assert!(stage.world.run(first.remove(1)).expect("asked").is_none());
-    let one = stage.world.run(first.remove(0)).expect("asked").expect("free");
-    assert!(stage.world.poll_once(waiter.as_mut()).is_pending(), "it waits");
-    stage.world.settle();
-    stage.world.run(one.release());
-    assert!(stage.world.run(waiter).expect("granted in its turn").is_held());
+fn waiter_does_not_delay_batch() {
+    let fixture = Fixture::new(4);
+    let batcher = fixture.batcher.clone();
+    let lock = |name: &str| fixture.client.lock(name);
+    let mut first = fixture.callers([lock("one"), lock("one"), lock("other")]);
+    let with_wait = lock("one").wait(seconds(60));
+    let mut waiter = Box::pin(async move { batcher.acquire(with_wait).await });
+    assert!(fixture.runtime.poll_once(waiter.as_mut()).is_pending());
+    fixture.runtime.settle();
+    assert_eq!(fixture.store.take_batch_sizes(), [4]);
+    let other =
+        fixture.runtime.run(first.remove(2)).expect("request succeeds").expect("lock is free");
+    assert!(fixture.runtime.run(first.remove(1)).expect("request succeeds").is_none());
+    let one =
+        fixture.runtime.run(first.remove(0)).expect("request succeeds").expect("lock is free");
+    assert!(fixture.runtime.poll_once(waiter.as_mut()).is_pending(), "the waiter is queued");
+    fixture.runtime.settle();
+    fixture.runtime.run(one.release());
+    assert!(fixture.runtime.run(waiter).expect("granted").is_held());
     assert!(other.is_held());
-    let batcher = stage.batcher.clone();
-    let _held = stage.world.run(lock("short").acquire()).expect("free");
+    let batcher = fixture.batcher.clone();
+    let _held = fixture.runtime.run(lock("short").acquire()).expect("lock is free");
     let short = lock("short").wait(millis(300));
-    let began = stage.world.now();
-    let error = stage.world.run(async move { batcher.acquire(short).await }).expect_err("held");
+    let start = fixture.runtime.now();
+    let error =
+        fixture.runtime.run(async move { batcher.acquire(short).await }).expect_err("lock is held");
     assert_eq!(error.kind(), ErrorKind::Timeout);
-    let waited = stage.world.now().since(began);
-    assert!(waited >= millis(300) && waited < millis(301), "{waited:?} in all");
+    let waited = fixture.runtime.now().since(start);
+    assert!(waited >= millis(300) && waited < millis(301), "waited {waited:?} in total");
 }
 
 #[test]
-fn a_caller_that_is_dropped_holds_nothing() {
-    let stage = Stage::new(50);
-    // Before the batch is sent: it is not asked for. After its answer: what it obtained is given back.
-    let mut callers = stage.callers(stage.locks(3));
+fn dropped_caller_holds_nothing() {
+    let fixture = Fixture::new(50);
+    // A caller dropped before the flush is left out of the batch. If it is dropped after the
+    // response, its lease is released.
+    let mut callers = fixture.callers(fixture.locks(3));
     drop(callers.remove(1));
-    stage.world.advance(FLUSH);
-    assert_eq!(stage.store.take(), [2]);
+    fixture.runtime.advance(FLUSH_INTERVAL);
+    assert_eq!(fixture.store.take_batch_sizes(), [2]);
     drop(callers.remove(1));
-    assert!(stage.is_free("lock 1") && stage.is_free("lock 2") && !stage.is_free("lock 0"));
-    // The first of a batch does not take the others along.
-    let mut callers = stage.callers([stage.client.lock("a"), stage.client.lock("b")]);
+    assert!(fixture.is_free("lock 1") && fixture.is_free("lock 2") && !fixture.is_free("lock 0"));
+    // Dropping the first caller does not cancel the others.
+    let mut callers = fixture.callers([fixture.client.lock("a"), fixture.client.lock("b")]);
     drop(callers.remove(0));
-    stage.world.advance(FLUSH);
-    assert!(stage.world.run(callers.remove(0)).expect("asked").is_some());
-    // A batch that nobody waits for any more is none.
-    drop(stage.callers([stage.client.lock("c")]));
-    stage.store.take();
-    stage.world.advance(FLUSH);
-    assert_eq!(stage.store.take(), [0_usize; 0]);
+    fixture.runtime.advance(FLUSH_INTERVAL);
+    assert!(fixture.runtime.run(callers.remove(0)).expect("request succeeds").is_some());
+    // A batch with no remaining callers is not sent.
+    drop(fixture.callers([fixture.client.lock("c")]));
+    fixture.store.take_batch_sizes();
+    fixture.runtime.advance(FLUSH_INTERVAL);
+    assert_eq!(fixture.store.take_batch_sizes(), [0_usize; 0]);
 }
 
 #[test]
-fn an_error_is_its_own_request_s() {
-    let stage = Stage::new(3);
-    let _held = stage.world.run(stage.client.semaphore("slots", 2).permits(1).acquire());
-    let odd = stage.client.semaphore("slots", 3).permits(1);
-    let mut callers = stage.callers([stage.client.lock("a"), odd, stage.client.lock("b")]);
-    let mut answer = || stage.world.run(callers.remove(0));
-    assert!(answer().expect("asked").is_some());
-    assert_eq!(answer().expect_err("another number").kind(), ErrorKind::InvalidInput);
-    assert!(answer().expect("asked").is_some());
-    // More than there are, which the store refuses before it looks at any.
-    let never = stage.client.semaphore("few", 1).permits(2);
-    let mut callers = stage.callers([stage.client.lock("c"), never, stage.client.lock("d")]);
-    let mut answer = || stage.world.run(callers.remove(0));
-    assert!(answer().expect("asked").is_some());
-    assert_eq!(answer().expect_err("too many").kind(), ErrorKind::InvalidInput);
-    assert!(answer().expect("asked").is_some());
-    // Wrong before it is sent.
-    let stranger = Client::connect("memory://").expect("a client");
-    for lock in [stranger.lock("a"), stage.client.lock("")] {
-        let batcher = stage.batcher.clone();
-        let error = stage.world.run(async move { batcher.try_acquire(lock).await });
-        assert_eq!(error.expect_err("refused").kind(), ErrorKind::InvalidInput);
+fn error_affects_only_its_own_request() {
+    let fixture = Fixture::new(3);
+    let _held = fixture.runtime.run(fixture.client.semaphore("slots", 2).permits(1).acquire());
+    let wrong_capacity = fixture.client.semaphore("slots", 3).permits(1);
+    let mut callers =
+        fixture.callers([fixture.client.lock("a"), wrong_capacity, fixture.client.lock("b")]);
+    let mut next_result = || fixture.runtime.run(callers.remove(0));
+    assert!(next_result().expect("request succeeds").is_some());
+    assert_eq!(next_result().expect_err("capacity mismatch").kind(), ErrorKind::InvalidInput);
+    assert!(next_result().expect("request succeeds").is_some());
+    // The store rejects a count above the capacity before it executes any request of the batch.
+    let too_many = fixture.client.semaphore("few", 1).permits(2);
+    let mut callers =
+        fixture.callers([fixture.client.lock("c"), too_many, fixture.client.lock("d")]);
+    let mut next_result = || fixture.runtime.run(callers.remove(0));
+    assert!(next_result().expect("request succeeds").is_some());
+    assert_eq!(next_result().expect_err("too many").kind(), ErrorKind::InvalidInput);
+    assert!(next_result().expect("request succeeds").is_some());
+    // These are rejected before anything is sent.
+    let other_client = Client::connect("memory://").expect("client is created");
+    for lock in [other_client.lock("a"), fixture.client.lock("")] {
+        let batcher = fixture.batcher.clone();
+        let error = fixture.runtime.run(async move { batcher.try_acquire(lock).await });
+        assert_eq!(error.expect_err("rejected").kind(), ErrorKind::InvalidInput);
     }
     for size in [0, 1001] {
-        let error = Batcher::new(&stage.client, size, FLUSH).expect_err("refused");
+        let error = Batcher::new(&fixture.client, size, FLUSH_INTERVAL).expect_err("rejected");
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
     }
-    // The store's failure is everybody's.
-    stage.store.away.store(true, Ordering::Relaxed);
-    stage.store.take();
-    for caller in stage.callers(stage.locks(3)) {
-        let error = stage.world.run(caller).expect_err("the network is down");
+    // A store error is returned to every caller.
+    fixture.store.unavailable.store(true, Ordering::Relaxed);
+    fixture.store.take_batch_sizes();
+    for caller in fixture.callers(fixture.locks(3)) {
+        let error = fixture.runtime.run(caller).expect_err("the network is down");
         assert_eq!(error.kind(), ErrorKind::StoreUnavailable);
     }
-    assert_eq!(stage.store.take(), [3, 3], "tried once more");
+    assert_eq!(fixture.store.take_batch_sizes(), [3, 3], "the batch is retried once");
 }
 
 #[test]
-fn the_client_s_end_ends_a_batch() {
-    let stage = Stage::new(50);
-    let callers = stage.callers(stage.locks(2));
-    assert!(stage.world.run(stage.client.close(seconds(1))));
-    stage.world.advance(FLUSH);
+fn close_fails_pending_batch() {
+    let fixture = Fixture::new(50);
+    let callers = fixture.callers(fixture.locks(2));
+    assert!(fixture.runtime.run(fixture.client.close(seconds(1))));
+    fixture.runtime.advance(FLUSH_INTERVAL);
     for caller in callers {
-        assert_eq!(stage.world.run(caller).expect_err("ended").kind(), ErrorKind::ShutDown);
+        assert_eq!(
+            fixture.runtime.run(caller).expect_err("client is closed").kind(),
+            ErrorKind::ShutDown
+        );
     }
-    assert_eq!(stage.store.take(), [0_usize; 0], "nothing is asked for after the end");
+    assert_eq!(fixture.store.take_batch_sizes(), [0_usize; 0], "nothing is sent after close");
 }
 
-/// ... and that of a lock's wait is the caller's, whatever the store does.
 #[test]
-fn a_wait_in_a_batch_has_its_limit() {
-    let stage = Stage::new(50);
-    stage.store.silent.store(true, Ordering::Relaxed);
-    let (began, batcher) = (stage.world.env().now(), stage.batcher.clone());
-    let lock = stage.client.lock("a").wait(millis(300));
-    let error = stage.world.run(async move { batcher.acquire(lock).await }).expect_err("silent");
+fn wait_timeout_applies_if_store_is_unresponsive() {
+    let fixture = Fixture::new(50);
+    fixture.store.unresponsive.store(true, Ordering::Relaxed);
+    let (start, batcher) = (fixture.runtime.env().now(), fixture.batcher.clone());
+    let lock = fixture.client.lock("a").wait(millis(300));
+    let error = fixture
+        .runtime
+        .run(async move { batcher.acquire(lock).await })
+        .expect_err("store is unresponsive");
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
-    assert_eq!(stage.world.env().now().since(began), FLUSH + millis(300));
+    assert_eq!(fixture.runtime.env().now().since(start), FLUSH_INTERVAL + millis(300));
 }

@@ -1,137 +1,150 @@
-//! Dropping a future at any of its await points leaves nothing held and nothing queued
-//! (hazard 25).
+//! Dropping a future at any await point leaves no lease and no waiter behind.
 //!
-//! The explorer polls a future N times and drops it, for each N up to its completion, with what
-//! happens in the world in between: heartbeats, a hand-off, an expiry, a stalled store.
+//! The tests poll a future N times and drop it, for every N until it completes. Between polls there
+//! can be heartbeats, a hand-off, an expiry or a stalled store.
 
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::common::{Stage, await_view, is_free, seconds};
+use crate::common::{Fixture, is_free, seconds, wait_for_state};
 use leasehold::{Client, Lease, Lock, Result, block_on};
 use leasehold_testkit::{ManualPoller, WriterLockGuard, tempdir};
 
-/// What happens between two polls.
+/// An event between two polls.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Event {
-    /// Time for a heartbeat.
-    Beat,
-    /// The holder gives the lock back.
+    /// One heartbeat interval passes.
+    Heartbeat,
+    /// The holder releases the lock.
     Release,
-    /// The holder is gone, and its lease runs out.
+    /// The holder's lease expires.
     Expire,
-    /// Nothing.
     Nothing,
 }
 
-use Event::{Beat, Expire, Nothing, Release};
+use Event::{Expire, Heartbeat, Nothing, Release};
 
-/// All histories that the explorer drops a waiter in.
+/// The event sequences during which a waiter is dropped.
 const HISTORIES: &[&[Event]] = &[
     &[],
     &[Nothing, Nothing],
     &[Release, Nothing],
-    &[Beat, Beat, Beat, Release, Nothing],
-    &[Release, Beat, Beat],
+    &[Heartbeat, Heartbeat, Heartbeat, Release, Nothing],
+    &[Release, Heartbeat, Heartbeat],
     &[Expire, Nothing],
-    &[Beat, Expire, Nothing],
+    &[Heartbeat, Expire, Nothing],
 ];
 
-/// What is asked for.
+/// The type of lock that is requested.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum What {
+enum LockType {
     Lock,
     Read,
     Permits,
 }
 
-const ALL: [What; 3] = [What::Lock, What::Read, What::Permits];
+const LOCK_TYPES: [LockType; 3] = [LockType::Lock, LockType::Read, LockType::Permits];
 
-impl What {
-    fn of(self, client: &Client) -> Lock {
+impl LockType {
+    fn lock(self, client: &Client) -> Lock {
         match self {
-            Self::Lock => client.lock("explored"),
-            Self::Read => client.rwlock("explored").read(),
-            Self::Permits => client.semaphore("explored", 3).permits(2),
+            Self::Lock => client.lock("job"),
+            Self::Read => client.rwlock("job").read(),
+            Self::Permits => client.semaphore("job", 3).permits(2),
         }
     }
 
-    /// What keeps it waiting.
-    fn other(self, client: &Client) -> Lock {
+    /// Returns a lock that conflicts with this one.
+    fn conflicting(self, client: &Client) -> Lock {
         match self {
-            Self::Read => client.rwlock("explored").write(),
-            _ => self.of(client),
+            Self::Read => client.rwlock("job").write(),
+            _ => self.lock(client),
         }
     }
 }
 
 fn acquire(client: &Client) -> impl Future<Output = Result<Lease>> + use<> {
-    client.lock("explored").ttl(seconds(30)).acquire()
+    client.lock("job").ttl(seconds(30)).acquire()
 }
 
-/// One drop: after `polls` polls, and after the event that follows the last if `late`. Answers
-/// whether the future had completed.
-fn explore(what: What, history: &[Event], contended: bool, polls: usize, late: bool) -> bool {
-    let stage = Stage::new();
+/// Drops an acquire after `polls` polls. If `after_event` is set, the next event happens before the
+/// drop. Returns whether the acquire had completed.
+fn drop_acquire_after(
+    lock_type: LockType,
+    history: &[Event],
+    contended: bool,
+    polls: usize,
+    after_event: bool,
+) -> bool {
+    let fixture = Fixture::new();
     let mut holder = contended.then(|| {
-        let lock = what.other(&stage.other).ttl(seconds(60)).auto_renew(false);
-        stage.world.run(lock.acquire()).expect("free")
+        let lock = lock_type.conflicting(&fixture.other).ttl(seconds(60)).auto_renew(false);
+        fixture.runtime.run(lock.acquire()).expect("lock is free")
     });
-    let mut future = Box::pin(what.of(&stage.client).ttl(seconds(30)).acquire());
+    let mut future = Box::pin(lock_type.lock(&fixture.client).ttl(seconds(30)).acquire());
     let mut done = false;
     for poll in 0..polls {
-        if let Poll::Ready(lease) = stage.world.poll_once(future.as_mut()) {
+        if let Poll::Ready(lease) = fixture.runtime.poll_once(future.as_mut()) {
             drop(lease.expect("granted"));
             done = true;
             break;
         }
-        if poll + 1 == polls && !late {
+        if poll + 1 == polls && !after_event {
             break;
         }
         match history.get(poll).copied().unwrap_or(Nothing) {
-            Beat => stage.world.advance(seconds(1)),
+            Heartbeat => fixture.runtime.advance(seconds(1)),
             Release => drop(holder.take()),
-            Expire => stage.world.advance(seconds(70)),
+            Expire => fixture.runtime.advance(seconds(70)),
             Nothing => {}
         }
-        stage.world.settle();
+        fixture.runtime.settle();
     }
     drop(future);
-    let case = format!("{what:?}, {history:?}, contended {contended}, {polls} polls, late {late}");
-    stage.world.settle();
-    let view = stage.view("explored");
-    assert_eq!(view.waiter_count, 0, "{case}: a waiter without a future");
+    let case = format!(
+        "{lock_type:?}, {history:?}, contended {contended}, {polls} polls, after event {after_event}"
+    );
+    fixture.runtime.settle();
+    let info = fixture.inspect("job");
+    assert_eq!(info.waiter_count, 0, "{case}: orphaned waiter");
     match &holder {
         Some(lease) if lease.is_held() => {
             assert_eq!(
-                view.holder.map(|held| held.fencing_token),
+                info.holder.map(|held| held.fencing_token),
                 Some(lease.fencing_token()),
                 "{case}"
             );
         }
-        _ => assert_eq!(view.holder, None, "{case}: an orphan"),
+        _ => assert_eq!(info.holder, None, "{case}: orphaned lease"),
     }
     drop(holder);
-    stage.world.settle();
-    let next = stage.world.run(what.other(&stage.other).try_acquire()).expect("an answer");
-    assert!(next.is_some(), "{case}: the next is not granted at once");
+    fixture.runtime.settle();
+    let next = fixture
+        .runtime
+        .run(lock_type.conflicting(&fixture.other).try_acquire())
+        .expect("store responds");
+    assert!(next.is_some(), "{case}: the lock is not free");
     drop(next);
-    // What was still under way may not bring anything back either.
-    stage.world.advance(seconds(120));
-    let view = stage.view("explored");
-    assert_eq!((view.holder, view.waiter_count), (None, 0), "{case}: something came late");
+    // Requests that were in flight must not recreate any state.
+    fixture.runtime.advance(seconds(120));
+    let info = fixture.inspect("job");
+    assert_eq!(
+        (info.holder, info.waiter_count),
+        (None, 0),
+        "{case}: a delayed request took effect"
+    );
     done
 }
 
 #[test]
-fn an_acquire_dropped_anywhere_leaves_nothing_on_memory() {
+fn dropped_acquire_leaves_nothing_on_memory() {
     let mut drops = 0;
-    for what in ALL {
+    for lock_type in LOCK_TYPES {
         for contended in [false, true] {
             for history in HISTORIES {
-                for late in [false, true] {
+                for after_event in [false, true] {
                     let mut polls = 0;
-                    while !explore(what, history, contended, polls, late)
+                    while !drop_acquire_after(lock_type, history, contended, polls, after_event)
                         && polls < history.len() + 3
                     {
                         polls += 1;
@@ -145,10 +158,10 @@ fn an_acquire_dropped_anywhere_leaves_nothing_on_memory() {
 }
 
 #[test]
-fn a_body_dropped_anywhere_leaves_nothing() {
+fn dropped_with_lock_leaves_nothing() {
     for polls in 0..6 {
-        let stage = Stage::new();
-        let lock = stage.client.lock("body").ttl(seconds(30));
+        let fixture = Fixture::new();
+        let lock = fixture.client.lock("body").ttl(seconds(30));
         let mut future = Box::pin(lock.with_lock(async |_| {
             for _ in 0..3 {
                 let mut ready = false;
@@ -164,44 +177,44 @@ fn a_body_dropped_anywhere_leaves_nothing() {
             }
         }));
         for _ in 0..polls {
-            if stage.world.poll_once(future.as_mut()).is_ready() {
+            if fixture.runtime.poll_once(future.as_mut()).is_ready() {
                 break;
             }
         }
         drop(future);
-        let view = stage.view("body");
-        assert_eq!((view.holder, view.waiter_count), (None, 0), "dropped after {polls} polls");
+        let info = fixture.inspect("body");
+        assert_eq!((info.holder, info.waiter_count), (None, 0), "dropped after {polls} polls");
     }
 }
 
 #[test]
-fn a_release_dropped_anywhere_still_frees_the_lock() {
+fn dropped_release_still_frees_lock() {
     for polls in 0..4 {
-        let stage = Stage::new();
-        let lease = stage.world.run(acquire(&stage.client)).expect("free");
+        let fixture = Fixture::new();
+        let lease = fixture.runtime.run(acquire(&fixture.client)).expect("lock is free");
         let mut future = Box::pin(lease.release());
         for _ in 0..polls {
-            if stage.world.poll_once(future.as_mut()).is_ready() {
+            if fixture.runtime.poll_once(future.as_mut()).is_ready() {
                 break;
             }
         }
         drop(future);
         drop(lease);
-        assert_eq!(stage.holder("explored"), None, "dropped after {polls} polls");
+        assert_eq!(fixture.holder("job"), None, "dropped after {polls} polls");
     }
 }
 
-/// Real time and a real file from here on: a future that isn't woken for this long is stuck.
-const STUCK: Duration = Duration::from_secs(30);
+/// The remaining tests use real time. A future that is not woken within this time is stuck.
+const WAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
-struct File {
+struct SqliteFixture {
     client: Client,
     other: Client,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
-/// What is still given back in the background would make the folder anew.
-impl Drop for File {
+/// Closes the clients first, because a background release would recreate the directory.
+impl Drop for SqliteFixture {
     fn drop(&mut self) {
         for client in [&self.client, &self.other] {
             block_on(client.close(seconds(10)));
@@ -209,125 +222,128 @@ impl Drop for File {
     }
 }
 
-impl File {
+impl SqliteFixture {
     fn new() -> Self {
-        let folder = tempdir("cancel").expect("a folder");
-        let url = format!("sqlite://{}", folder.path().join("locks.db").display());
-        let connect = || Client::connect(&url).expect("a client");
-        let file = Self { client: connect(), other: connect(), folder };
-        block_on(file.other.ping()).expect("the store answers");
-        file
+        let dir = tempdir("cancel").expect("temp dir is created");
+        let url = format!("sqlite://{}", dir.path().join("locks.db").display());
+        let connect = || Client::connect(&url).expect("client is created");
+        let fixture = Self { client: connect(), other: connect(), dir };
+        block_on(fixture.other.ping()).expect("store responds");
+        fixture
     }
 
-    fn turn(&self) -> WriterLockGuard {
-        WriterLockGuard::acquire(&self.folder.path().join("locks.db"))
+    fn block_writers(&self) -> WriterLockGuard {
+        WriterLockGuard::acquire(&self.dir.path().join("locks.db"))
     }
 
-    /// Nothing is held or queued, soon, and stays so.
+    /// Waits until the lock has no holder and no waiter, and asserts that it can be acquired.
     fn assert_free(&self, case: &str) {
-        await_view(&self.other, "explored", &format!("free ({case})"), is_free);
-        let next = block_on(self.other.lock("explored").try_acquire()).expect("an answer");
-        assert!(next.is_some(), "{case}: the next is not granted");
+        wait_for_state(&self.other, "job", &format!("free ({case})"), is_free);
+        let next = block_on(self.other.lock("job").try_acquire()).expect("store responds");
+        assert!(next.is_some(), "{case}: the lock is not free");
     }
 }
 
 #[test]
-fn an_acquire_dropped_anywhere_leaves_nothing_on_sqlite() {
+fn dropped_acquire_leaves_nothing_on_sqlite() {
     for polls in 0..3 {
-        let file = File::new();
-        let mut stepper = ManualPoller::new(acquire(&file.client));
+        let fixture = SqliteFixture::new();
+        let mut poller = ManualPoller::new(acquire(&fixture.client));
         for _ in 0..polls {
-            if stepper.poll().is_ready() {
+            if poller.poll().is_ready() {
                 break;
             }
-            assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
+            assert!(poller.wait_for_wake(WAKE_TIMEOUT), "nothing woke the acquire");
         }
-        drop(stepper);
-        file.assert_free(&format!("free, {polls} polls"));
+        drop(poller);
+        fixture.assert_free(&format!("free, {polls} polls"));
     }
 }
 
-/// The request stands in line for the file when its future is dropped.
+/// The request is waiting for the writer lock when its future is dropped.
 #[test]
-fn an_acquire_dropped_while_the_file_is_busy_leaves_nothing() {
+fn acquire_dropped_while_database_is_busy_leaves_nothing() {
     for polls in 1..3 {
-        let file = File::new();
-        let turn = file.turn();
-        let mut stepper = ManualPoller::new(acquire(&file.client));
-        assert!(stepper.poll().is_pending(), "the file is another's");
-        let turn = match polls {
-            1 => Some(turn),
+        let fixture = SqliteFixture::new();
+        let writer_lock = fixture.block_writers();
+        let mut poller = ManualPoller::new(acquire(&fixture.client));
+        assert!(poller.poll().is_pending(), "the database is locked");
+        let writer_lock = match polls {
+            1 => Some(writer_lock),
             _ => {
-                drop(turn);
-                assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
+                drop(writer_lock);
+                assert!(poller.wait_for_wake(WAKE_TIMEOUT), "nothing woke the acquire");
                 None
             }
         };
-        drop(stepper);
-        drop(turn);
-        file.assert_free(&format!("busy, {polls} polls"));
+        drop(poller);
+        drop(writer_lock);
+        fixture.assert_free(&format!("busy, {polls} polls"));
     }
 }
 
 #[test]
-fn a_waiter_dropped_anywhere_leaves_nothing_on_sqlite() {
-    for (what, dropped) in
-        ALL.into_iter().flat_map(|what| ["queued", "handed over", "granted"].map(|it| (what, it)))
+fn dropped_waiter_leaves_nothing_on_sqlite() {
+    for (lock_type, phase) in LOCK_TYPES
+        .into_iter()
+        .flat_map(|lock_type| ["queued", "handed off", "granted"].map(|it| (lock_type, it)))
     {
-        let file = File::new();
-        let lease = block_on(what.other(&file.other).acquire()).expect("free");
-        let mut stepper = ManualPoller::new(what.of(&file.client).acquire());
-        while stepper.poll().is_pending() {
-            let waiting = block_on(file.other.inspect("explored")).expect("a view").waiter_count;
-            if waiting == 1 {
+        let fixture = SqliteFixture::new();
+        let lease =
+            block_on(lock_type.conflicting(&fixture.other).acquire()).expect("lock is free");
+        let mut poller = ManualPoller::new(lock_type.lock(&fixture.client).acquire());
+        while poller.poll().is_pending() {
+            let waiters =
+                block_on(fixture.other.inspect("job")).expect("inspect succeeds").waiter_count;
+            if waiters == 1 {
                 break;
             }
-            assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
+            assert!(poller.wait_for_wake(WAKE_TIMEOUT), "nothing woke the acquire");
         }
-        if dropped != "queued" {
+        if phase != "queued" {
             block_on(lease.release());
-            assert!(stepper.wait_for_wake(STUCK), "nobody told the waiter");
+            assert!(poller.wait_for_wake(WAKE_TIMEOUT), "the waiter was not notified");
         }
-        if dropped == "granted" {
-            while stepper.poll().is_pending() {
-                assert!(stepper.wait_for_wake(STUCK), "nothing woke the acquire");
+        if phase == "granted" {
+            while poller.poll().is_pending() {
+                assert!(poller.wait_for_wake(WAKE_TIMEOUT), "nothing woke the acquire");
             }
         }
-        drop(stepper);
+        drop(poller);
         drop(lease);
-        file.assert_free(&format!("{what:?}, {dropped}"));
+        fixture.assert_free(&format!("{lock_type:?}, {phase}"));
     }
 }
 
 #[test]
-fn a_dropped_client_leaves_no_socket() {
-    let folder = tempdir("socket").expect("a folder");
-    let url = format!("sqlite://{}", folder.path().join("locks.db").display());
-    let [client, other] = [0; 2].map(|_| Client::connect(&url).expect("a client"));
-    let lease = block_on(acquire(&other)).expect("free");
-    let mut waiting = ManualPoller::new(acquire(&client));
-    while waiting.poll().is_pending() {
-        if block_on(other.inspect("explored")).expect("a view").waiter_count == 1 {
+fn dropped_client_leaves_no_socket() {
+    let dir = tempdir("socket").expect("temp dir is created");
+    let url = format!("sqlite://{}", dir.path().join("locks.db").display());
+    let [client, other] = [0; 2].map(|_| Client::connect(&url).expect("client is created"));
+    let lease = block_on(acquire(&other)).expect("lock is free");
+    let mut waiter = ManualPoller::new(acquire(&client));
+    while waiter.poll().is_pending() {
+        if block_on(other.inspect("job")).expect("inspect succeeds").waiter_count == 1 {
             break;
         }
-        assert!(waiting.wait_for_wake(STUCK), "nothing woke the acquire");
+        assert!(waiter.wait_for_wake(WAKE_TIMEOUT), "nothing woke the acquire");
     }
-    drop(waiting);
+    drop(waiter);
     drop(lease);
     drop((client, other));
-    // Its background tasks end at their next look; nothing tells when.
-    let sockets = folder.path().join("locks.db-wake");
-    let left = || std::fs::read_dir(&sockets).map_or(0, Iterator::count);
-    crate::common::eventually("the clients' sockets are gone", || left() == 0);
+    // Background tasks stop at their next wake-up, which cannot be awaited.
+    let sockets = dir.path().join("locks.db-wake");
+    let socket_count = || std::fs::read_dir(&sockets).map_or(0, Iterator::count);
+    crate::common::eventually("the clients' sockets are gone", || socket_count() == 0);
 }
 
 /// The abandoned attempt is removed in the background, and a release can hand it the lock first.
 #[test]
-fn an_abandoned_attempt_does_not_block_the_next_call() {
-    let client = leasehold::Client::connect("memory://").expect("a client");
+fn abandoned_attempt_does_not_block_next_call() {
+    let client = leasehold::Client::connect("memory://").expect("client is created");
     for round in 0..300 {
         let lock = client.lock(format!("job-{round}"));
-        let holder = lock.clone().acquire_blocking().expect("free");
+        let holder = lock.clone().acquire_blocking().expect("lock is free");
         let mut waiter = leasehold_testkit::ManualPoller::new(lock.clone().acquire());
         assert!(waiter.poll().is_pending());
         drop(waiter);
@@ -337,11 +353,16 @@ fn an_abandoned_attempt_does_not_block_the_next_call() {
         leasehold::block_on(async {
             holder.release().await;
             let free = match round % 3 {
-                0 => lock.try_acquire().await.expect("a response").is_some(),
-                1 => client.multi_lock([lock]).try_acquire().await.expect("a response").is_some(),
-                _ => {
-                    client.inspect(&format!("job-{round}")).await.expect("a view").holder.is_none()
+                0 => lock.try_acquire().await.expect("store responds").is_some(),
+                1 => {
+                    client.multi_lock([lock]).try_acquire().await.expect("store responds").is_some()
                 }
+                _ => client
+                    .inspect(&format!("job-{round}"))
+                    .await
+                    .expect("inspect succeeds")
+                    .holder
+                    .is_none(),
             };
             assert!(free, "round {round}");
         });

@@ -1,11 +1,15 @@
-//! Locks with `fair = false`, in virtual time: what goes from hand to hand within a client, how long,
-//! and that it is one tenure for all who have it.
+//! Locks with `fair = false`, in virtual time.
+//!
+//! The waiters of one client form a cohort. They share one lease in the store and pass it on by
+//! local hand-off, for a limited number of holders and a limited time.
 
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::common::{Acquire, Stage, granted, is_waiting, millis, seconds, waiting};
+use crate::common::{
+    AcquireFuture, Fixture, expect_granted, is_waiting, millis, seconds, start_waiting,
+};
 use leasehold::Runtime;
 use leasehold::store::ForceReleaseOptions;
 use leasehold::{
@@ -13,366 +17,401 @@ use leasehold::{
 };
 
 const TTL: Duration = seconds(30);
-/// How many hold a tenure in turn: the first that others wait for, and at most.
-const FIRST: u64 = 4;
-const MOST: u64 = 1024;
+/// The number of fencing tokens reserved by a cohort's first contended grant, and the maximum. Each
+/// local holder uses one token.
+const FIRST_TOKEN_BLOCK: u64 = 4;
+const MAX_TOKEN_BLOCK: u64 = 1024;
 
-fn hot(client: &Client) -> Lock {
+fn unfair_lock(client: &Client) -> Lock {
     client.lock("hot").ttl(TTL).fair(false)
 }
 
-fn why() -> ForceReleaseOptions {
+fn force_options() -> ForceReleaseOptions {
     ForceReleaseOptions::because("a test")
 }
 
-/// The first lease of a tenure that others wait for, and these, in their order.
-fn tenure(stage: &Stage, others: usize) -> (Lease, Vec<Acquire>) {
-    let first = stage.world.run(hot(&stage.client).acquire()).expect("free");
-    let mut second = waiting(stage, hot(&stage.client));
-    let rest = (0..others).map(|_| waiting(stage, hot(&stage.client))).collect();
+/// Returns the first lease of a cohort that has reserved a token block, and `waiters` local waiters
+/// in arrival order.
+fn start_cohort(fixture: &Fixture, waiters: usize) -> (Lease, Vec<AcquireFuture>) {
+    let first = fixture.runtime.run(unfair_lock(&fixture.client).acquire()).expect("lock is free");
+    let mut second = start_waiting(fixture, unfair_lock(&fixture.client));
+    let rest = (0..waiters).map(|_| start_waiting(fixture, unfair_lock(&fixture.client))).collect();
     drop(first);
-    (granted(stage, &mut second), rest)
+    (expect_granted(fixture, &mut second), rest)
 }
 
 #[test]
-fn a_lock_goes_from_hand_to_hand_with_no_step_of_the_store() {
-    let stage = Stage::new();
-    let (first, mut rest) = tenure(&stage, 3);
-    let stored = stage.holder("hot").expect("held").fencing_token;
-    assert_eq!((stored, stage.view("hot").waiter_count), (first.fencing_token() + FIRST - 1, 0));
-    let (mut lease, mut fence) = (first, 0);
+fn local_hand_off_needs_no_store_request() {
+    let fixture = Fixture::new();
+    let (first, mut rest) = start_cohort(&fixture, 3);
+    let stored_token = fixture.holder("hot").expect("lock is held").fencing_token;
+    assert_eq!(
+        (stored_token, fixture.inspect("hot").waiter_count),
+        (first.fencing_token() + FIRST_TOKEN_BLOCK - 1, 0)
+    );
+    let (mut lease, mut token) = (first, 0);
     for next in &mut rest {
-        assert!(lease.fencing_token() > fence && lease.is_held());
-        fence = lease.fencing_token();
-        assert_eq!(stage.world.run(lease.release()), ReleaseStatus::Released);
+        assert!(lease.fencing_token() > token && lease.is_held());
+        token = lease.fencing_token();
+        assert_eq!(fixture.runtime.run(lease.release()), ReleaseStatus::Released);
         assert!(!lease.is_held());
         assert_eq!(
-            stage.holder("hot").expect("held").fencing_token,
-            stored,
-            "the store took a step"
+            fixture.holder("hot").expect("lock is held").fencing_token,
+            stored_token,
+            "the lease in the store changed"
         );
-        lease = granted(&stage, next);
-        assert_eq!(lease.fencing_token(), fence + 1);
+        lease = expect_granted(&fixture, next);
+        assert_eq!(lease.fencing_token(), token + 1);
     }
     drop(lease);
-    assert_eq!(stage.holder("hot"), None);
-    let next = stage.world.run(stage.other.lock("hot").acquire()).expect("free");
-    assert!(next.fencing_token() > stored, "a fence that the tenure had reserved");
+    assert_eq!(fixture.holder("hot"), None);
+    let next = fixture.runtime.run(fixture.other.lock("hot").acquire()).expect("lock is free");
+    assert!(next.fencing_token() > stored_token, "a reserved token was reused");
 }
 
-/// Hazard 48: who waits elsewhere is overtaken by so many and no more. A tenure grows with those who want it,
-/// as far as that.
+/// The token block doubles while there is local demand. Its maximum size bounds how often a waiter
+/// of another client is overtaken.
 #[test]
-fn a_cohort_gives_the_lock_back_after_so_many() {
-    let stage = Stage::new();
-    let (mut lease, mut rest) = tenure(&stage, 4200);
-    let stored = || stage.holder("hot").expect("held").fencing_token;
-    let (mut holders, mut before) = (vec![1], stored());
+fn cohort_yields_after_max_holders() {
+    let fixture = Fixture::new();
+    let (mut lease, mut rest) = start_cohort(&fixture, 4200);
+    let stored_token = || fixture.holder("hot").expect("lock is held").fencing_token;
+    let (mut holders, mut before) = (vec![1], stored_token());
     rest.reverse();
     for _ in 0..3070 {
         drop(lease);
-        let mut next = rest.pop().expect("more of them wait");
-        lease = granted(&stage, &mut next);
-        if stored() == before {
-            *holders.last_mut().expect("one") += 1;
+        let mut next = rest.pop().expect("more waiters are queued");
+        lease = expect_granted(&fixture, &mut next);
+        if stored_token() == before {
+            *holders.last_mut().expect("value exists") += 1;
         } else {
             holders.push(1);
-            before = stored();
+            before = stored_token();
         }
     }
-    assert_eq!(holders, [FIRST, 8, 16, 32, 64, 128, 256, 512, MOST, MOST, 3]);
+    assert_eq!(
+        holders,
+        [FIRST_TOKEN_BLOCK, 8, 16, 32, 64, 128, 256, 512, MAX_TOKEN_BLOCK, MAX_TOKEN_BLOCK, 3]
+    );
 
-    let mut remote = waiting(&stage, stage.other.lock("hot").ttl(TTL));
+    let mut remote = start_waiting(&fixture, fixture.other.lock("hot").ttl(TTL));
     let mut overtaken = 0;
     loop {
         drop(lease);
-        stage.world.settle();
-        let next = rest.last_mut().unwrap_or_else(|| panic!("{overtaken} went before it"));
-        let Poll::Ready(passed) = stage.world.poll_once(next.as_mut()) else { break };
-        lease = passed.expect("granted");
+        fixture.runtime.settle();
+        let next = rest.last_mut().unwrap_or_else(|| panic!("overtaken {overtaken} times"));
+        let Poll::Ready(result) = fixture.runtime.poll_once(next.as_mut()) else { break };
+        lease = result.expect("granted");
         rest.pop();
         overtaken += 1;
     }
-    assert_eq!(overtaken, MOST - 3);
-    let far = granted(&stage, &mut remote);
-    assert!(far.is_held());
-    // The cohort asks again, behind it.
-    assert_eq!(stage.view("hot").waiter_count, 1);
-    drop(far);
-    let mut next = rest.pop().expect("more of them wait");
-    assert!(granted(&stage, &mut next).is_held());
+    assert_eq!(overtaken, MAX_TOKEN_BLOCK - 3);
+    let remote_lease = expect_granted(&fixture, &mut remote);
+    assert!(remote_lease.is_held());
+    // The cohort queues again, behind the other client.
+    assert_eq!(fixture.inspect("hot").waiter_count, 1);
+    drop(remote_lease);
+    let mut next = rest.pop().expect("more waiters are queued");
+    assert!(expect_granted(&fixture, &mut next).is_held());
 }
 
 #[test]
-fn a_cohort_gives_the_lock_back_after_a_while() {
-    for (ttl, span) in [(TTL, millis(50)), (millis(60), millis(30))] {
-        for (late, passed) in [(Duration::ZERO, false), (millis(1), true)] {
-            let stage = Stage::new();
-            let lock = || hot(&stage.client).ttl(ttl);
-            let first = stage.world.run(lock().acquire()).expect("free");
-            let mut second = waiting(&stage, lock());
+fn cohort_yields_after_time_limit() {
+    for (ttl, time_limit) in [(TTL, millis(50)), (millis(60), millis(30))] {
+        for (margin, is_local) in [(Duration::ZERO, false), (millis(1), true)] {
+            let fixture = Fixture::new();
+            let lock = || unfair_lock(&fixture.client).ttl(ttl);
+            let first = fixture.runtime.run(lock().acquire()).expect("lock is free");
+            let mut second = start_waiting(&fixture, lock());
             drop(first);
-            let second = granted(&stage, &mut second);
-            let stored = stage.holder("hot").expect("held").fencing_token;
-            let mut third = waiting(&stage, lock());
-            stage.world.advance(span.checked_sub(late).expect("longer"));
+            let second = expect_granted(&fixture, &mut second);
+            let stored_token = fixture.holder("hot").expect("lock is held").fencing_token;
+            let mut third = start_waiting(&fixture, lock());
+            fixture
+                .runtime
+                .advance(time_limit.checked_sub(margin).expect("margin is below the limit"));
             drop(second);
-            let third = granted(&stage, &mut third);
-            let same = stage.holder("hot").expect("held").fencing_token == stored;
-            assert_eq!(same, passed, "{ttl:?}, {late:?} before the end");
+            let third = expect_granted(&fixture, &mut third);
+            let same = fixture.holder("hot").expect("lock is held").fencing_token == stored_token;
+            assert_eq!(same, is_local, "ttl {ttl:?}, {margin:?} before the time limit");
             assert!(third.is_held());
         }
     }
 }
 
-/// What was given back is the next one's, whatever the lease it was given back with is told to do.
 #[test]
-fn a_lease_that_was_given_back_does_nothing_to_the_next() {
-    let stage = Stage::new();
-    let lock = |limit| hot(&stage.client).max_hold(seconds(limit));
-    let first = stage.world.run(lock(600).acquire()).expect("free");
-    let (mut second, mut third) = (waiting(&stage, lock(600)), waiting(&stage, lock(5)));
+fn released_lease_does_not_affect_next_holder() {
+    let fixture = Fixture::new();
+    let lock = |limit| unfair_lock(&fixture.client).max_hold(seconds(limit));
+    let first = fixture.runtime.run(lock(600).acquire()).expect("lock is free");
+    let (mut second, mut third) =
+        (start_waiting(&fixture, lock(600)), start_waiting(&fixture, lock(5)));
     drop(first);
-    let second = granted(&stage, &mut second);
-    assert_eq!(stage.world.run(second.release()), ReleaseStatus::Released);
-    let third = granted(&stage, &mut third);
-    assert_eq!(stage.world.run(second.release()), ReleaseStatus::AlreadyReleased);
-    assert_eq!(stage.world.run(second.extend(TTL)).unwrap_err().kind(), ErrorKind::Lost);
-    assert_eq!(stage.world.run(second.downgrade()).unwrap_err().kind(), ErrorKind::Lost);
+    let second = expect_granted(&fixture, &mut second);
+    assert_eq!(fixture.runtime.run(second.release()), ReleaseStatus::Released);
+    let third = expect_granted(&fixture, &mut third);
+    assert_eq!(fixture.runtime.run(second.release()), ReleaseStatus::AlreadyReleased);
+    assert_eq!(fixture.runtime.run(second.extend(TTL)).unwrap_err().kind(), ErrorKind::Lost);
+    assert_eq!(fixture.runtime.run(second.downgrade()).unwrap_err().kind(), ErrorKind::Lost);
     second.touch();
     let lost = Arc::new(std::sync::atomic::AtomicBool::new(false));
     let listener = Arc::clone(&lost);
     second.on_lost(move |_| listener.store(true, std::sync::atomic::Ordering::SeqCst));
     assert!(third.is_held() && second.lost_reason().is_none());
-    // The limit is of each holder's own time, and the touch above did not move it.
-    stage.world.advance(seconds(6));
+    // `max_hold` applies to each holder separately, and the `touch` above did not restart it.
+    fixture.runtime.advance(seconds(6));
     assert_eq!(third.lost_reason(), Some(LostReason::MaxHold));
     assert_eq!(second.lost_reason(), None);
-    assert!(!lost.load(std::sync::atomic::Ordering::SeqCst), "told of another's loss");
+    assert!(!lost.load(std::sync::atomic::Ordering::SeqCst), "notified of the next holder's loss");
     drop(second);
-    assert_eq!(stage.holder("hot"), None, "a longest tenure ends in the store too");
+    assert_eq!(fixture.holder("hot"), None, "max_hold releases the lock in the store");
 }
 
-/// The limit of one holder ends nothing of the next, and one tenure is renewed for all.
+/// The `max_hold` of an earlier holder does not apply to the next one.
 #[test]
-fn a_tenure_is_renewed_for_whoever_has_it() {
-    let stage = Stage::new();
-    let first = stage.world.run(hot(&stage.client).acquire()).expect("free");
-    let mut second = waiting(&stage, hot(&stage.client).max_hold(seconds(5)));
-    let mut third = waiting(&stage, hot(&stage.client));
+fn shared_lease_is_renewed_for_current_holder() {
+    let fixture = Fixture::new();
+    let first = fixture.runtime.run(unfair_lock(&fixture.client).acquire()).expect("lock is free");
+    let mut second = start_waiting(&fixture, unfair_lock(&fixture.client).max_hold(seconds(5)));
+    let mut third = start_waiting(&fixture, unfair_lock(&fixture.client));
     drop(first);
-    drop(granted(&stage, &mut second));
-    let third = granted(&stage, &mut third);
-    stage.world.advance(10 * TTL);
+    drop(expect_granted(&fixture, &mut second));
+    let third = expect_granted(&fixture, &mut third);
+    fixture.runtime.advance(10 * TTL);
     assert!(third.is_held(), "{:?}", third.lost_reason());
 }
 
 #[test]
-fn a_loss_is_the_present_holders_and_the_rest_ask_anew() {
-    let stage = Stage::new();
-    let (first, mut rest) = tenure(&stage, 2);
-    let stored = stage.holder("hot").expect("held").fencing_token;
+fn loss_affects_current_holder_and_waiters_reacquire() {
+    let fixture = Fixture::new();
+    let (first, mut rest) = start_cohort(&fixture, 2);
+    let stored_token = fixture.holder("hot").expect("lock is held").fencing_token;
     drop(first);
-    let second = granted(&stage, &mut rest[0]);
-    stage.world.run(stage.other.force_release("hot", &why())).expect("evicted");
-    assert!(is_waiting(&stage, &mut rest[1]), "the tenure's end is not known yet");
-    stage.world.advance(TTL / 2);
+    let second = expect_granted(&fixture, &mut rest[0]);
+    fixture
+        .runtime
+        .run(fixture.other.force_release("hot", &force_options()))
+        .expect("force release succeeds");
+    assert!(is_waiting(&fixture, &mut rest[1]), "the loss is not detected yet");
+    fixture.runtime.advance(TTL / 2);
     assert_eq!(second.lost_reason(), Some(LostReason::Revoked));
-    let third = granted(&stage, &mut rest[1]);
-    assert!(third.fencing_token() > stored && third.is_held());
-    assert!(matches!(stage.world.run(second.release()), ReleaseStatus::Lost(LostReason::Revoked)));
+    let third = expect_granted(&fixture, &mut rest[1]);
+    assert!(third.fencing_token() > stored_token && third.is_held());
+    assert!(matches!(
+        fixture.runtime.run(second.release()),
+        ReleaseStatus::Lost(LostReason::Revoked)
+    ));
     drop(second);
     assert!(third.is_held());
     assert_eq!(
-        stage.holder("hot").map(|holder| holder.fencing_token >= third.fencing_token()),
+        fixture.holder("hot").map(|holder| holder.fencing_token >= third.fencing_token()),
         Some(true)
     );
 }
 
 #[test]
-fn waiters_go_by_priority_and_give_up_in_time() {
-    let stage = Stage::new();
-    let (first, _) = tenure(&stage, 0);
-    let mut short = waiting(&stage, hot(&stage.client).wait(millis(20)));
-    let mut low = waiting(&stage, hot(&stage.client));
-    let mut high = waiting(&stage, hot(&stage.client).priority(1));
-    let refused = stage.world.run(hot(&stage.client).max_queue(3).acquire()).unwrap_err();
-    assert_eq!(refused.kind(), ErrorKind::QueueFull);
-    stage.world.advance(millis(30));
-    let Poll::Ready(late) = stage.world.poll_once(short.as_mut()) else { panic!("no limit") };
-    assert_eq!(late.unwrap_err().kind(), ErrorKind::Timeout);
-    assert!(stage.world.run(hot(&stage.client).try_acquire()).expect("an answer").is_none());
+fn local_waiters_respect_priority_timeout_and_queue_limit() {
+    let fixture = Fixture::new();
+    let (first, _) = start_cohort(&fixture, 0);
+    let mut short = start_waiting(&fixture, unfair_lock(&fixture.client).wait(millis(20)));
+    let mut low = start_waiting(&fixture, unfair_lock(&fixture.client));
+    let mut high = start_waiting(&fixture, unfair_lock(&fixture.client).priority(1));
+    let error =
+        fixture.runtime.run(unfair_lock(&fixture.client).max_queue(3).acquire()).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::QueueFull);
+    fixture.runtime.advance(millis(30));
+    let Poll::Ready(result) = fixture.runtime.poll_once(short.as_mut()) else {
+        panic!("the wait did not time out")
+    };
+    assert_eq!(result.unwrap_err().kind(), ErrorKind::Timeout);
+    assert!(
+        fixture
+            .runtime
+            .run(unfair_lock(&fixture.client).try_acquire())
+            .expect("store responds")
+            .is_none()
+    );
     drop(first);
-    let ahead = granted(&stage, &mut high);
-    assert!(is_waiting(&stage, &mut low));
+    let ahead = expect_granted(&fixture, &mut high);
+    assert!(is_waiting(&fixture, &mut low));
     drop(ahead);
-    assert!(granted(&stage, &mut low).is_held());
+    assert!(expect_granted(&fixture, &mut low).is_held());
 }
 
-/// The tenure is its holders' in turn, and a fixed term is not renewed for the next one either.
+/// The next holder expects renewal, so it needs its own lease.
 #[test]
-fn a_fixed_term_is_not_handed_on() {
-    let stage = Stage::new();
-    let first = stage.world.run(hot(&stage.client).acquire()).expect("free");
-    let mut term = waiting(&stage, hot(&stage.client).auto_renew(false));
-    let mut next = waiting(&stage, hot(&stage.client));
+fn non_renewing_lease_is_not_handed_off() {
+    let fixture = Fixture::new();
+    let first = fixture.runtime.run(unfair_lock(&fixture.client).acquire()).expect("lock is free");
+    let mut non_renewing = start_waiting(&fixture, unfair_lock(&fixture.client).auto_renew(false));
+    let mut next = start_waiting(&fixture, unfair_lock(&fixture.client));
     drop(first);
-    drop(granted(&stage, &mut term));
-    let next = granted(&stage, &mut next);
-    stage.world.advance(TTL * 2);
+    drop(expect_granted(&fixture, &mut non_renewing));
+    let next = expect_granted(&fixture, &mut next);
+    fixture.runtime.advance(TTL * 2);
     assert!(next.is_held(), "{:?}", next.lost_reason());
 }
 
-/// Hazard 46: a future may be there and not be polled, in a `select!` whose other branch is busy.
+/// A waiter's future may not be polled, for example in a `select!` whose other branch is busy.
 #[test]
-fn a_turn_that_nobody_looks_at_is_given_back() {
-    let stage = Stage::new();
-    let (lease, mut rest) = tenure(&stage, 1);
-    let mut far = waiting(&stage, stage.other.lock("hot").ttl(TTL));
+fn unaccepted_hand_off_is_released() {
+    let fixture = Fixture::new();
+    let (lease, mut rest) = start_cohort(&fixture, 1);
+    let mut remote = start_waiting(&fixture, fixture.other.lock("hot").ttl(TTL));
     drop(lease);
-    stage.world.advance(seconds(2));
-    let far = granted(&stage, &mut far);
-    assert!(is_waiting(&stage, &mut rest[0]), "two holders");
-    drop(far);
-    assert!(granted(&stage, &mut rest[0]).is_held());
+    fixture.runtime.advance(seconds(2));
+    let remote_lease = expect_granted(&fixture, &mut remote);
+    assert!(is_waiting(&fixture, &mut rest[0]), "two holders");
+    drop(remote_lease);
+    assert!(expect_granted(&fixture, &mut rest[0]).is_held());
 }
 
-/// One that goes before those who ask the store asks beside them.
 #[test]
-fn a_larger_priority_goes_first_in_the_store_too() {
-    let stage = Stage::new();
-    let far = stage.world.run(stage.other.lock("hot").ttl(TTL).acquire()).expect("free");
-    let mut low = waiting(&stage, hot(&stage.client));
-    let mut beside = waiting(&stage, hot(&stage.client));
-    assert_eq!(stage.view("hot").waiter_count, 1, "one asks for both");
-    let mut high = waiting(&stage, hot(&stage.client).priority(7));
-    assert_eq!(stage.view("hot").waiter_count, 2);
-    drop(far);
-    let ahead = granted(&stage, &mut high);
-    assert!(is_waiting(&stage, &mut low) && is_waiting(&stage, &mut beside));
+fn higher_priority_waiter_queues_separately_in_store() {
+    let fixture = Fixture::new();
+    let remote_lease =
+        fixture.runtime.run(fixture.other.lock("hot").ttl(TTL).acquire()).expect("lock is free");
+    let mut low = start_waiting(&fixture, unfair_lock(&fixture.client));
+    let mut second_low = start_waiting(&fixture, unfair_lock(&fixture.client));
+    assert_eq!(fixture.inspect("hot").waiter_count, 1, "both waiters share one queue entry");
+    let mut high = start_waiting(&fixture, unfair_lock(&fixture.client).priority(7));
+    assert_eq!(fixture.inspect("hot").waiter_count, 2);
+    drop(remote_lease);
+    let ahead = expect_granted(&fixture, &mut high);
+    assert!(is_waiting(&fixture, &mut low) && is_waiting(&fixture, &mut second_low));
     drop(ahead);
-    // One of the two was handed on, or the one in the store's queue was granted.
-    drop(granted(&stage, &mut low));
-    assert!(granted(&stage, &mut beside).is_held());
+    // The remaining waiters are granted by local hand-off or from the store's queue.
+    drop(expect_granted(&fixture, &mut low));
+    assert!(expect_granted(&fixture, &mut second_low).is_held());
 }
 
 #[test]
-fn who_wants_another_lease_asks_the_store_for_it() {
-    let stage = Stage::new();
-    for other in [hot(&stage.client).ttl(2 * TTL), hot(&stage.client).auto_renew(false)] {
-        let (first, _) = tenure(&stage, 0);
-        let stored = stage.holder("hot").expect("held").fencing_token;
-        let mut next = waiting(&stage, other);
+fn waiter_with_different_options_acquires_from_store() {
+    let fixture = Fixture::new();
+    for other in
+        [unfair_lock(&fixture.client).ttl(2 * TTL), unfair_lock(&fixture.client).auto_renew(false)]
+    {
+        let (first, _) = start_cohort(&fixture, 0);
+        let stored_token = fixture.holder("hot").expect("lock is held").fencing_token;
+        let mut next = start_waiting(&fixture, other);
         drop(first);
-        let next = granted(&stage, &mut next);
-        assert!(next.fencing_token() > stored);
+        let next = expect_granted(&fixture, &mut next);
+        assert!(next.fencing_token() > stored_token);
         drop(next);
-        stage.world.settle();
+        fixture.runtime.settle();
     }
 }
 
 #[test]
-fn what_has_no_cohort_is_refused() {
-    let stage = Stage::new();
-    let client = &stage.client;
-    let order = LockOptions { fair: false, ..LockOptions::default() };
-    let refused = |lock: Lock| {
-        let error = stage.world.run(lock.fair(false).acquire()).unwrap_err();
+fn unfair_mode_is_rejected_where_unsupported() {
+    let fixture = Fixture::new();
+    let client = &fixture.client;
+    let unfair = LockOptions { fair: false, ..LockOptions::default() };
+    let assert_unsupported = |lock: Lock| {
+        let error = fixture.runtime.run(lock.fair(false).acquire()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
         assert!(error.message().contains("fair=false on lock \"hot\""), "{error}");
     };
-    refused(client.rwlock("hot").read());
-    refused(client.semaphore("hot", 2).permits(1));
-    refused(client.lock("hot").owner(Owner::from_id(1)));
-    let all = client.multi_lock([hot(client), client.lock("cold")]);
-    assert_eq!(stage.world.run(all.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
-    let campaign = client.election("hot").campaign().options(order);
-    assert_eq!(stage.world.run(campaign.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
-    assert_eq!(stage.holder("hot"), None);
+    assert_unsupported(client.rwlock("hot").read());
+    assert_unsupported(client.semaphore("hot", 2).permits(1));
+    assert_unsupported(client.lock("hot").owner(Owner::from_id(1)));
+    let all = client.multi_lock([unfair_lock(client), client.lock("cold")]);
+    assert_eq!(fixture.runtime.run(all.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
+    let campaign = client.election("hot").campaign().options(unfair);
+    assert_eq!(fixture.runtime.run(campaign.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
+    assert_eq!(fixture.holder("hot"), None);
 }
 
-/// A writer that became a reader is not handed on: the next one would read where it is to write.
+/// The next holder needs an exclusive lease, but would get a shared one.
 #[test]
-fn what_was_downgraded_ends_with_its_lease() {
-    let stage = Stage::new();
-    let (first, mut rest) = tenure(&stage, 1);
-    stage.world.run(first.downgrade()).expect("a reader now");
-    assert_eq!(first.epoch(), stage.holder("hot").map(|holder| holder.fencing_token));
-    let beside = stage.world.run(stage.other.rwlock("hot").read().try_acquire()).expect("answered");
-    assert!(beside.is_some());
+fn downgraded_lease_is_not_handed_off() {
+    let fixture = Fixture::new();
+    let (first, mut rest) = start_cohort(&fixture, 1);
+    fixture.runtime.run(first.downgrade()).expect("downgraded");
+    assert_eq!(first.epoch(), fixture.holder("hot").map(|holder| holder.fencing_token));
+    let reader = fixture
+        .runtime
+        .run(fixture.other.rwlock("hot").read().try_acquire())
+        .expect("store responds");
+    assert!(reader.is_some());
     drop(first);
-    assert!(is_waiting(&stage, &mut rest[0]), "a writer among readers");
-    drop(beside);
-    assert!(granted(&stage, &mut rest[0]).is_held());
+    assert!(is_waiting(&fixture, &mut rest[0]), "a writer was granted alongside a reader");
+    drop(reader);
+    assert!(expect_granted(&fixture, &mut rest[0]).is_held());
 }
 
 #[test]
-fn the_end_of_the_client_ends_all_of_them() {
-    let stage = Stage::new();
-    let (first, mut rest) = tenure(&stage, 3);
+fn close_fails_all_local_waiters() {
+    let fixture = Fixture::new();
+    let (first, mut rest) = start_cohort(&fixture, 3);
     drop(first);
-    // One whose turn has come and who doesn't know yet, and two who wait.
-    assert!(stage.world.run(stage.client.close(seconds(5))));
+    // One waiter has been handed the lock but not polled yet. The other two are still queued.
+    assert!(fixture.runtime.run(fixture.client.close(seconds(5))));
     for acquire in &mut rest {
-        let Poll::Ready(refused) = stage.world.poll_once(acquire.as_mut()) else {
-            panic!("waits for a client that is no more")
+        let Poll::Ready(result) = fixture.runtime.poll_once(acquire.as_mut()) else {
+            panic!("still waiting after close")
         };
-        assert_eq!(refused.unwrap_err().kind(), ErrorKind::ShutDown);
+        assert_eq!(result.unwrap_err().kind(), ErrorKind::ShutDown);
     }
-    let view = stage.view("hot");
-    assert_eq!((view.holder, view.waiter_count), (None, 0));
+    let info = fixture.inspect("hot");
+    assert_eq!((info.holder, info.waiter_count), (None, 0));
 }
 
 #[test]
-fn the_end_of_the_process_ends_the_holder_and_refuses_the_rest() {
-    let stage = Stage::new();
-    let runtime = Arc::new(Runtime::new(stage.world.env()));
-    let options = ClientOptions { runtime: Some(Arc::clone(&runtime)), ..ClientOptions::default() };
-    let url = stage.client.url().expect("one").to_string();
-    let client = Client::with_options(&url, options).expect("a client");
-    let first = stage.world.run(hot(&client).acquire()).expect("free");
-    let (mut second, mut third) = (waiting(&stage, hot(&client)), waiting(&stage, hot(&client)));
+fn release_all_ends_lease_and_fails_local_waiters() {
+    let fixture = Fixture::new();
+    let client_runtime = Arc::new(Runtime::new(fixture.runtime.env()));
+    let options =
+        ClientOptions { runtime: Some(Arc::clone(&client_runtime)), ..ClientOptions::default() };
+    let url = fixture.client.url().expect("value exists").to_string();
+    let client = Client::with_options(&url, options).expect("client is created");
+    let first = fixture.runtime.run(unfair_lock(&client).acquire()).expect("lock is free");
+    let (mut second, mut third) = (
+        start_waiting(&fixture, unfair_lock(&client)),
+        start_waiting(&fixture, unfair_lock(&client)),
+    );
     drop(first);
-    let second = granted(&stage, &mut second);
-    assert!(stage.world.run(runtime.release_all(seconds(5))));
+    let second = expect_granted(&fixture, &mut second);
+    assert!(fixture.runtime.run(client_runtime.release_all(seconds(5))));
     assert_eq!(second.lost_reason(), Some(LostReason::Shutdown));
-    let Poll::Ready(refused) = stage.world.poll_once(third.as_mut()) else { panic!("waits") };
-    assert_eq!(refused.unwrap_err().kind(), ErrorKind::ShutDown);
-    assert_eq!(stage.holder("hot"), None);
+    let Poll::Ready(result) = fixture.runtime.poll_once(third.as_mut()) else {
+        panic!("still waiting after release_all")
+    };
+    assert_eq!(result.unwrap_err().kind(), ErrorKind::ShutDown);
+    assert_eq!(fixture.holder("hot"), None);
     drop(second);
-    // Exit hooks of others may take locks.
-    assert!(stage.world.run(hot(&client).acquire()).expect("free").is_held());
+    // Other exit hooks can still acquire locks.
+    assert!(fixture.runtime.run(unfair_lock(&client).acquire()).expect("lock is free").is_held());
 }
 
-/// What happens between two polls of the future that is to be dropped.
+/// An event between two polls of the future that is dropped.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Event {
     Release,
-    Late,
-    Evict,
-    Beat,
+    ExceedTimeLimit,
+    ForceRelease,
+    Renewal,
 }
 
-/// Hazards 25 and 46: dropped at any await, whatever happened before, a waiter leaves no trace, and what it
-/// was handed is the next one's.
+/// A waiter that is dropped at any await point leaves nothing behind.
 #[test]
-fn an_acquire_dropped_anywhere_hands_its_turn_on() {
-    use Event::{Beat, Evict, Late, Release};
+fn dropped_acquire_passes_hand_off_to_next_waiter() {
+    use Event::{ExceedTimeLimit, ForceRelease, Release, Renewal};
     let histories: &[&[Event]] = &[
         &[],
         &[Release],
-        &[Late, Release],
-        &[Evict, Beat],
-        &[Release, Beat],
-        &[Late, Release, Beat],
-        &[Beat, Release],
+        &[ExceedTimeLimit, Release],
+        &[ForceRelease, Renewal],
+        &[Release, Renewal],
+        &[ExceedTimeLimit, Release, Renewal],
+        &[Renewal, Release],
     ];
     let mut drops = 0;
     for history in histories {
-        for far in [false, true] {
-            for late in [false, true] {
+        for with_remote in [false, true] {
+            for after_event in [false, true] {
                 for polls in 0..=history.len() + 2 {
-                    drop_one(history, far, late, polls);
+                    drop_acquire_after(history, with_remote, after_event, polls);
                     drops += 1;
                 }
             }
@@ -381,56 +420,66 @@ fn an_acquire_dropped_anywhere_hands_its_turn_on() {
     println!("{drops} drops");
 }
 
-fn drop_one(history: &[Event], far: bool, late: bool, polls: usize) {
-    let stage = Stage::new();
-    let (first, _) = tenure(&stage, 0);
+fn drop_acquire_after(history: &[Event], with_remote: bool, after_event: bool, polls: usize) {
+    let fixture = Fixture::new();
+    let (first, _) = start_cohort(&fixture, 0);
     let mut holder = Some(first);
-    let mut dropped: Acquire = Box::pin(hot(&stage.client).acquire());
-    let remote = far.then(|| waiting(&stage, stage.other.lock("hot").ttl(TTL)));
-    let mut behind: Option<Acquire> = None;
+    let mut dropped: AcquireFuture = Box::pin(unfair_lock(&fixture.client).acquire());
+    let remote = with_remote.then(|| start_waiting(&fixture, fixture.other.lock("hot").ttl(TTL)));
+    let mut behind: Option<AcquireFuture> = None;
     for poll in 0..polls {
-        let done = stage.world.poll_once(dropped.as_mut());
-        behind.get_or_insert_with(|| waiting(&stage, hot(&stage.client)));
+        let done = fixture.runtime.poll_once(dropped.as_mut());
+        behind.get_or_insert_with(|| start_waiting(&fixture, unfair_lock(&fixture.client)));
         if let Poll::Ready(lease) = done {
             drop(lease.expect("granted"));
             break;
         }
-        if poll + 1 == polls && !late {
+        if poll + 1 == polls && !after_event {
             break;
         }
         match history.get(poll) {
             Some(Event::Release) => drop(holder.take()),
-            Some(Event::Late) => stage.world.advance(millis(60)),
-            Some(Event::Evict) => {
-                stage.world.run(stage.other.force_release("hot", &why())).expect("an answer");
+            Some(Event::ExceedTimeLimit) => fixture.runtime.advance(millis(60)),
+            Some(Event::ForceRelease) => {
+                fixture
+                    .runtime
+                    .run(fixture.other.force_release("hot", &force_options()))
+                    .expect("store responds");
             }
-            Some(Event::Beat) => stage.world.advance(seconds(15)),
+            Some(Event::Renewal) => fixture.runtime.advance(seconds(15)),
             None => {}
         }
-        stage.world.settle();
+        fixture.runtime.settle();
     }
     drop(dropped);
-    let case = format!("{history:?}, far {far}, late {late}, {polls} polls");
-    stage.world.settle();
+    let case = format!(
+        "{history:?}, remote waiter {with_remote}, after event {after_event}, {polls} polls"
+    );
+    fixture.runtime.settle();
     drop(holder);
-    stage.world.settle();
-    let mut rest: Vec<Acquire> = remote.into_iter().chain(behind).collect();
+    fixture.runtime.settle();
+    let mut rest: Vec<AcquireFuture> = remote.into_iter().chain(behind).collect();
     for _ in 0..8 {
-        rest.retain_mut(|acquire| match stage.world.poll_once(acquire.as_mut()) {
+        rest.retain_mut(|acquire| match fixture.runtime.poll_once(acquire.as_mut()) {
             Poll::Pending => true,
             Poll::Ready(lease) => {
                 assert!(lease.expect("granted").is_held(), "{case}");
                 false
             }
         });
-        stage.world.advance(seconds(5));
+        fixture.runtime.advance(seconds(5));
     }
     assert!(rest.is_empty(), "{case}: {} were not granted", rest.len());
-    let view = stage.view("hot");
-    assert_eq!((view.holder, view.waiter_count), (None, 0), "{case}: an orphan");
-    stage.world.advance(seconds(120));
-    let view = stage.view("hot");
-    assert_eq!((view.holder, view.waiter_count), (None, 0), "{case}: something came late");
-    let next = stage.world.run(hot(&stage.client).try_acquire()).expect("an answer");
-    assert!(next.is_some(), "{case}: its cohort believes in a holder");
+    let info = fixture.inspect("hot");
+    assert_eq!((info.holder, info.waiter_count), (None, 0), "{case}: orphaned lease or waiter");
+    fixture.runtime.advance(seconds(120));
+    let info = fixture.inspect("hot");
+    assert_eq!(
+        (info.holder, info.waiter_count),
+        (None, 0),
+        "{case}: a delayed request took effect"
+    );
+    let next =
+        fixture.runtime.run(unfair_lock(&fixture.client).try_acquire()).expect("store responds");
+    assert!(next.is_some(), "{case}: the cohort still records a holder");
 }

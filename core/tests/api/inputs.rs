@@ -1,15 +1,15 @@
-//! Bad input gives a typed error that names the input, and does nothing.
+//! Invalid input has no effect, and causes a typed error that names the input.
 
 use std::time::Duration;
 
 use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, WaitTimeout, block_on};
 
 fn client() -> Client {
-    Client::connect("memory://").expect("a client")
+    Client::connect("memory://").expect("client is created")
 }
 
 #[test]
-fn wrong_urls_are_refused_by_the_part_that_is_wrong() {
+fn invalid_url_error_names_the_invalid_part() {
     use ErrorKind::{InvalidInput, Unsupported};
     let table: &[(&str, ErrorKind, &str)] = &[
         ("", InvalidInput, "scheme"),
@@ -37,16 +37,15 @@ fn wrong_urls_are_refused_by_the_part_that_is_wrong() {
         ("mysql://localhost/db", Unsupported, "mysql"),
         ("zookeeper://localhost", Unsupported, "zookeeper"),
     ];
-    for (url, kind, names) in table {
+    for (url, kind, expected) in table {
         let error = Client::connect(url).expect_err(url);
         assert_eq!(error.kind(), *kind, "{url:?}: {error:?}");
-        assert!(error.message().contains(names), "{url:?}: {error} should name {names:?}");
+        assert!(error.message().contains(expected), "{url:?}: {error} should name {expected:?}");
     }
 }
 
-/// No password in any error.
 #[test]
-fn secrets_in_a_url_are_never_shown() {
+fn url_secrets_are_never_shown() {
     let urls = [
         "nonsense://user:canary@host/x",
         "redis://user:canary@host:notaport/0",
@@ -60,77 +59,78 @@ fn secrets_in_a_url_are_never_shown() {
         "sqlite:///x?key=canary",
     ];
     for url in urls {
-        let all = match Client::connect(url) {
+        let output = match Client::connect(url) {
             Ok(client) => format!("{client:?}"),
             Err(error) => {
                 format!("{error} {error:?} {:?} {}", error.causes(), error.message())
             }
         };
-        assert!(!all.contains("canary"), "{url} is shown as {all}");
+        assert!(!output.contains("canary"), "{url} is shown as {output}");
     }
 }
 
-/// As one that wants TLS does, and many a server that is no Redis.
+/// Servers that require TLS disconnect like this, as do many servers that are not Redis.
 #[test]
-#[allow(clippy::disallowed_methods, reason = "another program, here for the test's sake")]
-fn a_server_that_hangs_up_on_the_greeting_is_named() {
-    let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("redis://{}", server.local_addr().expect("an address"));
+#[allow(clippy::disallowed_methods, reason = "a thread runs the fake server")]
+fn disconnect_during_handshake_suggests_tls() {
+    let server = std::net::TcpListener::bind("127.0.0.1:0").expect("bind succeeds");
+    let url = format!("redis://{}", server.local_addr().expect("socket is bound"));
     std::thread::spawn(move || server.incoming().for_each(drop));
-    let client = Client::connect(&url).expect("a client");
-    let error = block_on(client.ping()).expect_err("nobody answers");
+    let client = Client::connect(&url).expect("client is created");
+    let error = block_on(client.ping()).expect_err("server disconnects");
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable);
     let text = error.to_string();
     assert!(text.contains(&url) && text.contains("rediss://"), "{text}");
 }
 
-/// As Kvrocks does where it is not told otherwise. Its pushes would be taken for answers.
+/// Kvrocks stays on RESP2 by default. Its notifications would be mistaken for replies.
 #[test]
-#[allow(clippy::disallowed_methods, reason = "another program, here for the test's sake")]
-fn a_server_that_stays_in_an_older_protocol_is_refused() {
+#[allow(clippy::disallowed_methods, reason = "a thread runs the fake server")]
+fn server_without_resp3_is_rejected() {
     use std::io::{Read, Write};
-    let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let url = format!("redis://{}", server.local_addr().expect("an address"));
+    let server = std::net::TcpListener::bind("127.0.0.1:0").expect("bind succeeds");
+    let url = format!("redis://{}", server.local_addr().expect("socket is bound"));
     std::thread::spawn(move || {
-        for link in server.incoming() {
-            let mut link = link.expect("a connection");
+        for stream in server.incoming() {
+            let mut stream = stream.expect("accept succeeds");
             let mut buffer = [0; 1024];
-            while let Ok(len @ 1..) = link.read(&mut buffer) {
+            while let Ok(len @ 1..) = stream.read(&mut buffer) {
                 // One reply per command of the pipeline.
                 for _ in buffer[..len].iter().filter(|byte| **byte == b'*') {
-                    let _ = link
+                    let _ = stream
                         .write_all(b"*4\r\n$6\r\nserver\r\n$5\r\nredis\r\n$5\r\nproto\r\n:2\r\n");
                 }
             }
         }
     });
-    let error = block_on(Client::connect(&url).expect("a client").ping()).expect_err("refused");
+    let error =
+        block_on(Client::connect(&url).expect("client is created").ping()).expect_err("rejected");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
     assert!(error.message().contains("with RESP3"), "{error}");
 }
 
 #[test]
-fn a_password_that_is_not_encoded_is_explained() {
-    let error = Client::connect("rediss://user:ab/canary=@host:6380").expect_err("no URL");
+fn unencoded_password_error_explains_encoding() {
+    let error = Client::connect("rediss://user:ab/canary=@host:6380").expect_err("invalid URL");
     assert!(error.message().contains("write / as %2F"), "{error}");
     assert!(!format!("{error:?}").contains("canary"), "{error:?}");
 }
 
 #[test]
-fn wrong_names_are_refused() {
+fn invalid_names_are_rejected() {
     let client = client();
     let long = "x".repeat(64 * 1024);
     let just_too_long = format!("{}é", "x".repeat(1023));
     for name in ["", &long, &just_too_long] {
         for error in [
-            block_on(client.lock(name).acquire()).expect_err("a wrong name"),
-            block_on(client.lock(name).try_acquire()).expect_err("a wrong name"),
-            client.lock(name).acquire_blocking().expect_err("a wrong name"),
-            block_on(client.inspect(name)).expect_err("a wrong name"),
+            block_on(client.lock(name).acquire()).expect_err("invalid name"),
+            block_on(client.lock(name).try_acquire()).expect_err("invalid name"),
+            client.lock(name).acquire_blocking().expect_err("invalid name"),
+            block_on(client.inspect(name)).expect_err("invalid name"),
         ] {
             assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
             assert!(error.message().contains("1 to 1,024 bytes"), "{error}");
-            assert!(error.message().len() < 400, "the error doesn't repeat 64 KiB");
+            assert!(error.message().len() < 400, "a long name is truncated");
         }
     }
     let error = client.lock("x".repeat(2000)).acquire_blocking().expect_err("too long");
@@ -138,20 +138,20 @@ fn wrong_names_are_refused() {
 }
 
 #[test]
-fn odd_names_are_allowed() {
+fn unusual_names_are_allowed() {
     let client = client();
     let longest = "x".repeat(1024);
     for name in ["\0", "\n", "\u{1b}[2J", "🔒", " ", "a/b", "\u{202e}", longest.as_str()] {
-        let lease = client.lock(name).acquire_blocking().expect("any code points");
+        let lease = client.lock(name).acquire_blocking().expect("any code point is allowed");
         assert_eq!(lease.name().as_str(), name);
     }
-    // A terminal must not obey a lock's name.
-    let lease = client.lock("\u{1b}[2J").acquire_blocking().expect("free");
+    // Escape sequences in a name must not reach a terminal.
+    let lease = client.lock("\u{1b}[2J").acquire_blocking().expect("lock is free");
     assert!(!format!("{lease:?} {}", lease.name()).contains('\u{1b}'));
 }
 
 #[test]
-fn wrong_options_are_refused_by_name_and_value() {
+fn invalid_option_error_names_option_and_value() {
     let client = client();
     let year = Duration::from_secs(365 * 24 * 3600);
     let options = LockOptions::default;
@@ -167,21 +167,21 @@ fn wrong_options_are_refused_by_name_and_value() {
         (LockOptions { max_hold: Some(Duration::MAX), ..options() }, "max_hold is"),
         (LockOptions { note: "n".repeat(257), ..options() }, "257 bytes"),
     ];
-    for (wrong, names) in table {
-        let lock = client.lock("options").options(wrong.clone());
-        let error = lock.acquire_blocking().expect_err("a wrong option");
-        assert_eq!(error.kind(), ErrorKind::InvalidInput, "{wrong:?}: {error:?}");
-        assert!(error.message().contains(names), "{error} should say {names:?}");
-        let with = ClientOptions { defaults: wrong, ..ClientOptions::default() };
-        let error = Client::with_options("memory://", with).expect_err("a wrong default");
+    for (invalid, expected) in table {
+        let lock = client.lock("options").options(invalid.clone());
+        let error = lock.acquire_blocking().expect_err("invalid option");
+        assert_eq!(error.kind(), ErrorKind::InvalidInput, "{invalid:?}: {error:?}");
+        assert!(error.message().contains(expected), "{error} should contain {expected:?}");
+        let client_options = ClientOptions { defaults: invalid, ..ClientOptions::default() };
+        let error = Client::with_options("memory://", client_options).expect_err("invalid default");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     }
-    let view = block_on(client.inspect("options")).expect("a view");
-    assert!(view.holder.is_none() && view.waiter_count == 0, "a refusal does nothing");
+    let info = block_on(client.inspect("options")).expect("inspect succeeds");
+    assert!(info.holder.is_none() && info.waiter_count == 0, "a rejected call has no effect");
 }
 
 #[test]
-fn the_bounds_themselves_are_allowed() {
+fn boundary_values_are_allowed() {
     let client = client();
     let year = Duration::from_secs(365 * 24 * 3600);
     let options = LockOptions {
@@ -198,10 +198,12 @@ fn the_bounds_themselves_are_allowed() {
 }
 
 #[test]
-fn seconds_of_other_languages_are_checked() {
-    for wrong in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -1.0, -0.001, 1e300, 2_f64.powi(64)] {
-        let error = leasehold::options::duration_from_secs("ttl", wrong).expect_err("no duration");
-        assert_eq!(error.kind(), ErrorKind::InvalidInput, "{wrong}: {error:?}");
+fn float_seconds_are_validated() {
+    for invalid in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -1.0, -0.001, 1e300, 2_f64.powi(64)]
+    {
+        let error =
+            leasehold::options::duration_from_secs("ttl", invalid).expect_err("invalid duration");
+        assert_eq!(error.kind(), ErrorKind::InvalidInput, "{invalid}: {error:?}");
         assert!(error.message().starts_with("ttl is"), "{error}");
     }
     let half = leasehold::options::duration_from_secs("ttl", 0.5).expect("half a second");
@@ -211,7 +213,7 @@ fn seconds_of_other_languages_are_checked() {
 
 #[test]
 fn names_of_internal_records_are_rejected() {
-    let client = Client::connect("memory://").expect("a client");
+    let client = Client::connect("memory://").expect("client is created");
     let name = "leasehold:{a}:s:victim";
     let errors = [
         client.lock(name).acquire_blocking().err(),

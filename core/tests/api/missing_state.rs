@@ -9,28 +9,28 @@ use leasehold::store::{ForceReleaseOptions, KvEntry, KvStore};
 use leasehold::{ErrorKind, Name};
 use leasehold_testkit::VirtualRuntime;
 
-use crate::common::counting::{Counting, counted, over};
+use crate::common::instrumented::{InstrumentedStore, client_for, instrumented_client};
 use crate::common::seconds;
 
 const TTL: Duration = seconds(10);
 
-fn record(world: &VirtualRuntime, store: &Counting, name: &str) -> Option<KvEntry> {
-    world.run(store.get(&Name::new(name).expect("a name"))).expect("a response")
+fn record(runtime: &VirtualRuntime, store: &InstrumentedStore, name: &str) -> Option<KvEntry> {
+    runtime.run(store.get(&Name::new(name).expect("valid name"))).expect("store responds")
 }
 
 /// Deletes a record, as a store does that loses its data.
-fn lose(world: &VirtualRuntime, store: &Counting, name: &str) {
-    let version = record(world, store, name).expect("a record").version;
-    let name = Name::new(name).expect("a name");
-    let deleted = world.run(store.compare_and_set(&name, version, b"", Some(Duration::ZERO)));
-    assert!(deleted.expect("a response").0);
+fn lose(runtime: &VirtualRuntime, store: &InstrumentedStore, name: &str) {
+    let version = record(runtime, store, name).expect("record exists").version;
+    let name = Name::new(name).expect("valid name");
+    let deleted = runtime.run(store.compare_and_set(&name, version, b"", Some(Duration::ZERO)));
+    assert!(deleted.expect("store responds").0);
 }
 
 /// Polls `call` until it has done everything that it can without waiting.
-fn start<T>(world: &VirtualRuntime, call: &mut (impl Future<Output = T> + Unpin)) {
+fn start<T>(runtime: &VirtualRuntime, call: &mut (impl Future<Output = T> + Unpin)) {
     for _ in 0..20 {
-        assert!(world.poll_once(std::pin::Pin::new(&mut *call)).is_pending());
-        world.advance(Duration::from_millis(5));
+        assert!(runtime.poll_once(std::pin::Pin::new(&mut *call)).is_pending());
+        runtime.advance(Duration::from_millis(5));
     }
 }
 
@@ -38,112 +38,126 @@ fn start<T>(world: &VirtualRuntime, call: &mut (impl Future<Output = T> + Unpin)
 fn a_lost_latch_does_not_open() {
     for pause in [Duration::ZERO, seconds(56), seconds(7200)] {
         for recreated in [false, true] {
-            let (world, store, client) = counted();
-            world.run(client.count_down_latch("ready", 5).count_down(1)).expect("counted");
+            let (runtime, store, client) = instrumented_client();
+            runtime
+                .run(client.count_down_latch("ready", 5).count_down(1))
+                .expect("count_down succeeds");
             let latch = client.count_down_latch("ready", 5);
             let mut wait = Box::pin(latch.wait(Some(seconds(10_000))));
-            start(&world, &mut wait);
-            lose(&world, &store, "ready");
-            world.pause(pause);
+            start(&runtime, &mut wait);
+            lose(&runtime, &store, "ready");
+            runtime.pause(pause);
             if recreated {
-                world.run(client.count_down_latch("ready", 5).count_down(5)).expect("a new latch");
+                runtime
+                    .run(client.count_down_latch("ready", 5).count_down(5))
+                    .expect("a new latch");
             }
-            assert_eq!(world.run(wait).expect_err("unknown").kind(), ErrorKind::StateLost);
+            assert_eq!(runtime.run(wait).expect_err("state is lost").kind(), ErrorKind::StateLost);
         }
     }
 }
 
 #[test]
 fn a_latch_object_notices_a_loss_between_calls() {
-    let (world, store, client) = counted();
+    let (runtime, store, client) = instrumented_client();
     let latch = client.count_down_latch("ready", 5);
-    world.run(latch.count_down(1)).expect("counted");
-    lose(&world, &store, "ready");
-    assert_eq!(world.run(latch.count_down(1)).expect_err("lost").kind(), ErrorKind::StateLost);
-    assert_eq!(world.run(latch.count_down(1)).expect("a new latch"), 4);
-    lose(&world, &store, "ready");
-    assert_eq!(world.run(latch.count()).expect_err("lost").kind(), ErrorKind::StateLost);
+    runtime.run(latch.count_down(1)).expect("count_down succeeds");
+    lose(&runtime, &store, "ready");
+    assert_eq!(runtime.run(latch.count_down(1)).expect_err("lost").kind(), ErrorKind::StateLost);
+    assert_eq!(runtime.run(latch.count_down(1)).expect("a new latch"), 4);
+    lose(&runtime, &store, "ready");
+    assert_eq!(runtime.run(latch.count()).expect_err("lost").kind(), ErrorKind::StateLost);
 }
 
 #[test]
 fn a_latch_object_can_be_reused_after_the_retention() {
-    let (world, _, client) = counted();
+    let (runtime, _, client) = instrumented_client();
     let [first, second] =
         [(); 2].map(|()| client.count_down_latch("daily", 2).retention(seconds(60)));
     for _ in 0..2 {
-        assert_eq!(world.run(first.count_down(1)).expect("counted"), 1);
-        assert_eq!(world.run(second.count_down(1)).expect("counted"), 0);
-        world.advance(seconds(61));
+        assert_eq!(runtime.run(first.count_down(1)).expect("count_down succeeds"), 1);
+        assert_eq!(runtime.run(second.count_down(1)).expect("count_down succeeds"), 0);
+        runtime.advance(seconds(61));
     }
 }
 
 #[test]
 fn a_lost_barrier_lets_no_member_leave() {
     for recreated in [false, true] {
-        let (world, store, client) = counted();
+        let (runtime, store, client) = instrumented_client();
         let barrier = client.double_barrier("step", 2);
         let both = async { tokio::join!(barrier.enter(None), barrier.enter(None)) };
-        let (first, second) = world.run(both);
-        let (first, _still_inside) = (first.expect("full"), second.expect("full"));
+        let (first, second) = runtime.run(both);
+        let (first, _still_inside) =
+            (first.expect("barrier is full"), second.expect("barrier is full"));
         let mut leave = Box::pin(first.leave(None));
-        start(&world, &mut leave);
-        lose(&world, &store, "step");
+        start(&runtime, &mut leave);
+        lose(&runtime, &store, "step");
         let mut newcomer = Box::pin(barrier.enter(None));
         if recreated {
-            start(&world, &mut newcomer);
+            start(&runtime, &mut newcomer);
         }
-        assert_eq!(world.run(leave).expect_err("unknown").kind(), ErrorKind::StateLost);
+        assert_eq!(runtime.run(leave).expect_err("state is lost").kind(), ErrorKind::StateLost);
     }
 }
 
 #[test]
 fn a_member_that_waits_to_enter_notices_a_lost_barrier() {
-    let (world, store, client) = counted();
+    let (runtime, store, client) = instrumented_client();
     let barrier = client.double_barrier("step", 2);
     let mut enter = Box::pin(barrier.enter(Some(seconds(60))));
-    start(&world, &mut enter);
-    lose(&world, &store, "step");
-    assert_eq!(world.run(enter).expect_err("unknown").kind(), ErrorKind::StateLost);
+    start(&runtime, &mut enter);
+    lose(&runtime, &store, "step");
+    assert_eq!(runtime.run(enter).expect_err("state is lost").kind(), ErrorKind::StateLost);
 }
 
 #[test]
 fn an_observer_does_not_take_a_lost_record_for_a_resignation() {
-    let (world, store, client) = counted();
+    let (runtime, store, client) = instrumented_client();
     let election = client.election("primary");
-    let _leadership = world.run(election.campaign().ttl(TTL).value("a").acquire()).expect("free");
+    let _leadership =
+        runtime.run(election.campaign().ttl(TTL).value("a").acquire()).expect("lock is free");
     let mut observer = election.observe();
-    assert!(world.run(observer.next()).expect("a response").is_some());
+    assert!(runtime.run(observer.next()).expect("store responds").is_some());
 
     // The lock is still held, so the leader is known, and it restores its record.
-    lose(&world, &store, "primary");
+    lose(&runtime, &store, "primary");
     let mut next = Box::pin(observer.next());
-    start(&world, &mut next);
-    world.advance(TTL);
-    start(&world, &mut next);
-    assert_eq!(world.run(election.leader()).expect("a response").expect("restored").value, b"a");
+    start(&runtime, &mut next);
+    runtime.advance(TTL);
+    start(&runtime, &mut next);
+    assert_eq!(
+        runtime.run(election.leader()).expect("store responds").expect("restored").value,
+        b"a"
+    );
 
-    lose(&world, &store, "primary");
-    world
+    lose(&runtime, &store, "primary");
+    runtime
         .run(client.force_release("primary", &ForceReleaseOptions::because("data loss")))
-        .expect("a response");
-    assert_eq!(world.run(next).expect_err("unknown").kind(), ErrorKind::StateLost);
-    assert_eq!(world.run(observer.next()).expect("it continues"), None);
+        .expect("store responds");
+    assert_eq!(runtime.run(next).expect_err("state is lost").kind(), ErrorKind::StateLost);
+    assert_eq!(runtime.run(observer.next()).expect("it continues"), None);
 }
 
 #[test]
 fn records_last_as_long_as_a_participant_and_then_expire() {
-    let (world, shared) = (VirtualRuntime::new(0), Arc::default());
-    let [store, admin] = [(); 2].map(|()| Arc::new(Counting::with(&world, &shared)));
-    let client = over(&world, &store);
-    let _leader = world.run(client.election("led").campaign().ttl(TTL).acquire()).expect("free");
-    let _member = world.run(client.double_barrier("step", 1).ttl(TTL).enter(None)).expect("alone");
-    let exist = || ["led", "step"].map(|name| record(&world, &admin, name).is_some());
+    let (runtime, shared) = (VirtualRuntime::new(0), Arc::default());
+    let [store, admin] =
+        [(); 2].map(|()| Arc::new(InstrumentedStore::with_shared(&runtime, &shared)));
+    let client = client_for(&runtime, &store);
+    let _leader = runtime
+        .run(client.election("election").campaign().ttl(TTL).acquire())
+        .expect("lock is free");
+    let _member = runtime
+        .run(client.double_barrier("step", 1).ttl(TTL).enter(None))
+        .expect("barrier is full");
+    let exist = || ["election", "step"].map(|name| record(&runtime, &admin, name).is_some());
     for _ in 0..60 {
-        world.advance(TTL);
+        runtime.advance(TTL);
         assert_eq!(exist(), [true; 2]);
     }
-    // To the store, a participant that is never heard from again has crashed.
-    store.silent.store(true, Ordering::Relaxed);
-    world.advance(3 * TTL + seconds(61));
+    // The store cannot distinguish an unreachable participant from a crashed one.
+    store.unresponsive.store(true, Ordering::Relaxed);
+    runtime.advance(3 * TTL + seconds(61));
     assert_eq!(exist(), [false; 2]);
 }

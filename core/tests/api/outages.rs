@@ -9,13 +9,14 @@ use std::time::Duration;
 use leasehold::{Batcher, Client, ErrorKind, Result};
 use leasehold_testkit::VirtualRuntime;
 
-use crate::common::counting::{Counting, counted};
+use crate::common::instrumented::{InstrumentedStore, instrumented_client};
 use crate::common::{millis, seconds};
 
 type Call = Pin<Box<dyn Future<Output = Result<()>>>>;
 
-/// The two kinds of outage: requests fail immediately, or are never answered.
-const OUTAGES: [fn(&Counting) -> &AtomicBool; 2] = [|store| &store.away, |store| &store.silent];
+/// The two kinds of outage: requests fail immediately, or never complete.
+const OUTAGES: [fn(&InstrumentedStore) -> &AtomicBool; 2] =
+    [|store| &store.unavailable, |store| &store.unresponsive];
 
 /// Every call that takes a wait. Each succeeds immediately on a healthy store.
 fn calls(client: &Client, wait: Duration) -> Vec<(&'static str, Call)> {
@@ -24,7 +25,7 @@ fn calls(client: &Client, wait: Duration) -> Vec<(&'static str, Call)> {
     }
     let (latch, barrier) =
         (client.count_down_latch("latch", 1), client.double_barrier("barrier", 1));
-    let batcher = Batcher::new(client, 10, millis(1)).expect("a batcher");
+    let batcher = Batcher::new(client, 10, millis(1)).expect("batcher is created");
     let batched = client.lock("batched").wait(wait);
     vec![
         ("lock", call(client.lock("lock").wait(wait).acquire())),
@@ -40,29 +41,29 @@ fn calls(client: &Client, wait: Duration) -> Vec<(&'static str, Call)> {
     ]
 }
 
-/// Polls `call` while `span` passes.
-fn poll_for(world: &VirtualRuntime, call: &mut Call, span: Duration) -> Poll<Result<()>> {
-    let end = world.now() + span;
+/// Polls `call` until it completes or `duration` has passed.
+fn poll_for(runtime: &VirtualRuntime, call: &mut Call, duration: Duration) -> Poll<Result<()>> {
+    let end = runtime.now() + duration;
     loop {
-        let polled = world.poll_once(call.as_mut());
-        if polled.is_ready() || world.now() >= end {
+        let polled = runtime.poll_once(call.as_mut());
+        if polled.is_ready() || runtime.now() >= end {
             return polled;
         }
-        world.advance(millis(50));
+        runtime.advance(millis(50));
     }
 }
 
 #[test]
 fn a_wait_outlasts_an_outage() {
     for outage in OUTAGES {
-        let (world, store, client) = counted();
-        world.run(client.count_down_latch("latch", 1).count_down(1)).expect("the store is up");
+        let (runtime, store, client) = instrumented_client();
+        runtime.run(client.count_down_latch("latch", 1).count_down(1)).expect("the store is up");
         for (name, mut call) in calls(&client, seconds(600)) {
             outage(&store).store(true, Ordering::Relaxed);
-            let during = poll_for(&world, &mut call, seconds(60));
+            let during = poll_for(&runtime, &mut call, seconds(60));
             assert!(during.is_pending(), "{name}: {during:?}");
             outage(&store).store(false, Ordering::Relaxed);
-            let after = poll_for(&world, &mut call, seconds(7));
+            let after = poll_for(&runtime, &mut call, seconds(7));
             assert!(matches!(after, Poll::Ready(Ok(()))), "{name}: {after:?}");
         }
     }
@@ -71,15 +72,15 @@ fn a_wait_outlasts_an_outage() {
 #[test]
 fn a_wait_that_expires_in_an_outage_reports_the_outage() {
     for outage in OUTAGES {
-        let (world, store, client) = counted();
-        world.run(client.ping()).expect("the store is up");
+        let (runtime, store, client) = instrumented_client();
+        runtime.run(client.ping()).expect("the store is up");
         outage(&store).store(true, Ordering::Relaxed);
         for (name, call) in calls(&client, seconds(20)) {
-            let start = world.now();
-            let error = world.run(call).expect_err(name);
+            let start = runtime.now();
+            let error = runtime.run(call).expect_err(name);
             assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{name}: {error:?}");
-            let took = world.now().since(start);
-            assert!((seconds(20)..seconds(21)).contains(&took), "{name} took {took:?}");
+            let elapsed = runtime.now().since(start);
+            assert!((seconds(20)..seconds(21)).contains(&elapsed), "{name} took {elapsed:?}");
         }
     }
 }
@@ -88,15 +89,15 @@ fn a_wait_that_expires_in_an_outage_reports_the_outage() {
 fn a_client_that_never_reached_its_store_fails_within_seconds() {
     for outage in OUTAGES {
         for index in 0.. {
-            let (world, store, client) = counted();
+            let (runtime, store, client) = instrumented_client();
             outage(&store).store(true, Ordering::Relaxed);
             let Some((name, call)) = calls(&client, seconds(600)).into_iter().nth(index) else {
                 break;
             };
-            let start = world.now();
-            let error = world.run(call).expect_err(name);
+            let start = runtime.now();
+            let error = runtime.run(call).expect_err(name);
             assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{name}: {error:?}");
-            assert!(world.now().since(start) < seconds(6), "{name}");
+            assert!(runtime.now().since(start) < seconds(6), "{name}");
         }
     }
 }
@@ -104,31 +105,32 @@ fn a_client_that_never_reached_its_store_fails_within_seconds() {
 #[test]
 fn a_queued_waiter_outlasts_an_outage_and_reports_one_that_does_not_end() {
     for outage in OUTAGES {
-        let (world, store, client) = counted();
-        let holder = world.run(client.lock("a").ttl(seconds(3600)).acquire()).expect("free");
+        let (runtime, store, client) = instrumented_client();
+        let holder =
+            runtime.run(client.lock("a").ttl(seconds(3600)).acquire()).expect("lock is free");
         let waiter = |wait| -> Call {
             let acquire = client.lock("a").wait(wait).acquire();
             Box::pin(async { acquire.await.map(drop) })
         };
         let (mut short, mut long) = (waiter(seconds(30)), waiter(seconds(600)));
-        assert!(poll_for(&world, &mut short, seconds(1)).is_pending());
-        assert!(poll_for(&world, &mut long, seconds(1)).is_pending());
+        assert!(poll_for(&runtime, &mut short, seconds(1)).is_pending());
+        assert!(poll_for(&runtime, &mut long, seconds(1)).is_pending());
         outage(&store).store(true, Ordering::Relaxed);
-        assert_eq!(world.run(short).expect_err("down").kind(), ErrorKind::StoreUnavailable);
-        assert!(poll_for(&world, &mut long, seconds(60)).is_pending());
+        assert_eq!(runtime.run(short).expect_err("down").kind(), ErrorKind::StoreUnavailable);
+        assert!(poll_for(&runtime, &mut long, seconds(60)).is_pending());
         outage(&store).store(false, Ordering::Relaxed);
         drop(holder);
-        assert!(matches!(poll_for(&world, &mut long, seconds(7)), Poll::Ready(Ok(()))));
+        assert!(matches!(poll_for(&runtime, &mut long, seconds(7)), Poll::Ready(Ok(()))));
     }
 }
 
 #[test]
 fn a_timeout_after_an_outage_has_ended_is_a_timeout() {
-    let (world, store, client) = counted();
-    let _holder = world.run(client.lock("a").acquire()).expect("free");
-    store.away.store(true, Ordering::Relaxed);
-    world.run(client.lock("a").try_acquire()).expect_err("down");
-    store.away.store(false, Ordering::Relaxed);
-    let error = world.run(client.lock("a").wait(seconds(3)).acquire()).expect_err("busy");
+    let (runtime, store, client) = instrumented_client();
+    let _holder = runtime.run(client.lock("a").acquire()).expect("lock is free");
+    store.unavailable.store(true, Ordering::Relaxed);
+    runtime.run(client.lock("a").try_acquire()).expect_err("down");
+    store.unavailable.store(false, Ordering::Relaxed);
+    let error = runtime.run(client.lock("a").wait(seconds(3)).acquire()).expect_err("busy");
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
 }

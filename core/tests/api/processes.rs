@@ -1,8 +1,8 @@
-//! Real processes on one database file: they exclude each other by the word of an oracle outside
-//! the library, whatever is killed or stopped.
+//! Real processes that share one SQLite database. An independent oracle checks mutual exclusion,
+//! and processes are killed or stopped.
 //!
-//! The command and the Rust contender are built on the way. Python joins where `LEASEHOLD_PYTHON`
-//! names an interpreter that has the package, and must where `REQUIRE` names `python`.
+//! The CLI and the Rust contender are built on demand. Python takes part if `LEASEHOLD_PYTHON`
+//! names an interpreter that has the package, and is mandatory if `REQUIRE` includes `python`.
 #![allow(clippy::disallowed_methods, reason = "real processes in real time")]
 
 use std::path::PathBuf;
@@ -18,30 +18,30 @@ use leasehold_testkit::{
 };
 use tempfile::TempDir;
 
-/// One at a time: each test measures, or loads the machine.
-fn alone() -> MutexGuard<'static, ()> {
-    static ALONE: Mutex<()> = Mutex::new(());
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+/// Serializes the tests, because each one measures time or loads the machine.
+fn serialize() -> MutexGuard<'static, ()> {
+    static MUTEX: Mutex<()> = Mutex::new(());
+    MUTEX.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-struct Arena {
-    folder: TempDir,
+struct Fixture {
+    dir: TempDir,
     url: String,
 }
 
-impl Arena {
+impl Fixture {
     fn new(test: &str) -> Self {
-        let folder = tempdir(test).expect("a folder");
-        let url = format!("sqlite://{}", folder.path().join("locks.db").display());
-        Self { folder, url }
+        let dir = tempdir(test).expect("temp dir is created");
+        let url = format!("sqlite://{}", dir.path().join("locks.db").display());
+        Self { dir, url }
     }
 
     fn database(&self) -> PathBuf {
-        self.folder.path().join("locks.db")
+        self.dir.path().join("locks.db")
     }
 
     fn client(&self) -> Client {
-        Client::connect(&self.url).expect("a client")
+        Client::connect(&self.url).expect("client is created")
     }
 
     fn holder(&self, name: &str, ttl_ms: u64) -> Process {
@@ -51,13 +51,13 @@ impl Arena {
         holder
     }
 
-    fn contender(&self, face: Language, who: &str, count: usize) -> Process {
-        let words = [&self.url, "contended", who];
-        let command = face.contender(words, count, self.folder.path());
-        Process::start(&mut command.expect("it is here"))
+    fn contender(&self, language: Language, id: &str, count: usize) -> Process {
+        let args = [&self.url, "contended", id];
+        let command = language.contender(args, count, self.dir.path());
+        Process::start(&mut command.expect("language is available"))
     }
 
-    /// Lets all start at once, and waits for their ends.
+    /// Starts all contenders together and waits for them to exit.
     fn run(&self, mut contenders: Vec<Process>) -> (CheckResult, Duration) {
         for contender in &contenders {
             contender.wait_for("ready");
@@ -70,30 +70,30 @@ impl Arena {
             contender.wait_for("done");
             assert!(contender.finish().success(), "{:?}", contender.lines());
         }
-        (check_logs(self.folder.path()).expect("the oracle's files"), start.elapsed())
+        (check_logs(self.dir.path()).expect("oracle logs are readable"), start.elapsed())
     }
 
-    /// Waits until `count` wait for `name`. Polls: nobody is told when another queues.
-    fn await_queue(&self, client: &Client, name: &str, count: u64) {
-        let patience = Instant::now() + Duration::from_secs(60);
-        while block_on(client.inspect(name)).expect("a view").waiter_count != count {
-            assert!(Instant::now() < patience, "{count} never waited for {name}");
+    /// Polls until `name` has `count` waiters.
+    fn wait_for_waiters(&self, client: &Client, name: &str, count: u64) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while block_on(client.inspect(name)).expect("inspect succeeds").waiter_count != count {
+            assert!(Instant::now() < deadline, "timed out waiting for {count} waiters on {name}");
             std::thread::sleep(Duration::from_millis(10));
         }
     }
 }
 
-/// A lost wake-up costs at most a heartbeat, and an orphan would cost a ttl of 30 s.
-fn assert_progress(verdict: &CheckResult) {
+/// A lost notification costs at most one heartbeat, but an orphaned lease would cost its 30 s ttl.
+fn assert_progress(result: &CheckResult) {
     let bound = leasehold::options::HEARTBEAT_INTERVAL + Duration::from_secs(5);
-    assert!(verdict.longest_gap() <= bound, "nobody held the lock for long: {verdict}");
+    assert!(result.longest_gap() <= bound, "the lock was idle for too long: {result}");
 }
 
-/// Fence and time of the grant that `holder` reports.
-fn granted(holder: &Process) -> (u64, u64) {
+/// Returns the fencing token and the boot time of the grant that `holder` reports.
+fn wait_for_grant(holder: &Process) -> (u64, u64) {
     let line = holder.wait_for("granted");
-    let (fence, at) = line.split_once(' ').expect("fence and time");
-    (fence.parse().expect("a fence"), at.parse().expect("a time"))
+    let (token, granted_at) = line.split_once(' ').expect("token and timestamp");
+    (token.parse().expect("valid token"), granted_at.parse().expect("valid timestamp"))
 }
 
 fn seconds(nanos: u64) -> f64 {
@@ -101,199 +101,206 @@ fn seconds(nanos: u64) -> f64 {
 }
 
 #[test]
-fn a_mix_of_eight_processes_never_overlaps() {
-    let _alone = alone();
-    let arena = Arena::new("mix");
+fn mixed_language_processes_never_overlap() {
+    let _serial = serialize();
+    let fixture = Fixture::new("mix");
     let python = Language::Python.runner();
     assert!(python.is_ok() || !required("python"), "REQUIRE names python: {python:?}");
     let third = if python.is_ok() { Language::Python } else { Language::Rust };
     let mix = [(Language::Rust, "rust", 3), (Language::Cli, "shell", 2), (third, "third", 3)];
-    let each = mix.into_iter().flat_map(|(face, who, crowd)| {
-        (0..crowd).map(move |index| (face, format!("{who}-{index}")))
+    let ids = mix.into_iter().flat_map(|(language, id, count)| {
+        (0..count).map(move |index| (language, format!("{id}-{index}")))
     });
     let rounds = scaled(30, 200);
-    let contenders = each.map(|(face, who)| arena.contender(face, &who, rounds)).collect();
-    let (verdict, took) = arena.run(contenders);
-    println!("{verdict}; {:.1} s", took.as_secs_f64());
-    assert!(verdict.is_clean(), "{:?} {:?}", verdict.overlaps, verdict.token_regressions);
-    assert_progress(&verdict);
-    assert_eq!((verdict.ended, verdict.killed), (8 * rounds as u64, 0));
-    assert_eq!(verdict.counts_by_contender().len(), 8);
+    let contenders = ids.map(|(language, id)| fixture.contender(language, &id, rounds)).collect();
+    let (result, elapsed) = fixture.run(contenders);
+    println!("{result}; {:.1} s", elapsed.as_secs_f64());
+    assert!(result.is_clean(), "{:?} {:?}", result.overlaps, result.token_regressions);
+    assert_progress(&result);
+    assert_eq!((result.ended, result.killed), (8 * rounds as u64, 0));
+    assert_eq!(result.counts_by_contender().len(), 8);
 }
 
 #[test]
-fn sixteen_processes_never_see_busy() {
-    let _alone = alone();
-    let arena = Arena::new("sixteen");
+fn sixteen_processes_never_see_sqlite_busy() {
+    let _serial = serialize();
+    let fixture = Fixture::new("sixteen");
     let rounds = scaled(60, 1000);
-    let contender = |index| arena.contender(Language::Rust, &format!("rust-{index}"), rounds);
+    let contender = |index| fixture.contender(Language::Rust, &format!("rust-{index}"), rounds);
     let contenders = (0..16).map(contender).collect();
-    let (verdict, took) = arena.run(contenders);
-    let rate = 16.0 * rounds as f64 / took.as_secs_f64();
-    println!("{verdict}; {:.1} s, {rate:.0} hand-offs per second", took.as_secs_f64());
-    assert!(verdict.is_clean(), "{:?} {:?}", verdict.overlaps, verdict.token_regressions);
-    assert_progress(&verdict);
-    assert_eq!((verdict.ended, verdict.killed), (16 * rounds as u64, 0));
-    assert!(verdict.fairness() > 0.9, "first come, first served: {verdict}");
+    let (result, elapsed) = fixture.run(contenders);
+    let rate = 16.0 * rounds as f64 / elapsed.as_secs_f64();
+    println!("{result}; {:.1} s, {rate:.0} hand-offs per second", elapsed.as_secs_f64());
+    assert!(result.is_clean(), "{:?} {:?}", result.overlaps, result.token_regressions);
+    assert_progress(&result);
+    assert_eq!((result.ended, result.killed), (16 * rounds as u64, 0));
+    assert!(result.fairness() > 0.9, "grants are unfair: {result}");
 }
 
-/// As a cleaner of old files would delete it: the two sides don't see each other's locks any more.
+/// A temp file cleaner can delete the index. Clients with different indexes would not see each
+/// other's locks.
 #[test]
-fn a_client_whose_index_was_deleted_sees_the_holder() {
-    let _alone = alone();
-    let arena = Arena::new("index");
-    let [client, idle] = [(); 2].map(|()| arena.client());
+fn client_sees_holder_after_wal_index_is_deleted() {
+    let _serial = serialize();
+    let fixture = Fixture::new("index");
+    let [client, idle] = [(); 2].map(|()| fixture.client());
     for client in [&client, &idle] {
-        block_on(client.ping()).expect("it answers");
+        block_on(client.ping()).expect("store responds");
     }
-    std::fs::remove_file(arena.folder.path().join("locks.db-shm")).expect("it was there");
-    let holder = arena.holder("index", 30_000);
-    granted(&holder);
-    // SQLite gives the old one to a new client of this process, too, as long as any has it open.
-    for client in [&arena.client(), &client, &idle] {
-        let lease = block_on(client.lock("index").try_acquire()).expect("an answer");
+    std::fs::remove_file(fixture.dir.path().join("locks.db-shm")).expect("file exists");
+    let holder = fixture.holder("index", 30_000);
+    wait_for_grant(&holder);
+    // While any connection in this process has the old index open, SQLite also uses it for new
+    // ones.
+    for client in [&fixture.client(), &client, &idle] {
+        let lease = block_on(client.lock("index").try_acquire()).expect("store responds");
         assert!(lease.is_none(), "two holders");
     }
 }
 
-/// By hand, as to begin anew, while a process that does nothing has it open.
+/// A user deletes only the main file, while an idle process has it open.
 #[test]
-fn a_database_that_was_deleted_alone_is_made_anew() {
-    let _alone = alone();
-    let arena = Arena::new("deleted");
-    let idle = arena.holder("idle", 3_600_000);
-    granted(&idle);
-    std::fs::remove_file(arena.database()).expect("it was there");
-    let lease = arena.client().lock("idle").acquire_blocking().expect("exclusion begins anew");
+fn deleted_database_is_recreated() {
+    let _serial = serialize();
+    let fixture = Fixture::new("deleted");
+    let idle = fixture.holder("idle", 3_600_000);
+    wait_for_grant(&idle);
+    std::fs::remove_file(fixture.database()).expect("file exists");
+    let lease =
+        fixture.client().lock("idle").acquire_blocking().expect("lock is free in the new database");
     assert!(lease.is_held());
 }
 
-/// ... or to "unlock" it: what was not in the database yet is gone, and so is the lock.
+/// Deleting the WAL loses all changes since the last checkpoint, including the lease.
 #[test]
-fn a_holder_whose_log_was_deleted_is_told_at_its_next_renewal() {
-    let _alone = alone();
-    let arena = Arena::new("log");
-    let mut holder = arena.holder("log", 30_000);
-    granted(&holder);
+fn deleted_wal_is_reported_at_next_renewal() {
+    let _serial = serialize();
+    let fixture = Fixture::new("log");
+    let mut holder = fixture.holder("log", 30_000);
+    wait_for_grant(&holder);
     for part in ["-wal", "-shm"] {
-        let file = arena.folder.path().join(format!("locks.db{part}"));
-        std::fs::remove_file(file).expect("it was there");
+        let file = fixture.dir.path().join(format!("locks.db{part}"));
+        std::fs::remove_file(file).expect("file exists");
     }
-    let next = arena.client().lock("log").acquire_blocking().expect("nobody has it now");
-    let patience = Instant::now() + Duration::from_secs(60);
-    let told = loop {
+    let next = fixture.client().lock("log").acquire_blocking().expect("lock is free");
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let status = loop {
         holder.send_line("held");
         match holder.wait_for("held") {
-            held if held == "true" => assert!(Instant::now() < patience, "never told"),
-            told => break told,
+            held if held == "true" => {
+                assert!(Instant::now() < deadline, "the loss was never reported")
+            }
+            status => break status,
         }
-        // The holder says only what it is asked.
+        // The holder only reports its state on request.
         std::thread::sleep(Duration::from_millis(50));
     };
-    assert_eq!(told, "false superseded", "not at its deadline");
+    assert_eq!(status, "false superseded", "a renewal detects the loss before the deadline");
     assert!(next.is_held());
 }
 
 #[test]
-fn a_killed_holder_is_followed_at_its_expiry() {
-    let _alone = alone();
-    // A few ms before: the view was read at some moment before the clock was. A busy machine may be
-    // late, but not each time.
-    let in_time = (0..3).any(|_| (-0.2..=0.5).contains(&late_after_a_killed_holder()));
+fn killed_holder_is_replaced_at_expiry() {
+    let _serial = serialize();
+    // The delay can be slightly negative, because the clock is read after the lock is inspected. A
+    // busy machine can be late, so one good run out of three is enough.
+    let in_time = (0..3).any(|_| (-0.2..=0.5).contains(&grant_delay_after_killing_holder()));
     assert!(in_time, "never granted close to the expiry");
 }
 
-/// How many seconds after the expiry the next was granted.
-fn late_after_a_killed_holder() -> f64 {
-    let arena = Arena::new("kill-holder");
-    let client = arena.client();
-    let mut holder = arena.holder("killed", 3000);
-    let (fence, _) = granted(&holder);
-    let waiter = arena.holder("killed", 3000);
-    arena.await_queue(&client, "killed", 1);
+/// Returns the seconds between the expiry of a killed holder's lease and the next grant.
+fn grant_delay_after_killing_holder() -> f64 {
+    let fixture = Fixture::new("kill-holder");
+    let client = fixture.client();
+    let mut holder = fixture.holder("killed", 3000);
+    let (token, _) = wait_for_grant(&holder);
+    let waiter = fixture.holder("killed", 3000);
+    fixture.wait_for_waiters(&client, "killed", 1);
     holder.kill();
-    let view = block_on(client.inspect("killed")).expect("a view").holder.expect("still held");
-    let expiry = boot_nanos() + view.store_ttl.as_nanos() as u64;
-    assert_eq!(view.fencing_token, fence);
-    let (next, at) = granted(&waiter);
-    let late = seconds(at) - seconds(expiry);
-    println!("granted {late:.3} s after the expiry that the store keeps (ttl + grace)");
-    assert!(next > fence, "fence {next} after {fence}");
-    late
+    let info =
+        block_on(client.inspect("killed")).expect("inspect succeeds").holder.expect("still held");
+    let expiry = boot_nanos() + info.store_ttl.as_nanos() as u64;
+    assert_eq!(info.fencing_token, token);
+    let (next, granted_at) = wait_for_grant(&waiter);
+    let delay = seconds(granted_at) - seconds(expiry);
+    println!("granted {delay:.3} s after the expiry in the store (ttl + lock-delay)");
+    assert!(next > token, "token {next} after {token}");
+    delay
 }
 
 #[test]
-fn a_killed_first_waiter_delays_the_rest_little() {
-    let _alone = alone();
-    let arena = Arena::new("kill-waiter");
-    let client = arena.client();
-    let lease = client.lock("waiters").acquire_blocking().expect("free");
-    let mut first = arena.holder("waiters", 30_000);
-    arena.await_queue(&client, "waiters", 1);
-    let second = arena.holder("waiters", 30_000);
-    arena.await_queue(&client, "waiters", 2);
+fn killed_head_waiter_delays_queue_briefly() {
+    let _serial = serialize();
+    let fixture = Fixture::new("kill-waiter");
+    let client = fixture.client();
+    let lease = client.lock("waiters").acquire_blocking().expect("lock is free");
+    let mut first = fixture.holder("waiters", 30_000);
+    fixture.wait_for_waiters(&client, "waiters", 1);
+    let second = fixture.holder("waiters", 30_000);
+    fixture.wait_for_waiters(&client, "waiters", 2);
     first.kill();
     let released = boot_nanos();
     block_on(lease.release());
-    let (_, at) = granted(&second);
-    let delay = seconds(at) - seconds(released);
+    let (_, granted_at) = wait_for_grant(&second);
+    let delay = seconds(granted_at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
     let bound = leasehold::options::WAITER_TTL + leasehold::options::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
 }
 
 #[test]
-fn a_stopped_first_waiter_delays_the_rest_by_its_claim_and_comes_back() {
-    let _alone = alone();
-    let arena = Arena::new("stop-waiter");
-    let client = arena.client();
-    let lease = client.lock("waiters").acquire_blocking().expect("free");
-    let first = arena.holder("waiters", 30_000);
-    arena.await_queue(&client, "waiters", 1);
-    let mut second = arena.holder("waiters", 30_000);
-    arena.await_queue(&client, "waiters", 2);
-    pause_between_transactions(&first, &arena.database());
+fn stopped_head_waiter_is_skipped_and_requeues() {
+    let _serial = serialize();
+    let fixture = Fixture::new("stop-waiter");
+    let client = fixture.client();
+    let lease = client.lock("waiters").acquire_blocking().expect("lock is free");
+    let first = fixture.holder("waiters", 30_000);
+    fixture.wait_for_waiters(&client, "waiters", 1);
+    let mut second = fixture.holder("waiters", 30_000);
+    fixture.wait_for_waiters(&client, "waiters", 2);
+    pause_between_transactions(&first, &fixture.database());
     let released = boot_nanos();
     block_on(lease.release());
-    let (fence, at) = granted(&second);
-    let delay = seconds(at) - seconds(released);
+    let (token, granted_at) = wait_for_grant(&second);
+    let delay = seconds(granted_at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
     let bound = leasehold::options::WAITER_TTL + leasehold::options::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
-    // Its claim is over; it must wait again instead of believing the hand-off in its socket.
+    // The provisional lease has expired. The waiter must ignore the stale hand-off in its socket
+    // and queue again.
     first.resume();
-    arena.await_queue(&client, "waiters", 1);
+    fixture.wait_for_waiters(&client, "waiters", 1);
     second.send_line("release");
     second.wait_for("released");
-    let (again, _) = granted(&first);
-    assert!(again > fence, "fence {again} after {fence}");
+    let (next_token, _) = wait_for_grant(&first);
+    assert!(next_token > token, "token {next_token} after {token}");
 }
 
 #[test]
-fn a_holder_stopped_beyond_its_ttl_knows_and_is_refused() {
-    let _alone = alone();
-    let arena = Arena::new("stop-holder");
-    let guarded = arena.folder.path().join("guarded.db");
-    let table = FencedResource::create(&guarded);
-    let mut stopped = arena.holder("stopped", 1000);
-    let (old, _) = granted(&stopped);
+fn holder_stopped_past_ttl_sees_loss_and_is_fenced() {
+    let _serial = serialize();
+    let fixture = Fixture::new("stop-holder");
+    let resource_path = fixture.dir.path().join("guarded.db");
+    let table = FencedResource::create(&resource_path);
+    let mut stopped = fixture.holder("stopped", 1000);
+    let (old, _) = wait_for_grant(&stopped);
     stopped.send_line("held");
     assert_eq!(stopped.wait_for("held"), "true");
-    pause_between_transactions(&stopped, &arena.database());
+    pause_between_transactions(&stopped, &fixture.database());
     let start = Instant::now();
-    let mut next = arena.holder("stopped", 30_000);
-    let (fence, _) = granted(&next);
-    assert!(fence > old, "fence {fence} after {old}");
-    println!("the next was granted {:.3} s after the stop", start.elapsed().as_secs_f64());
-    next.send_line(&format!("write {}", guarded.display()));
+    let mut next = fixture.holder("stopped", 30_000);
+    let (token, _) = wait_for_grant(&next);
+    assert!(token > old, "token {token} after {old}");
+    println!("the next holder was granted {:.3} s after the stop", start.elapsed().as_secs_f64());
+    next.send_line(&format!("write {}", resource_path.display()));
     assert_eq!(next.wait_for("w"), "ritten");
-    // It reads these as soon as it wakes, before any thread of the library has told it anything.
+    // The process reads these commands as soon as it resumes, before the watchdog reports the loss.
     stopped.send_line("held");
-    stopped.send_line(&format!("write {}", guarded.display()));
+    stopped.send_line(&format!("write {}", resource_path.display()));
     stopped.resume();
-    assert_eq!(stopped.wait_for("held"), "false expired", "at the very first look");
-    stopped.wait_for("refused");
+    assert_eq!(stopped.wait_for("held"), "false expired", "the first check reports the loss");
+    stopped.wait_for("rejected");
     next.send_line("held");
     assert_eq!(next.wait_for("held"), "true");
-    assert_eq!(table.row(), (fence, 1), "only the newer holder's write took place");
+    assert_eq!(table.row(), (token, 1), "only the new holder's write is applied");
 }

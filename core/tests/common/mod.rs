@@ -1,116 +1,136 @@
-//! What several test files share: a client in virtual time, and questions about a lock.
-#![allow(dead_code, unreachable_pub, reason = "each test file uses a part")]
+//! Shared test support: a virtual-time fixture, and helpers that inspect locks and wait for
+//! conditions.
+#![allow(dead_code, unreachable_pub, reason = "each test binary uses a subset")]
 
-pub mod chains;
-pub mod counting;
-pub mod ring;
+pub mod deadlock_cycle;
+pub mod instrumented;
+pub mod ordered_locking;
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use leasehold::Runtime;
 use leasehold::store::{HolderInfo, LockInfo};
-use leasehold::{Client, ClientOptions, Lease, Lock, Result, block_on};
+use leasehold::{Client, ClientOptions, Lease, Lock, LostReason, Result, block_on};
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::contract::sim_redis;
 
-/// Two clients of one memory store in virtual time. Each has a runtime of its own, as two processes
-/// would.
-pub struct Stage {
-    pub world: VirtualRuntime,
+/// Two clients of one store, in virtual time. Each has its own runtime, like a separate process.
+pub struct Fixture {
+    pub runtime: VirtualRuntime,
     pub client: Client,
     pub other: Client,
 }
 
-impl Stage {
+impl Fixture {
+    /// Uses a new memory store.
     pub fn new() -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let (world, url) = (VirtualRuntime::new(number), format!("memory://stage-{number}"));
-        let client = || Self::client(&world, &url, ClientOptions::default());
+        let (runtime, url) = (VirtualRuntime::new(number), format!("memory://fixture-{number}"));
+        let client = || Self::client(&runtime, &url, ClientOptions::default());
         let (client, other) = (client(), client());
-        Self { world, client, other }
+        Self { runtime, client, other }
     }
 
-    /// The same of a store to which each request is a round trip: Redis, simulated.
-    pub fn far() -> Self {
-        let world = VirtualRuntime::new(0);
-        let store = sim_redis(&world);
+    /// Uses a simulated Redis store, so that each request takes a round trip.
+    pub fn simulated_redis() -> Self {
+        let runtime = VirtualRuntime::new(0);
+        let store = sim_redis(&runtime);
         let client = || {
-            let runtime = Some(Arc::new(Runtime::new(world.env())));
-            let options = ClientOptions { runtime, ..ClientOptions::default() };
-            Client::from_queue_backend(store(), options).expect("a client")
+            let options = with_own_runtime(&runtime, ClientOptions::default());
+            Client::from_queue_backend(store(), options).expect("client is created")
         };
         let (client, other) = (client(), client());
-        Self { world, client, other }
+        Self { runtime, client, other }
     }
 
-    fn client(world: &VirtualRuntime, url: &str, options: ClientOptions) -> Client {
-        let runtime = Some(Arc::new(Runtime::new(world.env())));
-        Client::with_options(url, ClientOptions { runtime, ..options }).expect("a client")
+    fn client(runtime: &VirtualRuntime, url: &str, options: ClientOptions) -> Client {
+        Client::with_options(url, with_own_runtime(runtime, options)).expect("client is created")
     }
 
-    /// One more client, with options.
-    pub fn with(&self, options: ClientOptions) -> Client {
-        let url = self.client.url().expect("it has one").to_string();
-        Self::client(&self.world, &url, options)
+    /// Creates another client of the same memory store.
+    pub fn new_client(&self, options: ClientOptions) -> Client {
+        let url = self.client.url().expect("client has a URL").to_string();
+        Self::client(&self.runtime, &url, options)
     }
 
-    pub fn view(&self, name: &str) -> LockInfo {
-        self.world.settle();
-        self.world.run(self.other.inspect(name)).expect("a view")
+    pub fn inspect(&self, name: &str) -> LockInfo {
+        self.runtime.settle();
+        self.runtime.run(self.other.inspect(name)).expect("inspect succeeds")
     }
 
     pub fn holder(&self, name: &str) -> Option<HolderInfo> {
-        self.view(name).holder
+        self.inspect(name).holder
     }
 }
 
-/// A lock that is being taken.
-pub type Acquire = Pin<Box<dyn Future<Output = Result<Lease>> + Send>>;
+/// A pending acquire.
+pub type AcquireFuture = Pin<Box<dyn Future<Output = Result<Lease>> + Send>>;
 
-/// An acquire of `lock` that waits.
-pub fn waiting(stage: &Stage, lock: Lock) -> Acquire {
-    let mut acquire: Acquire = Box::pin(lock.acquire());
-    assert!(is_waiting(stage, &mut acquire), "it should have to wait");
+/// Starts an acquire of `lock` and asserts that it has to wait.
+pub fn start_waiting(fixture: &Fixture, lock: Lock) -> AcquireFuture {
+    let mut acquire: AcquireFuture = Box::pin(lock.acquire());
+    assert!(is_waiting(fixture, &mut acquire), "the acquire should wait");
     acquire
 }
 
-/// Whether it has to wait still. A store that is far away answers what comes before the ask, too.
-pub fn is_waiting(stage: &Stage, acquire: &mut Acquire) -> bool {
-    stage.world.settle();
-    (0..4).all(|_| stage.world.poll_once(acquire.as_mut()).is_pending())
+/// Returns whether `acquire` is still pending. It polls several times, because a remote store needs
+/// round trips before the acquire request is sent.
+pub fn is_waiting(fixture: &Fixture, acquire: &mut AcquireFuture) -> bool {
+    fixture.runtime.settle();
+    (0..4).all(|_| fixture.runtime.poll_once(acquire.as_mut()).is_pending())
 }
 
-/// The lease of an acquire that need not wait any more.
-pub fn granted(stage: &Stage, acquire: &mut Acquire) -> Lease {
-    stage.world.settle();
-    match stage.world.poll_once(acquire.as_mut()) {
+/// Asserts that `acquire` completes without time passing, and returns its lease.
+pub fn expect_granted(fixture: &Fixture, acquire: &mut AcquireFuture) -> Lease {
+    fixture.runtime.settle();
+    match fixture.runtime.poll_once(acquire.as_mut()) {
         Poll::Ready(lease) => lease.expect("granted"),
-        Poll::Pending => panic!("not granted: {:?}", stage.view("hot")),
+        Poll::Pending => panic!("not granted: {:?}", fixture.inspect("hot")),
     }
 }
 
-/// Waits until `done` of the lock's view. Polls: what gives a lock back in the background tells
-/// nobody.
+/// Polls until the lock's state satisfies `done`. A background release sends no notification.
 #[allow(clippy::disallowed_methods, reason = "bounded polling in real time")]
-pub fn await_view(client: &Client, name: &str, what: &str, done: impl Fn(&LockInfo) -> bool) {
-    let patience = Instant::now() + Duration::from_secs(30);
+pub fn wait_for_state(
+    client: &Client,
+    name: &str,
+    expected: &str,
+    done: impl Fn(&LockInfo) -> bool,
+) {
+    let deadline = Instant::now() + Duration::from_secs(30);
     loop {
-        let view = block_on(client.inspect(name)).expect("a view");
-        if done(&view) {
+        let info = block_on(client.inspect(name)).expect("inspect succeeds");
+        if done(&info) {
             return;
         }
-        assert!(Instant::now() < patience, "lock {name} is never {what}: {view:?}");
+        assert!(
+            Instant::now() < deadline,
+            "timed out waiting for lock {name} to be {expected}: {info:?}"
+        );
         std::thread::sleep(Duration::from_millis(2));
     }
 }
 
-pub fn is_free(view: &LockInfo) -> bool {
-    view.holder.is_none() && view.waiter_count == 0
+/// Adds a new client runtime, in virtual time, to `options`.
+pub fn with_own_runtime(runtime: &VirtualRuntime, options: ClientOptions) -> ClientOptions {
+    ClientOptions { runtime: Some(Arc::new(Runtime::new(runtime.env()))), ..options }
+}
+
+/// Returns the reasons that have been passed to an `on_lost` listener of `lease`.
+pub fn record_losses(lease: &Lease) -> Arc<Mutex<Vec<LostReason>>> {
+    let losses = Arc::<Mutex<Vec<LostReason>>>::default();
+    let sink = Arc::clone(&losses);
+    lease.on_lost(move |reason| sink.lock().expect("not poisoned").push(reason));
+    losses
+}
+
+pub fn is_free(info: &LockInfo) -> bool {
+    info.holder.is_none() && info.waiter_count == 0
 }
 
 pub const fn seconds(number: u64) -> Duration {
@@ -121,22 +141,22 @@ pub const fn millis(number: u64) -> Duration {
     Duration::from_millis(number)
 }
 
-/// Waits until `done`. Polls, for what has no event.
+/// Polls until `done` returns true, and panics after 30 seconds.
 #[allow(clippy::disallowed_methods, reason = "bounded polling in real time")]
-pub fn eventually(what: &str, done: impl Fn() -> bool) {
-    let patience = Instant::now() + Duration::from_secs(30);
+pub fn eventually(expected: &str, done: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
     while !done() {
-        assert!(Instant::now() < patience, "never happened: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {expected}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// The seed of a random test: printed, and taken from the environment where it is given.
+/// Returns and prints the seed for a randomized test. `LEASEHOLD_SEED` overrides it.
 #[allow(clippy::disallowed_methods, reason = "the wall clock is a good seed")]
 pub fn seed() -> u64 {
-    let given = std::env::var("LEASEHOLD_SEED").ok().and_then(|text| text.parse().ok());
+    let from_env = std::env::var("LEASEHOLD_SEED").ok().and_then(|text| text.parse().ok());
     let clock = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let seed = given.unwrap_or_else(|| clock.unwrap_or_default().as_nanos() as u64);
-    println!("seed {seed}; play it again with LEASEHOLD_SEED={seed}");
+    let seed = from_env.unwrap_or_else(|| clock.unwrap_or_default().as_nanos() as u64);
+    println!("seed {seed}; reproduce with LEASEHOLD_SEED={seed}");
     seed
 }

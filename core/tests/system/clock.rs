@@ -1,7 +1,7 @@
-//! The clock that deadlines count on, on a machine that has slept (hazard 10).
+//! The clock that deadlines use must include time spent in system suspend.
 //!
-//! A test can't put its machine to sleep. In a time namespace whose boot clock is ahead by a day, and
-//! whose monotonic clock is not, all looks as after a day with the lid closed.
+//! A test cannot suspend the machine. Instead, a child process runs in a time namespace whose boot
+//! clock is a day ahead while its monotonic clock is unchanged, as after a day of suspend.
 
 use std::process::Command;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use std::time::Duration;
 use leasehold::sys::{BootClock, BootTime, Clock};
 use libtest_mimic::{Completion, Failed, Trial};
 
-const CHILD: &str = "LEASEHOLD_TEST_CLOCK";
-const SLEPT: Duration = Duration::from_secs(86_400);
+const CHILD_ENV: &str = "LEASEHOLD_TEST_CLOCK";
+const SUSPEND_DURATION: Duration = Duration::from_secs(86_400);
 
 /// Prints the boot time and returns true if this process is the test's child.
 pub(crate) fn run_as_child() -> bool {
-    let is_child = std::env::var_os(CHILD).is_some();
+    let is_child = std::env::var_os(CHILD_ENV).is_some();
     if is_child {
         println!("{}", BootClock.now().as_nanos());
     }
@@ -22,28 +22,28 @@ pub(crate) fn run_as_child() -> bool {
 }
 
 pub(crate) fn trials() -> Vec<Trial> {
-    vec![Trial::ignorable_test("deadlines_count_the_time_that_the_machine_slept", counts_sleep)]
+    vec![Trial::ignorable_test("deadline_clock_includes_suspend", deadline_clock_includes_suspend)]
 }
 
-fn counts_sleep() -> Result<Completion, Failed> {
+fn deadline_clock_includes_suspend() -> Result<Completion, Failed> {
     let before = BootClock.now();
-    let seconds = SLEPT.as_secs().to_string();
+    let seconds = SUSPEND_DURATION.as_secs().to_string();
     let output = Command::new("unshare")
         .args(["--user", "--map-root-user", "--time", "--boottime", &seconds])
         .arg(std::env::current_exe()?)
-        .env(CHILD, "1")
+        .env(CHILD_ENV, "1")
         .output();
     let output = match output {
         Ok(output) if output.status.success() => output,
-        refused => {
-            let why = format!("no time namespace can be had here: {refused:?}");
-            return Ok(Completion::ignored_with(why));
+        failure => {
+            let reason = format!("cannot create a time namespace: {failure:?}");
+            return Ok(Completion::ignored_with(reason));
         }
     };
     let now = String::from_utf8(output.stdout)?;
     let ahead = BootTime::from_nanos(now.trim().parse()?).since(before);
-    if ahead < SLEPT {
-        return Err(format!("its clock is ahead by {ahead:?} only").into());
+    if ahead < SUSPEND_DURATION {
+        return Err(format!("the child's clock is only {ahead:?} ahead").into());
     }
     Ok(Completion::Completed)
 }

@@ -1,12 +1,12 @@
-//! Locks with `fair = false` on real stores: threads of two clients, and processes, judged from
-//! outside the library.
+//! Locks with `fair = false` on real stores, contended by threads and by processes. The checks are
+//! independent of the library.
 
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::common::{await_view, is_free, millis};
+use crate::common::{is_free, millis, wait_for_state};
 use leasehold::{Client, Lock, block_on};
 use leasehold_testkit::oracle::check_logs;
 use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
@@ -15,81 +15,80 @@ use libtest_mimic::Trial;
 
 type Test = (&'static str, fn(&str, &Path));
 
-/// On each store.
-const THREADS: &[Test] = &[
+/// Tests that run on every store.
+const THREAD_TESTS: &[Test] = &[
     ("threads_of_two_clients_exclude_each_other", threads_of_two_clients_exclude_each_other),
-    ("who_waits_elsewhere_is_overtaken_by_few", who_waits_elsewhere_is_overtaken_by_few),
-    ("ten_thousand_names_are_as_many_locks", ten_thousand_names_are_as_many_locks),
+    ("cohort_does_not_starve_other_clients", cohort_does_not_starve_other_clients),
+    ("ten_thousand_names_are_independent_locks", ten_thousand_names_are_independent_locks),
 ];
 
-/// On the stores that several processes share.
-const PROCESSES: &[Test] = &[
+/// Tests that need a store that processes can share.
+const PROCESS_TESTS: &[Test] = &[
     ("processes_exclude_each_other", processes_exclude_each_other),
-    ("a_killed_cohort_costs_one_lease", a_killed_cohort_costs_one_lease),
+    ("killed_cohort_blocks_others_for_one_lease", killed_cohort_blocks_others_for_one_lease),
 ];
 
-/// So many hold one tenure in turn, at most.
-const MOST: u64 = 1024;
+/// The maximum number of consecutive grants to one cohort.
+const MAX_COHORT_GRANTS: u64 = 1024;
 
 pub(crate) fn trials() -> Vec<Trial> {
     let mut trials = Vec::new();
-    for (name, test) in THREADS {
+    for (name, test) in THREAD_TESTS {
         trials.push(Trial::test(format!("memory::{name}"), move || {
             test(&format!("memory://{name}"), Path::new(""));
             Ok(())
         }));
     }
-    for (name, test) in THREADS.iter().chain(PROCESSES) {
+    for (name, test) in THREAD_TESTS.iter().chain(PROCESS_TESTS) {
         trials.push(Trial::test(format!("sqlite::{name}"), move || {
-            let folder = tempdir("cohort").expect("a folder");
-            let url = format!("sqlite://{}", folder.path().join("locks.db").display());
-            test(&url, folder.path());
+            let dir = tempdir("cohort").expect("create a directory");
+            let url = format!("sqlite://{}", dir.path().join("locks.db").display());
+            test(&url, dir.path());
             Ok(())
         }));
         trials.push(Trial::ignorable_test(format!("redis::{name}"), move || {
-            let folder = tempdir("cohort").expect("a folder");
-            on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
-                test(&server.url(), folder.path())
-            })
+            let dir = tempdir("cohort").expect("create a directory");
+            on_redis(&RedisSetup::new(ServerKind::Redis), |server| test(&server.url(), dir.path()))
         }));
     }
     trials
 }
 
-fn two(url: &str) -> [Client; 2] {
-    [0; 2].map(|_| Client::connect(url).expect("a client"))
+fn two_clients(url: &str) -> [Client; 2] {
+    [0; 2].map(|_| Client::connect(url).expect("create a client"))
 }
 
-fn hot(client: &Client) -> Lock {
+fn hot_lock(client: &Client) -> Lock {
     client.lock("hot").fair(false)
 }
 
-/// Oracles O1 and O2, and that most tenures went on without the store: else this would test nothing.
+/// Checks mutual exclusion and increasing fencing tokens. It also checks that local hand-offs
+/// occurred, because otherwise the cohort would be untested.
 fn threads_of_two_clients_exclude_each_other(url: &str, _: &Path) {
     const THREADS: usize = 8;
-    const TURNS: u64 = 150;
-    let clients = two(url);
+    const ITERATIONS: u64 = 150;
+    let clients = two_clients(url);
     let (inside, last) = (AtomicI64::new(0), AtomicU64::new(0));
-    let (passed, turns) = (AtomicU64::new(0), AtomicU64::new(0));
+    let (local_handoffs, grants) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
             let client = &clients[thread % 2];
-            let (inside, last, passed, turns) = (&inside, &last, &passed, &turns);
+            let (inside, last, local_handoffs, grants) = (&inside, &last, &local_handoffs, &grants);
             scope.spawn(move || {
-                for _ in 0..TURNS {
-                    let lease = hot(client).acquire_blocking().expect("granted");
-                    assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "not alone");
-                    let before = last.swap(lease.fencing_token(), Ordering::SeqCst);
+                for _ in 0..ITERATIONS {
+                    let lease = hot_lock(client).acquire_blocking().expect("acquire");
+                    assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "two holders overlap");
+                    let previous = last.swap(lease.fencing_token(), Ordering::SeqCst);
                     assert!(
-                        lease.fencing_token() > before,
-                        "{} after {before}",
+                        lease.fencing_token() > previous,
+                        "{} after {previous}",
                         lease.fencing_token()
                     );
-                    passed.fetch_add(
-                        u64::from(lease.fencing_token() == before + 1),
+                    local_handoffs.fetch_add(
+                        u64::from(lease.fencing_token() == previous + 1),
                         Ordering::SeqCst,
                     );
-                    turns.fetch_add(1, Ordering::SeqCst);
+                    grants.fetch_add(1, Ordering::SeqCst);
                     std::thread::yield_now();
                     inside.fetch_sub(1, Ordering::SeqCst);
                     block_on(lease.release());
@@ -97,87 +96,90 @@ fn threads_of_two_clients_exclude_each_other(url: &str, _: &Path) {
             });
         }
     });
-    let (passed, turns) = (passed.into_inner(), turns.into_inner());
-    println!("{passed} of {turns} turns with no step of the store");
-    assert_eq!(turns, THREADS as u64 * TURNS);
-    assert!(passed > turns / 4, "hardly any went from hand to hand");
-    await_view(&clients[0], "hot", "free", is_free);
+    let (local_handoffs, grants) = (local_handoffs.into_inner(), grants.into_inner());
+    println!("{local_handoffs} of {grants} grants were local hand-offs");
+    assert_eq!(grants, THREADS as u64 * ITERATIONS);
+    assert!(local_handoffs > grants / 4, "too few local hand-offs");
+    wait_for_state(&clients[0], "hot", "free", is_free);
 }
 
-/// Hazard 48, counted: what others of one client get between the moment when a waiter of another is seen
-/// in the queue and its grant. They never stop of themselves.
-fn who_waits_elsewhere_is_overtaken_by_few(url: &str, _: &Path) {
+/// Counts the grants to one client's threads, which contend continuously, from when another
+/// client's waiter appears in the queue until that waiter is granted the lock.
+fn cohort_does_not_starve_other_clients(url: &str, _: &Path) {
     const ROUNDS: usize = 20;
-    const STARVED: u64 = 20_000;
-    let [near, far] = two(url);
+    const STARVATION_LIMIT: u64 = 20_000;
+    let [local, remote] = two_clients(url);
     let stop = AtomicBool::new(false);
     let grants = AtomicU64::new(0);
     std::thread::scope(|scope| {
         for _ in 0..6 {
-            let (near, stop, grants) = (&near, &stop, &grants);
+            let (local, stop, grants) = (&local, &stop, &grants);
             scope.spawn(move || {
                 while !stop.load(Ordering::SeqCst) {
-                    let lease = hot(near).acquire_blocking().expect("granted");
+                    let lease = hot_lock(local).acquire_blocking().expect("acquire");
                     grants.fetch_add(1, Ordering::SeqCst);
                     std::thread::yield_now();
                     block_on(lease.release());
                 }
             });
         }
-        let mut most = 0;
+        let mut max_overtaken = 0;
         for round in 0.. {
             // On a busy machine the contenders may start late.
-            if round >= ROUNDS && grants.load(Ordering::SeqCst) > MOST / 2 {
+            if round >= ROUNDS && grants.load(Ordering::SeqCst) > MAX_COHORT_GRANTS / 2 {
                 break;
             }
-            let wait = far.lock("hot").note("from afar").wait(Duration::from_secs(120));
+            let wait = remote.lock("hot").note("remote").wait(Duration::from_secs(120));
             let waiter = scope.spawn(move || wait.acquire_blocking());
-            let seen = loop {
-                let view = block_on(far.inspect("hot")).expect("a view");
-                let before = grants.load(Ordering::SeqCst);
-                let holds =
-                    view.holder.is_some_and(|holder| holder.client_info.note == "from afar");
-                let waits =
-                    view.waiters.iter().any(|waiter| waiter.client_info.note == "from afar");
+            let grants_when_queued = loop {
+                let info = block_on(remote.inspect("hot")).expect("inspect");
+                let previous = grants.load(Ordering::SeqCst);
+                let holds = info.holder.is_some_and(|holder| holder.client_info.note == "remote");
+                let waits = info.waiters.iter().any(|waiter| waiter.client_info.note == "remote");
                 if waits || holds || waiter.is_finished() {
-                    break before;
+                    break previous;
                 }
             };
-            while !waiter.is_finished() && grants.load(Ordering::SeqCst) - seen < STARVED {
+            while !waiter.is_finished()
+                && grants.load(Ordering::SeqCst) - grants_when_queued < STARVATION_LIMIT
+            {
                 std::thread::yield_now();
             }
-            let overtaken = grants.load(Ordering::SeqCst) - seen;
-            if overtaken >= STARVED {
+            let overtaken = grants.load(Ordering::SeqCst) - grants_when_queued;
+            if overtaken >= STARVATION_LIMIT {
                 stop.store(true, Ordering::SeqCst);
             }
-            let lease = waiter.join().expect("no panic").expect("granted");
-            assert!(overtaken <= MOST, "{overtaken} went before it");
-            most = most.max(overtaken);
+            let lease = waiter.join().expect("join").expect("acquire");
+            assert!(overtaken <= MAX_COHORT_GRANTS, "the waiter was overtaken {overtaken} times");
+            max_overtaken = max_overtaken.max(overtaken);
             block_on(lease.release());
         }
         stop.store(true, Ordering::SeqCst);
-        println!("at most {most} went before it, of {} grants", grants.load(Ordering::SeqCst));
+        println!(
+            "overtaken at most {max_overtaken} times in {} grants",
+            grants.load(Ordering::SeqCst)
+        );
     });
-    await_view(&near, "hot", "free", is_free);
+    wait_for_state(&local, "hot", "free", is_free);
 }
 
-/// Hazard 76: no two names are one lock, and none is forgotten while it is held.
-fn ten_thousand_names_are_as_many_locks(url: &str, _: &Path) {
+/// No two names share a lock, and no entry is evicted while its lock is held.
+fn ten_thousand_names_are_independent_locks(url: &str, _: &Path) {
     const NAMES: usize = 10_000;
-    let [client, other] = two(url);
+    let [client, other] = two_clients(url);
     let lock = |client: &Client, name: usize| {
         client.lock(format!("name {name}")).fair(false).wait(Duration::from_secs(60))
     };
     let mut held = Vec::with_capacity(NAMES);
     block_on(async {
         for name in 0..NAMES {
-            held.push(lock(&client, name).acquire().await.expect("nobody else asks for it"));
+            held.push(lock(&client, name).acquire().await.expect("acquire an uncontended lock"));
         }
-        let mut fences: Vec<u64> = held.iter().map(leasehold::Lease::fencing_token).collect();
+        let mut tokens: Vec<u64> = held.iter().map(leasehold::Lease::fencing_token).collect();
         assert!(held.iter().all(leasehold::Lease::is_held));
-        fences.dedup();
-        assert!(fences.len() > NAMES / 2, "hardly any fence is a lock's own");
-        // Every other one is given back, and these alone are free.
+        tokens.dedup();
+        assert!(tokens.len() > NAMES / 2, "too few distinct fencing tokens");
+        // Release every second lock. Only those must become free.
         let mut index = 0;
         held.retain(|_| {
             index += 1;
@@ -185,71 +187,74 @@ fn ten_thousand_names_are_as_many_locks(url: &str, _: &Path) {
         });
         for name in (0..NAMES).step_by(499) {
             if name % 2 == 0 {
-                await_view(&client, &format!("name {name}"), "free", is_free);
+                wait_for_state(&client, &format!("name {name}"), "free", is_free);
             }
-            let found = lock(&other, name).try_acquire().await.expect("an answer");
-            assert_eq!(found.is_some(), name % 2 == 0, "name {name}");
-            let again = lock(&client, name).try_acquire().await.expect("an answer");
-            assert!(again.is_none(), "name {name} is held, here or there");
+            let lease = lock(&other, name).try_acquire().await.expect("try to acquire");
+            assert_eq!(lease.is_some(), name % 2 == 0, "name {name}");
+            let again = lock(&client, name).try_acquire().await.expect("try to acquire");
+            assert!(again.is_none(), "one of the clients must hold name {name}");
         }
         for lease in held {
             lease.release().await;
         }
     });
-    await_view(&client, "name 9999", "free", is_free);
+    wait_for_state(&client, "name 9999", "free", is_free);
 }
 
-fn crowd(url: &str, folder: &Path, who: &str, count: u64, tasks: u64) -> Process {
+fn contender(url: &str, dir: &Path, label: &str, count: u64, tasks: u64) -> Process {
     let mut command = Command::new(binary("leasehold-testkit", "contender"));
-    command.args([url, "hot", &count.to_string()]).arg(folder);
-    command.args(["--who", who, "--tasks", &tasks.to_string(), "--ttl-ms", "2000"]);
+    command.args([url, "hot", &count.to_string()]).arg(dir);
+    command.args(["--who", label, "--tasks", &tasks.to_string(), "--ttl-ms", "2000"]);
     Process::start(&mut command)
 }
 
-/// Oracles O1 and O2, by files and the kernel's clock.
-fn processes_exclude_each_other(url: &str, folder: &Path) {
+/// Checks mutual exclusion and increasing fencing tokens, using log files and the kernel's clock.
+fn processes_exclude_each_other(url: &str, dir: &Path) {
     const TASKS: u64 = 5;
-    const TURNS: u64 = 60;
-    let mut crowds: Vec<Process> =
-        (0..3).map(|index| crowd(url, folder, &format!("crowd-{index}"), TURNS, TASKS)).collect();
-    for crowd in &mut crowds {
-        crowd.wait_for("ready");
-        crowd.send_line("go");
+    const ITERATIONS: u64 = 60;
+    let mut contenders: Vec<Process> = (0..3)
+        .map(|index| contender(url, dir, &format!("contender-{index}"), ITERATIONS, TASKS))
+        .collect();
+    for contender in &mut contenders {
+        contender.wait_for("ready");
+        contender.send_line("go");
     }
-    for mut crowd in crowds {
-        crowd.wait_for("done");
-        assert!(crowd.finish().success());
+    for mut contender in contenders {
+        contender.wait_for("done");
+        assert!(contender.finish().success());
     }
-    let verdict = check_logs(folder).expect("the oracle's files");
-    assert!(verdict.is_clean(), "{verdict}");
-    assert_eq!(verdict.ended, 3 * TASKS * TURNS, "{verdict}");
-    let pairs = || verdict.sections.iter().zip(&verdict.sections[1..]);
-    let moved = pairs().filter(|(one, next)| one.pid != next.pid).count();
-    let passed = pairs().filter(|(one, next)| one.token + 1 == next.token).count();
-    println!("{verdict}; {passed} went from hand to hand, {moved} to another process");
-    assert!(passed as u64 > verdict.ended / 4 && moved > 2, "{passed} and {moved}");
+    let report = check_logs(dir).expect("read the oracle's logs");
+    assert!(report.is_clean(), "{report}");
+    assert_eq!(report.ended, 3 * TASKS * ITERATIONS, "{report}");
+    let pairs = || report.sections.iter().zip(&report.sections[1..]);
+    let process_changes = pairs().filter(|(one, next)| one.pid != next.pid).count();
+    let local_handoffs = pairs().filter(|(one, next)| one.token + 1 == next.token).count();
+    println!("{report}; {local_handoffs} local hand-offs, {process_changes} to another process");
+    assert!(
+        local_handoffs as u64 > report.ended / 4 && process_changes > 2,
+        "{local_handoffs} local hand-offs, {process_changes} to another process"
+    );
 }
 
-/// A process that is killed, its holder, its waiters and the one who asks for them, holds the others up
-/// for the lease that it had.
-fn a_killed_cohort_costs_one_lease(url: &str, folder: &Path) {
-    let mut dead = crowd(url, folder, "dead", 1_000_000, 4);
-    dead.wait_for("ready");
-    dead.send_line("go");
+/// The killed process has a holder, local waiters and a cohort leader.
+fn killed_cohort_blocks_others_for_one_lease(url: &str, dir: &Path) {
+    let mut victim = contender(url, dir, "dead", 1_000_000, 4);
+    victim.wait_for("ready");
+    victim.send_line("go");
     for _ in 0..3 {
-        dead.wait_for("granted");
+        victim.wait_for("granted");
     }
-    let client = Client::connect(url).expect("a client");
-    dead.kill();
-    let begin = Instant::now();
+    let client = Client::connect(url).expect("create a client");
+    victim.kill();
+    let start = Instant::now();
     let lock = client.lock("hot").fair(false).wait(Duration::from_secs(60));
-    let lease = lock.acquire_blocking().expect("the dead hold nothing for ever");
-    let took = begin.elapsed();
-    println!("granted after {took:.2?}");
-    // Its ttl, what the store keeps beyond it, the claim of the one who asked, and room.
-    assert!(took < millis(2000 + 500 + 1500) + Duration::from_secs(10), "{took:?}");
-    let verdict = check_logs(folder).expect("the oracle's files");
-    assert!(verdict.overlaps.is_empty() && verdict.token_regressions.is_empty(), "{verdict}");
-    let last = verdict.sections.iter().map(|section| section.token).max().unwrap_or_default();
+    let lease = lock.acquire_blocking().expect("acquire after the lease expires");
+    let elapsed = start.elapsed();
+    println!("granted after {elapsed:.2?}");
+    // The ttl, the lock-delay, the cohort leader's provisional lease, and a margin.
+    assert!(elapsed < millis(2000 + 500 + 1500) + Duration::from_secs(10), "{elapsed:?}");
+    let report = check_logs(dir).expect("read the oracle's logs");
+    assert!(report.overlaps.is_empty() && report.token_regressions.is_empty(), "{report}");
+    let last = report.sections.iter().map(|section| section.token).max().unwrap_or_default();
     assert!(lease.fencing_token() > last, "{} after {last}", lease.fencing_token());
 }

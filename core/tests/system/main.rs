@@ -9,16 +9,16 @@ mod common;
 
 mod clock;
 mod cohort_real;
+mod cross_language;
 mod disk;
 #[cfg(feature = "etcd")]
 mod etcd;
-mod faces;
 mod faults;
-mod guards_sql;
+mod fencing_sql;
 mod interop;
-mod kinds_real;
+mod lock_modes_real;
 mod manager;
-mod parties;
+mod recipes;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -41,12 +41,12 @@ fn main() -> ExitCode {
         ("faults", faults::trials()),
         ("interop", interop::trials(interop_report)),
         ("manager", manager::trials()),
-        ("parties", parties::trials()),
-        ("guards_sql", guards_sql::trials(&databases)),
+        ("recipes", recipes::trials()),
+        ("fencing_sql", fencing_sql::trials(&databases)),
         ("disk", disk::trials()),
         ("clock", clock::trials()),
-        ("faces", faces::trials()),
-        ("kinds_real", kinds_real::trials()),
+        ("cross_language", cross_language::trials()),
+        ("lock_modes_real", lock_modes_real::trials()),
         ("cohort_real", cohort_real::trials()),
     ];
     let trials = suites

@@ -4,8 +4,9 @@
 //!
 //! * `held` prints `held true` or `held false REASON`.
 //! * `write PATH` makes a fenced write to the `FencedResource` at PATH, and prints `written` or
-//!   `refused`.
-//! * `listen` prints `listening`. Each later release request prints `asked PID REASON`.
+//!   `rejected`.
+//! * `listen` prints `listening`. Each later release request prints
+//!   `release-requested PID REASON`.
 //! * `release` prints `released OUTCOME`.
 //! * `exit` releases all leases as an exit hook would, prints `released` and exits.
 //!
@@ -69,7 +70,7 @@ fn handle_command(line: &str, lease: &Lease) -> Result<String, Box<dyn std::erro
     }
     if line == "listen" {
         lease.on_release_requested(|request| {
-            println!("asked {} {}", request.requester.pid, request.reason)
+            println!("release-requested {} {}", request.requester.pid, request.reason)
         });
         return Ok("listening".to_owned());
     }
@@ -80,8 +81,8 @@ fn handle_command(line: &str, lease: &Lease) -> Result<String, Box<dyn std::erro
     let database = Connection::open(path)?;
     database.busy_timeout(Duration::from_secs(10))?;
     let written = database.execute(
-        "UPDATE guarded SET fence = ?1, writes = writes + 1 WHERE fence <= ?1",
+        "UPDATE resource SET token = ?1, writes = writes + 1 WHERE token <= ?1",
         params![lease.fencing_token() as i64],
     )?;
-    Ok(if written == 1 { "written" } else { "refused" }.to_owned())
+    Ok(if written == 1 { "written" } else { "rejected" }.to_owned())
 }

@@ -1,22 +1,22 @@
-//! Runs schedules of the simulator. `simulate --schedules N --seed S [--jobs J] [--replay SEED]`.
+//! Runs the simulator on consecutive seeds, or replays one seed with a trace.
 
 use std::process::ExitCode;
 
-use leasehold_testkit::sim::{Campaign, replay};
+use leasehold_testkit::sim::{SeedSweep, replay};
 
 fn main() -> ExitCode {
-    let (mut campaign, mut replayed, mut lines) = (Campaign::default(), None, 120);
-    let mut words = std::env::args().skip(1);
-    while let Some(word) = words.next() {
-        let value = words.next().and_then(|value| value.parse::<u64>().ok());
-        match (word.as_str(), value) {
-            ("--schedules", Some(number)) => campaign.schedules = number,
-            ("--seed", Some(number)) => campaign.seed = number,
-            ("--jobs", Some(number)) => campaign.jobs = number.max(1),
-            ("--seconds", Some(number)) => campaign.seconds = Some(number),
-            ("--stop-after", Some(number)) => campaign.stop_after = number,
+    let (mut sweep, mut replay_seed, mut lines) = (SeedSweep::default(), None, 120);
+    let mut args = std::env::args().skip(1);
+    while let Some(flag) = args.next() {
+        let value = args.next().and_then(|value| value.parse::<u64>().ok());
+        match (flag.as_str(), value) {
+            ("--schedules", Some(number)) => sweep.schedules = number,
+            ("--seed", Some(number)) => sweep.seed = number,
+            ("--jobs", Some(number)) => sweep.jobs = number.max(1),
+            ("--seconds", Some(number)) => sweep.seconds = Some(number),
+            ("--stop-after", Some(number)) => sweep.stop_after = number,
             ("--lines", Some(number)) => lines = number,
-            ("--replay", Some(number)) => replayed = Some(number),
+            ("--replay", Some(number)) => replay_seed = Some(number),
             _ => {
                 eprintln!(
                     "usage: simulate [--schedules N] [--seed S] [--jobs J] [--seconds T] \
@@ -26,23 +26,20 @@ fn main() -> ExitCode {
             }
         }
     }
-    if let Some(seed) = replayed {
-        return if replay(seed, usize::try_from(lines).unwrap_or(usize::MAX)) {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        };
+    if let Some(seed) = replay_seed {
+        let passed = replay(seed, usize::try_from(lines).unwrap_or(usize::MAX));
+        return if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
-    let done = campaign.run();
-    println!("{done}");
-    if !done.violations.is_empty() {
+    let summary = sweep.run();
+    println!("{summary}");
+    if !summary.failed_seeds.is_empty() {
         return ExitCode::FAILURE;
     }
-    // Where hardly anything happened, it is no news that nothing was broken.
-    if done.counted * 2 < done.ran.max(1) {
+    // The absence of violations means little if most schedules did almost nothing.
+    if summary.counted * 2 < summary.schedules.max(1) {
         eprintln!(
-            "simulate: {} of {} schedules count, fewer than half: too little was asked for or granted",
-            done.counted, done.ran
+            "simulate: only {} of {} schedules had enough operations, grants and faults to count",
+            summary.counted, summary.schedules
         );
         return ExitCode::FAILURE;
     }

@@ -63,7 +63,7 @@ impl RedisServer {
                     return Ok(server);
                 }
                 Err(log) if log.contains("in use") => {}
-                Err(log) => panic!("{} with_log to start:\n{log}", server.setup.kind.name()),
+                Err(log) => panic!("{} failed to start:\n{log}", server.setup.kind.name()),
             }
         }
         panic!("no free port after {MAX_START_TRIES} tries");
@@ -241,7 +241,7 @@ impl RedisServer {
         let mut running = self.lock();
         // The old process must release the port first.
         *running = None;
-        *running = Some(self.spawn().unwrap_or_else(|log| panic!("with_log to restart:\n{log}")));
+        *running = Some(self.spawn().unwrap_or_else(|log| panic!("failed to restart:\n{log}")));
     }
 
     /// Returns the call count and total microseconds of each command since the start or

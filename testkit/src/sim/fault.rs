@@ -1,208 +1,187 @@
-//! What can go wrong, and which of it does in one schedule.
+//! The classes of faults, and the subset that one schedule uses.
 //!
-//! Each seed switches classes of faults on and off (swarm testing; Groce and others, ISSTA 2012):
-//! where all happen at once, few protocols get far enough to be wrong in an interesting way.
+//! Each seed enables a random subset (swarm testing; Groce et al., ISSTA 2012). With all faults
+//! enabled, few runs would make enough progress to reach interesting states.
 
+use super::MS;
 use crate::SeededRandom;
 
 /// A class of faults.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[allow(missing_docs, reason = "`word` says what each is")]
-pub enum Fault {
+pub(crate) enum Fault {
     Delay,
-    StallUp,
-    StallDown,
+    StallToServer,
+    StallToClient,
     BlackHole,
-    ResetBefore,
-    ResetAfter,
+    ResetBeforeExecution,
+    ResetAfterExecution,
     Duplicate,
-    Split,
-    DialRefused,
+    Fragment,
+    ConnectionRefused,
     Partition,
-    CrashKept,
-    CrashLost,
+    ServerCrash,
+    ServerCrashWithDataLoss,
     Rollback,
     ServerPause,
     Drift,
-    StepForward,
-    StepBack,
+    ClockStepForward,
+    ClockStepBack,
     ReadOnly,
-    Full,
-    LostPush,
+    OutOfMemory,
+    LostNotification,
     ScriptFlush,
     ClientPause,
     ClientCrash,
     HostCrash,
     Cancel,
-    Evict,
+    ForceRelease,
     Shutdown,
 }
 
 impl Fault {
-    /// All classes.
-    pub const ALL: [Self; 27] = [
+    pub(crate) const ALL: [Self; 27] = [
         Self::Delay,
-        Self::StallUp,
-        Self::StallDown,
+        Self::StallToServer,
+        Self::StallToClient,
         Self::BlackHole,
-        Self::ResetBefore,
-        Self::ResetAfter,
+        Self::ResetBeforeExecution,
+        Self::ResetAfterExecution,
         Self::Duplicate,
-        Self::Split,
-        Self::DialRefused,
+        Self::Fragment,
+        Self::ConnectionRefused,
         Self::Partition,
-        Self::CrashKept,
-        Self::CrashLost,
+        Self::ServerCrash,
+        Self::ServerCrashWithDataLoss,
         Self::Rollback,
         Self::ServerPause,
         Self::Drift,
-        Self::StepForward,
-        Self::StepBack,
+        Self::ClockStepForward,
+        Self::ClockStepBack,
         Self::ReadOnly,
-        Self::Full,
-        Self::LostPush,
+        Self::OutOfMemory,
+        Self::LostNotification,
         Self::ScriptFlush,
         Self::ClientPause,
         Self::ClientCrash,
         Self::HostCrash,
         Self::Cancel,
-        Self::Evict,
+        Self::ForceRelease,
         Self::Shutdown,
     ];
-    /// Those that hit one request.
-    pub const OF_REQUESTS: [Self; 7] = [
-        Self::StallUp,
-        Self::StallDown,
+    /// The faults that affect one request.
+    pub(crate) const PER_REQUEST: [Self; 7] = [
+        Self::StallToServer,
+        Self::StallToClient,
         Self::BlackHole,
-        Self::ResetBefore,
-        Self::ResetAfter,
+        Self::ResetBeforeExecution,
+        Self::ResetAfterExecution,
         Self::Duplicate,
         Self::ScriptFlush,
     ];
-    /// Those that hit a machine or the server, whatever they are at.
-    pub const OF_MACHINES: [Self; 14] = [
-        Self::DialRefused,
+    /// The faults that affect a whole node or the server, at any time.
+    pub(crate) const PER_NODE: [Self; 14] = [
+        Self::ConnectionRefused,
         Self::Partition,
-        Self::CrashKept,
-        Self::CrashLost,
+        Self::ServerCrash,
+        Self::ServerCrashWithDataLoss,
         Self::Rollback,
         Self::ServerPause,
-        Self::StepForward,
-        Self::StepBack,
+        Self::ClockStepForward,
+        Self::ClockStepBack,
         Self::ReadOnly,
-        Self::Full,
+        Self::OutOfMemory,
         Self::ScriptFlush,
         Self::ClientPause,
         Self::ClientCrash,
         Self::HostCrash,
     ];
 
-    /// A few words.
-    #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub(crate) const fn label(self) -> &'static str {
         match self {
             Self::Delay => "delay",
-            Self::StallUp => "stall to server",
-            Self::StallDown => "stall to client",
+            Self::StallToServer => "stall to server",
+            Self::StallToClient => "stall to client",
             Self::BlackHole => "stall both ways",
-            Self::ResetBefore => "reset, not executed",
-            Self::ResetAfter => "reset, reply lost",
+            Self::ResetBeforeExecution => "reset, not executed",
+            Self::ResetAfterExecution => "reset, reply lost",
             Self::Duplicate => "duplicate request",
-            Self::Split => "bytes in pieces",
-            Self::DialRefused => "dial refused",
+            Self::Fragment => "fragmented request",
+            Self::ConnectionRefused => "connection refused",
             Self::Partition => "partition",
-            Self::CrashKept => "server crash, kept",
-            Self::CrashLost => "server crash, lost",
+            Self::ServerCrash => "server crash, data kept",
+            Self::ServerCrashWithDataLoss => "server crash, data lost",
             Self::Rollback => "server rolls back",
             Self::ServerPause => "server pause",
-            Self::Drift => "clock rates",
-            Self::StepForward => "server clock ahead",
-            Self::StepBack => "server clock back",
+            Self::Drift => "clock drift",
+            Self::ClockStepForward => "server clock ahead",
+            Self::ClockStepBack => "server clock back",
             Self::ReadOnly => "server read-only",
-            Self::Full => "server full",
-            Self::LostPush => "lost push",
+            Self::OutOfMemory => "server full",
+            Self::LostNotification => "lost notification",
             Self::ScriptFlush => "script flush",
             Self::ClientPause => "client pause",
             Self::ClientCrash => "client crash",
             Self::HostCrash => "client host crash",
             Self::Cancel => "cancel",
-            Self::Evict => "evict",
+            Self::ForceRelease => "force release",
             Self::Shutdown => "client shutdown",
         }
     }
 
-    /// How often its class is switched on, in percent: those that excuse a promise are rarer.
-    const fn share(self) -> u64 {
+    /// Returns the percentage of schedules that enable this fault. Faults that suspend a guarantee
+    /// are rarer.
+    const fn percent_enabled(self) -> u64 {
         match self {
-            Self::CrashLost | Self::Rollback | Self::StepForward | Self::StepBack => 12,
+            Self::ServerCrashWithDataLoss
+            | Self::Rollback
+            | Self::ClockStepForward
+            | Self::ClockStepBack => 12,
             Self::Drift | Self::Cancel => 60,
             _ => 40,
         }
     }
 }
 
-/// Which classes are on in one schedule, and how often they strike.
+/// The faults that are enabled in one schedule, and their frequency.
 #[derive(Clone, Debug)]
-pub struct Swarm {
-    on: Vec<Fault>,
-    /// How many of 1,000 requests are hit.
-    pub per_request: u64,
-    /// Between two strikes at a machine, on average, in ms.
-    pub gap_ms: u64,
-    /// A one-way trip takes at least this, in µs, and half of that more on average.
-    pub latency_us: u64,
+pub(crate) struct FaultSet {
+    enabled: Vec<Fault>,
+    /// The number of faults per 1,000 requests.
+    pub(crate) per_mille: u64,
+    /// The mean time between two [`Fault::PER_NODE`] faults.
+    pub(crate) mean_interval: u64,
+    /// The minimum one-way latency. The mean is 1.5 times as long.
+    pub(crate) latency: u64,
 }
 
-impl Swarm {
-    /// What `random` says; at least two classes.
-    #[must_use]
-    pub fn new(random: &SeededRandom) -> Self {
-        let on = loop {
-            let on: Vec<_> =
-                Fault::ALL.into_iter().filter(|fault| random.below(100) < fault.share()).collect();
-            if on.len() >= 2 {
-                break on;
-            }
-        };
+impl FaultSet {
+    /// Chooses at least two classes of faults.
+    pub(crate) fn new(random: &SeededRandom) -> Self {
+        let is_enabled = |fault: &Fault| random.below(100) < fault.percent_enabled();
+        let mut enabled = Vec::new();
+        while enabled.len() < 2 {
+            enabled = Fault::ALL.into_iter().filter(is_enabled).collect();
+        }
         Self {
-            on,
-            per_request: [5, 15, 40, 100][below(random, 4)],
-            gap_ms: [300, 1000, 3000, 8000][below(random, 4)],
-            latency_us: [50, 300, 2000, 20_000, 60_000][below(random, 5)],
+            enabled,
+            per_mille: random.choose(&[5, 15, 40, 100]),
+            mean_interval: random.choose(&[300, 1000, 3000, 8000]) * MS,
+            latency: random.choose(&[50, 300, 2000, 20_000, 60_000]) * 1000,
         }
     }
 
-    /// Whether the class is on.
-    #[must_use]
-    pub fn has(&self, fault: Fault) -> bool {
-        self.on.contains(&fault)
+    pub(crate) fn has(&self, fault: Fault) -> bool {
+        self.enabled.contains(&fault)
     }
 
-    /// Those of `all` that are on.
-    #[must_use]
-    pub fn among(&self, all: &[Fault]) -> Vec<Fault> {
-        all.iter().copied().filter(|fault| self.has(*fault)).collect()
+    /// Chooses one of `candidates` that is enabled, if there is one.
+    pub(crate) fn choose(&self, candidates: &[Fault], random: &SeededRandom) -> Option<Fault> {
+        let enabled: Vec<_> = candidates.iter().copied().filter(|fault| self.has(*fault)).collect();
+        enabled.get(random.index(enabled.len())).copied()
     }
 
-    /// The classes that are on.
-    #[must_use]
-    pub fn words(&self) -> String {
-        self.on.iter().map(|fault| fault.word()).collect::<Vec<_>>().join(", ")
+    /// Returns a drift of up to 0.05 % in either direction, or 0 if drift is disabled.
+    pub(crate) fn random_drift_ppb(&self, random: &SeededRandom) -> i64 {
+        if self.has(Fault::Drift) { random.below(1_000_001) as i64 - 500_000 } else { 0 }
     }
-}
-
-/// An index below `bound`.
-pub(crate) fn below(random: &SeededRandom, bound: usize) -> usize {
-    usize::try_from(random.below(bound as u64)).unwrap_or_default()
-}
-
-/// One of `all`; none where there is none.
-pub(crate) fn one_of<T: Copy>(random: &SeededRandom, all: &[T]) -> Option<T> {
-    all.get(below(random, all.len())).copied()
-}
-
-/// A span around `mean`: mostly shorter, now and then much longer.
-pub(crate) fn spread(random: &SeededRandom, mean: u64) -> u64 {
-    let share = (random.below(1_000_000) + 1) as f64 / 1_000_000.0;
-    (mean as f64 * -share.ln()) as u64
 }

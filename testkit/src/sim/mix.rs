@@ -1,83 +1,100 @@
-//! Which kinds of lock a schedule is about. As with faults, each seed picks some: half of the schedules
-//! know exclusive locks only, where the fewest operations meet in the most ways.
+//! The locks and features that one schedule uses. Half of the schedules use only exclusive locks,
+//! because fewer kinds of operation explore more interleavings of each.
 
-use super::fault::below;
+use leasehold::store::LockMode;
+
 use crate::SeededRandom;
 
-/// What a name is used as.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Family {
-    /// An exclusive lock.
-    Alone,
-    /// A read-write lock.
-    Reads,
-    /// So many permits.
+pub(crate) enum LockType {
+    Exclusive,
+    ReadWrite,
+    /// A semaphore with this capacity.
+    Semaphore(u32),
+}
+
+/// The mode in which a lock is requested or held.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Mode {
+    Exclusive,
+    Shared,
     Permits(u32),
 }
 
-/// How a lock is held or asked for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum How {
-    /// By one: exclusively, or to write.
-    Alone,
-    /// To read.
-    Reads,
-    /// So many permits.
-    Permits(u32),
-}
-
-/// One lock of a schedule.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct LockDef {
     pub(crate) name: String,
-    pub(crate) family: Family,
+    pub(crate) lock_type: LockType,
 }
 
-/// What the users of a schedule do beside taking one lock.
 #[derive(Clone, Debug)]
-pub(crate) struct Mix {
-    pub(crate) places: Vec<Place>,
-    /// They take several locks, all or none.
-    pub(crate) several: bool,
-    /// They have owners, and take again what they hold.
-    pub(crate) owners: bool,
-    /// Readers become writers and the reverse.
-    pub(crate) changes: bool,
+pub(crate) struct WorkloadMix {
+    pub(crate) locks: Vec<LockDef>,
+    pub(crate) multi_locks: bool,
+    /// Whether workers have owners and acquire locks reentrantly.
+    pub(crate) reentrancy: bool,
+    /// Whether workers upgrade and downgrade their leases.
+    pub(crate) conversions: bool,
 }
 
-impl Mix {
-    /// What `random` says.
+impl WorkloadMix {
     pub(crate) fn new(random: &SeededRandom) -> Self {
-        let mixed = random.below(2) == 0;
-        let count = if mixed { 2 + below(random, 2) } else { 1 + below(random, 3) };
-        let place = |number| {
-            let (word, family) = match if mixed { random.below(5) } else { 0 } {
-                0 => ("lock", Family::Alone),
-                1 | 2 => ("rwlock", Family::Reads),
-                _ => ("permits", Family::Permits(2 + random.below(4) as u32)),
+        let mixed = random.one_in(2);
+        let count = if mixed { 2 + random.index(2) } else { 1 + random.index(3) };
+        let lock = |number| {
+            let (prefix, lock_type) = match if mixed { random.below(5) } else { 0 } {
+                0 => ("lock", LockType::Exclusive),
+                1 | 2 => ("rwlock", LockType::ReadWrite),
+                _ => ("permits", LockType::Semaphore(2 + random.below(4) as u32)),
             };
-            Place { name: format!("{word}-{number}"), family }
+            LockDef { name: format!("{prefix}-{number}"), lock_type }
         };
         Self {
-            places: (0..count).map(place).collect(),
-            several: mixed && random.below(2) == 0,
-            owners: mixed && random.below(2) == 0,
-            changes: mixed && random.below(2) == 0,
+            locks: (0..count).map(lock).collect(),
+            multi_locks: mixed && random.one_in(2),
+            reentrancy: mixed && random.one_in(2),
+            conversions: mixed && random.one_in(2),
         }
     }
 
-    /// Whether there is more in it than single exclusive locks.
-    pub(crate) fn mixed(&self) -> bool {
-        self.several || self.owners || self.places.iter().any(|place| place.family != Family::Alone)
+    /// Returns true if the workload uses more than single exclusive locks.
+    pub(crate) fn is_mixed(&self) -> bool {
+        self.multi_locks
+            || self.reentrancy
+            || self.locks.iter().any(|lock| lock.lock_type != LockType::Exclusive)
     }
 }
 
-impl How {
-    /// How many permits.
+impl LockType {
+    /// Returns true if a lock of this type may have holders in all these modes at the same time.
+    pub(crate) fn allows(self, modes: &[Mode]) -> bool {
+        match self {
+            _ if modes == [Mode::Exclusive] => !matches!(self, Self::Semaphore(_)),
+            Self::Exclusive => modes.is_empty(),
+            Self::ReadWrite => modes.iter().all(|mode| *mode == Mode::Shared),
+            Self::Semaphore(capacity) => {
+                modes.iter().all(|mode| matches!(mode, Mode::Permits(_)))
+                    && modes.iter().map(|mode| mode.permits()).sum::<u32>() <= capacity
+            }
+        }
+    }
+}
+
+impl Mode {
     pub(crate) fn permits(self) -> u32 {
         match self {
             Self::Permits(count) => count,
             _ => 0,
+        }
+    }
+}
+
+impl From<LockMode> for Mode {
+    fn from(mode: LockMode) -> Self {
+        match mode {
+            LockMode::Shared => Self::Shared,
+            LockMode::Permits { count, .. } => Self::Permits(count),
+            _ => Self::Exclusive,
         }
     }
 }

@@ -1,20 +1,23 @@
-//! A whole deployment in virtual time: the production client against a server that runs the shipped
-//! Lua, under faults, from a seed.
+//! A deterministic simulator. It runs the production client against a simulated Redis server that
+//! executes the real Lua scripts, in virtual time and under injected faults.
+//!
+//! One run is called a *schedule* and is determined by its seed. Times are nanoseconds of *global
+//! time* since the start of the schedule, unless they are described as *local* (on a node's
+//! drifting clock) or their name ends in a unit.
 
-mod campaign;
+mod checker;
+mod clock;
 mod coverage;
 mod fault;
-mod judge;
-mod kernel;
-mod load;
 mod mix;
 mod net;
-mod rate;
 pub mod redis;
 mod schedule;
+mod scheduler;
+mod sweep;
+mod workload;
 
-pub use campaign::{Campaign, Done, replay};
-pub use coverage::Coverage;
-pub use fault::{Fault, Swarm};
-pub use net::Step;
-pub use schedule::{Report, run};
+pub use sweep::{SeedSweep, SweepSummary, replay};
+
+const MS: u64 = 1_000_000;
+const SECOND: u64 = 1000 * MS;

@@ -1,194 +1,177 @@
-//! One schedule: a seed, some machines, a server, faults; then calm, and the question of what is left.
+//! One schedule. Clients run a workload under faults, the faults stop, all calls must return, and
+//! no state may be left behind.
 
-use std::collections::hash_map::DefaultHasher;
-use std::hash::{Hash, Hasher};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::coverage::Coverage;
-use super::fault::{Fault, Swarm, below};
-use super::judge::Judge;
-use super::kernel::Kernel;
-use super::load::Stage;
-use super::mix::Mix;
-use super::net::Net;
-use super::rate::Rate;
+use super::checker::{CheckResult, Checker};
+use super::clock::DriftingClock;
+use super::fault::FaultSet;
+use super::mix::WorkloadMix;
+use super::net::Network;
+use super::scheduler::Scheduler;
+use super::workload::Cluster;
+use super::{MS, SECOND};
 use crate::SeededRandom;
 
-const MS: u64 = 1_000_000;
-const SECOND: u64 = 1000 * MS;
-/// The longest that faults go on.
-const STORM: u64 = 150 * SECOND;
-/// The same where users go on without any.
-const SHORT_STORM: u64 = 5 * SECOND;
-/// For how long, then.
-const LULL: u64 = 30 * SECOND;
-/// The longest that calls may take to end when nothing is wrong any more.
-const CALM: u64 = 90 * SECOND;
-/// The longest tenure of a leaked lease is over after this.
-const LEAK: u64 = 6 * SECOND;
-/// After this, only what has a longer life by design is left.
-const QUIET: u64 = 75 * SECOND;
-/// After this nothing is left: a fence lives in the server's clock, not in a key.
-const NIGHT: u64 = 3 * 3600 * SECOND;
+const MAX_FAULT_PERIOD: u64 = 150 * SECOND;
+/// The limit on the fault period if a fault-free period follows it.
+const SHORT_FAULT_PERIOD: u64 = 5 * SECOND;
+const FAULT_FREE_PERIOD: u64 = 30 * SECOND;
+/// The time in which all workers must finish after the faults and the workload have stopped.
+const DRAIN_TIMEOUT: u64 = 90 * SECOND;
+/// The time after which every leaked lease has reached its `max_hold`.
+const LEAK_EXPIRY: u64 = 6 * SECOND;
+/// The time after which only keys that are long-lived by design may remain.
+const CLEANUP_PERIOD: u64 = 75 * SECOND;
+/// The time after which no key may remain. Fencing tokens come from the server's clock, so they
+/// need no permanent key.
+const MAX_KEY_LIFETIME: u64 = 3 * 3600 * SECOND;
 
-/// What came of one schedule.
-#[derive(Debug)]
-pub struct Report {
-    /// It and the program make the schedule.
-    pub seed: u64,
-    /// What was broken, if anything.
-    pub verdict: Option<String>,
-    /// The history, if it was kept.
-    pub log: Vec<String>,
-    /// Which faults struck where.
-    pub coverage: Coverage,
-    /// Operations done.
-    pub steps: u64,
-    /// Machines.
-    pub clients: usize,
-    /// Whether it was about more than single exclusive locks.
-    pub mixed: bool,
-    /// The true time that it took, in ns.
-    pub span: u64,
-    /// The same for the same seed.
-    pub print: u64,
+/// The result of one schedule.
+#[derive(Debug, Default)]
+pub(super) struct Report {
+    pub(super) result: CheckResult,
+    clients: usize,
+    /// Whether the workload used more than single exclusive locks.
+    pub(super) mixed: bool,
+    pub(super) duration: u64,
+    /// A hash of the history, which is equal for equal seeds.
+    pub(super) fingerprint: u64,
 }
 
 impl Report {
-    /// Whether it is big enough to count: three clients, 200 operations, ten grants, two classes of faults.
-    /// Where nobody is granted a lock, no promise about one can be broken.
-    #[must_use]
-    pub fn counts(&self) -> bool {
-        let big = self.clients >= 3 && self.steps >= 200;
-        big && self.coverage.grants() >= 10 && self.coverage.classes() >= 2
+    /// Returns true if the schedule did enough to be evidence. For example, a schedule without
+    /// grants cannot violate mutual exclusion.
+    pub(super) fn counts(&self) -> bool {
+        let CheckResult { operations, coverage, .. } = &self.result;
+        self.clients >= 3
+            && *operations >= 200
+            && coverage.grants() >= 10
+            && coverage.fault_classes() >= 2
     }
 }
 
-/// Runs the schedule of `seed`; keeps its history if `traced`.
-#[must_use]
-pub fn run(seed: u64, traced: bool) -> Report {
+/// Runs the schedule of `seed`, and records a trace if `traced` is set.
+pub(super) fn run(seed: u64, traced: bool) -> Report {
     let random = SeededRandom::new(seed);
-    let swarm = Swarm::new(&random);
-    let clients = 3 + below(&random, 3);
-    let drift = swarm.has(Fault::Drift);
-    let clock = |_| Rate {
+    let faults = FaultSet::new(&random);
+    let clients = 3 + random.index(3);
+    let clock = |_| DriftingClock {
         start: 1_000_000_000_000 + i128::from(random.below(1_000_000_000_000)),
-        ppb: if drift { random.below(1_000_001) as i64 - 500_000 } else { 0 },
+        ppb: faults.random_drift_ppb(&random),
     };
-    let clocks: Vec<Rate> = (0..clients).map(clock).collect();
-    let mix = Mix::new(&random);
-    let kernel = Kernel::new(random.next(), &clocks);
-    let latency = swarm.latency_us * 1000;
-    let judge = Judge::new(Arc::clone(&kernel), mix.places.clone(), clients, latency, traced);
-    judge.note(|| {
-        format!("seed {seed}: {clients} clients, {} locks; {}", mix.places.len(), swarm.words())
-    });
-    judge.note(|| format!("{swarm:?} {mix:?}"));
-    let mixed = mix.mixed();
-    let part = || SeededRandom::new(random.next());
-    let net = Net::new(Arc::clone(&kernel), Arc::clone(&judge), swarm, clients, part());
-    let stage = Stage::new(Arc::clone(&kernel), Arc::clone(&judge), Arc::clone(&net), mix, part());
-    let weak = Arc::downgrade(&stage);
-    net.on_restart(move |machine| {
-        if let Some(stage) = weak.upgrade() {
-            stage.start(machine);
+    let clocks: Vec<_> = (0..clients).map(clock).collect();
+    let mix = WorkloadMix::new(&random);
+    let scheduler = Scheduler::new(random.next(), &clocks);
+    let checker =
+        Checker::new(Arc::clone(&scheduler), mix.locks.clone(), clients, faults.latency, traced);
+    checker.trace(|| format!("seed {seed}: {clients} clients, {faults:?}, {mix:?}"));
+    let mixed = mix.is_mixed();
+    let net =
+        Network::new(Arc::clone(&scheduler), Arc::clone(&checker), faults, clients, random.fork());
+    let cluster = Cluster::new(Arc::clone(&net), mix, random.fork());
+    let weak = Arc::downgrade(&cluster);
+    net.on_restart(move |node| {
+        if let Some(cluster) = weak.upgrade() {
+            cluster.start_process(node);
         }
     });
-    let lull = random.below(8) == 0;
-    let ran = catch_unwind(AssertUnwindSafe(|| play(&stage, clients, lull)));
-    if let Err(panic) = ran {
-        let text = panic.downcast_ref::<String>().cloned();
-        let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        judge.accuse(format!("panic: {}", text.unwrap_or_default()));
+    let has_fault_free_period = random.one_in(8);
+    let simulate = AssertUnwindSafe(|| simulate(&cluster, clients, has_fault_free_period));
+    if let Err(panic) = catch_unwind(simulate) {
+        let message = panic.downcast_ref::<String>().map(String::as_str);
+        let message = message.or_else(|| panic.downcast_ref::<&str>().copied());
+        checker.fail(format!("panic: {}", message.unwrap_or_default()));
     }
-    let span = kernel.now();
-    stage.sweep();
-    kernel.end();
-    net.end();
+    let duration = scheduler.now();
+    cluster.drop_leaked();
+    scheduler.shut_down();
+    net.shut_down();
     let mut hasher = DefaultHasher::new();
-    (span, judge.prints()).hash(&mut hasher);
-    let (verdict, log, coverage, steps) = judge.close();
-    Report { seed, verdict, log, coverage, steps, clients, mixed, span, print: hasher.finish() }
+    (duration, checker.history_digest()).hash(&mut hasher);
+    Report { result: checker.take_result(), clients, mixed, duration, fingerprint: hasher.finish() }
 }
 
-/// With a `lull` the faults end early, and the users go on: most bounds are strict only where nothing was wrong for
-/// a while.
-fn play(stage: &Arc<Stage>, clients: usize, lull: bool) {
-    let (kernel, judge, net) = (&stage.kernel, &stage.judge, &stage.net);
-    tick(stage);
-    for machine in 0..clients {
-        stage.start(machine);
+/// With `has_fault_free_period`, the faults stop early and the workload continues. That is needed
+/// because most time bounds are strict only if there has been no recent fault.
+fn simulate(cluster: &Arc<Cluster>, clients: usize, has_fault_free_period: bool) {
+    let Cluster { scheduler, checker, net, .. } = &**cluster;
+    schedule_periodic_checks(cluster);
+    for node in 0..clients {
+        cluster.start_process(node);
     }
-    net.begin();
-    let busy = || !judge.guilty() && (stage.more() || kernel.now() == 0);
-    kernel.run(if lull { SHORT_STORM } else { STORM }, || !busy());
-    if lull {
-        net.make_calm();
-        stage.refill();
-        kernel.run(kernel.now() + LULL, || !busy());
-        stage.close();
+    net.start_faults();
+    let is_done = || checker.has_failed() || (!cluster.has_work() && scheduler.now() > 0);
+    if has_fault_free_period {
+        scheduler.run(SHORT_FAULT_PERIOD, is_done);
+        net.stop_faults();
+        cluster.reset_budget();
+        scheduler.run(scheduler.now() + FAULT_FREE_PERIOD, is_done);
+        cluster.stop();
     } else {
-        stage.close();
-        net.make_calm();
+        scheduler.run(MAX_FAULT_PERIOD, is_done);
+        cluster.stop();
+        net.stop_faults();
     }
-    let limit = kernel.now() + CALM;
-    kernel.run(limit, || judge.guilty() || stage.at_work() == 0);
-    if judge.guilty() {
+    let deadline = scheduler.now() + DRAIN_TIMEOUT;
+    scheduler.run(deadline, || checker.has_failed() || cluster.active_workers() == 0);
+    if checker.has_failed() {
         return;
     }
-    if stage.at_work() > 0 {
-        judge.accuse(format!(
-            "O5: {} users are not done, {CALM} ns after all is well",
-            stage.at_work()
-        ));
+    if cluster.active_workers() > 0 {
+        let (workers, seconds) = (cluster.active_workers(), DRAIN_TIMEOUT / SECOND);
+        checker.fail(format!("O5: {workers} workers still run {seconds} s after the last fault"));
         return;
     }
-    kernel.run(kernel.now() + LEAK, || judge.guilty());
-    stage.sweep();
-    kernel.run(kernel.now() + QUIET, || judge.guilty());
-    if !judge.guilty() {
-        leftovers(stage, clients);
+    scheduler.run(scheduler.now() + LEAK_EXPIRY, || checker.has_failed());
+    cluster.drop_leaked();
+    scheduler.run(scheduler.now() + CLEANUP_PERIOD, || checker.has_failed());
+    if !checker.has_failed() {
+        check_leftovers(cluster, clients);
     }
 }
 
-/// The oracles look at what should have happened, ten times a second; when nobody is at work, less
-/// often.
-fn tick(stage: &Arc<Stage>) {
-    let weak = Arc::downgrade(stage);
-    let pause = if stage.closing() && stage.at_work() == 0 { SECOND } else { 100 * MS };
-    stage.kernel.at(stage.kernel.now() + pause, move || {
-        if let Some(stage) = weak.upgrade() {
-            stage.judge.tick();
-            stage.judge.look_all();
-            tick(&stage);
+/// Runs the time-based checks every 100 ms, or every second after the workers have finished.
+fn schedule_periodic_checks(cluster: &Arc<Cluster>) {
+    let weak = Arc::downgrade(cluster);
+    let is_idle = cluster.is_stopped() && cluster.active_workers() == 0;
+    let interval = if is_idle { SECOND } else { 100 * MS };
+    cluster.scheduler.schedule(cluster.scheduler.now() + interval, move || {
+        if let Some(cluster) = weak.upgrade() {
+            cluster.checker.check_liveness();
+            cluster.checker.check_all_leases();
+            schedule_periodic_checks(&cluster);
         }
     });
 }
 
-/// O8: nothing is left but what has an end, and that ends.
-fn leftovers(stage: &Arc<Stage>, clients: usize) {
-    let (kernel, judge, net) = (&stage.kernel, &stage.judge, &stage.net);
-    // A clock that was stepped back has keys live for longer.
-    let back = judge.back();
-    for (key, ends) in net.keys_after(back) {
-        if stage.mix.places.iter().any(|place| place.name == key) {
-            judge.accuse(format!("O8: {key} is still owned when all is over"));
+/// O8: no lock, connection or task remains, and every remaining key expires.
+fn check_leftovers(cluster: &Cluster, clients: usize) {
+    let Cluster { scheduler, checker, net, .. } = cluster;
+    // Keys live longer if the server's clock has stepped back.
+    let rewind = checker.clock_rewind();
+    for (key, ttl_ms) in net.keys_after(rewind) {
+        if cluster.mix.locks.iter().any(|lock| lock.name == key) {
+            checker.fail(format!("O8: {key} is still held at the end of the schedule"));
         }
-        if ends.is_none() {
-            judge.accuse(format!("O8: {key} has no end"));
+        if ttl_ms.is_none() {
+            checker.fail(format!("O8: {key} has no expiry"));
         }
     }
-    for (key, ends) in net.keys_after(back + NIGHT) {
-        judge.accuse(format!("O8: {key} is there for {ends:?} ms more after a night"));
+    for (key, ttl_ms) in net.keys_after(rewind + MAX_KEY_LIFETIME) {
+        checker.fail(format!("O8: {key} outlives the maximum key lifetime by {ttl_ms:?} ms"));
     }
-    if net.connections() > 0 {
-        judge.accuse(format!("O8: {} connections are open without a client", net.connections()));
+    let connections = net.open_connections();
+    if connections > 0 {
+        checker.fail(format!("O8: {connections} connections are open without a client"));
     }
-    for machine in 0..clients {
-        // The reaper of a runtime lives as long as its machine.
-        if kernel.tasks(machine) > 1 {
-            judge.accuse(format!("O8: machine {machine} has {} tasks left", kernel.tasks(machine)));
+    for node in 0..clients {
+        // The runtime's reaper task lives as long as the process.
+        let tasks = scheduler.task_count(node);
+        if tasks > 1 {
+            checker.fail(format!("O8: node {node} still has {tasks} tasks"));
         }
     }
 }
@@ -196,32 +179,24 @@ fn leftovers(stage: &Arc<Stage>, clients: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::net::Step;
+    use crate::sim::fault::Fault;
+    use crate::sim::net::Phase;
 
-    /// It reads their keys by itself. Where their layout changes, it sees nobody who could be overtaken.
+    /// The checker parses the scripts' keys itself. If their layout changed, it would see no
+    /// waiters and the fairness check would always pass.
     #[test]
-    fn the_judge_sees_whom_the_scripts_have_queued() {
-        assert!((1..=5).any(|seed| run(seed, false).coverage.turns > 0));
+    fn checker_sees_queued_waiters() {
+        assert!((1..=5).any(|seed| run(seed, false).result.coverage.fairness_checks > 0));
     }
 
     #[test]
-    fn a_schedule_without_grants_does_not_count() {
-        let mut coverage = Coverage::default();
-        coverage.add(Fault::Delay, Step::Idle);
-        coverage.add(Fault::Cancel, Step::Waiting);
-        let mut report = Report {
-            seed: 1,
-            verdict: None,
-            log: Vec::new(),
-            coverage,
-            steps: 230,
-            clients: 3,
-            mixed: false,
-            span: 0,
-            print: 0,
-        };
+    fn schedule_without_grants_does_not_count() {
+        let mut report = Report { clients: 3, ..Report::default() };
+        report.result.operations = 230;
+        report.result.coverage.record_fault(Fault::Delay, Phase::Idle);
+        report.result.coverage.record_fault(Fault::Cancel, Phase::Waiting);
         assert!(!report.counts());
-        (0..10).for_each(|_| report.coverage.grant("alone"));
+        (0..10).for_each(|_| report.result.coverage.record_grant("exclusive"));
         assert!(report.counts());
     }
 }

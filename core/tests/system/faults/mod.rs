@@ -1,109 +1,111 @@
-//! The shipped client, a real server, and a network in between that fails on command: what a holder,
-//! a waiter and a stranger see when answers are lost, come late, or never come.
+//! Fault injection tests with the production client, a real Redis server and a TCP proxy that
+//! drops, delays and replays traffic on command.
 //!
-//! The simulator proves the protocol in virtual time; here it is the sockets, the threads and the
-//! kernel's clock that are on trial. So nothing waits for a span where it can wait for an event, and
-//! every bound on a time has room for a loaded machine: what was measured is printed.
+//! The simulator checks the protocol in virtual time. These tests cover real sockets, threads and
+//! clocks. They wait for events instead of sleeping where possible, and every time limit allows for
+//! a loaded machine. Measured times are printed.
 
-mod answers;
-mod crowds;
-mod cycles;
-mod far;
-mod flushed;
-mod guards;
+mod acl;
+mod deadlock;
+mod delayed_requests;
+mod fencing;
+mod fixture;
+mod high_latency;
 mod histories;
-mod holding;
-mod late;
-mod memory;
-mod nolua;
-mod odd_keys;
-mod parties;
-mod pushes;
-mod refusing;
+mod lost_notifications;
+mod lost_replies;
+mod many_waiters;
+mod out_of_memory;
+mod partition;
+mod recipes;
 mod restart;
-mod rights;
-mod scene;
+mod script_flush;
+mod scriptless;
 mod secrets;
-mod starved;
+mod starvation;
 mod tickets;
 mod transport;
+mod unavailable;
+mod unsupported_servers;
+mod wrong_type;
 
 use leasehold_testkit::proxy::Proxy;
 use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
 use leasehold_testkit::{scaled, soak};
 use libtest_mimic::Trial;
 
-use scene::{Layout, Scene, Test};
+use fixture::{Fixture, Layout, Test};
 
 const REDIS: &[ServerKind] = &[ServerKind::Redis];
-const BOTH: &[ServerKind] = &ServerKind::ALL;
-const ALL: &[ServerKind] = &[ServerKind::Redis, ServerKind::Valkey, ServerKind::Redis6];
-const LATER: &[ServerKind] = &[ServerKind::Redis8, ServerKind::Valkey9];
+const REDIS_AND_VALKEY: &[ServerKind] = &ServerKind::ALL;
+const WITH_REDIS_6: &[ServerKind] = &[ServerKind::Redis, ServerKind::Valkey, ServerKind::Redis6];
+/// Servers with conditional `SET` and delete commands.
+const WITH_CONDITIONAL_WRITES: &[ServerKind] = &[ServerKind::Redis8, ServerKind::Valkey9];
 
-const PARTS: &[(&str, &[Test], &[ServerKind])] = &[
-    ("holding", holding::TESTS, REDIS),
-    ("far", far::TESTS, REDIS),
-    ("starved", starved::TESTS, REDIS),
-    ("answers", answers::TESTS, BOTH),
-    ("answers", answers::REFUSED, BOTH),
-    ("late", late::TESTS, BOTH),
-    ("pushes", pushes::TESTS, REDIS),
+/// Each suite's name, its tests, and the servers that they run on.
+const SUITES: &[(&str, &[Test], &[ServerKind])] = &[
+    ("partition", partition::TESTS, REDIS),
+    ("high_latency", high_latency::TESTS, REDIS),
+    ("starvation", starvation::TESTS, REDIS),
+    ("lost_replies", lost_replies::TESTS, REDIS_AND_VALKEY),
+    ("unsupported_servers", unsupported_servers::TESTS, REDIS_AND_VALKEY),
+    ("delayed_requests", delayed_requests::TESTS, REDIS_AND_VALKEY),
+    ("lost_notifications", lost_notifications::TESTS, REDIS),
     ("tickets", tickets::TESTS, REDIS),
     ("transport", transport::TESTS, REDIS),
-    ("parties", parties::TESTS, BOTH),
-    ("flushed", flushed::TESTS, REDIS),
-    ("restart", restart::TESTS, BOTH),
-    ("refusing", refusing::TESTS, BOTH),
-    ("memory", memory::TESTS, BOTH),
-    ("crowds", crowds::TESTS, REDIS),
-    ("odd_keys", odd_keys::TESTS, BOTH),
-    ("guards", guards::TESTS, BOTH),
-    ("cycles", cycles::TESTS, BOTH),
-    ("histories", histories::TESTS, BOTH),
+    ("recipes", recipes::TESTS, REDIS_AND_VALKEY),
+    ("script_flush", script_flush::TESTS, REDIS),
+    ("restart", restart::TESTS, REDIS_AND_VALKEY),
+    ("unavailable", unavailable::TESTS, REDIS_AND_VALKEY),
+    ("out_of_memory", out_of_memory::TESTS, REDIS_AND_VALKEY),
+    ("many_waiters", many_waiters::TESTS, REDIS),
+    ("wrong_type", wrong_type::TESTS, REDIS_AND_VALKEY),
+    ("fencing", fencing::TESTS, REDIS_AND_VALKEY),
+    ("deadlock", deadlock::TESTS, REDIS_AND_VALKEY),
+    ("histories", histories::TESTS, REDIS_AND_VALKEY),
     ("secrets", secrets::TESTS, REDIS),
-    ("rights", rights::TESTS, ALL),
-    ("nolua", nolua::TESTS, LATER),
-    ("nolua", nolua::REFUSED, BOTH),
+    ("acl", acl::TESTS, WITH_REDIS_6),
+    ("scriptless", scriptless::TESTS, WITH_CONDITIONAL_WRITES),
+    ("scriptless", scriptless::OLD_SERVER_TESTS, REDIS_AND_VALKEY),
 ];
 
-/// Locks that are another library's as well: the steps of two layouts at once, under the faults that may have a step
-/// done twice, late or not at all.
-const DUAL: &[(&str, Layout)] = &[
+/// Dual layouts, which also write another library's keys. They are tested with the faults that can
+/// make an operation run twice, late or never.
+const DUAL_LAYOUTS: &[(&str, Layout)] = &[
     ("python-redis-lock", Layout { query: "?dual=python-redis-lock", prefix: "" }),
     ("redisson", Layout { query: "?prefix=new:&dual=redisson", prefix: "new:" }),
 ];
-const DUAL_PARTS: &[(&str, &[Test])] = &[
-    ("answers", answers::TESTS),
-    ("late", late::TESTS),
+const DUAL_SUITES: &[(&str, &[Test])] = &[
+    ("lost_replies", lost_replies::TESTS),
+    ("delayed_requests", delayed_requests::TESTS),
     ("tickets", tickets::TESTS),
-    ("pushes", pushes::TESTS),
-    ("flushed", flushed::TESTS),
+    ("lost_notifications", lost_notifications::TESTS),
+    ("script_flush", script_flush::TESTS),
 ];
 
 pub(crate) fn trials() -> Vec<Trial> {
-    secrets::keep_log();
+    secrets::capture_logs();
     let mut trials = Vec::new();
-    for (part, tests, flavours) in PARTS {
-        // Valkey differs from Redis too little to repeat every fault on it in each run.
-        let flavours = if soak() || *flavours != BOTH { flavours } else { REDIS };
-        for (kind, test) in flavours.iter().flat_map(|it| tests.iter().map(move |test| (it, test)))
-        {
-            let name = format!("{part}::{}::{}", kind.name(), test.name);
+    for (suite, tests, servers) in SUITES {
+        // Valkey behaves almost like Redis, so only soak runs repeat these tests on it.
+        let servers = if soak() || *servers != REDIS_AND_VALKEY { servers } else { REDIS };
+        for (kind, test) in servers.iter().flat_map(|it| tests.iter().map(move |test| (it, test))) {
+            let name = format!("{suite}::{}::{}", kind.name(), test.name);
             trials.push(Trial::ignorable_test(name, || {
                 let setup = (test.setup)(RedisSetup::new(*kind));
-                on_redis(&setup, |server| (test.body)(&scene(server, Layout::default())))
+                on_redis(&setup, |server| (test.body)(&new_fixture(server, Layout::default())))
             }));
         }
     }
-    for (second, layout) in &DUAL[..scaled(1, DUAL.len())] {
-        for (part, test) in
-            DUAL_PARTS.iter().flat_map(|(part, tests)| tests.iter().map(move |it| (part, it)))
+    for (dialect, layout) in &DUAL_LAYOUTS[..scaled(1, DUAL_LAYOUTS.len())] {
+        for (suite, test) in
+            DUAL_SUITES.iter().flat_map(|(suite, tests)| tests.iter().map(move |it| (suite, it)))
         {
             trials.push(Trial::ignorable_test(
-                format!("{part}::dual-{second}::{}", test.name),
+                format!("{suite}::dual-{dialect}::{}", test.name),
                 || {
                     let setup = (test.setup)(RedisSetup::new(ServerKind::Redis));
-                    on_redis(&setup, |server| (test.body)(&scene(server, *layout)))
+                    on_redis(&setup, |server| (test.body)(&new_fixture(server, *layout)))
                 },
             ));
         }
@@ -111,6 +113,6 @@ pub(crate) fn trials() -> Vec<Trial> {
     trials
 }
 
-fn scene<'s>(server: &'s RedisServer, layout: Layout) -> Scene<'s> {
-    Scene::new(server, Proxy::start(server.address()), layout)
+fn new_fixture<'s>(server: &'s RedisServer, layout: Layout) -> Fixture<'s> {
+    Fixture::new(server, Proxy::start(server.address()), layout)
 }

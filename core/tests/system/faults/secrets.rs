@@ -1,62 +1,80 @@
-//! What must stay secret, whatever fails: the password and the tokens. Not in an error, its causes or
-//! its debug output, not in a log of any level, not on a wire with TLS.
+//! Passwords and attempt ids never appear in errors, their causes, debug output, logs of any level,
+//! or TLS traffic.
 
 use std::fmt::{Debug, Write as _};
 use std::sync::{Mutex, PoisonError};
 
 use leasehold::{Client, Error, ErrorKind, StoreUrl, block_on};
-use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{RedisServer, RedisSetup};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Metadata, Subscriber, span};
 
-use super::scene::{LONG, SHORT, Scene, Test, eventually, now, report, told};
+use super::fixture::{
+    Fixture, LONG_TTL, SHORT_TTL, TIMEOUT, Test, eventually, now, recv_loss, report, watch_loss,
+};
 
 pub(super) const TESTS: &[Test] = &[
-    Test { name: "passwords_are_in_no_error", setup: with_canary, body: passwords },
-    Test { name: "a_server_that_repeats_the_password", setup: echoing, body: repeated },
-    Test { name: "tokens_are_in_no_log", setup: std::convert::identity, body: tokens },
-    Test { name: "nothing_readable_with_tls", setup: over_tls, body: wire },
-    Test { name: "a_certificate_for_another_name", setup: for_another, body: another_name },
+    Test { name: "errors_omit_password", setup: with_users, body: errors_omit_password },
     Test {
-        name: "a_certificate_of_an_unknown_authority",
-        setup: over_tls,
-        body: unknown_authority,
+        name: "password_echoed_by_server_is_redacted",
+        setup: without_hello,
+        body: password_echoed_by_server_is_redacted,
+    },
+    Test {
+        name: "output_omits_attempt_ids",
+        setup: std::convert::identity,
+        body: output_omits_attempt_ids,
+    },
+    Test {
+        name: "tls_traffic_has_no_plaintext",
+        setup: with_tls,
+        body: tls_traffic_has_no_plaintext,
+    },
+    Test {
+        name: "certificate_for_wrong_host_is_rejected",
+        setup: with_wrong_host,
+        body: certificate_for_wrong_host_is_rejected,
+    },
+    Test {
+        name: "certificate_from_unknown_ca_is_rejected",
+        setup: with_tls,
+        body: certificate_from_unknown_ca_is_rejected,
     },
 ];
 
-/// With all that has a meaning in a URL.
+/// Contains characters that are special in a URL.
 const PASSWORD: &str = "c4n4ry/p@ss:w%rd?#";
-/// The same in a URL, with one letter more encoded than need be.
+/// `PASSWORD` percent-encoded, including one character that needs no encoding.
 const ENCODED: &str = "c%34n4ry%2Fp%40ss%3Aw%25rd%3F%23";
-/// Where either shows.
-const TRACES: [&str; 4] = ["n4ry", "p@ss", "p%40ss", "w%rd"];
+/// Substrings that reveal either form of the password.
+const PASSWORD_FRAGMENTS: [&str; 4] = ["n4ry", "p@ss", "p%40ss", "w%rd"];
 
-fn with_canary(setup: RedisSetup) -> RedisSetup {
-    setup
-        .line(&format!("user locks on >{PASSWORD} ~* &* +@all"))
-        .line(&format!("user nobody on >{PASSWORD} ~* &* +hello +auth +client +subscribe +ping"))
+fn with_users(setup: RedisSetup) -> RedisSetup {
+    setup.line(&format!("user locks on >{PASSWORD} ~* &* +@all")).line(&format!(
+        "user restricted on >{PASSWORD} ~* &* +hello +auth +client +subscribe +ping"
+    ))
 }
 
-fn echoing(setup: RedisSetup) -> RedisSetup {
-    with_canary(setup).line("rename-command HELLO \"\"")
+fn without_hello(setup: RedisSetup) -> RedisSetup {
+    with_users(setup).line("rename-command HELLO \"\"")
 }
 
-fn over_tls(setup: RedisSetup) -> RedisSetup {
+fn with_tls(setup: RedisSetup) -> RedisSetup {
     setup.tls().password("n4ry")
 }
 
-fn for_another(setup: RedisSetup) -> RedisSetup {
+fn with_wrong_host(setup: RedisSetup) -> RedisSetup {
     setup.tls_for(&["elsewhere.example"]).password("n4ry")
 }
 
-fn assert_clean(what: &str, text: &str) {
-    for trace in TRACES {
-        assert!(!text.contains(trace), "{what} tells the password: {text}");
+fn assert_no_password(context: &str, text: &str) {
+    for fragment in PASSWORD_FRAGMENTS {
+        assert!(!text.contains(fragment), "{context} contains the password: {text}");
     }
 }
 
-fn assert_discreet(what: &str, error: &Error) {
+fn assert_error_redacted(context: &str, error: &Error) {
     let causes = error.causes().join("\n");
     let mut sources = String::new();
     let mut source = std::error::Error::source(error);
@@ -64,62 +82,62 @@ fn assert_discreet(what: &str, error: &Error) {
         let _ = write!(sources, "{cause} {cause:?}");
         source = cause.source();
     }
-    assert_clean(what, &format!("{error} {error:?} {error:#?} {causes} {sources}"));
+    assert_no_password(context, &format!("{error} {error:?} {error:#?} {causes} {sources}"));
 }
 
-fn assert_shows_nothing(what: &str, thing: &impl Debug) {
-    assert_clean(what, &format!("{thing:?} {thing:#?}"));
+fn assert_debug_redacted(context: &str, value: &impl Debug) {
+    assert_no_password(context, &format!("{value:?} {value:#?}"));
 }
 
-fn passwords(scene: &Scene<'_>) {
-    let port = scene.proxy.port();
+fn errors_omit_password(fixture: &Fixture<'_>) {
+    let port = fixture.proxy.port();
     let url = |user: &str| format!("redis://{user}:{ENCODED}@127.0.0.1:{port}");
-    let parsed = StoreUrl::parse(&url("locks")).expect("a URL");
-    assert_clean("the URL", &format!("{parsed} {parsed:?}"));
+    let parsed = StoreUrl::parse(&url("locks")).expect("valid URL");
+    assert_no_password("the URL", &format!("{parsed} {parsed:?}"));
 
-    let client = Client::connect(&url("locks")).expect("a client");
-    block_on(client.ping()).expect("the password is right");
-    assert_shows_nothing("the client", &client);
-    assert_shows_nothing("the lock", &client.lock("secret"));
-    let lease = client.lock("secret").acquire_blocking().expect("free");
-    assert_shows_nothing("the lease", &lease);
+    let client = Client::connect(&url("locks")).expect("create a client");
+    block_on(client.ping()).expect("the password is correct");
+    assert_debug_redacted("the client", &client);
+    assert_debug_redacted("the lock", &client.lock("secret"));
+    let lease = client.lock("secret").acquire_blocking().expect("acquire");
+    assert_debug_redacted("the lease", &lease);
     block_on(lease.release());
 
-    let fails = |what: &str, client: &Client, kind: ErrorKind| {
-        for asked in [
+    let assert_fails = |context: &str, client: &Client, kind: ErrorKind| {
+        for result in [
             block_on(client.ping()),
-            client.lock("secret").ttl(SHORT).acquire_blocking().map(drop),
+            client.lock("secret").ttl(SHORT_TTL).acquire_blocking().map(drop),
             block_on(client.inspect("secret")).map(drop),
         ] {
-            let error = asked.expect_err(what);
-            report(&format!("{what}: {error}"));
-            assert_eq!(error.kind(), kind, "{what}: {error}");
-            assert_discreet(what, &error);
+            let error = result.expect_err(context);
+            report(&format!("{context}: {error}"));
+            assert_eq!(error.kind(), kind, "{context}: {error}");
+            assert_error_redacted(context, &error);
         }
     };
-    let nobody = Client::connect(&url("nobody")).expect("a client");
-    block_on(nobody.ping()).expect("it may do that");
-    let error = block_on(nobody.inspect("secret")).expect_err("no rights");
+    let restricted = Client::connect(&url("restricted")).expect("create a client");
+    block_on(restricted.ping()).expect("PING is allowed");
+    let error = block_on(restricted.inspect("secret")).expect_err("permission denied");
     assert!(
         error.kind() == ErrorKind::StoreFailed && error.message().contains("NOPERM"),
         "{error}"
     );
-    assert_discreet("no rights", &error);
-    let stranger = Client::connect(&url("stranger")).expect("a client");
-    fails("a wrong password", &stranger, ErrorKind::StoreFailed);
-    scene.proxy.refuse_connections();
-    let refused = Client::connect(&url("locks")).expect("a client");
-    fails("nobody listens", &refused, ErrorKind::StoreUnavailable);
-    scene.proxy.accept_connections();
-    scene.proxy.set_all(Fault::BlackHole);
-    let silent = Client::connect(&url("locks")).expect("a client");
-    let error = block_on(silent.ping()).expect_err("silence");
-    assert_discreet("silence", &error);
-    fails_to_parse();
-    assert_clean("the log", &log());
+    assert_error_redacted("permission denied", &error);
+    let unknown_user = Client::connect(&url("unknown")).expect("create a client");
+    assert_fails("a wrong password", &unknown_user, ErrorKind::StoreFailed);
+    fixture.proxy.refuse_connections();
+    let unreachable = Client::connect(&url("locks")).expect("create a client");
+    assert_fails("connection refused", &unreachable, ErrorKind::StoreUnavailable);
+    fixture.proxy.accept_connections();
+    fixture.proxy.set_all(Fault::BlackHole);
+    let blackholed = Client::connect(&url("locks")).expect("create a client");
+    let error = block_on(blackholed.ping()).expect_err("no response");
+    assert_error_redacted("no response", &error);
+    check_invalid_urls();
+    assert_no_password("the log", &captured_log());
 }
 
-fn fails_to_parse() {
+fn check_invalid_urls() {
     for url in [
         format!("redis://locks:{PASSWORD}@127.0.0.1"),
         format!("redis://locks:{ENCODED}@127.0.0.1:port"),
@@ -143,101 +161,109 @@ fn fails_to_parse() {
         "locks:x//c4n4ry@host".to_owned(),
     ] {
         let error = Client::connect(&url).expect_err(&url);
-        assert_discreet(&url.replace("n4ry", "…"), &error);
+        assert_error_redacted(&url.replace("n4ry", "…"), &error);
     }
-    // A file of authorities that isn't there, found out when it is needed.
+    // A missing CA file is detected on the first connection.
     let url = format!("rediss://locks:{ENCODED}@127.0.0.1:1?ca=/nowhere");
-    let error = block_on(Client::connect(&url).expect("a client").ping()).expect_err("no file");
+    let error = block_on(Client::connect(&url).expect("create a client").ping())
+        .expect_err("the CA file is missing");
     assert!(error.message().contains("/nowhere"), "{error}");
-    assert_discreet("a missing file", &error);
+    assert_error_redacted("a missing file", &error);
 }
 
-/// A server that doesn't know the greeting answers with the words of it.
-fn repeated(scene: &Scene<'_>) {
-    let mut plain = scene.server.connect(LONG).expect("a connection");
-    let echo = plain.query(&["HELLO", "3", "AUTH", "locks", PASSWORD]).expect("an answer").text();
-    assert!(echo.contains("n4ry"), "this server doesn't: {echo}");
-    let url = format!("redis://locks:{ENCODED}@127.0.0.1:{}", scene.server.port());
-    let client = Client::connect(&url).expect("a client");
-    for asked in [block_on(client.ping()), client.lock("secret").acquire_blocking().map(drop)] {
-        let error = asked.expect_err("no greeting");
+/// A server without `HELLO` echoes the command's arguments in its error.
+fn password_echoed_by_server_is_redacted(fixture: &Fixture<'_>) {
+    let mut connection = fixture.server.connect(TIMEOUT).expect("connect");
+    let echo = connection
+        .query(&["HELLO", "3", "AUTH", "locks", PASSWORD])
+        .expect("request succeeds")
+        .text();
+    assert!(echo.contains("n4ry"), "the server does not echo the password: {echo}");
+    let url = format!("redis://locks:{ENCODED}@127.0.0.1:{}", fixture.server.port());
+    let client = Client::connect(&url).expect("create a client");
+    for result in [block_on(client.ping()), client.lock("secret").acquire_blocking().map(drop)] {
+        let error = result.expect_err("the handshake fails");
         report(&error.to_string());
         assert!(error.message().contains("HELLO"), "{error}");
-        assert_discreet("the answer to the greeting", &error);
+        assert_error_redacted("the handshake error", &error);
     }
-    assert_clean("the log", &log());
+    assert_no_password("the log", &captured_log());
 }
 
-/// Whoever has a token can end or prolong the tenure.
-fn tokens(scene: &Scene<'_>) {
-    let lease = scene.client.lock("token").ttl(SHORT).acquire_blocking().expect("free");
-    let told = told(&lease);
-    let token = scene.token("token");
-    assert_eq!(token.len(), 32);
-    let shown = format!("{lease:?} {lease:#?}");
-    scene.proxy.refuse_connections();
-    scene.proxy.reset(leasehold_testkit::proxy::Selector::All);
-    super::scene::hear(&told);
+/// The attempt id is a secret, because it is enough to release or renew the lease.
+fn output_omits_attempt_ids(fixture: &Fixture<'_>) {
+    let lease = fixture.client.lock("token").ttl(SHORT_TTL).acquire_blocking().expect("acquire");
+    let loss = watch_loss(&lease);
+    let first_id = fixture.lock_value("token");
+    assert_eq!(first_id.len(), 32);
+    let lease_debug = format!("{lease:?} {lease:#?}");
+    fixture.proxy.refuse_connections();
+    fixture.proxy.reset(Selector::All);
+    recv_loss(&loss);
     block_on(lease.release());
-    scene.proxy.heal();
-    let lease = scene.client.lock("token").ttl(LONG).acquire_blocking().expect("in the end");
-    let newer = scene.token("token");
-    scene.proxy.set_all(Fault::BlackHole);
+    fixture.proxy.heal();
+    let lease = fixture.client.lock("token").ttl(LONG_TTL).acquire_blocking().expect("acquire");
+    let second_id = fixture.lock_value("token");
+    fixture.proxy.set_all(Fault::BlackHole);
     block_on(lease.release());
-    let views = format!("{:?}", block_on(scene.other.inspect("token")).expect("a view"));
-    let log = log();
-    for token in [token, newer] {
-        for (what, text) in [("the lease", &shown), ("the view", &views), ("the log", &log)] {
-            assert!(!text.contains(&token), "{what} tells the token: {text}");
+    let info_debug = format!("{:?}", block_on(fixture.other.inspect("token")).expect("inspect"));
+    let log = captured_log();
+    for attempt_id in [first_id, second_id] {
+        for (context, text) in
+            [("the lease", &lease_debug), ("the lock info", &info_debug), ("the log", &log)]
+        {
+            assert!(!text.contains(&attempt_id), "{context} contains the attempt id: {text}");
         }
     }
-    assert!(log.contains("lease lost"), "the log is looked at");
+    assert!(log.contains("lease lost"), "the log was not captured");
 }
 
-/// A lock is taken, waited for, handed over and given back.
-fn talk(client: &Client) -> String {
-    let lease = client.lock("wiretapped").ttl(SHORT).acquire_blocking().expect("free");
-    let until = now() + SHORT;
-    eventually("it was renewed", || {
+/// Acquires, renews, hands off and releases a lock.
+fn generate_traffic(client: &Client) {
+    let lease = client.lock("wiretapped").ttl(SHORT_TTL).acquire_blocking().expect("acquire");
+    let until = now() + SHORT_TTL;
+    eventually("one ttl has passed", || {
         assert!(lease.is_held(), "{:?}", lease.lost_reason());
         now() > until
     });
     std::thread::scope(|scope| {
-        let next = scope.spawn(|| client.lock("wiretapped").acquire_blocking().expect("a lease"));
-        eventually("one waits", || {
-            block_on(client.inspect("wiretapped")).expect("a view").waiter_count == 1
+        let next = scope.spawn(|| client.lock("wiretapped").acquire_blocking().expect("acquire"));
+        eventually("the waiter is queued", || {
+            block_on(client.inspect("wiretapped")).expect("inspect").waiter_count == 1
         });
         block_on(lease.release());
-        block_on(next.join().expect("granted").release());
+        block_on(next.join().expect("join").release());
     });
-    "wiretapped".to_owned()
 }
 
-fn wire(scene: &Scene<'_>) {
-    let (_, port) = scene
-        .server
-        .tls_url()
-        .rsplit_once(':')
-        .map(|(a, b)| (a.to_owned(), b.to_owned()))
-        .expect("a port");
+fn tls_traffic_has_no_plaintext(fixture: &Fixture<'_>) {
+    let tls_url = fixture.server.tls_url();
+    let (_, port) = tls_url.rsplit_once(':').expect("a port");
     let port: u16 = port.parse().expect("a port");
     let tls = Proxy::start((std::net::Ipv4Addr::LOCALHOST, port).into());
-    let ca = scene.server.ca_path();
-    let secure = format!("{}?ca={}", tls.url(&scene.server.tls_url()), ca.display());
+    let ca = fixture.server.ca_path();
+    let secure = format!("{}?ca={}", tls.url(&fixture.server.tls_url()), ca.display());
     for (proxy, url, readable) in
-        [(&scene.proxy, scene.proxy.url(&scene.server.url()), true), (&tls, secure, false)]
+        [(&fixture.proxy, fixture.proxy.url(&fixture.server.url()), true), (&tls, secure, false)]
     {
-        let mut traps = Vec::new();
+        let mut triggers = Vec::new();
         for direction in Direction::BOTH {
-            for word in ["n4ry", "wiretapped", "EVALSHA", "leasehold"] {
-                traps.push((direction, word, proxy.add_trigger(direction, word, Action::Count, 1)));
+            for pattern in ["n4ry", "wiretapped", "EVALSHA", "leasehold"] {
+                triggers.push((
+                    direction,
+                    pattern,
+                    proxy.add_trigger(direction, pattern, Action::Count, 1),
+                ));
             }
         }
-        talk(&Client::connect(&url).expect("a client"));
+        generate_traffic(&Client::connect(&url).expect("create a client"));
         let stats = proxy.stats();
         assert!(stats.to_server.delivered > 1000, "{stats:?}");
-        let seen: Vec<_> =
-            traps.iter().filter(|trap| stats.fired(trap.2) > 0).map(|trap| trap.1).collect();
+        let seen: Vec<_> = triggers
+            .iter()
+            .filter(|trigger| stats.fired(trigger.2) > 0)
+            .map(|trigger| trigger.1)
+            .collect();
         report(&format!("{url}: seen on the wire: {seen:?}").replace("n4ry", "…"));
         if readable {
             assert!(seen.contains(&"n4ry") && seen.contains(&"wiretapped"));
@@ -247,73 +273,79 @@ fn wire(scene: &Scene<'_>) {
     }
 }
 
-fn another_name(scene: &Scene<'_>) {
-    let url = format!("{}?ca={}", scene.server.tls_url(), scene.server.ca_path().display());
-    assert_refused(scene, &url);
+fn certificate_for_wrong_host_is_rejected(fixture: &Fixture<'_>) {
+    let url = format!("{}?ca={}", fixture.server.tls_url(), fixture.server.ca_path().display());
+    assert_certificate_rejected(fixture, &url);
 }
 
-fn unknown_authority(scene: &Scene<'_>) {
-    let other =
-        RedisServer::start(&over_tls(RedisSetup::new(scene.server.kind()))).expect("a server");
-    let url = format!("{}?ca={}", scene.server.tls_url(), other.ca_path().display());
-    assert_refused(scene, &url);
-    // Those of the system don't vouch for it either.
-    let error = block_on(Client::connect(&scene.server.tls_url()).expect("a client").ping());
-    assert_discreet("the system's authorities", &error.expect_err("refused"));
+fn certificate_from_unknown_ca_is_rejected(fixture: &Fixture<'_>) {
+    let other = RedisServer::start(&with_tls(RedisSetup::new(fixture.server.kind())))
+        .expect("start a server");
+    let url = format!("{}?ca={}", fixture.server.tls_url(), other.ca_path().display());
+    assert_certificate_rejected(fixture, &url);
+    // The system's CA certificates must not validate the server either.
+    let error =
+        block_on(Client::connect(&fixture.server.tls_url()).expect("create a client").ping());
+    assert_error_redacted(
+        "the system's CA certificates",
+        &error.expect_err("the certificate is invalid"),
+    );
 }
 
-/// The server is not who it must be: it is told nothing.
-fn assert_refused(scene: &Scene<'_>, url: &str) {
-    let client = Client::connect(url).expect("a client");
-    for asked in [block_on(client.ping()), client.lock("refused").acquire_blocking().map(drop)] {
-        let error = asked.expect_err("refused");
+/// Asserts that the client rejects the certificate before it sends any credentials.
+fn assert_certificate_rejected(fixture: &Fixture<'_>, url: &str) {
+    let client = Client::connect(url).expect("create a client");
+    for result in [block_on(client.ping()), client.lock("refused").acquire_blocking().map(drop)] {
+        let error = result.expect_err("the certificate is invalid");
         report(&error.to_string());
         assert!(format!("{error:?}").contains("certificate"), "{error:?}");
-        assert_eq!(error.kind(), ErrorKind::StoreFailed, "trying again doesn't help: {error:?}");
-        assert_discreet("a certificate", &error);
+        assert_eq!(error.kind(), ErrorKind::StoreFailed, "must not be retryable: {error:?}");
+        assert_error_redacted("the certificate error", &error);
     }
-    assert!(!scene.server.commandstats().contains_key("hello"), "it was greeted");
+    assert!(!fixture.server.commandstats().contains_key("hello"), "the client sent its handshake");
 }
 
 static LOG: Mutex<String> = Mutex::new(String::new());
 
-/// All that was logged in this process so far, at any level.
-fn log() -> String {
+/// Returns everything that this process has logged, at any level.
+fn captured_log() -> String {
     LOG.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// Keeps every event of the process.
-pub(super) fn keep_log() {
-    tracing::subscriber::set_global_default(Keep).expect("the first subscriber");
+/// Installs a global subscriber that captures all log output.
+pub(super) fn capture_logs() {
+    tracing::subscriber::set_global_default(CapturingSubscriber)
+        .expect("no other subscriber is installed");
 }
 
-struct Keep;
+struct CapturingSubscriber;
 
-struct Line<'l>(&'l mut String);
+struct FieldWriter<'l>(&'l mut String);
 
-impl Visit for Line<'_> {
+impl Visit for FieldWriter<'_> {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         let _ = write!(self.0, " {field}={value:?}");
     }
 }
 
-impl Subscriber for Keep {
+impl Subscriber for CapturingSubscriber {
     fn enabled(&self, _: &Metadata<'_>) -> bool {
         true
     }
     fn new_span(&self, attributes: &span::Attributes<'_>) -> span::Id {
-        attributes.record(&mut Line(&mut LOG.lock().unwrap_or_else(PoisonError::into_inner)));
+        attributes
+            .record(&mut FieldWriter(&mut LOG.lock().unwrap_or_else(PoisonError::into_inner)));
         span::Id::from_u64(1)
     }
     fn record(&self, _: &span::Id, values: &span::Record<'_>) {
-        values.record(&mut Line(&mut LOG.lock().unwrap_or_else(PoisonError::into_inner)));
+        values.record(&mut FieldWriter(&mut LOG.lock().unwrap_or_else(PoisonError::into_inner)));
     }
     fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
     fn event(&self, event: &Event<'_>) {
         let mut log = LOG.lock().unwrap_or_else(PoisonError::into_inner);
         let metadata = event.metadata();
         let _ = write!(log, "{} {}", metadata.level(), metadata.target());
-        event.record(&mut Line(&mut log));
+        event.record(&mut FieldWriter(&mut log));
         log.push('\n');
     }
     fn enter(&self, _: &span::Id) {}

@@ -8,18 +8,18 @@ use leasehold::sys::BoxFuture;
 use leasehold::{Client, ClientOptions, StoreUrl, block_on};
 use redis::{Cmd, Value};
 
-use super::scene::{LONG, Scene, Test, eventually, test};
+use super::fixture::{Fixture, TIMEOUT, Test, eventually, test};
 
 pub(super) const TESTS: &[Test] = &[
     test("close_closes_the_connections", close_closes_the_connections),
     test("polling_waiters_keep_their_order", polling_waiters_keep_their_order),
 ];
 
-fn close_closes_the_connections(scene: &Scene<'_>) {
-    scene.warm();
-    assert_eq!(scene.proxy.stats().open(), 2, "one connection for requests and one for renewals");
-    assert!(block_on(scene.client.close(LONG)));
-    scene.proxy.wait_for(|stats| stats.open() == 0);
+fn close_closes_the_connections(fixture: &Fixture<'_>) {
+    fixture.warm_up();
+    assert_eq!(fixture.proxy.stats().open(), 2, "one connection for requests and one for renewals");
+    assert!(block_on(fixture.client.close(TIMEOUT)));
+    fixture.proxy.wait_for(|stats| stats.open() == 0);
 }
 
 struct WithoutPubSub(Standalone);
@@ -40,26 +40,29 @@ impl Transport for WithoutPubSub {
 
 fn polling_client(url: &str) -> Client {
     let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(url) else { panic!("not a Redis URL") };
-    let (config, env) = (url.config(), leasehold::runtime::default_env().expect("threads"));
+    let (config, env) =
+        (url.config(), leasehold::runtime::default_env().expect("create the default environment"));
     let transport = WithoutPubSub(Standalone::new(Arc::new(TcpConnector::new(url)), &env, &config));
     let backend = open(Arc::new(transport), &env, &config);
-    Client::from_queue_backend(backend, ClientOptions::default()).expect("a client")
+    Client::from_queue_backend(backend, ClientOptions::default()).expect("create a client")
 }
 
 /// A hand-off must not skip a polling waiter for a later one that has a subscription.
-fn polling_waiters_keep_their_order(scene: &Scene<'_>) {
-    let polling = polling_client(&scene.server.url());
+fn polling_waiters_keep_their_order(fixture: &Fixture<'_>) {
+    let polling = polling_client(&fixture.server.url());
     assert!(!polling.capabilities().expect("capabilities").push);
-    let holder = scene.other.lock("x").acquire_blocking().expect("free");
+    let holder = fixture.other.lock("x").acquire_blocking().expect("acquire");
     let (granted, grants) = channel();
     std::thread::scope(|scope| {
-        for (position, client) in (1..).zip([&polling, &scene.client, &polling, &scene.client]) {
+        for (position, client) in (1..).zip([&polling, &fixture.client, &polling, &fixture.client])
+        {
             let granted = granted.clone();
             scope.spawn(move || {
-                let lease = client.lock("x").wait(LONG).acquire_blocking().expect("granted");
-                granted.send((position, lease.fencing_token())).expect("a receiver");
+                let lease = client.lock("x").wait(TIMEOUT).acquire_blocking().expect("acquire");
+                granted.send((position, lease.fencing_token())).expect("send");
             });
-            let waiters = || block_on(scene.other.inspect("x")).expect("a response").waiter_count;
+            let waiters =
+                || block_on(fixture.other.inspect("x")).expect("request succeeds").waiter_count;
             eventually("the waiter is queued", || waiters() == position);
         }
         block_on(holder.release());

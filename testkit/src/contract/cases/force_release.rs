@@ -37,9 +37,9 @@ fn force_release_ends_lease_and_reports_holder(fixture: &mut Fixture<'_>) {
 }
 
 fn renewal_reports_revocation(fixture: &mut Fixture<'_>) {
-    let (holder, next) = (fixture.request("told"), fixture.request("told"));
+    let (holder, next) = (fixture.request("revoked"), fixture.request("revoked"));
     fixture.grant(&holder);
-    fixture.force_release("told", None);
+    fixture.force_release("revoked", None);
     assert_eq!(fixture.renew(&holder), RenewResponse::Lost(LostReason::Revoked));
     fixture.grant(&next);
     assert_eq!(

@@ -1,13 +1,12 @@
-//! The network between the machines and the one server, and all that goes wrong there.
+//! The simulated network between the nodes and the server, and the faults injected into it.
 
-mod link;
+mod nemesis;
+mod network;
 mod pipe;
+mod request;
 mod serve;
-mod step;
-mod strike;
-mod wires;
+mod stream;
 
-pub(crate) use link::{SimDial, first};
-pub use step::Step;
-pub(crate) use step::{Meant, meaning};
-pub(crate) use wires::Net;
+pub(crate) use network::Network;
+pub(crate) use request::{AttemptId, ParsedRequest, Phase};
+pub(crate) use stream::SimConnector;

@@ -1,67 +1,62 @@
-//! One direction of a connection: what is under way in it, in order.
+//! One direction of a connection. Packets arrive in the order in which they were sent.
 
 use std::collections::VecDeque;
 
-/// Something under way.
 #[derive(Debug)]
-pub(super) enum Item {
-    /// Bytes, and when they were sent.
-    Bytes(Vec<u8>, u64),
-    /// The sender closed.
+pub(super) enum Packet {
+    Data {
+        bytes: Vec<u8>,
+        sent_at: u64,
+    },
+    /// The sender closed or reset the connection.
     Close,
-    /// The connection was reset.
-    Reset,
 }
 
-/// One direction.
 #[derive(Debug, Default)]
 pub(super) struct Pipe {
-    items: VecDeque<(u64, Item)>,
-    last: u64,
+    /// The packets in flight, with their arrival times.
+    packets: VecDeque<(u64, Packet)>,
+    last_arrival: u64,
     stalled_until: u64,
 }
 
 impl Pipe {
-    /// Puts `item` in, to arrive at `at` but after all before it. When it will.
-    pub(super) fn put(&mut self, at: u64, item: Item) -> u64 {
-        self.last = self.last.max(at);
-        self.items.push_back((self.last, item));
-        self.last.max(self.stalled_until)
+    /// Sends `packet` to arrive at time `at` or later, and returns its arrival time.
+    pub(super) fn push(&mut self, at: u64, packet: Packet) -> u64 {
+        self.last_arrival = self.last_arrival.max(at);
+        self.packets.push_back((self.last_arrival, packet));
+        self.last_arrival.max(self.stalled_until)
     }
 
-    /// Lets nothing arrive until then.
     pub(super) fn stall(&mut self, until: u64) {
         self.stalled_until = self.stalled_until.max(until);
     }
 
-    /// Lets everything arrive in its time again.
-    pub(super) fn heal(&mut self) {
+    pub(super) fn end_stall(&mut self) {
         self.stalled_until = 0;
     }
 
-    /// Loses what is under way.
+    /// Drops the packets in flight.
     pub(super) fn clear(&mut self) {
-        self.items.clear();
+        self.packets.clear();
     }
 
-    /// What has arrived at `now`.
-    pub(super) fn take(&mut self, now: u64) -> Option<Item> {
-        if self.next()? > now {
+    /// Removes the next packet if it has arrived by `now`.
+    pub(super) fn pop(&mut self, now: u64) -> Option<Packet> {
+        if self.next_arrival()? > now {
             return None;
         }
-        self.items.pop_front().map(|(_, item)| item)
+        self.packets.pop_front().map(|(_, packet)| packet)
     }
 
-    /// When the next thing arrives.
-    pub(super) fn next(&self) -> Option<u64> {
-        self.items.front().map(|(at, _)| (*at).max(self.stalled_until))
+    pub(super) fn next_arrival(&self) -> Option<u64> {
+        self.packets.front().map(|(at, _)| (*at).max(self.stalled_until))
     }
 
-    /// The bytes under way.
-    pub(super) fn bytes(&self) -> impl Iterator<Item = &Vec<u8>> {
-        self.items.iter().filter_map(|(_, item)| match item {
-            Item::Bytes(bytes, _) => Some(bytes),
-            _ => None,
+    pub(super) fn data_in_flight(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.packets.iter().filter_map(|(_, packet)| match packet {
+            Packet::Data { bytes, .. } => Some(bytes),
+            Packet::Close => None,
         })
     }
 }

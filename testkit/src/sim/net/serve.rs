@@ -1,260 +1,250 @@
-//! The server executes requests, and what goes wrong with one of them.
+//! Executes requests on the server, and injects the faults that affect a single request.
 
 use std::sync::Arc;
 
-use super::pipe::Item;
-use super::wires::{MS, Net, State};
-use super::{Meant, Step, meaning};
-use crate::sim::fault::{Fault, one_of, spread};
-use crate::sim::judge::{Cause, Refused};
+use super::network::{Network, State};
+use super::pipe::Packet;
+use super::{ParsedRequest, Phase};
+use crate::sim::MS;
+use crate::sim::checker::{Cause, Rejected};
+use crate::sim::fault::Fault;
 use crate::sim::redis::{Output, take_request};
 
-/// A request that arrives later than this after it was sent is lost with its connection: a
-/// tombstone lasts ten seconds, and later ones are a documented limit.
-const LATEST: u64 = 9_000 * MS;
+/// A request that is delayed for longer is dropped with its connection. A tombstone lasts ten
+/// seconds, and requests that outlive it are a documented limitation.
+const MAX_REQUEST_DELAY: u64 = 9_000 * MS;
 
-impl Net {
-    /// Executes what a connection has sent, as far as it can.
+impl Network {
+    /// Executes the buffered requests of connection `id` until it blocks.
     pub(super) fn serve(self: &Arc<Self>, id: u64) {
         loop {
-            let now = self.kernel.now();
+            let now = self.scheduler.now();
             let mut state = self.state();
             if state.server_paused_until > now || !state.server_up {
                 return;
             }
-            let Some(wire) = state.wires.get_mut(&id) else { return };
-            if wire.busy_until > now || wire.server_gone {
+            let faults_stopped = state.faults_stopped;
+            let Some(connection) = state.connections.get_mut(&id) else { return };
+            if connection.blocked_until > now || connection.server_gone {
                 return;
             }
-            let before = wire.input.clone();
-            let Ok(Some(args)) = take_request(&mut wire.input) else { return };
-            let meant = meaning(&args);
-            if now.saturating_sub(wire.sent_at) > LATEST {
-                self.judge.note(|| format!("c{id} is so late that it is dropped"));
+            let unparsed = connection.server_buffer.clone();
+            let Ok(Some(args)) = take_request(&mut connection.server_buffer) else { return };
+            let request = ParsedRequest::new(&args);
+            if now.saturating_sub(connection.sent_at) > MAX_REQUEST_DELAY {
+                self.checker.trace(|| format!("c{id} is reset because a request is too late"));
                 self.reset(&mut state, id);
                 return;
             }
-            let step = self.judge.step(&meant);
-            let decided = std::mem::take(&mut wire.decided);
-            let fault = if decided || state.calm { None } else { self.roll() };
+            let phase = self.checker.request_phase(&request);
+            let was_stalled = std::mem::take(&mut connection.request_stalled);
+            let fault = if was_stalled || faults_stopped { None } else { self.random_fault() };
             if let Some(fault) = fault {
-                self.judge.struck(fault, step);
-                self.judge.note(|| format!("c{id} {}: {}", step.word(), fault.word()));
+                self.checker.record_fault(fault, phase);
+                self.checker.trace(|| format!("c{id} {}: {}", phase.label(), fault.label()));
             }
-            let span = self.stall_span();
+            let stall_until = now + self.random.exponential(1200 * MS).min(6000 * MS);
             match fault {
-                Some(Fault::StallUp) => {
-                    self.judge.disturbed(None, now + span);
-                    self.hold_up(&mut state, id, before, now + span);
+                Some(Fault::StallToServer) => {
+                    self.checker.on_disruption(stall_until);
+                    connection.server_buffer = unparsed;
+                    (connection.blocked_until, connection.request_stalled) = (stall_until, true);
+                    let net = Arc::clone(self);
+                    self.scheduler.schedule(stall_until, move || net.serve(id));
                     return;
                 }
-                Some(Fault::ResetBefore) => {
-                    self.judge.disturbed(None, now);
+                Some(Fault::ResetBeforeExecution) => {
+                    self.checker.on_disruption(now);
                     self.reset(&mut state, id);
                     return;
                 }
                 Some(Fault::ScriptFlush) => state.server.engine.scripts.clear(),
                 _ => {}
             }
-            let outputs = self.execute(&mut state, id, &args, &meant, step);
+            let outputs = self.execute(&mut state, id, &args, &request, phase);
             match fault {
-                Some(Fault::ResetAfter) => {
-                    self.judge.disturbed(None, now);
-                    let others = outputs.into_iter().filter(|(to, _)| *to != id).collect();
-                    self.dispatch(&mut state, id, step, others);
+                Some(Fault::ResetAfterExecution) => {
+                    self.checker.on_disruption(now);
+                    self.dispatch_to_others(&mut state, id, phase, outputs);
                     self.reset(&mut state, id);
                 }
                 Some(Fault::Duplicate) => {
-                    self.twice(&mut state, id, args, &meant, step, outputs);
+                    self.duplicate(&mut state, id, args, request, phase, outputs);
                 }
-                Some(Fault::StallDown | Fault::BlackHole) => {
-                    self.judge.disturbed(None, now + span);
-                    if let Some(wire) = state.wires.get_mut(&id) {
-                        wire.down.stall(now + span);
+                Some(Fault::StallToClient | Fault::BlackHole) => {
+                    self.checker.on_disruption(stall_until);
+                    if let Some(connection) = state.connections.get_mut(&id) {
+                        connection.to_client.stall(stall_until);
                         if fault == Some(Fault::BlackHole) {
-                            wire.up.stall(now + span);
+                            connection.to_server.stall(stall_until);
                         }
                     }
-                    self.dispatch(&mut state, id, step, outputs);
+                    self.dispatch(&mut state, id, phase, outputs);
                 }
-                _ => self.dispatch(&mut state, id, step, outputs),
+                _ => self.dispatch(&mut state, id, phase, outputs),
             }
-            let strike = self.random.below(4000) < self.swarm.per_request && !state.calm;
-            let machine = state.wires.get(&id).map(|wire| wire.life.machine);
-            drop(state);
-            if strike && let Some(machine) = machine {
-                let net = Arc::clone(self);
-                self.kernel.at(now, move || net.strike_at(machine));
+            // Sometimes inject a node or server fault while the reply is in flight.
+            if self.random.below(4000) < self.faults.per_mille
+                && !faults_stopped
+                && let Some(connection) = state.connections.get(&id)
+            {
+                let (net, node) = (Arc::clone(self), connection.process.node);
+                self.scheduler.schedule(now, move || net.inject_fault(node));
             }
         }
     }
 
-    /// The fault of this request, if it has one.
-    fn roll(&self) -> Option<Fault> {
-        if self.random.below(1000) >= self.swarm.per_request {
+    fn random_fault(&self) -> Option<Fault> {
+        if self.random.below(1000) >= self.faults.per_mille {
             return None;
         }
-        one_of(&self.random, &self.swarm.among(&Fault::OF_REQUESTS))
+        self.faults.choose(&Fault::PER_REQUEST, &self.random)
     }
 
-    pub(super) fn stall_span(&self) -> u64 {
-        spread(&self.random, 1200 * MS).min(6000 * MS)
-    }
-
-    /// The request, and those after it, are under way for longer.
-    fn hold_up(self: &Arc<Self>, state: &mut State, id: u64, input: Vec<u8>, until: u64) {
-        let Some(wire) = state.wires.get_mut(&id) else { return };
-        wire.input = input;
-        (wire.busy_until, wire.decided) = (until, true);
-        let net = Arc::clone(self);
-        self.kernel.at(until, move || net.serve(id));
-    }
-
-    /// Runs one request on the server, and has the oracles compare before and after.
+    /// Executes one request, and checks the change that it makes.
     fn execute(
         self: &Arc<Self>,
         state: &mut State,
         id: u64,
         args: &[Vec<u8>],
-        meant: &Meant,
-        step: Step,
+        request: &ParsedRequest,
+        phase: Phase,
     ) -> Vec<Output> {
-        let now = self.kernel.now();
-        let Some(wire) = state.wires.get(&id) else { return Vec::new() };
-        let life = wire.life;
-        state.wind(now);
-        // What ended by time alone ends before this request, not by it.
-        self.observe(state, None);
-        if self.swarm.has(Fault::Rollback) {
-            self.keep_snapshot(state, now);
+        let now = self.scheduler.now();
+        let Some(connection) = state.connections.get(&id) else { return Vec::new() };
+        let node = connection.process.node;
+        state.set_server_time(now);
+        // Observe expiries first, so that they are not attributed to this request.
+        self.check_store(state, None);
+        if self.faults.has(Fault::Rollback) {
+            state.update_snapshots(now);
         }
-        if self.swarm.has(Fault::Drift) {
-            self.judge.struck(Fault::Drift, step);
+        if self.faults.has(Fault::Drift) {
+            self.checker.record_fault(Fault::Drift, phase);
         }
         let outputs = state.server.request(id, args);
-        let reply = outputs.iter().find(|(to, _)| *to == id).map(|(_, bytes)| bytes);
-        self.judge.note(|| {
-            let shown = |bytes: &[u8]| {
-                let text: String = bytes.escape_ascii().to_string();
-                text.chars().take(90).collect::<String>()
-            };
-            let tokens: Vec<_> =
-                meant.tokens.iter().map(|token| self.judge.name_of(token)).collect();
-            let answer = reply.map(|bytes| shown(bytes)).unwrap_or_default();
-            format!("c{id} m{} {} {} -> {answer}", life.machine, step.word(), tokens.join(","))
+        let reply = outputs.iter().find(|(to, _)| *to == id).map_or(&[][..], |(_, bytes)| bytes);
+        self.checker.trace(|| {
+            let ops: Vec<_> = request.attempts.iter().map(|id| self.checker.op_name(id)).collect();
+            let reply = reply.escape_ascii().to_string();
+            format!("c{id} n{node} {} {} -> {reply:.90}", phase.label(), ops.join(","))
         });
-        let refused = reply.map_or(Refused::Nothing, |bytes| Refused::of(bytes));
-        let cause = Cause { step, meant, refused };
-        self.observe(state, Some(cause));
+        let cause = Cause { phase, request, rejected: Rejected::from_reply(reply) };
+        self.check_store(state, Some(&cause));
         outputs
     }
 
-    /// Compares the server's state with what it was.
-    pub(super) fn observe(self: &Arc<Self>, state: &mut State, cause: Option<Cause<'_>>) {
-        let now_ms = state.server.engine.now_ms();
-        let ends = self.judge.observe(&state.server.engine, now_ms, cause);
-        for (lock, ms) in ends {
-            let at = state.when_ms(ms + 1);
-            if state.looks.get(&lock) != Some(&at) {
-                state.looks.insert(lock, at);
-                let net = Arc::clone(self);
-                self.kernel.at(at, move || {
-                    let mut state = net.state();
-                    let now = net.kernel.now();
-                    if state.looks.get(&lock) == Some(&at) {
-                        state.looks.remove(&lock);
-                    }
-                    state.wind(now);
-                    net.observe(&mut state, None);
-                    drop(state);
-                    net.judge.look_all();
-                });
+    /// Checks the changes in the server's data, and schedules another check for each lock's next
+    /// expiry.
+    pub(super) fn check_store(self: &Arc<Self>, state: &mut State, cause: Option<&Cause<'_>>) {
+        for (lock, last_ms) in self.checker.check_store(&state.server.engine, cause) {
+            let at = state.server_clock.time_of(i128::from(last_ms + 1) * i128::from(MS));
+            if state.expiry_checks.insert(lock, at) == Some(at) {
+                continue;
             }
+            let net = Arc::clone(self);
+            self.scheduler.schedule(at, move || {
+                let mut state = net.state();
+                if state.expiry_checks.get(&lock) == Some(&at) {
+                    state.expiry_checks.remove(&lock);
+                }
+                state.set_server_time(net.scheduler.now());
+                net.check_store(&mut state, None);
+                drop(state);
+                net.checker.check_all_leases();
+            });
         }
     }
 
-    /// Sends what the server wrote when `from` was at this `step`.
-    fn dispatch(self: &Arc<Self>, state: &mut State, from: u64, step: Step, outputs: Vec<Output>) {
+    /// Sends the replies and notifications that a request of connection `from` has produced.
+    fn dispatch(
+        self: &Arc<Self>,
+        state: &mut State,
+        from: u64,
+        phase: Phase,
+        outputs: Vec<Output>,
+    ) {
+        let now = self.scheduler.now();
         for (to, bytes) in outputs {
-            let push = to != from || bytes.starts_with(b">");
-            if to != from
-                && self.swarm.has(Fault::LostPush)
-                && !state.calm
-                && self.random.below(5) == 0
-            {
-                self.judge.struck(Fault::LostPush, Step::Push);
-                self.judge.disturbed(None, self.kernel.now());
-                self.judge.note(|| format!("the push to c{to} is lost with its connection"));
+            let is_injected = |fault, one_in| {
+                self.faults.has(fault) && !state.faults_stopped && self.random.one_in(one_in)
+            };
+            if to != from && is_injected(Fault::LostNotification, 5) {
+                self.checker.record_fault(Fault::LostNotification, Phase::Notification);
+                self.checker.on_disruption(now);
+                self.checker.trace(|| format!("c{to} is reset and loses a notification"));
                 self.reset(state, to);
                 continue;
             }
-            let (now, at) = (self.kernel.now(), {
-                let base = self.swarm.latency_us * 1000;
-                self.kernel.now() + base + spread(&self.random, base / 2)
-            });
-            let late = self.swarm.has(Fault::Delay) && !state.calm && self.random.below(50) == 0;
-            let at = if late {
-                let span = spread(&self.random, 300 * MS).min(3000 * MS);
-                let step = if push { Step::Push } else { step };
-                self.judge.struck(Fault::Delay, step);
-                self.judge.disturbed(None, now + span);
-                at + span
-            } else {
-                at
-            };
-            let Some(wire) = state.wires.get_mut(&to) else { continue };
-            if wire.deaf || bytes.is_empty() {
-                continue;
+            let mut at = now + self.random_latency();
+            if is_injected(Fault::Delay, 50) {
+                let delay = self.random.exponential(300 * MS).min(3000 * MS);
+                let is_notification = to != from || bytes.starts_with(b">");
+                let phase = if is_notification { Phase::Notification } else { phase };
+                self.checker.record_fault(Fault::Delay, phase);
+                self.checker.on_disruption(now + delay);
+                at += delay;
             }
-            let at = wire.down.put(at, Item::Bytes(bytes, now));
-            self.arrive_down_at(to, at);
+            let Some(connection) = state.connections.get_mut(&to) else { continue };
+            if !connection.client_gone && !bytes.is_empty() {
+                let at = connection.to_client.push(at, Packet::Data { bytes, sent_at: now });
+                self.schedule_client_delivery(to, at);
+            }
         }
     }
 
-    /// A proxy that had no answer sends the request again; one of the two replies gets through.
-    fn twice(
+    /// Sends the outputs for other connections, and returns those for connection `from`.
+    fn dispatch_to_others(
+        self: &Arc<Self>,
+        state: &mut State,
+        from: u64,
+        phase: Phase,
+        outputs: Vec<Output>,
+    ) -> Vec<Output> {
+        let (own, others) = outputs.into_iter().partition(|(to, _)| *to == from);
+        self.dispatch(state, from, phase, others);
+        own
+    }
+
+    /// Simulates a proxy that retries an executed request, and forwards one of the two replies.
+    fn duplicate(
         self: &Arc<Self>,
         state: &mut State,
         id: u64,
         args: Vec<Vec<u8>>,
-        meant: &Meant,
-        step: Step,
+        request: ParsedRequest,
+        phase: Phase,
         outputs: Vec<Output>,
     ) {
-        let until = self.kernel.now() + spread(&self.random, 20 * MS).min(1000 * MS);
-        self.judge.disturbed(None, until);
-        self.judge.sent_twice(meant);
-        let keep_first = self.random.below(2) == 0;
-        let (mut own, others): (Vec<_>, Vec<_>) =
-            outputs.into_iter().partition(|(to, _)| *to == id);
-        self.dispatch(state, id, step, others);
-        let Some(wire) = state.wires.get_mut(&id) else { return };
-        wire.busy_until = until;
-        let (net, meant) = (Arc::clone(self), meant.clone());
-        self.kernel.at(until, move || {
+        let retry_at = self.scheduler.now() + self.random.exponential(20 * MS).min(1000 * MS);
+        self.checker.on_disruption(retry_at);
+        self.checker.on_duplicated(&request);
+        let forwards_first = self.random.one_in(2);
+        let first = self.dispatch_to_others(state, id, phase, outputs);
+        let Some(connection) = state.connections.get_mut(&id) else { return };
+        connection.blocked_until = retry_at;
+        let net = Arc::clone(self);
+        self.scheduler.schedule(retry_at, move || {
             let mut state = net.state();
-            // Nothing follows a reset: a reply would be taken for that of a request whose own was lost.
-            if !state.server_up || state.wires.get(&id).is_none_or(|wire| wire.server_gone) {
+            // Send nothing after a reset. The client would match the reply to an earlier request
+            // whose own reply was lost.
+            let is_reset = state.connections.get(&id).is_none_or(|it| it.server_gone);
+            if !state.server_up || is_reset {
                 return;
             }
-            net.judge.note(|| format!("c{id} again: the duplicate"));
-            let step = net.judge.step(&meant);
-            let outputs = net.execute(&mut state, id, &args, &meant, step);
-            let (second, others): (Vec<_>, Vec<_>) =
-                outputs.into_iter().partition(|(to, _)| *to == id);
-            net.dispatch(&mut state, id, step, others);
-            let refused = |reply: &[Output]| {
-                reply.iter().any(|(_, bytes)| Refused::of(bytes) != Refused::Nothing)
-            };
-            if keep_first {
-                net.judge.answered_before(&meant, refused(&own));
-            } else {
-                if refused(&second) {
-                    net.judge.refused_after(&meant);
-                }
-                own = second;
+            net.checker.trace(|| format!("c{id} sends the duplicate"));
+            let phase = net.checker.request_phase(&request);
+            let outputs = net.execute(&mut state, id, &args, &request, phase);
+            let second = net.dispatch_to_others(&mut state, id, phase, outputs);
+            let reply = if forwards_first { first } else { second };
+            let is_error =
+                reply.iter().any(|(_, bytes)| Rejected::from_reply(bytes) != Rejected::None);
+            if forwards_first {
+                net.checker.on_first_reply_forwarded(&request, is_error);
+            } else if is_error {
+                net.checker.on_second_error_forwarded(&request);
             }
-            net.dispatch(&mut state, id, step, own);
+            net.dispatch(&mut state, id, phase, reply);
             drop(state);
             net.serve(id);
         });

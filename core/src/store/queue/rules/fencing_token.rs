@@ -33,7 +33,7 @@ pub fn next_token(previous: u64, wall_us: u64) -> Result<u64> {
 /// A cohort uses one token of the block for each local hand-off (see `acquire/cohort.rs`). The
 /// store records only the last token. The others are directly below it, and are unused because it
 /// is at least `count` above `previous`. The clock alone would not be enough: after grants within
-/// one microsecond, or a backward clock step (hazard 12), two blocks would overlap.
+/// one microsecond, or a backward clock step, two blocks would overlap.
 ///
 /// If the store has deleted `previous`, the block starts up to `count` microseconds before the
 /// clock. This is safe because no store deletes a token and grants the lock again in that time.

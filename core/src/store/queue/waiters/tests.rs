@@ -148,7 +148,7 @@ impl Fixture {
     }
 }
 
-/// Hazard 26: after a quick release, the heartbeat would acquire the lock again.
+/// After a quick release, the heartbeat would acquire the lock again.
 #[test]
 fn a_hand_off_waits_for_the_heartbeat_in_flight() {
     let fixture = Fixture::new();

@@ -121,10 +121,11 @@ fn each_granted_reader_is_notified(fixture: &mut Fixture<'_>) {
     if !fixture.capabilities().push {
         return;
     }
-    let writer = fixture.request("told");
+    let writer = fixture.request("notified");
     fixture.grant(&writer);
     // More notifications than the operating system buffers for one SQLite client's socket.
-    let waiting: Vec<AcquireRequest> = (0..64).map(|_| waiting_reader(fixture, "told")).collect();
+    let waiting: Vec<AcquireRequest> =
+        (0..64).map(|_| waiting_reader(fixture, "notified")).collect();
     for (index, request) in waiting.iter().enumerate() {
         fixture.enqueue_from(if index < 32 { ClientId::First } else { ClientId::Second }, request);
     }

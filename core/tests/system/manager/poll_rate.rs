@@ -1,0 +1,197 @@
+//! The cost of subscribing to release requests, measured in virtual time. A holder polls about as
+//! often as it renews, but at most once per second and at least once per minute.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use leasehold::Runtime;
+use leasehold::store::memory::{MemoryStore, Shared};
+use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
+use leasehold::store::{
+    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
+    KvEntry, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse, WaitForGraph,
+    WatchResponse,
+};
+use leasehold::sys::BoxFuture;
+use leasehold::{Client, ClientOptions, Name, RequestReleaseOptions, RequestReleaseResult, Result};
+use leasehold_testkit::VirtualRuntime;
+
+pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
+    subscriber_polls_no_more_often_than_it_renews,
+    holder_without_subscriber_never_polls,
+    notification_delivers_request_immediately,
+    next_poll_recovers_lost_notification,
+];
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// A memory store that counts polls and renewals, and can drop notifications.
+struct CountingStore {
+    store: MemoryStore,
+    polls: AtomicU64,
+    renewals: AtomicU64,
+    notifications: bool,
+}
+
+impl QueueBackend for CountingStore {
+    fn capabilities(&self) -> &Capabilities {
+        self.store.capabilities()
+    }
+    fn acquire<'a>(
+        &'a self,
+        requests: &'a [AcquireRequest],
+        mode: BatchMode,
+    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
+        self.store.acquire(requests, mode)
+    }
+    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
+        self.renewals.fetch_add(1, Ordering::Relaxed);
+        self.store.renew(leases)
+    }
+    fn release<'a>(
+        &'a self,
+        leases: &'a [LeaseRef],
+        tombstone_ttl: Option<Duration>,
+    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
+        self.store.release(leases, tombstone_ttl)
+    }
+    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
+        self.store.inspect(query)
+    }
+    fn force_release<'a>(
+        &'a self,
+        name: &'a Name,
+        options: &'a ForceReleaseOptions,
+    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
+        self.store.force_release(name, options)
+    }
+    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
+        self.store.wait_graph()
+    }
+    fn kv(&self) -> Option<&dyn KvStore> {
+        Some(self)
+    }
+    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
+        if self.notifications {
+            self.store.subscribe(listener);
+        }
+    }
+    fn ping(&self) -> BoxFuture<'_, Result<()>> {
+        self.store.ping()
+    }
+}
+
+impl KvStore for CountingStore {
+    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
+        self.polls.fetch_add(1, Ordering::Relaxed);
+        self.store.get(name)
+    }
+    fn compare_and_set<'a>(
+        &'a self,
+        name: &'a Name,
+        version: u64,
+        value: &'a [u8],
+        ttl: Option<Duration>,
+    ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
+        self.store.compare_and_set(name, version, value, ttl)
+    }
+    fn watch<'a>(
+        &'a self,
+        name: &'a Name,
+        version: u64,
+        watch_ttl: Duration,
+    ) -> BoxFuture<'a, Result<WatchResponse>> {
+        self.polls.fetch_add(1, Ordering::Relaxed);
+        self.store.watch(name, version, watch_ttl)
+    }
+}
+
+struct Fixture {
+    runtime: VirtualRuntime,
+    store: Arc<CountingStore>,
+    client: Client,
+    requester: Client,
+}
+
+fn fixture(notifications: bool) -> Fixture {
+    let runtime = VirtualRuntime::new(0xA5);
+    let shared = Arc::<Shared>::default();
+    let store = |notifications| {
+        let store = MemoryStore::new(Arc::clone(&shared), runtime.env().clock());
+        let (polls, renewals) = (AtomicU64::new(0), AtomicU64::new(0));
+        Arc::new(CountingStore { store, polls, renewals, notifications })
+    };
+    let client = |store: &Arc<CountingStore>| {
+        let client_runtime = Some(Arc::new(Runtime::new(runtime.env())));
+        let options = ClientOptions { runtime: client_runtime, ..ClientOptions::default() };
+        Client::from_queue_backend(Arc::clone(store) as _, options).expect("create a client")
+    };
+    let (holder_store, requester_store) = (store(notifications), store(true));
+    let (client, requester) = (client(&holder_store), client(&requester_store));
+    Fixture { runtime, store: holder_store, client, requester }
+}
+
+fn subscriber_polls_no_more_often_than_it_renews() {
+    for (ttl, polls_per_hour) in [(30, 360), (180, 60), (3600, 60), (1, 3600)] {
+        let Fixture { runtime, store, client, .. } = fixture(true);
+        let lease = runtime.run(client.lock("kept").ttl(Duration::from_secs(ttl)).acquire());
+        let lease = lease.expect("acquire");
+        lease.on_release_requested(|request| panic!("{request:?}"));
+        runtime.advance(HOUR);
+        assert!(lease.is_held());
+        let polls = store.polls.load(Ordering::Relaxed);
+        let renewals = store.renewals.load(Ordering::Relaxed);
+        println!("ttl {ttl} s: {polls} polls and {renewals} renewals in an hour");
+        // Allow for 10% jitter and the initial poll.
+        assert!(polls * 10 <= polls_per_hour * 11 + 10, "too many polls: {polls}");
+        assert!(polls * 11 >= polls_per_hour * 10, "too few polls: {polls}");
+        if ttl <= 180 {
+            assert!(polls <= renewals + renewals / 5 + 1, "{polls} polls, {renewals} renewals");
+        }
+    }
+}
+
+fn holder_without_subscriber_never_polls() {
+    let Fixture { runtime, store, client, .. } = fixture(true);
+    let lease = runtime.run(client.lock("kept").acquire()).expect("acquire");
+    runtime.advance(HOUR);
+    assert!(lease.is_held());
+    assert_eq!(store.polls.load(Ordering::Relaxed), 0);
+}
+
+fn notification_delivers_request_immediately() {
+    assert_eq!(delivery_delay(true), Duration::ZERO);
+}
+
+fn next_poll_recovers_lost_notification() {
+    let delay = delivery_delay(false);
+    println!("received after {delay:?}");
+    assert!(delay > Duration::ZERO && delay <= Duration::from_secs(11), "{delay:?}");
+}
+
+/// Returns how long a release request takes to reach the holder of a 30 s lease.
+fn delivery_delay(notifications: bool) -> Duration {
+    let Fixture { runtime, client, requester, .. } = fixture(notifications);
+    let lease = Arc::new(runtime.run(client.lock("requested").acquire()).expect("acquire"));
+    let received_at = Arc::new(AtomicU64::new(0));
+    {
+        let (received_at, runtime) = (Arc::clone(&received_at), runtime.clone());
+        lease.on_release_requested(move |_| {
+            received_at.store(runtime.now().as_nanos(), Ordering::Relaxed)
+        });
+    }
+    runtime.advance(Duration::from_millis(1500));
+    let sent_at = runtime.now();
+    let request = RequestReleaseOptions {
+        reason: "maintenance".to_owned(),
+        grace_period: Duration::from_secs(20),
+        fencing_token: None,
+    };
+    let result =
+        runtime.run(requester.request_release("requested", &request)).expect("request release");
+    assert!(matches!(result, RequestReleaseResult::StillHeld { .. }), "{result:?}");
+    let received_at = received_at.load(Ordering::Relaxed);
+    assert!(received_at > 0, "the request was never received");
+    Duration::from_nanos(received_at - sent_at.as_nanos())
+}

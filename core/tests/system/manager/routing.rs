@@ -1,0 +1,337 @@
+//! The manager maps each name to one store and one lock type, and routes operations to that store.
+
+use std::time::{Duration, Instant};
+
+use leasehold::manager::{Config, LockConfig, Manager, Permissions, RevokeResult};
+use leasehold::options::REQUEST_TIMEOUT;
+use leasehold::store::{ForceReleaseOptions, ForceReleaseResult, LockMode};
+use leasehold::{Client, ClientOptions, ErrorKind, LostReason, Result, block_on};
+use leasehold_testkit::proxy::{Fault, Proxy};
+use leasehold_testkit::server::RedisServer;
+use leasehold_testkit::tempdir;
+
+use super::fixture::{Fixture, LONG, SHORT, next_request, request_options, runtime};
+
+pub(super) const CASES: &[super::Case] = super::cases![
+    single_process:;
+    multi_process:
+        manager_and_client_exclude_each_other,
+        revoke_force_releases_after_grace_period,
+        revoke_force_releases_all_permit_holders;
+];
+
+pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
+    name_is_routed_to_its_store,
+    wrong_lock_type_is_rejected,
+    list_reports_each_lock_with_its_store,
+    list_is_paginated_across_stores,
+    health_reports_each_store,
+    close_releases_leases_in_all_stores,
+];
+
+const TOML: &str = r#"
+[stores.a]
+url = "memory://"
+[stores.b]
+url = "memory://"
+
+[defaults]
+store = "a"
+
+[prefix."b:"]
+store = "b"
+
+[prefix."b:a:"]
+store = "a"
+
+[name."b:a:b"]
+store = "b"
+
+[name."slots"]
+kind = "semaphore"
+capacity = 2
+
+[name."prices"]
+kind = "rwlock"
+"#;
+
+fn manager(fixture: &Fixture, can_force_release: bool) -> Manager {
+    let config = Config::new().store("main", &fixture.url).expect("add to the config");
+    Manager::new(config.permissions(Permissions { force_release: can_force_release }))
+        .expect("valid config")
+}
+
+async fn manager_and_client_exclude_each_other(fixture: &Fixture) {
+    let manager = manager(fixture, true);
+    assert!(!manager.is_locked("both").await.expect("query the lock"));
+    let lock = fixture.clients[0].lock("both").note("plain client");
+    let lease = lock.acquire().await.expect("acquire");
+    assert!(manager.is_locked("both").await.expect("query the lock"));
+    let holder = manager.holder("both").await.expect("query the holder").expect("the lock is held");
+    assert_eq!((holder.fencing_token, holder.mode), (lease.fencing_token(), LockMode::Exclusive));
+    let client_info = &holder.client_info;
+    assert_eq!((client_info.pid, client_info.note.as_str()), (std::process::id(), "plain client"));
+    assert!(
+        !client_info.host.is_empty() && client_info.since_us > 0 && client_info.language == "rust"
+    );
+    let busy = manager.lock("both").expect("create the lock").try_acquire().await;
+    assert!(busy.expect("try to acquire").is_none());
+    let listed = manager.list("bo", None, 10).await.expect("list locks");
+    assert_eq!(listed.len(), 1);
+    assert_eq!((listed[0].store.as_str(), listed[0].lock.name.as_str()), ("main", "both"));
+
+    let options = ForceReleaseOptions {
+        fencing_token: Some(lease.fencing_token()),
+        ..ForceReleaseOptions::because("maintenance")
+    };
+    let forced = manager.force_release("both", &options).await.expect("force release");
+    assert!(matches!(forced, ForceReleaseResult::Released { .. }), "{forced:?}");
+    let next = manager.lock("both").expect("create the lock").await.expect("acquire");
+    assert!(next.fencing_token() > lease.fencing_token());
+    assert!(lease.extend(LONG).await.is_err());
+    assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
+    let [health] = &manager.health().await[..] else { panic!("expected one store") };
+    assert!(health.is_reachable() && health.error.is_none(), "{health:?}");
+    assert_eq!((health.held, health.waiting), (1, 0));
+}
+
+async fn revoke_force_releases_after_grace_period(fixture: &Fixture) {
+    let manager = manager(fixture, true);
+    assert_eq!(
+        manager.revoke("mine", &request_options(LONG)).await.expect("revoke"),
+        RevokeResult::NotHeld
+    );
+    let cooperative = fixture.acquire("mine").await;
+    let release = async {
+        next_request(&cooperative).await;
+        cooperative.release().await
+    };
+    let request = request_options(LONG);
+    let (result, _) = tokio::join!(manager.revoke("mine", &request), release);
+    let result = result.expect("revoke");
+    assert!(
+        matches!(result, RevokeResult::Released { fencing_token: token, .. } if token == cooperative.fencing_token())
+    );
+    assert_eq!(cooperative.lost_reason(), None);
+
+    let unresponsive = fixture.acquire("mine").await;
+    let result = manager.revoke("mine", &request_options(SHORT)).await.expect("revoke");
+    assert!(
+        matches!(result, RevokeResult::ForceReleased { fencing_token: token, .. } if token == unresponsive.fencing_token()),
+        "{result:?}"
+    );
+    assert_eq!(unresponsive.lost().await, LostReason::Revoked);
+    assert!(!manager.is_locked("mine").await.expect("query the lock"));
+    fixture.await_cleanup().await;
+}
+
+async fn revoke_force_releases_all_permit_holders(fixture: &Fixture) {
+    let manager = manager(fixture, true);
+    let permit = |client: usize| fixture.clients[client].semaphore("slots", 4).permits(1);
+    let (one, other) = (permit(0).await.expect("acquire"), permit(1).await.expect("acquire"));
+    let result = manager.revoke("slots", &request_options(SHORT)).await.expect("revoke");
+    assert!(matches!(result, RevokeResult::ForceReleased { .. }), "{result:?}");
+    assert_eq!(manager.inspect("slots").await.expect("inspect").holder_count, 0);
+    for lease in [one, other] {
+        assert!(lease.extend(LONG).await.is_err());
+        assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
+    }
+}
+
+fn name_is_routed_to_its_store() {
+    let dir = tempdir("routing").expect("create a directory");
+    let urls = ["a", "b"].map(|name| format!("sqlite://{}", dir.path().join(name).display()));
+    let store = |store: &str| LockConfig { store: Some(store.to_owned()), ..LockConfig::default() };
+    let config = Config::new()
+        .store("a", &urls[0])
+        .and_then(|config| config.store("b", &urls[1]))
+        .map(|config| config.defaults(store("a")))
+        .and_then(|config| config.prefix("b:", store("b")))
+        .expect("valid config");
+    let manager = Manager::new(config).expect("valid config");
+    let clients = urls.map(|url| Client::connect(&url).expect("create a client"));
+    block_on(async {
+        for (name, expected_store) in [("x", 0), ("b", 0), ("b:x", 1)] {
+            let lease = manager.lock(name).expect("create the lock").await.expect("acquire");
+            for (index, client) in clients.iter().enumerate() {
+                let holders = client.inspect(name).await.expect("inspect").holder_count;
+                assert_eq!(holders, u64::from(index == expected_store), "{name} in store {index}");
+            }
+            lease.release().await;
+        }
+    });
+}
+
+fn wrong_lock_type_is_rejected() {
+    let manager = Manager::from_toml(TOML).expect("valid config");
+    let assert_rejected = |result: Result<()>, expected: &str| {
+        let error = result.expect_err(expected);
+        assert_eq!(error.kind(), ErrorKind::InvalidInput);
+        assert!(error.message().contains(expected), "{error}");
+    };
+    let lock = |name| manager.lock(name).map(drop);
+    let rwlock = |name| manager.rwlock(name).map(drop);
+    let semaphore = |name| manager.semaphore(name).map(drop);
+    assert_rejected(lock("slots"), "\"slots\" is configured as semaphore");
+    assert_rejected(rwlock("slots"), "requested as rwlock");
+    assert_rejected(lock("prices"), "\"prices\" is configured as rwlock");
+    assert_rejected(semaphore("prices"), "requested as semaphore");
+    assert_rejected(rwlock("else"), "\"else\" is configured as exclusive");
+    assert_rejected(semaphore("else"), "requested as semaphore");
+    assert_rejected(lock(""), "empty");
+    block_on(async {
+        let slots = manager.semaphore("slots").expect("the configured lock type");
+        let both = slots.permits(2).await.expect("acquire all permits");
+        assert!(slots.permits(1).try_acquire().await.expect("try to acquire").is_none());
+        both.release().await;
+        let prices = manager.rwlock("prices").expect("the configured lock type");
+        let (one, other) = (prices.read().await.expect("acquire"), prices.read().await);
+        assert_eq!(one.epoch(), other.expect("acquire").epoch());
+    });
+}
+
+fn list_reports_each_lock_with_its_store() {
+    let manager = Manager::from_toml(TOML).expect("valid config");
+    block_on(async {
+        let mut leases = Vec::new();
+        for name in ["x", "b", "b:1", "b:a:1", "b:a:b", "b:2", "c"] {
+            leases.push(manager.lock(name).expect("create the lock").await.expect("acquire"));
+        }
+        let list = async |prefix: &str| -> Vec<String> {
+            let result = manager.list(prefix, None, 100).await.expect("list locks");
+            result
+                .iter()
+                .map(|item| format!("{}/{}", item.store, item.lock.name.as_str()))
+                .collect()
+        };
+        let all = ["a/b", "b/b:1", "b/b:2", "a/b:a:1", "b/b:a:b", "a/c", "a/x"];
+        assert_eq!(list("").await, all);
+        assert_eq!(list("b").await, all[..5]);
+        assert_eq!(list("b:").await, all[1..5]);
+        assert_eq!(list("b:a").await, all[3..5]);
+        assert_eq!(list("b:a:b").await, all[4..5]);
+        assert_eq!(list("missing").await, all[..0]);
+    });
+}
+
+/// A page includes a lock only if its name is routed to the store that it was found in.
+fn list_is_paginated_across_stores() {
+    let dir = tempdir("routing").expect("create a directory");
+    let urls = ["a", "b"].map(|name| format!("sqlite://{}", dir.path().join(name).display()));
+    let toml = TOML.replacen("memory://", &urls[0], 1).replacen("memory://", &urls[1], 1);
+    let manager = Manager::from_toml(&toml).expect("valid config");
+    // This client holds locks in store `b` whose names are routed to store `a`.
+    let foreign_client = Client::connect(&urls[1]).expect("create a client");
+    block_on(async {
+        let mut leases = Vec::new();
+        for index in 0..30 {
+            for name in [format!("n{index:02}"), format!("b:n{index:02}")] {
+                leases.push(manager.lock(&name).expect("create the lock").await.expect("acquire"));
+            }
+            leases.push(foreign_client.lock(format!("b:a:{index:02}")).await.expect("acquire"));
+            leases.push(foreign_client.lock(format!("n{index:02}")).await.expect("acquire"));
+        }
+        let (mut listed, mut after) = (Vec::new(), None);
+        loop {
+            let page = manager.list("", after.as_ref(), 7).await.expect("list locks");
+            let Some(last) = page.last() else { break };
+            assert!(page.len() <= 7);
+            after = Some(last.lock.name.clone());
+            listed.extend(
+                page.into_iter().map(|item| (item.lock.name.as_str().to_owned(), item.store)),
+            );
+        }
+        let b = (0..30).map(|index| (format!("b:n{index:02}"), "b".to_owned()));
+        let a = (0..30).map(|index| (format!("n{index:02}"), "a".to_owned()));
+        assert_eq!(listed, b.chain(a).collect::<Vec<_>>());
+    });
+}
+
+fn health_reports_each_store() {
+    // Find an unused port.
+    let port = std::net::TcpListener::bind("127.0.0.1:0").expect("bind a port").local_addr();
+    let port = port.expect("read the address").port();
+    let dir = tempdir("health").expect("create a directory");
+    let file = dir.path().join("file");
+    std::fs::write(&file, "not a database").expect("write the file");
+    let toml = format!(
+        "stores.up.url = \"memory://\"\n\
+         stores.down.url = \"redis://user:canary@127.0.0.1:{port}\"\n\
+         stores.broken.url = \"sqlite://{}\"\n\
+         defaults.store = \"up\"",
+        file.display()
+    );
+    let manager = Manager::from_toml(&toml).expect("valid config");
+    block_on(async {
+        let lease = manager.lock("x").expect("create the lock").await.expect("acquire");
+        let mut waiting = Box::pin(manager.lock("x").expect("create the lock").acquire());
+        std::future::poll_fn(|context| {
+            assert!(waiting.as_mut().poll(context).is_pending());
+            std::task::Poll::Ready(())
+        })
+        .await;
+        let health = manager.health().await;
+        let [broken, down, up] = &health[..] else { panic!("expected three stores: {health:?}") };
+        assert_eq!([&broken.store, &down.store, &up.store], ["broken", "down", "up"]);
+        assert!(up.is_reachable() && up.error.is_none());
+        assert_eq!((up.url.as_str(), up.held, up.waiting), ("memory://", 1, 1));
+        assert_eq!(up.capabilities.as_ref().map(|item| item.store), Some("memory"));
+        for (unhealthy, kind) in
+            [(down, ErrorKind::StoreUnavailable), (broken, ErrorKind::StoreFailed)]
+        {
+            assert!(!unhealthy.is_reachable() && unhealthy.capabilities.is_some(), "{unhealthy:?}");
+            assert_eq!(
+                unhealthy.error.as_ref().map(leasehold::Error::kind),
+                Some(kind),
+                "{unhealthy:?}"
+            );
+            assert_eq!((unhealthy.held, unhealthy.waiting), (0, 0));
+        }
+        assert!(!format!("{health:?}").contains("canary"), "{health:?}");
+        drop(waiting);
+        drop(lease);
+    });
+}
+
+/// Two of the stores accept connections but never respond.
+pub(super) fn health_check_queries_unresponsive_stores_concurrently(server: &RedisServer) {
+    let proxies = [0; 2].map(|_| Proxy::start(server.address()));
+    for proxy in &proxies {
+        proxy.set_all(Fault::BlackHole);
+    }
+    let toml = format!(
+        "stores.one.url = \"{}\"\nstores.other.url = \"{}\"\nstores.up.url = \"{}\"",
+        proxies[0].url(&server.url()),
+        proxies[1].url(&server.url()),
+        server.url()
+    );
+    let manager = Manager::from_toml(&toml).expect("valid config");
+    let start = Instant::now();
+    let health = block_on(manager.health());
+    let elapsed = start.elapsed();
+    println!("the health check took {elapsed:.2?}");
+    let reachable: Vec<bool> = health.iter().map(|item| item.is_reachable()).collect();
+    assert_eq!(reachable, [false, false, true]);
+    for unresponsive in &health[..2] {
+        let error = unresponsive.error.as_ref().expect("the store does not respond");
+        assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
+    }
+    assert!(elapsed < REQUEST_TIMEOUT * 2, "the checks ran sequentially: {elapsed:?}");
+}
+
+fn close_releases_leases_in_all_stores() {
+    let options = ClientOptions { runtime: Some(runtime()), ..ClientOptions::default() };
+    let config = Config::from_toml(TOML).expect("valid config");
+    let manager = Manager::with_options(config, options).expect("valid config");
+    block_on(async {
+        let (a, b) = (manager.lock("x"), manager.lock("b:x"));
+        let leases = [a.expect("create the lock").await, b.expect("create the lock").await];
+        assert!(manager.close(Duration::from_secs(30)).await);
+        for lease in leases {
+            assert_eq!(lease.expect("acquire").lost_reason(), Some(LostReason::Shutdown));
+        }
+        let error =
+            manager.lock("x").expect("create the lock").await.expect_err("the manager is closed");
+        assert_eq!(error.kind(), ErrorKind::ShutDown);
+    });
+}

@@ -1,0 +1,48 @@
+//! The request that caused a change in the server's data.
+
+use crate::sim::net::{ParsedRequest, Phase};
+
+pub(crate) struct Cause<'a> {
+    pub(crate) phase: Phase,
+    pub(crate) request: &'a ParsedRequest,
+    pub(crate) rejected: Rejected,
+}
+
+/// The part of a request for which the server returned an error.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rejected {
+    None,
+    /// Some locks of a batch.
+    Partly,
+    All,
+}
+
+impl Cause<'_> {
+    /// Describes the cause of a change. Without a request, the cause is the passage of time.
+    pub(super) fn label(cause: Option<&Self>) -> &'static str {
+        cause.map_or("time", |cause| cause.phase.label())
+    }
+
+    pub(super) fn has_attempt(&self, attempt: &[u8]) -> bool {
+        self.request.attempts.iter().any(|id| id == attempt)
+    }
+
+    pub(super) fn is_acquire(&self) -> bool {
+        matches!(self.phase, Phase::Acquire | Phase::Heartbeat)
+    }
+
+    pub(super) fn is_release(&self) -> bool {
+        matches!(self.phase, Phase::Release | Phase::Tombstone)
+    }
+}
+
+impl Rejected {
+    pub(crate) fn from_reply(reply: &[u8]) -> Self {
+        match reply {
+            [b'-', ..] => Self::All,
+            // A nested READONLY or OOM error.
+            _ if reply.windows(3).any(|it| it == b"\n-R" || it == b"\n-O") => Self::Partly,
+            _ => Self::None,
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! The simulated applications that use the locks.
+
+mod cluster;
+mod lock_op;
+mod plan;
+mod worker;
+
+pub(crate) use cluster::Cluster;
