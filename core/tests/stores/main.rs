@@ -5,6 +5,9 @@
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
 mod deployment;
+#[cfg(feature = "etcd")]
+mod etcd;
+mod languages;
 mod redis;
 mod shared;
 mod sql;
@@ -19,6 +22,9 @@ const THREADS: usize = 6;
 
 fn main() -> ExitCode {
     let suites = [
+        languages::trials(),
+        #[cfg(feature = "etcd")]
+        etcd::trials(),
         // One store after the other, so that its tests overlap and share a server.
         redis::trials(),
         sql::trials(),

@@ -12,6 +12,9 @@ use leasehold_testkit::{FencedResource, Process, binary, tempdir};
 use libtest_mimic::Trial;
 
 use crate::deployment::{Deployment, join};
+use crate::languages::{
+    forked_child_leaves_parent_connections_alone, languages_exclude_each_other,
+};
 use crate::support::{SHORT_TTL, TTL, acquire, acquire_error, connect, is_busy};
 
 const PAUSE: Duration = Duration::from_secs(5);
@@ -38,6 +41,8 @@ pub(crate) fn trials<D: Deployment + 'static>(
         partitioned_holder_stops_before_its_successor_starts,
         lost_reply_leaves_one_lease,
         wrong_port_is_reported,
+        forked_child_leaves_parent_connections_alone,
+        languages_exclude_each_other,
     ];
     let disruptive = tests![restart_keeps_exclusion_and_token_order];
     let shared = Arc::default();

@@ -9,7 +9,6 @@ mod common;
 
 mod clock;
 mod cohort_real;
-mod cross_language;
 mod disk;
 #[cfg(feature = "etcd")]
 mod etcd;
@@ -45,7 +44,6 @@ fn main() -> ExitCode {
         ("fencing_sql", fencing_sql::trials(&databases)),
         ("disk", disk::trials()),
         ("clock", clock::trials()),
-        ("cross_language", cross_language::trials()),
         ("lock_modes_real", lock_modes_real::trials()),
         ("cohort_real", cohort_real::trials()),
     ];

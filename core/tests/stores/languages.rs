@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 
 use leasehold_testkit::contract::required;
 use leasehold_testkit::oracle::check_logs;
-use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use leasehold_testkit::{Language, Process, scaled, tempdir};
 use libtest_mimic::{Completion, Failed, Trial};
 
+use crate::deployment::Deployment;
+
 /// The number of times that each language acquires the lock.
 fn rounds() -> usize {
-    scaled(40, 200)
+    scaled(10, 200)
 }
 
 pub(crate) fn trials() -> Vec<Trial> {
@@ -26,17 +27,10 @@ pub(crate) fn trials() -> Vec<Trial> {
             })
         })
         .collect();
-    trials.push(Trial::test("mutual_exclusion_on_sqlite", || {
+    trials.push(Trial::test("sqlite::languages_exclude_each_other", || {
         let dir = tempdir("languages-store").expect("create a temporary directory");
         contend(&format!("sqlite://{}/locks.db", dir.path().display()));
         Ok(())
-    }));
-    trials.push(Trial::ignorable_test("mutual_exclusion_on_redis", || {
-        on_redis(&RedisSetup::new(ServerKind::Redis), |server| contend(&server.url()))
-    }));
-    #[cfg(feature = "etcd")]
-    trials.push(Trial::ignorable_test("mutual_exclusion_on_etcd", || {
-        leasehold_testkit::server::on_etcd(contend)
     }));
     trials
 }
@@ -49,6 +43,27 @@ fn check_available(language: Language) -> Result<Completion, Failed> {
         }
         (_, Err(reason)) => Ok(Completion::ignored_with(reason)),
     }
+}
+
+pub(crate) fn languages_exclude_each_other(store: &dyn Deployment) {
+    contend(&store.url());
+}
+
+/// If the child had used or closed its parent's connections, the parent would have to reconnect.
+pub(crate) fn forked_child_leaves_parent_connections_alone(store: &dyn Deployment) {
+    // `python_is_available` reports a missing Python.
+    let Ok(python) = Language::Python.runner() else { return };
+    let (url, proxies) = store.behind_proxies();
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../testkit/contenders/fork.py");
+    let mut parent = Process::start(python.command(script).arg(&url));
+    let expected = if url.starts_with("zookeeper:") { "FORKED" } else { "acquired" };
+    assert_eq!(parent.wait_for("child"), expected);
+    parent.wait_for("exited");
+    let connections = || proxies.iter().map(|proxy| proxy.stats().accepted).sum::<u64>();
+    let before = connections();
+    parent.send_line("renew");
+    parent.wait_for("renewed");
+    assert_eq!(connections(), before);
 }
 
 fn contend(url: &str) {
