@@ -11,7 +11,7 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
 use crate::commands::{
-    completions, elect, force_release, ls, man, migrate, request_release, run, show,
+    completions, doctor, elect, force_release, ls, man, migrate, request_release, run, show,
 };
 use crate::exit::{Exit, code};
 use crate::output;
@@ -50,6 +50,7 @@ pub(crate) enum Command {
     Show(show::ShowArgs),
     RequestRelease(request_release::RequestReleaseArgs),
     ForceRelease(force_release::ForceReleaseArgs),
+    Doctor(doctor::DoctorArgs),
     Migrate(migrate::MigrateArgs),
     Completions(completions::CompletionsArgs),
     Man(man::ManArgs),
@@ -63,7 +64,7 @@ Stores:
 
 Exit status (run and elect return their program's):
   0   success
-  1   force-release, request-release: the lock has no matching holder
+  1   force-release, request-release: the lock has no matching holder; doctor: a check failed
   64  invalid usage or input
   69  the store is unavailable
   71  operating system error or internal error

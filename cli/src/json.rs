@@ -6,7 +6,7 @@
 use std::io::{self, Write};
 
 use leasehold::ClientInfo;
-use leasehold::store::{HolderInfo, LockInfo, WaiterInfo};
+use leasehold::store::{Finding, HolderInfo, LockInfo, WaiterInfo};
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter, Serializer};
 
@@ -28,6 +28,22 @@ pub(crate) struct Lock<'a> {
     holders: Vec<Holder<'a>>,
     waiter_count: u64,
     waiters: Vec<Waiter<'a>>,
+}
+
+/// The output of `doctor --json`.
+#[derive(Serialize)]
+pub(crate) struct Diagnosis<'a> {
+    store: &'a str,
+    ok: bool,
+    findings: Vec<FindingJson<'a>>,
+}
+
+#[derive(Serialize)]
+struct FindingJson<'a> {
+    severity: &'a str,
+    code: &'a str,
+    message: &'a str,
+    fix: &'a str,
 }
 
 /// One line of output from `elect --observe`.
@@ -68,6 +84,15 @@ struct ClientJson<'a> {
     /// `None` for another library's lock, which does not record a start time.
     since: Option<String>,
     note: &'a str,
+}
+
+impl<'a> Diagnosis<'a> {
+    pub(crate) fn new(store: &'a str, ok: bool, findings: &'a [Finding]) -> Self {
+        let findings = findings.iter().map(|Finding { severity, code, message, fix, .. }| {
+            FindingJson { severity: severity.name(), code, message, fix }
+        });
+        Self { store, ok, findings: findings.collect() }
+    }
 }
 
 impl<'a> Locks<'a> {

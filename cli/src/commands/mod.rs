@@ -1,6 +1,7 @@
 //! One file per subcommand.
 
 pub(crate) mod completions;
+pub(crate) mod doctor;
 pub(crate) mod elect;
 pub(crate) mod force_release;
 pub(crate) mod ls;
@@ -24,6 +25,7 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Show(args) => show::execute(&args, store),
         Command::RequestRelease(args) => request_release::execute(args, store),
         Command::ForceRelease(args) => force_release::execute(args, store),
+        Command::Doctor(args) => doctor::execute(&args, store),
         Command::Migrate(args) => migrate::execute(&args, store),
         Command::Completions(args) => completions::execute(&args),
         Command::Man(args) => man::execute(&args),

@@ -43,6 +43,8 @@ fn every_command_has_a_man_page() {
         ("show", ".TH leasehold-show 1", "remaining_ttl_ms"),
         ("request-release", ".TH leasehold-request-release 1", "grace"),
         ("force-release", ".TH leasehold-force-release 1", "fencing"),
+        ("doctor", ".TH leasehold-doctor 1", "severity"),
+        ("migrate", ".TH leasehold-migrate 1", "print"),
         ("completions", ".TH leasehold-completions 1", "shell"),
         ("man", ".TH leasehold-man 1", "page"),
     ] {

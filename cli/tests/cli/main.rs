@@ -1,11 +1,13 @@
 //! End-to-end tests of the command, with real processes and a real database file.
 
 mod completions_and_man;
+mod doctor;
 mod elect;
 mod input;
 mod inspect;
 mod lock_modes;
 mod loss;
+mod migrate;
 mod min_hold;
 mod request_release;
 mod run;

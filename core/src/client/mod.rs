@@ -15,8 +15,8 @@ use crate::runtime::timeout_at;
 use crate::store::queue::{QueueBackend, QueueStore};
 use crate::store::redis::TransportFactory;
 use crate::store::{
-    self, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery, LockInfo, Store,
-    StoreListener, StoreUrl,
+    self, Capabilities, DIAGNOSIS_TIMEOUT, Finding, ForceReleaseOptions, ForceReleaseResult,
+    InspectQuery, LockInfo, Store, StoreListener, StoreUrl,
 };
 use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};
@@ -207,6 +207,24 @@ impl Client {
     pub async fn ping(&self) -> Result<()> {
         let context = self.context()?;
         context.request(BootTime::NEVER, context.store.ping()).await
+    }
+
+    /// Checks the store for settings that break locks, and returns the findings, most severe first.
+    ///
+    /// It writes no data, creates no tables, and takes at most 30 s. A store that cannot be reached
+    /// or rejects the client is a finding, not an error. `docs/doctor.md` lists the checks.
+    ///
+    /// # Errors
+    /// Fails if the client is closed or this build does not include the store.
+    pub async fn diagnose(&self) -> Result<Vec<Finding>> {
+        let (context, mut findings) = (self.context()?, Vec::new());
+        let (env, checks) = (&context.runtime.env, context.store.diagnose(&mut findings));
+        let result = timeout_at(env, env.now() + DIAGNOSIS_TIMEOUT, checks).await;
+        if let Err(error) = result.unwrap_or_else(|| Err(Error::no_response())) {
+            findings.push(Finding::from_error(&error));
+        }
+        findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        Ok(findings)
     }
 
     /// Returns the features and guarantees of the store.

@@ -7,6 +7,7 @@ mod availability;
 mod capabilities;
 mod client_record;
 mod deadline;
+mod diagnosis;
 pub mod etcd;
 mod info;
 mod kv;
@@ -31,6 +32,8 @@ pub use availability::Availability;
 pub(crate) use availability::{MAX_OUTAGE, OutageTimer, Retry};
 pub use capabilities::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
 pub(crate) use deadline::{handoff_deadline, lease_deadline};
+pub(crate) use diagnosis::DIAGNOSIS_TIMEOUT;
+pub use diagnosis::{Finding, Severity};
 pub use info::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, MAX_LISTED,
     WaiterInfo,
@@ -146,6 +149,12 @@ pub trait Store: Send + Sync {
 
     /// Checks that the store responds.
     fn ping(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// Adds the problems of the store's configuration to `findings`, without writing any data. An
+    /// error ends the checks, and becomes a finding too. By default, it only checks for a response.
+    fn diagnose<'a>(&'a self, _findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        self.ping()
+    }
 
     /// Closes all connections and files. Later requests fail.
     fn close(&self) -> BoxFuture<'_, ()>;

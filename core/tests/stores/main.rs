@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
 mod deployment;
+mod doctor;
 mod redis;
 mod shared;
 mod sql;
@@ -22,6 +23,7 @@ fn main() -> ExitCode {
         // One store after the other, so that its tests overlap and share a server.
         redis::trials(),
         sql::trials(),
+        doctor::trials(),
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);

@@ -28,6 +28,8 @@ pub enum EtcdSetup {
     Replicated,
     /// One member that requires TLS with a client certificate.
     MutualTls,
+    /// One member that raises the NOSPACE alarm once it stores 200 kB.
+    SmallQuota,
 }
 
 /// An etcd cluster on loopback ports. It does not sync to disk, and is killed when dropped.
@@ -118,6 +120,8 @@ impl EtcdCluster {
                 "--client-cert-auth",
             ]);
         }
+        command
+            .args((self.setup == EtcdSetup::SmallQuota).then_some("--quota-backend-bytes=200000"));
         command
     }
 

@@ -77,6 +77,7 @@ pub struct SqlServer {
     bin_dir: PathBuf,
     port: u16,
     tls: bool,
+    options: &'static [&'static str],
     // Declared before the directories, so that the process exits before they are removed.
     running: Mutex<Option<Daemon>>,
     dir: TempDir,
@@ -94,7 +95,18 @@ impl SqlServer {
     /// # Panics
     /// If the server fails to start.
     pub fn start(kind: SqlKind) -> Result<Self, String> {
-        Self::launch(kind, false, Self::initialize)
+        Self::start_with_options(kind, &[])
+    }
+
+    /// Like [`start`](Self::start), with command-line options that override the defaults.
+    ///
+    /// # Errors
+    /// If the server is not available on this machine.
+    pub fn start_with_options(
+        kind: SqlKind,
+        options: &'static [&'static str],
+    ) -> Result<Self, String> {
+        Self::launch(kind, false, options, Self::initialize)
     }
 
     /// Like [`start`](Self::start), but the server also offers TLS, with a certificate for
@@ -103,7 +115,7 @@ impl SqlServer {
     /// # Errors
     /// If the server is not available on this machine.
     pub fn start_with_tls(kind: SqlKind) -> Result<Self, String> {
-        Self::launch(kind, true, |server| {
+        Self::launch(kind, true, &[], |server| {
             server.initialize();
             certificates::write(server.dir(), &["localhost".to_owned()]);
             let key = server.dir().join("server.key");
@@ -129,15 +141,20 @@ impl SqlServer {
             standby.write_file("data/postgresql.auto.conf", &primary);
             standby.write_file("data/standby.signal", "");
         };
-        Self::launch(self.kind, false, copy).expect("the server is available")
+        Self::launch(self.kind, false, self.options, copy).expect("the server is available")
     }
 
-    fn launch(kind: SqlKind, tls: bool, initialize: impl FnOnce(&Self)) -> Result<Self, String> {
+    fn launch(
+        kind: SqlKind,
+        tls: bool,
+        options: &'static [&'static str],
+        initialize: impl FnOnce(&Self),
+    ) -> Result<Self, String> {
         let (bin_dir, copy) = unprivileged::accessible_bin_dir(locate::bin_dir(kind.name())?)?;
         let dir = crate::tempdir_in_memory(kind.name()).map_err(|error| error.to_string())?;
         unprivileged::chown(dir.path());
         let running = Mutex::new(None);
-        let mut server = Self { kind, bin_dir, port: 0, tls, running, dir, _copy: copy };
+        let mut server = Self { kind, bin_dir, port: 0, tls, options, running, dir, _copy: copy };
         initialize(&server);
         let (daemon, port) = start_on_free_port(kind.name(), |port| server.spawn(port));
         *server.lock() = Some(daemon);
@@ -286,7 +303,7 @@ impl SqlServer {
                 command
             }
         };
-        command.current_dir(self.dir.path());
+        command.args(self.options).current_dir(self.dir.path());
         let daemon = Daemon::start_with(command, self.kind.exit_signal())
             .map_err(|error| format!("{}: {error}", self.kind.name()))?;
         daemon.wait_for(self.kind.ready_message())?;

@@ -42,7 +42,7 @@ pub(super) enum Role {
 /// Holds the current connection of one role.
 pub(super) struct Pool {
     pub(super) env: Env,
-    url: EtcdUrl,
+    pub(super) url: EtcdUrl,
     role: Role,
     state: Mutex<State>,
 }

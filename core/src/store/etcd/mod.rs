@@ -16,6 +16,8 @@ mod attempts;
 #[cfg(feature = "etcd")]
 mod connection;
 #[cfg(feature = "etcd")]
+mod diagnose;
+#[cfg(feature = "etcd")]
 mod error;
 #[cfg(feature = "etcd")]
 mod inspect;

@@ -12,10 +12,10 @@ use super::keys::KeyLayout;
 use super::kv::KvWatches;
 use super::session::{SharedSessions, revoke};
 use crate::store::{
-    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
-    ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
-    RenewResponse, Store, StoreListener, SupportedModes, TokenSource, TransferRequest, TryAcquire,
-    Wait, WaitForGraph,
+    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding,
+    ForceReleaseOptions, ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo,
+    ReleaseResponse, RenewResponse, Store, StoreListener, SupportedModes, TokenSource,
+    TransferRequest, TryAcquire, Wait, WaitForGraph,
 };
 use crate::sys::{BoxFuture, Env, lock};
 use crate::{Error, Name, Result};
@@ -181,6 +181,10 @@ impl Store for EtcdStore {
         let key = format!("{}{}", self.keys.prefix, Name::RESERVED_PREFIX);
         let txn = Txn::new().and_then([TxnOp::get(key, Some(GetOptions::new().with_count_only()))]);
         Box::pin(async move { self.requests.txn(&txn).await.map(drop) })
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.run_checks(findings))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::rules::HandOff;
 use crate::store::{
-    AcquireRequest, BatchMode, Capabilities, CurrentHolder, ForceReleaseOptions,
+    AcquireRequest, BatchMode, Capabilities, CurrentHolder, Finding, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
     RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
@@ -85,6 +85,11 @@ pub trait QueueBackend: Send + Sync {
 
     /// Checks that the backend responds.
     fn ping(&self) -> BoxFuture<'_, Result<()>>;
+
+    /// Checks the configuration, as [`Store::diagnose`](crate::store::Store::diagnose) describes.
+    fn diagnose<'a>(&'a self, _findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        self.ping()
+    }
 
     /// Closes all connections and files.
     fn close(&self) {}

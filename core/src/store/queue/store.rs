@@ -10,10 +10,10 @@ use super::waiters::{Granted, WaiterRegistry};
 use super::{AcquireResponse, BackendListener, QueueBackend};
 use crate::options::{REQUEST_TIMEOUT, TOMBSTONE_TTL};
 use crate::store::{
-    AcquireRequest, Availability, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult,
-    Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
-    ResizeRequest, ResizeResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
-    WaitForGraph, lease_deadline,
+    AcquireRequest, Availability, BatchMode, Capabilities, Finding, ForceReleaseOptions,
+    ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
+    RenewResponse, ResizeRequest, ResizeResponse, Store, StoreListener, TransferRequest,
+    TryAcquire, Wait, WaitForGraph, lease_deadline,
 };
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, Name, Result};
@@ -180,6 +180,10 @@ impl Store for QueueStore {
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         self.backend.ping()
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        self.backend.diagnose(findings)
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

@@ -7,6 +7,7 @@
 mod codec;
 #[cfg(feature = "redis")]
 mod connection;
+mod diagnose;
 mod dialect;
 mod error;
 mod keys;

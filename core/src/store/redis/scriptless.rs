@@ -11,6 +11,7 @@ use std::time::Duration;
 use redis::{Cmd, Value, cmd};
 
 use super::codec::{decode, duration, int, millis, text};
+use super::diagnose;
 use super::error::{Failure, check, foreign_key};
 use super::keys::KeyLayout;
 use super::store::{FAULT_TOLERANCE, renew_responses};
@@ -18,7 +19,7 @@ use super::transport::{query, send_idempotent};
 use super::{ConnectionRole, RedisConfig, Transport};
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::{
-    AcquireRequest, BatchMode, Capabilities, CurrentHolder, ForceReleaseOptions,
+    AcquireRequest, BatchMode, Capabilities, CurrentHolder, Finding, ForceReleaseOptions,
     ForceReleaseResult, HolderInfo, InspectQuery, LeaseRef, LockInfo, ReleaseResponse,
     RenewResponse, SupportedModes, TokenSource,
 };
@@ -367,6 +368,17 @@ impl QueueBackend for ScriptlessStore {
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async { query(&*self.transport, cmd("PING")).await.map(drop) })
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async {
+            diagnose::check_server(&*self.transport, &self.env, findings).await?;
+            let name = diagnose::unused_name(&self.env)?;
+            let commands =
+                ["PTTL", "GETDEL"].map(|it| (it, command(it, self.keys.lock_key(&name))));
+            diagnose::check_commands(&*self.transport, commands.into(), findings).await?;
+            self.probe(&name).await.map(drop)
+        })
     }
 
     fn close(&self) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use redis::{Value, cmd};
 
 use super::codec::{self, decode, int, list, millis, text};
+use super::diagnose;
 use super::error::foreign_key;
 use super::keys::KeyLayout;
 use super::notify::Notifications;
@@ -16,7 +17,7 @@ use super::{ConnectionRole, Dialect, PubSub, RedisConfig, Transport};
 use crate::store::client_record::ClientRecord;
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::{
-    AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, MAX_LISTED, ReleaseResponse,
     RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
@@ -351,6 +352,14 @@ impl QueueBackend for RedisStore {
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async { query(&*self.transport, cmd("PING")).await.map(drop) })
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async {
+            diagnose::check_server(&*self.transport, &self.env, findings).await?;
+            let keys = self.keys.script_keys(&diagnose::unused_name(&self.env)?);
+            diagnose::check_scripts(&*self.transport, &keys, &self.channel, findings).await
+        })
     }
 
     fn close(&self) {

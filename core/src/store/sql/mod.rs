@@ -14,6 +14,8 @@ mod url;
 pub use url::{SqlDialect, SqlUrl};
 
 #[cfg(feature = "sql")]
+mod diagnose;
+#[cfg(feature = "sql")]
 mod driver;
 #[cfg(feature = "sql")]
 mod kv;

@@ -31,7 +31,7 @@ pub(super) struct Statements {
     kv: String,
     postgres: bool,
     /// The current time in microseconds.
-    clock: &'static str,
+    pub(super) clock: &'static str,
     /// A time that is constant within a statement, and not earlier than the statement's arrival.
     statement_time: &'static str,
 }

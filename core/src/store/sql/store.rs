@@ -16,7 +16,7 @@ use crate::store::memory::MemoryLockTable;
 use crate::store::queue::rules::{self, HandOff, Transaction};
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend};
 use crate::store::{
-    AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
     RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitEdge, WaitForGraph,
 };
@@ -396,6 +396,10 @@ impl QueueBackend for SqlStore {
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async { self.requests.query(self.connector.sql.ping()).await.map(drop) })
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(super::diagnose::diagnose(&self.connector, findings))
     }
 
     fn close(&self) {

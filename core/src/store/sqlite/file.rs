@@ -134,7 +134,7 @@ fn reject_file_mount(_: &Path, _: &Path) -> Result<()> {
 }
 
 #[cfg(target_os = "linux")]
-fn reject_network_fs(path: &Path, dir: &Path) -> Result<()> {
+pub(super) fn reject_network_fs(path: &Path, dir: &Path) -> Result<()> {
     let found = rustix::fs::statfs(dir)
         .map_err(|cause| db_error(path, "is on an unknown file system").with_source(cause))?;
     // The field's width and sign differ between architectures; all magic numbers fit in 32 bits.
@@ -152,7 +152,7 @@ fn reject_network_fs(path: &Path, dir: &Path) -> Result<()> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn reject_network_fs(path: &Path, dir: &Path) -> Result<()> {
+pub(super) fn reject_network_fs(path: &Path, dir: &Path) -> Result<()> {
     let found = rustix::fs::statfs(dir)
         .map_err(|cause| db_error(path, "is on an unknown file system").with_source(cause))?;
     // MNT_LOCAL of sys/mount.h.

@@ -6,6 +6,7 @@
 
 mod boot_id;
 mod db;
+mod diagnose;
 mod file;
 mod kv;
 mod notify;

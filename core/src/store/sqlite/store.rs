@@ -16,7 +16,7 @@ use super::worker::Worker;
 use crate::store::queue::rules::{self, HandOff, LockTable, Transaction};
 use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, QueueBackend};
 use crate::store::{
-    AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, MAX_LISTED,
     ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitEdge,
     WaitForGraph,
@@ -322,6 +322,14 @@ impl QueueBackend for SqliteStore {
     fn subscribe(&self, listener: Weak<dyn BackendListener>) {
         // The trait's contract allows only one call.
         let _ = self.inner.listener.set(listener);
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        if !self.inner.db.is_missing() {
+            return self.ping();
+        }
+        let result = super::diagnose::check_missing_file(self.path()).map(|it| findings.push(it));
+        Box::pin(std::future::ready(result))
     }
 
     fn close(&self) {

@@ -1,0 +1,105 @@
+//! The checks of Redis and Valkey.
+
+use leasehold_testkit::contract::MINIMAL_ACL;
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
+use libtest_mimic::Trial;
+
+use super::{assert_findings, assert_skew_is_found};
+use crate::support::eventually;
+
+const NO_INFO: &str = "info CHECK_SKIPPED: with INFO";
+
+pub(super) fn trials() -> Vec<Trial> {
+    let trial = |kind: ServerKind, name: &str, test: fn(&RedisServer)| {
+        let setup = RedisSetup::new(kind).line("appendonly yes").line("appendfsync always");
+        let run = move || {
+            on_redis(&setup, |server| {
+                test(server);
+                let info = server.admin(&["INFO", "persistence"]).text();
+                assert!(info.contains("rdb_changes_since_last_save:0\r"), "a write: {info}");
+            })
+        };
+        Trial::ignorable_test(format!("doctor::{}::{name}", kind.name()), run)
+    };
+    let mut trials = vec![
+        trial(ServerKind::Redis, "unsafe_settings_are_found", unsafe_settings_are_found),
+        trial(ServerKind::Redis, "replication_is_found", replication_is_found),
+        trial(ServerKind::Redis8, "scriptless_store_is_checked", scriptless_store_is_checked),
+    ];
+    // Each of these words its permission errors differently.
+    for kind in [ServerKind::Redis6, ServerKind::Redis, ServerKind::Valkey9] {
+        trials.push(trial(
+            kind,
+            "each_missing_permission_is_named",
+            each_missing_permission_is_named,
+        ));
+    }
+    trials
+}
+
+fn run(server: &RedisServer, command: &str) {
+    let reply = server.admin(&command.split(' ').collect::<Vec<_>>());
+    assert!(!reply.is_error(), "{command}: {reply:?}");
+}
+
+/// Gives the user `app` exactly `rules`, and returns its URL.
+fn user_with(server: &RedisServer, rules: &str) -> String {
+    run(server, &format!("ACL SETUSER app reset on >canary {rules}"));
+    format!("redis://app:canary@{}", server.address())
+}
+
+fn unsafe_settings_are_found(server: &RedisServer) {
+    let url = server.url();
+    assert_findings(&url, &[]);
+    assert_skew_is_found(&url);
+    assert_findings(&format!("{url}?lua=no"), &["error UNSUPPORTED: needs Redis 8.4"]);
+
+    run(server, "CONFIG SET maxmemory 1");
+    assert_findings(&url, &["error STORE_FAILED: memory is full"]);
+    run(server, "CONFIG SET maxmemory 0 maxmemory-policy volatile-lru");
+    assert_findings(&url, &["warning EVICTION_POLICY: volatile-lru"]);
+    run(server, "CONFIG SET maxmemory 1gb appendfsync everysec");
+    let eviction = "error EVICTION_POLICY: volatile-lru";
+    assert_findings(&url, &[eviction, "warning NOT_DURABLE: appendfsync is everysec"]);
+    let managed = user_with(server, "~* &* +@all -config");
+    assert_findings(&managed, &[eviction, "info CHECK_SKIPPED: appendfsync"]);
+    run(server, "CONFIG SET appendonly no");
+    assert_findings(&managed, &[eviction, "warning NOT_DURABLE: appendonly is no"]);
+}
+
+fn replication_is_found(primary: &RedisServer) {
+    run(primary, "CONFIG SET repl-diskless-sync-delay 0");
+    let setup =
+        RedisSetup::new(primary.kind()).line(&format!("replicaof 127.0.0.1 {}", primary.port()));
+    let replica = RedisServer::start(&setup).expect("a replica");
+    eventually("the replica is connected", || {
+        primary.admin(&["INFO", "replication"]).text().contains("connected_slaves:1")
+    });
+    assert_findings(&primary.url(), &["warning ASYNC_REPLICATION: replicas (1)"]);
+    assert_findings(&replica.url(), &["error READ_ONLY: is a replica"]);
+}
+
+fn each_missing_permission_is_named(server: &RedisServer) {
+    let url = user_with(server, MINIMAL_ACL);
+    assert_findings(&url, &[NO_INFO]);
+    assert_findings(&url.replace("canary", "canary2"), &["error STORE_FAILED: user and password"]);
+    for command in MINIMAL_ACL.split(' ').filter_map(|rule| rule.strip_prefix('+')) {
+        let url = user_with(server, &format!("{MINIMAL_ACL} -{command}")) + "/1";
+        let denied = format!("error MISSING_PERMISSION: may not run {}", command.to_uppercase());
+        match command {
+            "select" | "subscribe" => assert_findings(&url, &["error STORE_FAILED: NOPERM"]),
+            "time" => assert_findings(&url, &[&denied, NO_INFO, "info CHECK_SKIPPED: the clock"]),
+            _ => assert_findings(&url, &[&denied, NO_INFO]),
+        }
+    }
+    let url = user_with(server, &MINIMAL_ACL.replace("~*", "~app:*"));
+    assert_findings(&format!("{url}?prefix=app:"), &[NO_INFO]);
+    assert_findings(&url, &["error MISSING_PERMISSION: a lock's keys", NO_INFO]);
+}
+
+fn scriptless_store_is_checked(server: &RedisServer) {
+    let url = |rules| user_with(server, &format!("~* +@all -@scripting {rules}")) + "?lua=no";
+    assert_findings(&url("+getdel"), &[]);
+    assert_findings(&url("-getdel"), &["error MISSING_PERMISSION: GETDEL"]);
+    assert_findings(&url("-delex"), &["error STORE_FAILED: NOPERM"]);
+}
