@@ -61,6 +61,7 @@ Stores:
   sqlite:///path   a database file, shared by one user's processes on one host
   redis://host     a Redis or Valkey server; rediss:// for TLS
   etcd://h1,h2,h3  an etcd cluster (requires the build feature `etcd`)
+  postgres://…     a PostgreSQL database; mysql://… for MySQL and MariaDB
 
 Exit status (run and elect return their program's):
   0   success

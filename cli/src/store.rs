@@ -46,7 +46,12 @@ fn connect(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failur
         Some(url) => url
             .to_str()
             // The message omits the URL, which may contain a password.
-            .ok_or_else(|| Failure::new(code::USAGE, "the store's URL is not valid UTF-8"))?
+            .ok_or_else(|| {
+                Failure::new(
+                    code::USAGE,
+                    "the URL given with --store or as an argument is not valid UTF-8",
+                )
+            })?
             .to_owned(),
         None => leasehold::default_url()?,
     };
