@@ -11,7 +11,7 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
 use crate::commands::{
-    completions, elect, force_release, ls, man, migrate, request_release, run, show,
+    completions, doctor, elect, force_release, ls, man, migrate, request_release, run, show,
 };
 use crate::exit::{Exit, code};
 use crate::output;
@@ -50,6 +50,7 @@ pub(crate) enum Command {
     Show(show::ShowArgs),
     RequestRelease(request_release::RequestReleaseArgs),
     ForceRelease(force_release::ForceReleaseArgs),
+    Doctor(doctor::DoctorArgs),
     Migrate(migrate::MigrateArgs),
     Completions(completions::CompletionsArgs),
     Man(man::ManArgs),
@@ -60,10 +61,11 @@ Stores:
   sqlite:///path   a database file, shared by one user's processes on one host
   redis://host     a Redis or Valkey server; rediss:// for TLS
   etcd://h1,h2,h3  an etcd cluster (requires the build feature `etcd`)
+  postgres://…     a PostgreSQL database; mysql://… for MySQL and MariaDB
 
 Exit status (run and elect return their program's):
   0   success
-  1   force-release, request-release: the lock has no matching holder
+  1   force-release, request-release: the lock has no matching holder; doctor: a check failed
   64  invalid usage or input
   69  the store is unavailable
   71  operating system error or internal error

@@ -47,7 +47,10 @@ fn connect(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failur
             .to_str()
             // The message omits the URL, which may contain a password.
             .ok_or_else(|| {
-                Failure::new(code::USAGE, "the URL given with --store is not valid UTF-8")
+                Failure::new(
+                    code::USAGE,
+                    "the URL given with --store or as an argument is not valid UTF-8",
+                )
             })?
             .to_owned(),
         None => leasehold::default_url()?,

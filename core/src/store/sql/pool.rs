@@ -176,7 +176,10 @@ impl Pool {
     async fn create_tables(&self) -> Result<()> {
         let (sql, (mut connection, _)) = (&self.connector.sql, self.take_connection().await?);
         match connection.run(&sql.create_tables()).await {
-            Ok(_) => Ok(self.put_back(connection)),
+            Ok(_) => {
+                self.put_back(connection);
+                Ok(())
+            }
             Err(SqlError { error, .. }) if error.kind() == ErrorKind::StoreUnavailable => {
                 Err(error)
             }
