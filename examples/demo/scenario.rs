@@ -200,7 +200,7 @@ impl Scenario {
                     Event::LeaseLost(token, reason) => {
                         format!("{name} refuses to write: its lease {token} is lost ({reason})")
                     }
-                    other => format!("{name} answers {other:?}"),
+                    other => format!("{name} responds with {other:?}"),
                 };
                 self.screen.log(&text, &self.contenders);
                 self.observed.paused = Some((token, event));

@@ -20,7 +20,7 @@ use napi_derive::napi;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 thread_local! {
-    /// The leases that this thread has received. Ended ones are removed when the list would grow.
+    /// The leases that this thread has received. Ended ones are removed before it reallocates.
     static LEASES: RefCell<Vec<LeaseHandle>> = RefCell::default();
 }
 
@@ -32,11 +32,14 @@ unsafe extern "C" {
     safe fn at_quick_exit(hook: extern "C" fn()) -> c_int;
 }
 
-/// Registers the hooks. A thread-safe function must exist, so that napi never unloads this module.
+/// Registers the exit hooks.
+///
+/// The hooks point into this module, so it must stay loaded. The caller ensures that by first
+/// creating a napi `ThreadsafeFunction`.
 pub(crate) fn register(env: &Env) -> napi::Result<()> {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        // These fail only without memory, in which case the leases expire.
+        // These calls fail only if memory is exhausted. The leases then expire after the exit.
         atexit(at_process_exit);
         #[cfg(target_os = "linux")]
         at_quick_exit(at_process_exit);
@@ -45,6 +48,7 @@ pub(crate) fn register(env: &Env) -> napi::Result<()> {
     env.add_env_cleanup_hook((), release).map(drop)
 }
 
+/// Records `lease`, so that it is released when the current JavaScript thread exits.
 pub(crate) fn release_with_thread(lease: &LeaseHandle) {
     LEASES.with_borrow_mut(|leases| {
         if leases.len() == leases.capacity() {
@@ -55,20 +59,21 @@ pub(crate) fn release_with_thread(lease: &LeaseHandle) {
     });
 }
 
-/// Returns Node's own `globalThis`, even if the package was loaded in a sandbox.
+/// Returns Node's own `globalThis`, even if the package was loaded in a sandbox such as Jest's.
 #[napi]
 pub fn realm(env: Env) -> napi::Result<Unknown<'static>> {
     Ok(env.get_global()?.to_unknown())
 }
 
-/// Called on the "exit" event. If Node then hangs while it joins its thread pool, the leases expire.
+/// Stops renewals on Node's "exit" event, so that the leases expire if Node then hangs while it
+/// joins its thread pool.
 #[napi]
 pub fn stop_renewing() {
     leasehold_ffi::stop_renewing();
 }
 
 extern "C" fn at_process_exit() {
-    // Waiting needs thread-locals, and those of this thread have been destroyed.
+    // Use a new thread, because `shutdown` needs thread-locals and this thread's are destroyed.
     #[allow(clippy::disallowed_methods, reason = "sys::thread cannot be joined")]
     let thread = std::thread::Builder::new().spawn(|| leasehold_ffi::shutdown(TIMEOUT));
     if let Ok(thread) = thread {

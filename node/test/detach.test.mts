@@ -1,4 +1,4 @@
-/** Handing a lease to another process. The scenarios cover the store's side. */
+/** Handing a lease to another process. testkit/scenarios covers the store's side. */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

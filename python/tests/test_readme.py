@@ -1,4 +1,4 @@
-"""The examples in the README run unmodified."""
+"""The examples in python/README.md run unmodified."""
 
 from __future__ import annotations
 

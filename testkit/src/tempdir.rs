@@ -3,7 +3,8 @@
 
 use tempfile::TempDir;
 
-/// The free space required to use `/dev/shm`. Containers default to 64 MB, which two databases fill.
+/// The free space required to use `/dev/shm`. In a container, its default size is 64 MB, which two
+/// test databases can fill.
 const MIN_FREE_BYTES: u64 = 1 << 30;
 
 /// Creates a temporary directory with `test` in its name.

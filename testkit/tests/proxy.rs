@@ -323,7 +323,7 @@ fn resets(server: &RedisServer, proxy: &Proxy) {
     assert_eq!(clients_named(server, "tester"), 2);
     proxy.reset(Selector::Number(1));
     assert_reset(&mut first);
-    eventually("the server has_value one client left", || clients_named(server, "tester") == 1);
+    eventually("the server has one client left", || clients_named(server, "tester") == 1);
     assert_eq!(second.query(&["PING"]).unwrap().text(), "PONG");
     assert_eq!(proxy.stats().cut, 1);
 }

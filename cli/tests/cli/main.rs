@@ -1,4 +1,4 @@
-//! End-to-end tests of the command, with real processes and a real database file.
+//! End-to-end tests of the `leasehold` command, with real processes and a real SQLite file.
 
 mod completions_and_man;
 mod elect;

@@ -10,7 +10,7 @@ use crate::options::WaitTimeout;
 use crate::runtime::run_unless;
 use crate::{Client, Error, ErrorKind, Lease, Lock, LostReason, ReleaseStatus, Result};
 
-/// A group of locks that are acquired all or none, created by [`Client::multi_lock`].
+/// A group of locks that are acquired together or not at all, created by [`Client::multi_lock`].
 ///
 /// Free locks are acquired in one atomic operation if the store supports it. Busy locks are waited
 /// for in name order, so two multi-locks cannot deadlock, however their lists overlap. While
@@ -43,8 +43,8 @@ impl MultiLock {
         Self { client, locks, wait: WaitTimeout::Unbounded }
     }
 
-    /// Sets how long to wait for all locks in total. Default: forever. The waits of the individual
-    /// locks are ignored.
+    /// Sets how long to wait for all locks in total. Default: forever. A `wait` that was set on an
+    /// individual lock is ignored.
     pub fn wait(mut self, limit: Duration) -> Self {
         self.wait = if limit.is_zero() { WaitTimeout::NoWait } else { WaitTimeout::After(limit) };
         self
@@ -55,8 +55,9 @@ impl MultiLock {
     /// # Errors
     /// [`Timeout`](ErrorKind::Timeout) if the wait expires.
     /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name or option, a duplicate name,
-    /// more than [`MAX_LOCKS`](Self::MAX_LOCKS) locks, or a lock of another client. Any store
-    /// error. No lock is held after an error.
+    /// more than [`MAX_LOCKS`](Self::MAX_LOCKS) locks, or a lock of another client.
+    /// [`Unsupported`](ErrorKind::Unsupported) if a lock is not [`fair`](crate::LockOptions::fair).
+    /// Any store error. No lock is held after an error.
     pub async fn acquire(self) -> Result<MultiLease> {
         match self.acquire_all().await? {
             Some(leases) => Ok(leases),
@@ -78,7 +79,8 @@ impl MultiLock {
     /// Tries to acquire each lock independently, without waiting.
     ///
     /// Returns one result per lock, in list order: the lease, `None` if the lock is busy, or an
-    /// error. The locks share one request, except that each lock with an owner needs its own.
+    /// error. The locks share one request, except that a lock with an [`owner`](Lock::owner) may
+    /// be re-entered, and so is tried separately.
     /// Collect the leases into a [`MultiLease`] to release them in one request too.
     ///
     /// # Errors

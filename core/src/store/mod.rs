@@ -136,7 +136,7 @@ pub trait Store: Send + Sync {
     fn availability(&self) -> &Availability;
 
     /// Returns when the store last responded, if requests queue up on their way to it. A request
-    /// does not time out while earlier ones are still being answered.
+    /// does not time out while responses to earlier ones are still arriving.
     fn last_response_at(&self) -> BootTime {
         BootTime::default()
     }

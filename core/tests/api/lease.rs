@@ -22,7 +22,7 @@ fn force_release(fixture: &Fixture, name: &str) {
         .expect("force release succeeds");
 }
 
-/// A listener that captures its own lease would otherwise leak both.
+/// If a listener captures its own lease, the two form a reference cycle. The release breaks it.
 #[test]
 fn release_drops_listeners() {
     let fixture = Fixture::new();
@@ -47,7 +47,7 @@ fn lease_is_renewed_while_held() {
     assert_eq!(lease.fencing_token(), token, "renewals keep the token");
 }
 
-/// The check must not depend on a timer having fired.
+/// `is_held` must detect the expiry itself, because no timer fires while the process is paused.
 #[test]
 fn first_check_after_pause_reports_loss() {
     let fixture = Fixture::new();
@@ -149,7 +149,7 @@ fn cancelled_extend_does_not_change_ttl() {
     assert!(lease.is_held() && lease.remaining() <= TTL, "{:?}", lease.remaining());
 }
 
-/// The caller may hold a mutex that a listener needs.
+/// Calling a listener could deadlock, because the caller may hold a mutex that the listener needs.
 #[test]
 fn validity_check_does_not_call_listeners() {
     let fixture = Fixture::new();
@@ -411,7 +411,8 @@ fn extend_never_shortens_the_deadline() {
     assert!(lease.is_held() && fixture.holder("a").is_some());
 }
 
-/// The deadline counts from the send time, so the next renewal must too.
+/// The deadline counts from the time at which a renewal is sent, not from its response. The next
+/// renewal must be scheduled from the same time.
 #[test]
 fn slow_renewal_does_not_delay_the_next_one() {
     let (runtime, store, client) = crate::common::instrumented::instrumented_client();

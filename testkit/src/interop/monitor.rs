@@ -71,7 +71,8 @@ impl Monitor {
                 self.wait_for_command(|line| line.to_uppercase().contains("\"BLPOP\""));
             }
             WakeStrategy::Channel(_) => {
-                // The client retries after subscribing, in case it missed a release.
+                // The client retries after subscribing, in case it missed a release. It is waiting
+                // only after that second `EVAL`.
                 self.wait_for_command(is_command("SUBSCRIBE\""));
                 self.wait_for_command(is_command("\"EVAL"));
             }

@@ -175,7 +175,7 @@ impl RedisServer {
     /// If the server does not respond.
     pub fn admin(&self, command: &[&str]) -> Reply {
         self.try_admin(command, ADMIN_TIMEOUT)
-            .unwrap_or_else(|error| panic!("{command:?} with_log: {error}"))
+            .unwrap_or_else(|error| panic!("{command:?} failed: {error}"))
     }
 
     /// Like [`Self::admin`], for a server that may be down or paused.

@@ -19,7 +19,7 @@ const MAX_FAULT_PERIOD: u64 = 150 * SECOND;
 /// The limit on the fault period if a fault-free period follows it.
 const SHORT_FAULT_PERIOD: u64 = 5 * SECOND;
 const FAULT_FREE_PERIOD: u64 = 30 * SECOND;
-/// The time in which all workers must finish after the faults and the workload have stopped.
+/// The time within which all workers must finish after the faults and the workload have stopped.
 const DRAIN_TIMEOUT: u64 = 90 * SECOND;
 /// The time after which every leaked lease has reached its `max_hold`.
 const LEAK_EXPIRY: u64 = 6 * SECOND;

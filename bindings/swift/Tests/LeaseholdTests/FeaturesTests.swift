@@ -4,7 +4,8 @@ import XCTest
 
 @testable import Leasehold
 
-/// One test for each feature that the scenarios do not cover. The core's tests cover the details.
+/// One test for each feature that testkit/scenarios does not cover. The core's tests cover the
+/// details.
 final class FeaturesTests: XCTestCase {
     func testEveryErrorCodeHasACase() throws {
         let codes = try Handle.root.callLocal(Messages.errorCodes())

@@ -125,7 +125,7 @@ impl Pool {
         timeout: Duration,
         request: impl Future<Output = Result<T, etcd_client::Error>>,
     ) -> Result<T> {
-        /// A member that answers some requests can still lose others, for example in an election.
+        /// A member can respond to some requests and lose others, for example in an election.
         const MAX_ROUNDS: u32 = 4;
         let (mut request, endpoint) = (pin!(request), self.endpoint(generation));
         for _ in 0..MAX_ROUNDS {

@@ -1,4 +1,4 @@
-//! Shared a lock's holders and waiters from the server's keys, independently of the Lua scripts.
+//! Reads a lock's holders and waiters from the server's keys, independently of the Lua scripts.
 
 use std::collections::BTreeMap;
 

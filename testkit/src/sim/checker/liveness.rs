@@ -1,5 +1,8 @@
 //! Checks time bounds: abandoned locks become free (O4), waiters are granted available locks, and
-//! calls return in time and fail only for a reason (O5).
+//! calls return in time and fail only for a valid reason (O5).
+//!
+//! The parent module lists the codes O1 to O8. Times are in nanoseconds. An `Op` records one call
+//! for one lock. It makes one or more *attempts*, each with its own id in the store.
 
 use std::ops::Range;
 
@@ -9,10 +12,10 @@ use super::{HANDOFF_TTL, RECOVERY_TIME};
 use crate::sim::mix::{LockType, Mode};
 use crate::sim::{MS, SECOND};
 
-/// The time in which a retried request succeeds after a fault ends. It covers the timeout of a lost
-/// request and the backoff before the retry.
+/// The longest time from the end of a fault until a retried request succeeds. It covers the timeout
+/// of a lost request and the backoff before the retry.
 const RETRY_BOUND: u64 = 9 * SECOND;
-/// The time in which a waiter sends its next heartbeat. The interval is one second.
+/// The longest time until a waiter's next heartbeat: the interval of one second, plus a margin.
 const HEARTBEAT_BOUND: u64 = SECOND * 3 / 2;
 /// The time after its last heartbeat at which the server drops a waiter.
 const WAITER_TTL: u64 = SECOND * 5 / 2;
@@ -55,6 +58,7 @@ impl Checker {
         // A release may have succeeded, and then been undone by a store anomaly.
         let is_revived = history.revived_at > op.released_at.map_or(ended, |at| at.min(ended));
         let disrupted_until = state.disrupted_until[op.process.node];
+        // The lock-delay is the extra time for which the store keeps a lease that is not renewed.
         let lock_delay = (op.request.ttl / 10).max(SECOND / 2);
         let store_ttl = op.request.ttl.max(2 * SECOND) + lock_delay;
         let ended = ended.max(history.revived_at);
@@ -77,9 +81,9 @@ impl Checker {
         {
             return None;
         }
-        // A lost lease expires one lock-delay after the holder's deadline, or at the end of a
-        // provisional lease if that is later. The server counts from its execution of the last
-        // renewal, which is later than the time from which the holder counts.
+        // A lost lease expires one lock-delay after the holder's deadline, or up to `HANDOFF_TTL`
+        // after it if a hand-off was not confirmed. It can expire later still, because the server
+        // counts the ttl from when it executed the last renewal, not from when the holder sent it.
         let renewed = state.last_executed.get(attempt).copied().unwrap_or_default();
         let due = match outcome {
             Outcome::Lost => {
@@ -121,7 +125,8 @@ impl Checker {
         })
     }
 
-    /// If a waiter for a single lock should be granted it, returns since when and for what reason.
+    /// Returns the time since which the waiter `op` could have been granted its lock, and the
+    /// reason. Returns `None` if it still has to wait, or is part of a multi-lock.
     fn eligibility(&self, state: &State, id: usize, op: &Op) -> Option<(u64, &'static str)> {
         if op.is_multi_lock() {
             return None;
@@ -167,7 +172,8 @@ impl Checker {
         let group = |op: &Op| &state.ops[op.group.clone()];
         let history = |op: &Op| &state.locks[op.request.lock];
         let held_since = |op: &Op| history(op).held_since(op.attempt()?);
-        // A lease with too short a ttl is lost, and requested again while the others are held.
+        // Skip calls whose ttl is too short for the network latency. Such a call can lose one
+        // lease, and request it again while it holds the others.
         let is_stable = |op: &Op| {
             state.impaired_until(op).max(op.started) + RECOVERY_TIME < now
                 && group(op).iter().all(|op| !op.exempt && !self.is_too_short(op.min_ttl))
@@ -177,8 +183,9 @@ impl Checker {
             op.is_multi_lock() && op.is_waiting() && op.group.start == *id && is_stable(op)
         });
         let bound = 2 * SECOND + 40 * self.latency;
-        // A recent grant does not block, because it is released if another lock is busy. Neither
-        // does a lock that `waiter` once held and lost, because it then releases all its locks.
+        // Whether the multi-lock `holder` blocks the multi-lock `waiter`. A recent grant does not
+        // count, because `holder` releases it if another lock is busy. Neither does a lock that
+        // `waiter` once held and lost, because `waiter` then releases all its locks.
         let blocks = |holder: &Op, waiter: &Op| {
             let was_granted = |op: &Op| op.attempt().is_some_and(|id| history(op).was_granted(id));
             group(holder).iter().any(|held| {
@@ -236,9 +243,11 @@ impl Checker {
             .then(|| format!("O5: op{id} learns of its grant after {} µs", (now - granted) / 1000))
     }
 
-    /// O5: no deadlock is reported, because the workload has none. There are two known exceptions.
-    /// A grant to a cancelled attempt counts as its owner's until the tombstone is written, and so
-    /// does an ended lease that a rollback has revived.
+    /// O5: no deadlock is reported, because the workload has none.
+    ///
+    /// A false report is allowed if the store still lists the owner as a holder, in two cases:
+    /// - A cancelled attempt was granted, and the cancellation has not reached the server yet.
+    /// - A rollback has revived a lease that had ended.
     pub(crate) fn on_deadlock(&self, id: usize) {
         let state = self.state();
         let op = &state.ops[id];
@@ -255,7 +264,8 @@ impl Checker {
         }
     }
 
-    /// O5: a store error needs a recent fault, or a ttl so short that a response can outlast it.
+    /// O5: a call reports a store error only after a recent fault, or if its ttl is so short that
+    /// the lease can expire before the response arrives.
     pub(crate) fn on_store_error(&self, ops: &Range<usize>) {
         let state = self.state();
         let is_unexplained = state.ops[ops.clone()].iter().all(|op| {

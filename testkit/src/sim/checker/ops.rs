@@ -14,7 +14,7 @@ use crate::sim::scheduler::Incarnation;
 pub(crate) struct OpRequest {
     pub(crate) lock: usize,
     pub(crate) mode: Mode,
-    /// The time in which the call must return, if it is bounded.
+    /// The time within which the call must return, if it is bounded.
     pub(crate) timeout: Option<u64>,
     /// Whether the call waits in the queue if the lock is busy.
     pub(crate) queues: bool,

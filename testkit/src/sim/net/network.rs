@@ -18,7 +18,7 @@ use crate::sim::fault::{Fault, FaultSet};
 use crate::sim::redis::{Db, Server, take_request};
 use crate::sim::scheduler::{Incarnation, Scheduler};
 
-/// The network and the server.
+/// The simulated network and Redis server. A *node* is a simulated host with one client process.
 pub(crate) struct Network {
     pub(crate) scheduler: Arc<Scheduler>,
     pub(crate) checker: Arc<Checker>,
@@ -40,7 +40,7 @@ pub(super) struct State {
     pub(super) partitioned_until: Vec<u64>,
     /// The time until which each node's new connections are refused.
     pub(super) refused_until: Vec<u64>,
-    /// Recent copies of the server's data, for rollbacks.
+    /// Recent copies of the server's data, each with its time. A rollback fault restores one.
     pub(super) snapshots: Vec<(u64, Db)>,
     pub(super) faults_stopped: bool,
     /// The time of each lock's next scheduled expiry check.
@@ -58,10 +58,11 @@ pub(super) struct Connection {
     pub(super) sent_at: u64,
     /// The server executes no request of this connection before this time.
     pub(super) blocked_until: u64,
-    /// Whether the next request has been stalled. It gets no second fault.
+    /// Whether a fault has stalled the next request. No second fault is injected into that request.
     pub(super) request_stalled: bool,
     /// Whether the client has closed the connection or crashed.
     pub(super) client_gone: bool,
+    /// Whether the server has reset the connection.
     pub(super) server_gone: bool,
 }
 
@@ -83,7 +84,7 @@ impl Network {
     ) -> Arc<Self> {
         let ppb = faults.random_drift_ppb(&random);
         checker.set_server_drift(ppb);
-        // The first hour of 2026, not aligned to a millisecond.
+        // The server's clock starts at a random nanosecond in the first hour of 2026.
         let start = 1_767_225_600_000_000_000 + i128::from(random.below(3_600_000_000_000));
         let mut server = Server::default();
         server.push_after_reply = random.one_in(2);
@@ -121,7 +122,7 @@ impl Network {
     }
 
     /// Returns the time at which a packet sent now reaches the server. If the packet is delayed,
-    /// the fault is counted under `phase`.
+    /// the coverage table counts that fault under the protocol phase that `phase` returns.
     pub(super) fn arrival_time(&self, phase: impl FnOnce() -> Phase) -> u64 {
         let now = self.scheduler.now();
         let mut at = now + self.random_latency();
@@ -313,8 +314,8 @@ impl Network {
         self.schedule_client_delivery(id, connection.to_client.push(at, Packet::Close));
     }
 
-    /// Returns the phases of a node's messages in flight, or the node's own phase if there are
-    /// none.
+    /// Returns the protocol phase of each request and notification that `node` has in flight. If
+    /// there are none, returns whether the node is holding, waiting or idle.
     pub(super) fn current_phases(&self, state: &State, node: usize) -> Vec<Phase> {
         let mut phases = Vec::new();
         for connection in state.connections.values() {
@@ -349,7 +350,7 @@ impl Network {
         .collect()
     }
 
-    /// Returns the number of connections that a client still has open.
+    /// Returns the number of connections whose client side is still open.
     pub(crate) fn open_connections(&self) -> usize {
         self.state().connections.values().filter(|connection| !connection.client_gone).count()
     }

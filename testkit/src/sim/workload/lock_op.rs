@@ -61,7 +61,8 @@ impl Worker {
     ) -> Option<Arc<MultiLease>> {
         let (cluster, checker, op) = (&self.cluster, &self.cluster.checker, ops.start);
         let cancels = cluster.net.faults.has(Fault::Cancel) && self.random.one_in(4);
-        // The scales cancel before the response, around it, or after some time in the queue.
+        // Depending on the scale, the call is cancelled before the response, around it, or after
+        // some time in the queue.
         let scale = self.random.choose(&[200, 3000, 50_000, 2_000_000]);
         let cancel_after = match cancels {
             true => Duration::from_micros(self.random.below(scale) + self.random.below(scale)),

@@ -9,7 +9,10 @@ import kotlin.time.Duration.Companion.hours
 import kotlinx.coroutines.flow.first
 import org.junit.jupiter.api.Test
 
-/** The scoped and blocking forms of detach and resume. The scenarios cover the protocol. */
+/**
+ * Tests `detach`, which exchanges a lease for a ticket, and `resume`, which takes the lease over,
+ * with `withLock`, `withResumed` and the blocking client. testkit/scenarios covers the protocol.
+ */
 internal class DetachTest {
     @Test
     fun `leaving a scope after detach keeps the lock, and the resumed scope releases it`() = Store.MEMORY.test { client ->

@@ -27,7 +27,7 @@ import org.junit.jupiter.params.provider.EnumSource
 
 /**
  * The Kotlin API of elections, latches, barriers, `tryAcquireEach` and deadlock statistics. The core's tests and
- * the scenarios cover the details.
+ * testkit/scenarios cover the details.
  */
 internal class RecipesTest {
     private fun Client.barrier(parties: Int = 2) = doubleBarrier("b", parties, ttl = 1.hours)
