@@ -14,8 +14,22 @@ use leasehold_testkit::contract::{
     SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase, all_cases, basic_cases,
     results_tsv, trials,
 };
-use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, completion, on_redis};
 use libtest_mimic::{Arguments, Failed, Trial};
+
+/// The universal cases that need no queue, shared modes, atomic batches or key-value API.
+const REDLOCK_CASES: [&str; 10] = [
+    "lock_is_exclusive_until_released",
+    "repeated_request_confirms_same_lease",
+    "similar_names_are_separate_locks",
+    "delayed_request_of_released_attempt_is_rejected",
+    "unrenewed_lease_expires_after_deadline",
+    "renewal_can_increase_ttl",
+    "force_release_ends_only_specified_lease",
+    "transfer_keeps_token_and_succeeds_once",
+    "transfer_can_shorten_lease",
+    "closed_store_rejects_requests",
+];
 
 fn main() {
     let (cases, basic) = (all_cases(), basic_cases());
@@ -84,6 +98,7 @@ fn main() {
     let mut universal: Vec<_> = UNIVERSAL_CASES.iter().flat_map(universal).collect();
     universal.sort_by(|a, b| a.name().cmp(b.name()));
     all.extend(universal);
+    all.extend(REDLOCK_CASES.map(redlock));
     all.push(Trial::test("stores_declare_expected_capabilities", check_capabilities));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
@@ -119,6 +134,18 @@ fn universal(&(name, case): &UniversalCase) -> Vec<Trial> {
     ]
 }
 
+fn redlock(name: &'static str) -> Trial {
+    let (_, case) = UNIVERSAL_CASES.iter().find(|(other, _)| *other == name).expect("a case");
+    let run = move |servers: Vec<RedisServer>| {
+        let hosts: Vec<_> = servers.iter().map(|server| server.address().to_string()).collect();
+        case(&format!("redlock://{}?quarantine=no", hosts.join(",")));
+    };
+    Trial::ignorable_test(format!("redlock::universal::{name}"), move || {
+        let servers = (0..3).map(|_| RedisServer::start(&RedisSetup::new(ServerKind::Redis)));
+        completion("redis", servers.collect::<Result<_, _>>().map(run))
+    })
+}
+
 /// Checks each store's capabilities. Cases for unsupported features pass trivially, so the rest of
 /// the suite would not notice if a store dropped a capability.
 fn check_capabilities() -> Result<(), Failed> {
@@ -133,6 +160,7 @@ fn check_capabilities() -> Result<(), Failed> {
         transfer: true,
         tombstones: true,
         max_atomic_batch: usize::MAX,
+        max_ttl: None,
         unrenewed_leases_expire: true,
         local_clock: true,
         fault_tolerance: FaultTolerance {

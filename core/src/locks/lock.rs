@@ -273,6 +273,7 @@ impl Lock {
             if !capabilities.transfer {
                 return Err(capabilities.unsupported("min_hold", &name));
             }
+            capabilities.ensure_within_max_ttl("min_hold", self.options.min_hold, &name)?;
             if !self.options.fair {
                 return Err(crate::acquire::unsupported(&name, "cannot be combined with min_hold"));
             }

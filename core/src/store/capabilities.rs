@@ -1,5 +1,7 @@
 //! What a store supports. Anything else is rejected with a typed error, never emulated.
 
+use std::time::Duration;
+
 use super::{AcquireRequest, LockMode, ResizeRequest};
 use crate::{Error, ErrorKind, Name, Result};
 
@@ -27,6 +29,8 @@ pub struct Capabilities {
     pub tombstones: bool,
     /// The most locks that can be acquired in one atomic operation.
     pub max_atomic_batch: usize,
+    /// The longest ttl or `min_hold`, if the store's URL limits it.
+    pub max_ttl: Option<Duration>,
     /// Whether a lease ends by itself if it is not renewed. Otherwise it lasts as long as its
     /// session, and the client must release it at its deadline.
     pub unrenewed_leases_expire: bool,
@@ -88,6 +92,7 @@ impl Capabilities {
             transfer: true,
             tombstones: true,
             max_atomic_batch: usize::MAX,
+            max_ttl: None,
             unrenewed_leases_expire: true,
             local_clock,
             fault_tolerance,
@@ -98,9 +103,11 @@ impl Capabilities {
     ///
     /// # Errors
     /// [`Unsupported`](ErrorKind::Unsupported) for a mode or option that the store lacks;
-    /// [`InvalidInput`](ErrorKind::InvalidInput) for permits that could never be granted.
+    /// [`InvalidInput`](ErrorKind::InvalidInput) for permits that could never be granted, or a ttl
+    /// above [`max_ttl`](Self::max_ttl).
     pub fn ensure_supported(&self, requests: &[AcquireRequest]) -> Result<()> {
-        for AcquireRequest { name, mode, wait, .. } in requests {
+        for AcquireRequest { name, mode, wait, ttl, .. } in requests {
+            self.ensure_within_max_ttl("ttl", *ttl, name)?;
             let (supported, feature) = match *mode {
                 LockMode::Permits { count, capacity } if !(1..=capacity).contains(&count) => {
                     return Err(Error::invalid_input(format!(
@@ -134,6 +141,21 @@ impl Capabilities {
             return Err(Error::invalid_input(format!("semaphore {name} cannot have 0 permits")));
         }
         Ok(())
+    }
+
+    pub(crate) fn ensure_within_max_ttl(
+        &self,
+        option: &str,
+        value: Duration,
+        name: &Name,
+    ) -> Result<()> {
+        match self.max_ttl {
+            Some(limit) if value > limit => Err(Error::invalid_input(format!(
+                "the {option} of lock {name} is {value:?}, but the store's max_ttl is {limit:?}: \
+                 shorten it, or raise max_ttl in the URL of every client"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn unsupported(&self, feature: &str, name: &Name) -> Error {

@@ -15,6 +15,7 @@ mod net;
 mod open;
 pub mod queue;
 pub mod redis;
+pub mod redlock;
 #[cfg(feature = "etcd")]
 mod session;
 pub mod sql;

@@ -36,6 +36,8 @@ pub fn open(
             let transport = super::redis::Standalone::new(connector, env, &url.config());
             super::redis::open(Arc::new(transport), env, &url.config())
         }
+        #[cfg(feature = "redis")]
+        StoreUrl::Redlock(url) => return Ok(Arc::new(super::redlock::RedlockStore::new(url, env))),
         #[cfg(feature = "sql")]
         StoreUrl::Sql(url) => Arc::new(super::sql::SqlStore::new(url, env)?),
         #[cfg(feature = "etcd")]

@@ -7,6 +7,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use crate::name::quote_truncated;
 use crate::store::etcd::EtcdUrl;
 use crate::store::redis::RedisUrl;
+use crate::store::redlock::RedlockUrl;
 use crate::store::sql::{SqlDialect, SqlUrl};
 use crate::{Error, ErrorKind, Result};
 
@@ -25,6 +26,8 @@ pub enum StoreUrl {
     },
     /// `redis://[user:password@]host[:port][/database]`, `rediss://` for TLS: one server.
     Redis(RedisUrl),
+    /// `redlock://[user:password@]host[:port],host[:port],host[:port]…`: independent Redis servers.
+    Redlock(RedlockUrl),
     /// `etcd://[user:password@]host[:port][,host[:port]…]`: the members of one cluster.
     Etcd(EtcdUrl),
     /// `postgres://` or `mysql://user[:password]@host[:port]/database`: a SQL database server.
@@ -32,7 +35,7 @@ pub enum StoreUrl {
 }
 
 /// Schemes of stores that are planned but not implemented.
-const PLANNED_SCHEMES: [&str; 4] = ["redis+sentinel", "redis+cluster", "redlock", "zookeeper"];
+const PLANNED_SCHEMES: [&str; 3] = ["redis+sentinel", "redis+cluster", "zookeeper"];
 
 /// The characters that are percent-encoded when a path is displayed.
 const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
@@ -51,6 +54,9 @@ impl StoreUrl {
             Some(("redis" | "rediss", _)) => {
                 RedisUrl::from_url(&parse_with_host(text)?).map(StoreUrl::Redis)
             }
+            Some(("redlock", _)) => {
+                RedlockUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Redlock)
+            }
             Some(("etcd", _)) => EtcdUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Etcd),
             Some(("postgres" | "postgresql", _)) => parse_sql(SqlDialect::Postgres, text),
             Some(("mysql" | "mariadb", _)) => parse_sql(SqlDialect::Mysql, text),
@@ -60,7 +66,7 @@ impl StoreUrl {
             // Without the slashes, the text before the colon may be a user name.
             Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
                 Err(Error::invalid_input(format!(
-                    "unknown scheme {} in the store URL {}: expected memory, sqlite, redis, etcd, postgres or mysql",
+                    "unknown scheme {} in the store URL {}: expected memory, sqlite, redis, redlock, etcd, postgres or mysql",
                     quote_truncated(scheme),
                     quote_truncated(&redacted(text))
                 )))
@@ -214,6 +220,7 @@ impl fmt::Display for StoreUrl {
                 write!(f, "sqlite:{root}{}", utf8_percent_encode(path, PATH_ESCAPES))
             }
             Self::Redis(url) => fmt::Display::fmt(url, f),
+            Self::Redlock(url) => fmt::Display::fmt(url, f),
             Self::Etcd(url) => fmt::Display::fmt(url, f),
             Self::Sql(url) => fmt::Display::fmt(url, f),
         }
@@ -232,7 +239,7 @@ impl StoreUrl {
         match self {
             Self::Memory { .. } => "memory",
             Self::Sqlite { .. } => "sqlite",
-            Self::Redis(_) => "redis",
+            Self::Redis(_) | Self::Redlock(_) => "redis",
             Self::Etcd(_) => "etcd",
             Self::Sql(url) => url.dialect.name(),
         }
@@ -332,6 +339,7 @@ mod tests {
                 format!("redis://host?password={password}"),
                 format!("sqlite://canary:{password}@host/path"),
                 format!("pigeon://canary:{password}@host"),
+                format!("redlock://canary:{password}@a,b,c"),
                 format!("etcd://canary:{password}@host"),
                 format!("etcd://canary:1,{password}@host,other:bad"),
                 format!("postgres://canary:{password}@host/db"),

@@ -6,6 +6,7 @@
 
 mod deployment;
 mod redis;
+mod redlock;
 mod shared;
 mod support;
 
@@ -20,6 +21,7 @@ fn main() -> ExitCode {
     let suites = [
         // One store after the other, so that its tests overlap and share a server.
         redis::trials(),
+        redlock::trials(),
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);

@@ -18,6 +18,7 @@ const PAGES: [&str; 21] = [
     "docs/cli.md",
     "docs/redis.md",
     "docs/etcd.md",
+    "docs/redlock.md",
     "docs/fencing.md",
     "docs/manager.md",
     "docs/hazards.md",

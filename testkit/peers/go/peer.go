@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
+	redsyncredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 )
@@ -122,18 +123,22 @@ func version() string {
 
 func run() error {
 	if len(os.Args) != 3 || os.Args[1] != "redsync" {
-		return errors.New("usage: peer redsync URL")
+		return errors.New("usage: peer redsync URL[,URL...]")
 	}
-	options, err := redis.ParseURL(os.Args[2])
-	if err != nil {
-		return err
-	}
-	client := redis.NewClient(options)
-	if err := client.Ping(context.Background()).Err(); err != nil {
-		return err
+	var pools []redsyncredis.Pool
+	for _, url := range strings.Split(os.Args[2], ",") {
+		options, err := redis.ParseURL(url)
+		if err != nil {
+			return err
+		}
+		client := redis.NewClient(options)
+		if err := client.Ping(context.Background()).Err(); err != nil {
+			return err
+		}
+		pools = append(pools, goredis.NewPool(client))
 	}
 	fmt.Println("ready", version())
-	peer := peer{redsync: redsync.New(goredis.NewPool(client))}
+	peer := peer{redsync: redsync.New(pools...)}
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
 		response, err := peer.execute(strings.Fields(lines.Text()))

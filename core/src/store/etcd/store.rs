@@ -51,6 +51,7 @@ impl EtcdStore {
             transfer: true,
             tombstones: true,
             max_atomic_batch: MAX_LOCKS_PER_TXN,
+            max_ttl: None,
             unrenewed_leases_expire: false,
             local_clock: false,
             fault_tolerance: FaultTolerance {

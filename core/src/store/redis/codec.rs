@@ -13,23 +13,23 @@ use crate::store::{
 };
 use crate::{ClientInfo, Name, Owner, Result};
 
-pub(super) fn encode_client(request: &AcquireRequest) -> String {
+pub(crate) fn encode_client(request: &AcquireRequest) -> String {
     serde_json::to_string(&ClientRecord::of(request)).unwrap_or_default()
 }
 
-pub(super) fn decode_client(value: &Value) -> (Arc<ClientInfo>, Option<Owner>) {
+pub(crate) fn decode_client(value: &Value) -> (Arc<ClientInfo>, Option<Owner>) {
     let record: ClientRecord =
         serde_json::from_str(text(value).unwrap_or_default()).unwrap_or_default();
     record.into_parts()
 }
 
 /// Returns whole milliseconds, rounded up so that a lease is never shorter than requested.
-pub(super) fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 /// Checks for an error reply, and parses anything else.
-pub(super) fn decode<T>(
+pub(crate) fn decode<T>(
     operation: &str,
     reply: Value,
     parse: impl FnOnce(&Value) -> Option<T>,
@@ -38,7 +38,7 @@ pub(super) fn decode<T>(
     parse(&reply).ok_or_else(|| unexpected_reply(operation, &reply))
 }
 
-pub(super) fn text(value: &Value) -> Option<&str> {
+pub(crate) fn text(value: &Value) -> Option<&str> {
     match value {
         Value::BulkString(bytes) => std::str::from_utf8(bytes).ok(),
         Value::SimpleString(text) => Some(text),
@@ -46,7 +46,7 @@ pub(super) fn text(value: &Value) -> Option<&str> {
     }
 }
 
-pub(super) fn int<T: TryFrom<i64>>(value: &Value) -> Option<T> {
+pub(crate) fn int<T: TryFrom<i64>>(value: &Value) -> Option<T> {
     match value {
         Value::Int(number) => T::try_from(*number).ok(),
         _ => None,
@@ -54,11 +54,11 @@ pub(super) fn int<T: TryFrom<i64>>(value: &Value) -> Option<T> {
 }
 
 /// Reads milliseconds. A negative number, which stands for no expiry, gives `None`.
-pub(super) fn duration(value: &Value) -> Option<Duration> {
+pub(crate) fn duration(value: &Value) -> Option<Duration> {
     int(value).map(Duration::from_millis)
 }
 
-pub(super) fn list(value: &Value) -> Option<&[Value]> {
+pub(crate) fn list(value: &Value) -> Option<&[Value]> {
     match value {
         Value::Array(values) => Some(values),
         _ => None,
@@ -66,7 +66,7 @@ pub(super) fn list(value: &Value) -> Option<&[Value]> {
 }
 
 /// Splits a reply of the form `{status, ...}`.
-pub(super) fn status(value: &Value) -> Option<(&str, &[Value])> {
+pub(crate) fn status(value: &Value) -> Option<(&str, &[Value])> {
     let (status, fields) = list(value)?.split_first()?;
     Some((text(status)?, fields))
 }

@@ -116,7 +116,7 @@ pub(super) fn unexpected_reply(operation: &str, reply: &Value) -> Error {
 }
 
 /// Returns the error for a force release of a key that is not known to be a lock.
-pub(super) fn foreign_key(name: &Name, problem: &str) -> Error {
+pub(crate) fn foreign_key(name: &Name, problem: &str) -> Error {
     Error::invalid_input(format!(
         "cannot force-release lock {name}: its key {problem} and may hold application data; if it is \
          a lock, repeat the call with the `foreign` option"

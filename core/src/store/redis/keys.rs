@@ -39,14 +39,14 @@ impl LockKeys {
 }
 
 /// Maps names to the keys of one client.
-pub(super) struct KeyLayout {
+pub(crate) struct KeyLayout {
     prefix: String,
     dialect: Dialect,
     dual: Option<Dialect>,
 }
 
 impl KeyLayout {
-    pub(super) fn new(config: &RedisConfig) -> Self {
+    pub(crate) fn new(config: &RedisConfig) -> Self {
         Self { prefix: config.prefix.clone(), dialect: config.dialect, dual: config.dual }
     }
 
@@ -55,7 +55,7 @@ impl KeyLayout {
     }
 
     /// Rejects a name whose lock key could be an internal key of any client.
-    pub(super) fn validate(&self, name: &Name) -> Result<()> {
+    pub(crate) fn validate(&self, name: &Name) -> Result<()> {
         if self.lock_key(name).contains(INTERNAL) {
             return Err(Error::invalid_input(format!(
                 "the Redis key of lock {name} would contain {INTERNAL:?}, which is reserved for \
@@ -65,7 +65,7 @@ impl KeyLayout {
         Ok(())
     }
 
-    fn lock_keys(&self, name: &Name) -> LockKeys {
+    pub(crate) fn lock_keys(&self, name: &Name) -> LockKeys {
         let lock = self.lock_key(name);
         let [state, holders, queue, tombstones] = ["state", "holders", "queue", "tombstones"]
             .map(|kind| self.internal(tag_of(&lock), kind, name.as_str()));
@@ -102,7 +102,7 @@ impl KeyLayout {
     }
 
     /// Returns the `SCAN` pattern for the state keys of names that start with `name_prefix`.
-    pub(super) fn state_pattern(&self, name_prefix: &str) -> String {
+    pub(crate) fn state_pattern(&self, name_prefix: &str) -> String {
         let escape = |text: &str| -> String {
             let escaped = |c| "*?[]\\^-".contains(c).then_some('\\').into_iter().chain([c]);
             text.chars().flat_map(escaped).collect()
@@ -112,7 +112,7 @@ impl KeyLayout {
     }
 
     /// Returns the name in a key that matched [`state_pattern`](Self::state_pattern).
-    pub(super) fn name_of_state_key(&self, key: &str) -> Option<Name> {
+    pub(crate) fn name_of_state_key(&self, key: &str) -> Option<Name> {
         let (_, rest) = key.strip_prefix(&self.prefix)?.split_once("}:")?;
         Name::new(rest.split_once(':')?.1).ok()
     }

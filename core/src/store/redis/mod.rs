@@ -4,24 +4,24 @@
 //! excludes leasehold and is excluded by it. The lock's other keys are in the same cluster slot.
 //! Each operation is one Lua script in `lua/`, sent through a [`Transport`].
 
-mod codec;
+pub(super) mod codec;
 #[cfg(feature = "redis")]
 mod connection;
 mod dialect;
-mod error;
-mod keys;
+pub(super) mod error;
+pub(super) mod keys;
 mod kv;
 #[cfg(feature = "redis")]
 mod liveness;
 mod notify;
 mod scriptless;
-mod scripts;
+pub(super) mod scripts;
 #[cfg(feature = "redis")]
 mod standalone;
 mod store;
 #[cfg(feature = "redis")]
 mod tcp;
-mod transport;
+pub(super) mod transport;
 mod url;
 mod wait_graph;
 

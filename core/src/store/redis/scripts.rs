@@ -11,7 +11,7 @@ use crate::Result;
 const SERVER_CLOCK: &str = "redis.call('TIME')";
 
 /// One script.
-pub(super) struct Script {
+pub(crate) struct Script {
     name: &'static str,
     source: String,
     sha: String,
@@ -75,32 +75,32 @@ impl Scripts {
 }
 
 /// The keys and arguments of one script call.
-pub(super) struct Invocation {
+pub(crate) struct Invocation {
     pub(super) keys: Vec<String>,
     args: Vec<Vec<u8>>,
 }
 
 impl Invocation {
-    pub(super) fn new(keys: Vec<String>) -> Self {
+    pub(crate) fn new(keys: Vec<String>) -> Self {
         Self { keys, args: Vec::new() }
     }
 
     /// Appends an argument, or each element of a tuple.
-    pub(super) fn arg(mut self, arg: impl ToRedisArgs) -> Self {
+    pub(crate) fn arg(mut self, arg: impl ToRedisArgs) -> Self {
         arg.write_redis_args(&mut self.args);
         self
     }
 }
 
 /// The replies to a batch of calls. Error replies are values.
-pub(super) struct Replies {
-    pub(super) values: Vec<Value>,
+pub(crate) struct Replies {
+    pub(crate) values: Vec<Value>,
     /// Whether the calls were sent twice.
-    pub(super) resent: bool,
+    pub(crate) resent: bool,
 }
 
 impl Script {
-    fn new(name: &'static str, parts: &[&str], resend: bool) -> Self {
+    pub(crate) fn new(name: &'static str, parts: &[&str], resend: bool) -> Self {
         let source = parts.concat();
         Self { name, sha: redis::Script::new(&source).get_hash().to_owned(), source, resend }
     }
@@ -108,7 +108,7 @@ impl Script {
     /// Calls the script once per invocation, in one pipeline.
     ///
     /// Separate calls keep each one short and in one cluster slot, and confine an error to its lock.
-    pub(super) async fn call_each(
+    pub(crate) async fn call_each(
         &self,
         transport: &dyn Transport,
         role: ConnectionRole,

@@ -89,7 +89,7 @@ pub(super) async fn send_idempotent(
 }
 
 /// Sends one command, and turns an error reply into an error.
-pub(super) async fn query(transport: &dyn Transport, command: Cmd) -> Result<Value> {
+pub(crate) async fn query(transport: &dyn Transport, command: Cmd) -> Result<Value> {
     let mut replies = transport.send(ConnectionRole::Requests, vec![command]).await?;
     super::error::check(replies.pop().unwrap_or_default())
 }

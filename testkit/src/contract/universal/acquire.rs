@@ -31,7 +31,7 @@ pub(super) async fn lock_is_exclusive_until_released(fixture: &Fixture) {
 }
 
 pub(super) async fn repeated_request_confirms_same_lease(fixture: &Fixture) {
-    for (lock, mode) in [("x", Exclusive), ("r", Shared), ("p", permits(2))] {
+    for (lock, mode) in fixture.supported([("x", Exclusive), ("r", Shared), ("p", permits(2))]) {
         let (request, grant) = fixture.hold(lock, mode).await;
         assert_eq!(
             granted(try_one(&*fixture.a, &request).await).fencing_token,

@@ -85,7 +85,9 @@ pub(super) async fn force_release_ends_only_specified_lease(fixture: &Fixture) {
 }
 
 pub(super) async fn transfer_keeps_token_and_succeeds_once(fixture: &Fixture) {
-    for (lock, mode) in [("exclusive", Exclusive), ("shared", Shared), ("permits", permits(3))] {
+    for (lock, mode) in
+        fixture.supported([("exclusive", Exclusive), ("shared", Shared), ("permits", permits(3))])
+    {
         let first =
             AcquireRequest { owner: Some(Owner::from_id(7)), ..fixture.request(lock, mode) };
         let token = granted(try_one(&*fixture.a, &first).await).fencing_token;
@@ -132,7 +134,7 @@ pub(super) async fn transfer_can_shorten_lease(fixture: &Fixture) {
         let waited = fixture.env.now().since(sent);
         assert!(SHORT_TTL < waited && waited < TTL / 2, "{waited:?}");
     };
-    join_all([("exclusive", Exclusive), ("shared", Shared)].map(shorten)).await;
+    join_all(fixture.supported([("exclusive", Exclusive), ("shared", Shared)]).map(shorten)).await;
 }
 
 pub(super) async fn closed_store_rejects_requests(fixture: &Fixture) {

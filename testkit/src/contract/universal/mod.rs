@@ -135,6 +135,19 @@ impl Fixture {
         AcquireRequest { wait: Some(wait), ..self.request(lock, mode) }
     }
 
+    /// Returns the locks whose modes the store supports.
+    fn supported<const N: usize>(
+        &self,
+        locks: [(&'static str, LockMode); N],
+    ) -> impl Iterator<Item = (&'static str, LockMode)> {
+        let modes = self.a.capabilities().modes;
+        locks.into_iter().filter(move |(_, mode)| match mode {
+            LockMode::Exclusive => true,
+            LockMode::Shared => modes.shared,
+            LockMode::Permits { .. } => modes.permits,
+        })
+    }
+
     /// Acquires a free lock through the first client.
     async fn hold(&self, lock: &str, mode: LockMode) -> (AcquireRequest, Grant) {
         let request = self.request(lock, mode);

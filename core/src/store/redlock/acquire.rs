@@ -1,0 +1,138 @@
+//! Acquires a lock in rounds of two phases.
+//!
+//! 1. **Vote.** Each node whose key is free reserves it briefly, and proposes a fencing token above
+//!    the last one that it has stored.
+//! 2. **Confirm.** If a majority has voted, the client sends the highest proposal to the voters. Each
+//!    checks it against its last token, stores it, and extends the key to the full ttl.
+//!
+//! The lease is granted once a majority has confirmed. Any two majorities share a node, so there is
+//! one holder, and each token exceeds the previous one. This is the write-back of Attiya, Bar-Noy
+//! and Dolev, "Sharing memory robustly in message-passing systems" (1995). After a failed round,
+//! the client withdraws its votes.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::RedlockStore;
+use super::ballot::{Ballot, Tally};
+use super::nodes::NODE_TIMEOUT;
+use super::scripts::Reply;
+use crate::options::TOMBSTONE_TTL;
+use crate::store::redis::codec::{encode_client, millis};
+use crate::store::{
+    AcquireRequest, CurrentHolder, Grant, LeaseRef, LockMode, TryAcquire, Wait, lease_deadline,
+};
+use crate::{Error, ErrorKind, Result};
+
+/// A vote outlasts both phases. If its client crashes, it blocks the node no longer than this.
+const VOTE_TTL: Duration = NODE_TIMEOUT.saturating_mul(2);
+const INITIAL_POLL_DELAY: Duration = Duration::from_millis(10);
+const MAX_POLL_DELAY: Duration = Duration::from_millis(250);
+
+impl RedlockStore {
+    /// Repeats rounds until one succeeds.
+    pub(super) async fn acquire_waiting(
+        &self,
+        request: &AcquireRequest,
+        wait: &Wait,
+    ) -> Result<Grant> {
+        let mut max_delay = INITIAL_POLL_DELAY;
+        loop {
+            match self.availability.observe(self.run_round(request)).await? {
+                TryAcquire::Granted(grant) => return Ok(grant),
+                TryAcquire::Rejected(error) => return Err(error),
+                TryAcquire::Busy(_) => _ = wait.queued.set(()),
+            }
+            // The whole delay is random, so that clients that split a vote do not collide again.
+            let fraction = f64::from(self.env.attempt_id().as_bytes()[0]) / f64::from(u8::MAX);
+            self.env.sleep_until(self.env.now() + max_delay.mul_f64(fraction)).await;
+            max_delay = (max_delay * 2).min(MAX_POLL_DELAY);
+        }
+    }
+
+    /// Runs one round. An error means that no majority has replied.
+    pub(super) async fn run_round(&self, request: &AcquireRequest) -> Result<TryAcquire> {
+        if let Err(error) = self.validate(request) {
+            return Ok(TryAcquire::Rejected(error));
+        }
+        let (lease, round) =
+            (LeaseRef::of(request), self.next_round.fetch_add(1, Ordering::Relaxed));
+        let (duration, token_count) = (request.ttl + request.lock_delay, request.token_count());
+        let vote = (
+            round,
+            token_count,
+            millis(duration.min(VOTE_TTL)),
+            millis(request.lock_delay),
+            encode_client(request),
+        );
+        let mut ballot = Ballot::send(&self.nodes, self.call(&self.scripts.vote, &lease, vote));
+        let is_decided = |tally: &Tally<'_>| {
+            tally.is_majority(tally.count(Reply::is_vote).max(tally.count(Reply::is_busy)))
+        };
+        let token = choose_token(&ballot.tally(is_decided).await);
+        if let Some(token) = token {
+            // No node receives the confirmation earlier, so none starts the lease earlier.
+            let valid_until = lease_deadline(self.env.now(), request.ttl);
+            let confirm = self.call(
+                &self.scripts.confirm,
+                &lease,
+                (round, token_count, millis(duration), token),
+            );
+            ballot = ballot.follow_up(confirm, |it| it.as_ref().is_ok_and(Reply::is_vote));
+            if ballot.tally(|tally| tally.lease().is_some()).await.lease().is_some() {
+                return Ok(TryAcquire::Granted(Grant::new(
+                    Some(token),
+                    self.env.now(),
+                    valid_until,
+                )));
+            }
+        }
+        let result = refusal(request, &ballot.tally(|_| true).await);
+        // A node that failed to respond may have voted.
+        let abort = self.call(&self.scripts.abort, &lease, (round, millis(TOMBSTONE_TTL)));
+        ballot.follow_up(abort, |it| !it.as_ref().is_ok_and(Reply::is_busy)).linger().await;
+        result
+    }
+
+    fn validate(&self, request: &AcquireRequest) -> Result<()> {
+        let (feature, reason) = match request.mode {
+            LockMode::Exclusive => {
+                self.keys.validate(&request.name)?;
+                return self.capabilities.ensure_supported(std::slice::from_ref(request));
+            }
+            LockMode::Shared => {
+                ("shared locks", "it has no queue, so readers could starve writers")
+            }
+            LockMode::Permits { .. } => {
+                ("permits", "more holders than the capacity could each win a different majority")
+            }
+        };
+        let error = self.capabilities.unsupported(feature, &request.name);
+        Err(Error::new(ErrorKind::Unsupported, format!("{error}: {reason}")))
+    }
+}
+
+/// Returns the token to confirm, if a majority has voted. A repeated request keeps its token.
+fn choose_token(tally: &Tally<'_>) -> Option<u64> {
+    let proposals = tally.replies.iter().filter_map(|reply| match reply {
+        Reply::Vote { token, confirmed } => Some((*confirmed, *token)),
+        _ => None,
+    });
+    let (_, token) = proposals.max()?;
+    tally.is_majority(tally.count(Reply::is_vote)).then_some(token)
+}
+
+/// Explains a failed round. A split vote counts as busy.
+fn refusal(request: &AcquireRequest, tally: &Tally<'_>) -> Result<TryAcquire> {
+    if tally.replies.contains(&&Reply::Cancelled) {
+        return Ok(TryAcquire::Rejected(request.cancelled()));
+    }
+    if !tally.has_quorum() {
+        return Err(tally.error());
+    }
+    let holder = tally.holder().map(|(_, holder)| holder);
+    Ok(TryAcquire::Busy(Some(CurrentHolder {
+        expires_in: holder.map(|it| it.store_ttl).filter(|ttl| *ttl != Duration::MAX),
+        client_info: holder.filter(|it| it.fencing_token != 0).map(|it| it.client_info.clone()),
+    })))
+}

@@ -1,0 +1,7 @@
+-- Withdraws the vote of a failed round, even if its request is still in flight. A vote that a later
+-- round has taken over stays.
+local round, tombstone_ttl = next_number(), next_number()
+
+if own and own.round <= round then delete() end
+put_tombstone(attempt .. ':' .. int(round), tombstone_ttl)
+return reply('not_held')

@@ -1,0 +1,2 @@
+-- Describes the key's owner.
+return value and busy() or reply('free')

@@ -1,0 +1,88 @@
+-- One lock on one node. It follows redis/lua/common.lua in every script.
+--
+--   lock key    the id of the attempt that has this node's vote, or another library's value
+--   state       hash: `last_token`, and that attempt's `attempt`, `round`, `token`, `lock_delay` and
+--               `client`. The token is 0 until the vote is confirmed.
+--   tombstones  sorted set: ended attempts and rounds, by the time until which they are rejected
+--
+-- The first arguments are the quarantine in milliseconds, and the attempt id.
+local lock_key, state_key, tombstones_key = next_key(), next_key(), next_key()
+local quarantine, attempt = next_number(), next_arg()
+
+-- The round of a lease that its holder has received. No abort applies to it.
+local FINAL_ROUND = MAX_TOKEN
+-- Longer than any request can be in flight.
+local TOMBSTONE_TTL = 60000
+
+local server = call('INFO', 'server')
+local run_id = assert(string.match(server, 'run_id:(%w+)'), 'INFO reports no run_id')
+
+local function reply(...) return { run_id, { ... } } end
+
+local value = redis.pcall('GET', lock_key)
+local wrong_type = type(value) == 'table'
+if wrong_type and not string.find(value.err, 'WRONGTYPE') then call('GET', lock_key) end
+
+local state = call('HMGET', state_key, 'last_token', 'attempt', 'round', 'token', 'lock_delay', 'client')
+local last_token = tonumber(state[1] or 0)
+-- The record of the key's owner, unless the key is free or foreign.
+local holder = value and value == state[2] and { attempt = value, round = tonumber(state[3]),
+  token = tonumber(state[4]), lock_delay = state[5], client = state[6] }
+local own = value == attempt and holder
+
+-- Returns a reply if the node may have lost a lease that is still valid. The uptime is a difference
+-- of whole seconds, so it can be up to a second too high.
+local function quarantined()
+  local uptime = tonumber(string.match(server, 'uptime_in_seconds:(%-?%d+)'))
+  local remaining = quarantine - (uptime - 1) * 1000
+  return quarantine > 0 and remaining > 0 and reply('quarantined', remaining)
+end
+
+local function has_tombstone(id)
+  return tonumber(call('ZSCORE', tombstones_key, id) or 0) > now
+end
+
+local function put_tombstone(id, ttl)
+  call('ZREMRANGEBYSCORE', tombstones_key, '-inf', int(now))
+  call('ZADD', tombstones_key, 'GT', int(now + ttl), id)
+  call('PEXPIRE', tombstones_key, int(math.max(call('PTTL', tombstones_key), ttl)))
+end
+
+-- Gives the key to `record.attempt` for `duration`. An owner's time is never shortened.
+local function save(record, duration)
+  if value == record.attempt then
+    duration = math.max(duration, call('PTTL', lock_key))
+    -- Unlike SET, this is allowed when memory is full, and permits the script's later writes.
+    call('PEXPIRE', lock_key, int(duration))
+  else
+    call('SET', lock_key, record.attempt, 'PX', int(duration))
+  end
+  last_token = math.max(last_token, record.token)
+  call('HSET', state_key, 'last_token', int(last_token), 'attempt', record.attempt, 'round', int(record.round),
+    'token', int(record.token), 'lock_delay', record.lock_delay, 'client', record.client)
+  -- The last token may come from a faster clock, and must stay until this node's clock has passed it.
+  call('PEXPIRE', state_key, int(math.max(duration, last_token / 1000 - now) + RETENTION))
+end
+
+local function delete()
+  call('DEL', lock_key)
+  call('HDEL', state_key, 'attempt', 'round', 'token', 'lock_delay', 'client')
+end
+
+local function held(record) return reply('held', record.token, record.client) end
+
+local function lost()
+  if has_tombstone(attempt .. ':revoked') then return reply('lost', 'revoked') end
+  return reply('lost', value and value ~= attempt and 'superseded' or 'expired')
+end
+
+-- Identifies the key's owner across nodes. A foreign value may be large or confidential.
+local function owner_id()
+  return holder and holder.attempt or wrong_type and 'wrong type' or redis.sha1hex(value)
+end
+
+local function busy()
+  local ttl = call('PTTL', lock_key)
+  if not holder then return reply('busy', owner_id(), ttl) end
+  return reply('busy', owner_id(), ttl, holder.token, tonumber(holder.lock_delay), holder.client)
+end

@@ -1,0 +1,165 @@
+//! The URL of a Redlock deployment: a Redis URL with the scheme `redlock` and three or more hosts.
+
+use std::fmt;
+use std::time::Duration;
+
+use url::{Position, Url, form_urlencoded};
+
+use crate::options::MAX_TTL;
+use crate::store::StoreUrl;
+use crate::store::redis::{Dialect, RedisUrl};
+use crate::{Error, Result};
+
+const MIN_NODES: usize = 3;
+const DEFAULT_PORT: u16 = 6379;
+const DEFAULT_MAX_TTL: Duration = Duration::from_secs(60);
+/// All other parameters are passed on to the nodes' URLs.
+const OWN_PARAMETERS: [&str; 3] = ["max_ttl", "quarantine", "tls"];
+
+/// A parsed Redlock URL. It is never displayed with its credentials.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct RedlockUrl {
+    /// The nodes, each as `host:port` and as a URL. There are at least three.
+    pub(super) nodes: Vec<(String, RedisUrl)>,
+    /// The longest ttl of any client's locks, or `None` if restarted nodes vote immediately.
+    pub(super) max_ttl: Option<Duration>,
+}
+
+impl RedlockUrl {
+    /// Builds the URL from its single-host forms, of which there is at least one.
+    pub(in crate::store) fn from_hosts(urls: &[Url]) -> Result<Self> {
+        if urls.len() < MIN_NODES {
+            return Err(invalid("needs at least 3 hosts; for one server, write redis://"));
+        }
+        let [max_ttl, quarantine, tls] = OWN_PARAMETERS.map(|name| {
+            urls[0].query_pairs().filter(|(key, _)| key == name).last().map(|(_, value)| value)
+        });
+        let max_ttl = match (parse_flag("quarantine", quarantine.as_deref(), true)?, max_ttl) {
+            (true, None) => Some(DEFAULT_MAX_TTL),
+            (true, Some(text)) => Some(parse_max_ttl(&text)?),
+            (false, None) => None,
+            (false, Some(_)) => return Err(invalid("has max_ttl, which quarantine=no turns off")),
+        };
+        let scheme = if parse_flag("tls", tls.as_deref(), false)? { "rediss" } else { "redis" };
+        let mut nodes: Vec<(String, RedisUrl)> = Vec::new();
+        for url in urls {
+            let node = parse_node(scheme, url)?;
+            let (host, port) = (url.host_str().unwrap_or_default(), url.port());
+            let address = format!("{host}:{}", port.unwrap_or(DEFAULT_PORT));
+            if nodes.iter().any(|(other, _)| other.eq_ignore_ascii_case(&address)) {
+                return Err(invalid(&format!(
+                    "lists {address} twice; each node must be a separate server"
+                )));
+            }
+            nodes.push((address, node));
+        }
+        Ok(Self { nodes, max_ttl })
+    }
+}
+
+fn invalid(problem: &str) -> Error {
+    Error::invalid_input(format!("the Redlock URL {problem}"))
+}
+
+fn parse_flag(name: &str, value: Option<&str>, default: bool) -> Result<bool> {
+    match value {
+        None => Ok(default),
+        Some("yes") => Ok(true),
+        Some("no") => Ok(false),
+        Some(_) => Err(invalid(&format!("has an invalid value for {name}; write yes or no"))),
+    }
+}
+
+fn parse_max_ttl(text: &str) -> Result<Duration> {
+    let max_ttl = text.strip_suffix('s').unwrap_or(text).parse().ok().map(Duration::from_secs);
+    max_ttl.filter(|it| !it.is_zero() && *it <= MAX_TTL).ok_or_else(|| {
+        invalid("has an invalid max_ttl; write whole seconds, up to a year, as in max_ttl=60s")
+    })
+}
+
+fn parse_node(scheme: &str, url: &Url) -> Result<RedisUrl> {
+    let parameters = url.query_pairs().filter(|(key, _)| !OWN_PARAMETERS.contains(&&**key));
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish();
+    let server = &url[Position::AfterScheme..Position::AfterPath];
+    let text = format!("{scheme}{server}?{query}{}", &url[Position::AfterQuery..]);
+    let node = StoreUrl::parse(&text).map_err(|error| {
+        invalid(&format!("is read as a Redis URL, apart from max_ttl, quarantine and tls: {error}"))
+    })?;
+    match node {
+        StoreUrl::Redis(node)
+            if node.lua && node.dialect == Dialect::Plain && node.dual.is_none() =>
+        {
+            Ok(node)
+        }
+        _ => Err(invalid(
+            "cannot have dialect, dual or lua=no; to match another library's keys, set prefix",
+        )),
+    }
+}
+
+impl fmt::Display for RedlockUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = self.nodes[0].1.to_string();
+        let (scheme, node) = node.split_once("://").unwrap_or_default();
+        let (authority, rest) = node.split_at(node.find(['/', '?']).unwrap_or(node.len()));
+        let user = if authority.contains('@') { "***@" } else { "" };
+        let hosts: Vec<_> = self.nodes.iter().map(|(address, _)| address.as_str()).collect();
+        let tls = if scheme == "rediss" { "tls=yes&" } else { "" };
+        let separator = if rest.contains('?') { '&' } else { '?' };
+        write!(f, "redlock://{user}{}{rest}{separator}{tls}", hosts.join(","))?;
+        match self.max_ttl {
+            Some(max_ttl) => write!(f, "max_ttl={}s", max_ttl.as_secs()),
+            None => f.write_str("quarantine=no"),
+        }
+    }
+}
+
+impl fmt::Debug for RedlockUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{ErrorKind, StoreUrl};
+
+    #[test]
+    fn nodes_share_everything_but_their_address() {
+        let text = "redlock://u:p,w@a,b:1,[::1]:2/3?max_ttl=5&prefix=x%26&tls=yes&ca=c";
+        let Ok(StoreUrl::Redlock(url)) = StoreUrl::parse(text) else { panic!("{text}") };
+        let last = StoreUrl::parse("rediss://u:p,w@[::1]:2/3?prefix=x%26&ca=c").unwrap();
+        assert_eq!(StoreUrl::Redis(url.nodes[2].1.clone()), last);
+        let shown = "redlock://***@a:6379,b:1,[::1]:2/3?prefix=x%26&ca=c&tls=yes&max_ttl=5s";
+        assert_eq!(url.to_string(), shown);
+    }
+
+    #[test]
+    fn displayed_url_round_trips() {
+        for text in ["redlock://a,b,c", "redlock://a,b,c,d?quarantine=no"] {
+            let url = StoreUrl::parse(text).unwrap();
+            assert_eq!(StoreUrl::parse(&url.to_string()).unwrap(), url);
+        }
+    }
+
+    #[test]
+    fn errors_name_the_invalid_part() {
+        for (text, words) in [
+            ("redlock://a,b", "at least 3"),
+            ("redlock://a,,b", "no host"),
+            ("redlock://a,b,A:6379", "A:6379 twice"),
+            ("redlock://a,b,c?max_ttl=0", "whole seconds"),
+            ("redlock://a,b,c?max_ttl=500ms", "whole seconds"),
+            ("redlock://a,b,c?max_ttl=5&quarantine=no", "turns off"),
+            ("redlock://a,b,c?quarantine=off", "yes or no"),
+            ("redlock://a,b,c?lua=no", "lua=no"),
+            ("redlock://a,b,c?dialect=redisson", "dialect"),
+            ("redlock://a,b,c?maxttl=1", "\"maxttl\""),
+            ("redlock://a,b,c#x", "fragment"),
+        ] {
+            let error = StoreUrl::parse(text).expect_err(text);
+            assert_eq!(error.kind(), ErrorKind::InvalidInput);
+            assert!(error.message().contains(words), "{text}: {error}");
+        }
+    }
+}
