@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::Fault;
+use leasehold_testkit::server::{RedisSetup, ServerKind};
 
 use super::Redlock;
-use crate::deployment::Deployment;
+use crate::deployment::{Deployment, join};
 use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
 /// Checks that leases from before and after `fail` are renewed, exclusive and released.
@@ -53,6 +54,19 @@ pub(super) fn partitioned_minority_is_tolerated(nodes: &Redlock) {
         await_all_nodes(nodes, "before");
         proxies[2].set_all(Fault::BlackHole);
     });
+}
+
+pub(super) fn five_nodes_tolerate_two_failures_but_not_three(nodes: &Redlock) {
+    let more = Redlock::start(&RedisSetup::new(ServerKind::Redis)).expect("more servers");
+    let url = nodes.url_with(&join([&nodes.addresses(), &more.addresses()[..2]].concat()));
+    survives(&url, || {
+        await_all_nodes(nodes, "before");
+        more.0[0].kill();
+        more.0[1].pause();
+    });
+    nodes.0[0].kill();
+    let error = block_on(connect(&url).lock("x").try_acquire()).expect_err("no majority");
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable);
 }
 
 /// The lease survives a restart of every node, one after the other.

@@ -82,7 +82,7 @@ pub(super) fn foreign_keys_are_released_only_on_request(nodes: &Redlock) {
     nodes.occupy(1, "x");
     assert_eq!(force("x", false).expect_err("foreign").kind(), ErrorKind::InvalidInput);
     assert!(matches!(force("x", true), Ok(ForceReleaseResult::Released { fencing_token: 0, .. })));
-    acquire(&client, "x", TTL);
+    assert!(acquire(&client, "x", TTL).is_held());
 
     nodes.0.iter().for_each(|node| _ = node.admin(&["LPUSH", "data", "1"]));
     assert!(is_busy(&client, "data"));

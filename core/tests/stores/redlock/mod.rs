@@ -30,6 +30,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         faults::killed_minority_is_tolerated,
         faults::paused_minority_is_tolerated,
         faults::partitioned_minority_is_tolerated,
+        faults::five_nodes_tolerate_two_failures_but_not_three,
         faults::renewal_copies_the_lease_to_a_node_that_lacks_it,
         faults::loss_of_the_majority_ends_leases_and_is_reported,
         faults::lease_deleted_on_a_majority_is_not_revived,

@@ -60,6 +60,6 @@ pub(super) fn tls_is_used_for_all_nodes(nodes: &Redlock) {
     std::fs::write(&ca, certificates.concat()).expect("written");
     let hosts = nodes.0.each_ref().map(|it| it.tls_url().replace("rediss://", "")).join(",");
     let url = format!("{}&tls=yes", nodes.url_with(&hosts));
-    acquire(&connect(&format!("{url}&ca={}", ca.display())), "x", TTL);
+    assert!(acquire(&connect(&format!("{url}&ca={}", ca.display())), "x", TTL).is_held());
     acquire_error(&url, "TLS handshake");
 }
