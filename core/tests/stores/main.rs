@@ -10,6 +10,7 @@ mod doctor;
 mod etcd;
 mod languages;
 mod redis;
+mod redlock;
 mod shared;
 mod sql;
 mod support;
@@ -30,6 +31,7 @@ fn main() -> ExitCode {
         redis::trials(),
         sql::trials(),
         doctor::trials(),
+        redlock::trials(),
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);
