@@ -44,7 +44,7 @@ const SCRIPT_COMMANDS: [(&str, &[&str]); 19] = [
 
 /// Checks the version, eviction policy, persistence, replication and clock of the server behind
 /// `transport`. It fails only if the server cannot be reached.
-pub(super) async fn check_server(
+pub(in crate::store) async fn check_server(
     transport: &dyn Transport,
     env: &Env,
     findings: &mut Vec<Finding>,
@@ -163,7 +163,7 @@ async fn persistence(transport: &dyn Transport, info: &Info) -> Option<Finding> 
 }
 
 /// Returns the name of a lock that does not exist.
-pub(super) fn unused_name(env: &Env) -> Result<Name> {
+pub(in crate::store) fn unused_name(env: &Env) -> Result<Name> {
     Name::new(format!("doctor-{}", env.attempt_id().to_hex()))
 }
 

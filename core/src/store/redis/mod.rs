@@ -7,7 +7,7 @@
 pub(super) mod codec;
 #[cfg(feature = "redis")]
 mod connection;
-mod diagnose;
+pub(super) mod diagnose;
 mod dialect;
 pub(super) mod error;
 pub(super) mod keys;

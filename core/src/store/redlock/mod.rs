@@ -9,6 +9,8 @@ mod acquire;
 #[cfg(feature = "redis")]
 mod ballot;
 #[cfg(feature = "redis")]
+mod diagnose;
+#[cfg(feature = "redis")]
 mod inspect;
 #[cfg(feature = "redis")]
 mod lease;

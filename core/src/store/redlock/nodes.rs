@@ -66,6 +66,10 @@ impl Nodes {
         &self.nodes[index].address
     }
 
+    pub(super) fn transport(&self, index: usize) -> &dyn Transport {
+        &self.nodes[index].transport
+    }
+
     pub(super) fn is_suspect(&self, index: usize) -> bool {
         self.nodes[index].suspect.load(Ordering::Relaxed)
     }
@@ -97,7 +101,7 @@ impl Nodes {
         self.nodes.iter().for_each(|node| node.transport.close());
     }
 
-    async fn with_timeout<T>(
+    pub(super) async fn with_timeout<T>(
         &self,
         index: usize,
         request: impl Future<Output = Result<T>>,

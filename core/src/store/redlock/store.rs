@@ -17,7 +17,7 @@ use crate::store::redis::keys::KeyLayout;
 use crate::store::redis::scripts::{Invocation, Script};
 use crate::store::redis::{ConnectionRole, LockKeys};
 use crate::store::{
-    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
+    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
     RenewResponse, Store, StoreListener, SupportedModes, TokenSource, TransferRequest, TryAcquire,
     Wait, WaitForGraph,
@@ -197,6 +197,10 @@ impl Store for RedlockStore {
         Box::pin(async move {
             Ballot::start(&self.nodes, ConnectionRole::Requests, ping).majority().await.map(drop)
         })
+    }
+
+    fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.check_nodes(findings))
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {

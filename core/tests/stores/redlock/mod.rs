@@ -49,6 +49,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         setup::new_nodes_explain_their_quarantine,
         setup::two_addresses_of_one_server_are_rejected,
         setup::wrong_password_is_reported,
+        setup::doctor_names_the_misconfigured_node,
     ];
     trials.extend(tests.map(|test| trial(ServerKind::Redis, |setup| setup, test)));
     for kind in [ServerKind::Redis, ServerKind::Redis6, ServerKind::Valkey] {

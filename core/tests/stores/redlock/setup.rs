@@ -63,3 +63,17 @@ pub(super) fn tls_is_used_for_all_nodes(nodes: &Redlock) {
     assert!(acquire(&connect(&format!("{url}&ca={}", ca.display())), "x", TTL).is_held());
     acquire_error(&url, "TLS handshake");
 }
+
+pub(super) fn doctor_names_the_misconfigured_node(nodes: &Redlock) {
+    nodes.0[0].admin(&["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"]);
+    nodes.0[2].kill();
+    let findings = block_on(connect(&nodes.url()).diagnose()).expect("findings");
+    let nodes_with = |code| {
+        let found = findings.iter().filter(|finding| finding.code == code);
+        found.map(|finding| finding.message.split(": ").next().map(str::to_owned)).collect::<Vec<_>>()
+    };
+    let address = |index: usize| Some(nodes.0[index].address().to_string());
+    assert_eq!(nodes_with("EVICTION_POLICY"), [address(0)]);
+    assert!(nodes_with("MEMBER_UNAVAILABLE").contains(&address(2)), "{findings:?}");
+    assert_eq!(nodes_with("NOT_DURABLE"), [address(0), address(1)]);
+}

@@ -1,0 +1,27 @@
+//! Checks each node's configuration.
+
+use super::RedlockStore;
+use crate::Result;
+use crate::store::redis::diagnose::{check_server, unused_name};
+use crate::store::{Finding, Severity};
+
+impl RedlockStore {
+    pub(super) async fn check_nodes(&self, findings: &mut Vec<Finding>) -> Result<()> {
+        for index in 0..self.nodes.count() {
+            let mut found = Vec::new();
+            let check = check_server(self.nodes.transport(index), &self.env, &mut found);
+            if let Err(error) = self.nodes.with_timeout(index, check).await {
+                let fix = "check its address, and that it is running and reachable";
+                found.push(Finding::new(Severity::Warning, "MEMBER_UNAVAILABLE", error.message(), fix));
+            }
+            // The quarantine makes it safe to restart a node without its data.
+            found.retain(|it| it.code != "NOT_DURABLE" || self.capabilities.max_ttl.is_none());
+            for finding in &mut found {
+                finding.message.insert_str(0, &format!("{}: ", self.nodes.address(index)));
+            }
+            findings.append(&mut found);
+        }
+        // Fails unless a majority of distinct nodes runs scripts and is out of quarantine.
+        self.lock_info(&unused_name(&self.env)?).await.map(drop)
+    }
+}
