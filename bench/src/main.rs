@@ -1,6 +1,7 @@
-//! Measures uncontended acquire/release cycles, and prints one table. See `bench/README.md`.
+//! Measures uncontended acquire/release cycles, and prints a table of languages and a table of stores. See `bench/README.md`.
 
 mod rust;
+mod stores;
 mod worker;
 
 use std::net::SocketAddr;
@@ -15,6 +16,7 @@ use worker::Worker;
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 const ROUND_TRIP: Duration = Duration::from_micros(500);
+const COLUMNS: &str = "0.5 ms, 1 task | 0.5 ms, 64 tasks | loopback, 1 task | loopback, 64 tasks";
 
 #[derive(Parser)]
 struct Arguments {
@@ -24,6 +26,9 @@ struct Arguments {
     /// The duration of one measurement, in milliseconds.
     #[arg(long, default_value_t = 500)]
     millis: u64,
+    /// Skips the table of languages.
+    #[arg(long)]
+    stores_only: bool,
 }
 
 /// One measurement: `tasks` concurrent loops, each on a lock of its own.
@@ -37,19 +42,22 @@ struct Job<'a> {
 /// Returns the cycles per second of a job.
 type Runner = Box<dyn FnMut(&Job<'_>) -> Result<f64>>;
 
-/// A server's URLs, through the delaying proxy and directly.
+/// A store's URLs, through delaying proxies and directly.
 struct Target {
     delayed: String,
     loopback: String,
-    proxy: Proxy,
+    proxies: Vec<Proxy>,
 }
 
 impl Target {
-    fn new(scheme: &str, address: SocketAddr, delay: Duration) -> Self {
-        let proxy = Proxy::start(address);
-        proxy.set_all(Fault::Delay(delay));
-        let delayed = format!("{scheme}://{}", proxy.address());
-        Self { delayed, loopback: format!("{scheme}://{address}"), proxy }
+    /// `url` has `HOSTS` in place of the addresses.
+    fn new(url: &str, addresses: &[SocketAddr], delay: Duration) -> Self {
+        let proxies: Vec<_> = addresses.iter().copied().map(Proxy::start).collect();
+        proxies.iter().for_each(|proxy| proxy.set_all(Fault::Delay(delay)));
+        let url_of = |hosts: Vec<String>| url.replace("HOSTS", &hosts.join(","));
+        let delayed = url_of(proxies.iter().map(|proxy| proxy.address().to_string()).collect());
+        let loopback = url_of(addresses.iter().map(ToString::to_string).collect());
+        Self { delayed, loopback, proxies }
     }
 
     /// Returns the URL and the number of tasks for each column of the table.
@@ -62,12 +70,16 @@ fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis))?;
     let delay = calibrate(server.address())?;
-    let redis = Target::new("redis", server.address(), delay);
-    println!("Round trip through the proxy: {:.2?}\n", rust::round_trip(redis.proxy.address())?);
-    println!(
-        "| cycles per second | | 0.5 ms, 1 task | 0.5 ms, 64 tasks | loopback, 1 task | loopback, 64 tasks |"
-    );
-    println!("|---|---|--:|--:|--:|--:|");
+    let redis = Target::new("redis://HOSTS", &[server.address()], delay);
+    println!("Round trip through the proxy: {:.2?}\n", rust::round_trip(redis.proxies[0].address())?);
+    if !arguments.stores_only {
+        compare_languages(&redis, &arguments)?;
+    }
+    stores::compare(delay, &arguments)
+}
+
+fn compare_languages(redis: &Target, arguments: &Arguments) -> Result<()> {
+    println!("| cycles per second | | {COLUMNS} |\n|---|---|--:|--:|--:|--:|");
     let groups: [(_, fn() -> _, &[_]); 7] = [
         ("Rust", rust::runner, &["leasehold", "two raw scripts", "rslock"]),
         ("Python threads", || Worker::python("threads"), &["leasehold", "redis-py"]),
@@ -78,19 +90,15 @@ fn main() -> Result<()> {
         ("WebAssembly on ioredis", Worker::wasm, &["leasehold"]),
     ];
     for (label, start, implementations) in groups {
-        match start() {
-            Ok(runner) => compare(label, runner, implementations, &redis, &arguments)?,
-            Err(error) => eprintln!("skipped {label}: {error}"),
+        let Ok(mut run) = start().inspect_err(|error| eprintln!("skipped {label}: {error}")) else {
+            continue;
+        };
+        let rows = measure_rows(&mut run, implementations, redis, arguments)?;
+        for (cells, implementation) in rows.into_iter().zip(implementations) {
+            println!("| {label} | {implementation} | {cells} |");
         }
     }
-    #[cfg(feature = "etcd")]
-    {
-        use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
-        let cluster = EtcdCluster::start(EtcdSetup::Single)?;
-        let etcd = Target::new("etcd", cluster.address(0), delay);
-        let implementations = ["leasehold", "raw transaction and delete"];
-        compare("Rust on etcd", rust::runner()?, &implementations, &etcd, &arguments)?;
-    }
+    println!();
     Ok(())
 }
 
@@ -98,21 +106,20 @@ fn main() -> Result<()> {
 fn calibrate(redis: SocketAddr) -> Result<Duration> {
     let mut delay = ROUND_TRIP / 4;
     for _ in 0..5 {
-        let measured = rust::round_trip(Target::new("redis", redis, delay).proxy.address())?;
+        let measured = rust::round_trip(Target::new("HOSTS", &[redis], delay).proxies[0].address())?;
         delay = (delay + ROUND_TRIP / 2).saturating_sub(measured / 2).max(Duration::from_micros(1));
     }
     Ok(delay)
 }
 
-/// Prints a row for each implementation. They alternate within each round, because the speed of a
+/// Returns the cells of a row for each implementation. They alternate within each round, because the speed of a
 /// machine drifts. An extra first round warms up connections and JIT compilers.
-fn compare(
-    label: &str,
-    mut run: Runner,
+fn measure_rows(
+    run: &mut Runner,
     implementations: &[&str],
     target: &Target,
     arguments: &Arguments,
-) -> Result<()> {
+) -> Result<Vec<String>> {
     let duration = Duration::from_millis(arguments.millis);
     let mut rows = vec![<[Vec<f64>; 4]>::default(); implementations.len()];
     for round in 0..=arguments.rounds {
@@ -124,11 +131,8 @@ fn compare(
             }
         }
     }
-    for (row, implementation) in rows.into_iter().zip(implementations) {
-        let cells = row.map(|rates| format!("{:.0}", median(rates)));
-        println!("| {label} | {implementation} | {} |", cells.join(" | "));
-    }
-    Ok(())
+    let cells = |row: [Vec<f64>; 4]| row.map(|rates| format!("{:.0}", median(rates))).join(" | ");
+    Ok(rows.into_iter().map(cells).collect())
 }
 
 fn median(mut values: Vec<f64>) -> f64 {

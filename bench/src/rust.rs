@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 
+use std::cell::Cell;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -14,6 +15,9 @@ use crate::{Job, Result, Runner, median};
 const TTL: Duration = Duration::from_secs(30);
 const ACQUIRE: &str = "return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', 30000)";
 const RELEASE: &str = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1])";
+const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS raw (name VARCHAR(100) PRIMARY KEY)";
+/// The default size of leasehold's pool.
+const SQL_CONNECTIONS: usize = 4;
 
 pub(crate) fn runner() -> Result<Runner> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -23,6 +27,9 @@ pub(crate) fn runner() -> Result<Runner> {
                 "leasehold" => leasehold(job).await,
                 "two raw scripts" => raw_redis(job).await,
                 "rslock" => rslock(job).await,
+                "raw insert and delete" if job.url.starts_with("postgres") => raw_postgres(job).await,
+                "raw insert and delete" => raw_mysql(job).await,
+                "raw create and delete" => raw_zookeeper(job).await,
                 #[cfg(feature = "etcd")]
                 "raw transaction and delete" => raw_etcd(job).await,
                 other => Err(format!("unknown implementation {other:?}").into()),
@@ -86,10 +93,66 @@ async fn raw_redis(job: &Job<'_>) -> Result<f64> {
 }
 
 async fn rslock(job: &Job<'_>) -> Result<f64> {
-    let manager = rslock::LockManager::new(vec![job.url]);
+    let urls = hosts(job).split(',').map(|host| format!("redis://{host}"));
+    let manager = rslock::LockManager::new(urls.collect());
     measure(job, async |name| {
         manager.acquire(name, TTL).await?.release().await;
         Ok(())
+    })
+    .await
+}
+
+fn hosts<'a>(job: &Job<'a>) -> &'a str {
+    job.url.split(['/', '?']).nth(2).unwrap_or_default()
+}
+
+/// The least that a lock in a SQL database must send. It has no expiry, fencing token or queue.
+fn raw_sql(name: &str) -> [String; 2] {
+    [format!("INSERT INTO raw VALUES ('{name}')"), format!("DELETE FROM raw WHERE name = '{name}'")]
+}
+
+async fn raw_postgres(job: &Job<'_>) -> Result<f64> {
+    let mut clients = Vec::new();
+    for _ in 0..SQL_CONNECTIONS {
+        let (client, connection) = tokio_postgres::connect(job.url, tokio_postgres::NoTls).await?;
+        tokio::spawn(connection);
+        clients.push(tokio::sync::Mutex::new(client));
+    }
+    clients[0].get_mut().batch_execute(CREATE_TABLE).await?;
+    let next = Cell::new(0);
+    measure(job, async |name| {
+        for statement in raw_sql(name) {
+            let client = clients[next.replace(next.get() + 1) % SQL_CONNECTIONS].lock().await;
+            client.batch_execute(&statement).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+async fn raw_mysql(job: &Job<'_>) -> Result<f64> {
+    use mysql_async::prelude::Queryable;
+    let options = format!("pool_min={SQL_CONNECTIONS}&pool_max={SQL_CONNECTIONS}&reset_connection=false");
+    let pool = mysql_async::Pool::from_url(format!("{}?prefer_socket=false&{options}", job.url))?;
+    pool.get_conn().await?.query_drop(CREATE_TABLE).await?;
+    measure(job, async |name| {
+        for statement in raw_sql(name) {
+            pool.get_conn().await?.query_drop(statement).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// The least that a lock on ZooKeeper must send. It has no fencing token or queue.
+async fn raw_zookeeper(job: &Job<'_>) -> Result<f64> {
+    use zookeeper_client::{Acls, Client, CreateMode};
+    let client = Client::connect(hosts(job)).await?;
+    let ephemeral = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
+    measure(job, async |name| {
+        let path = format!("/raw-{name}");
+        client.create(&path, b"", &ephemeral).await?;
+        Ok(client.delete(&path, None).await?)
     })
     .await
 }
