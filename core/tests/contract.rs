@@ -84,6 +84,8 @@ fn main() {
     let mut universal: Vec<_> = UNIVERSAL_CASES.iter().flat_map(universal).collect();
     universal.sort_by(|a, b| a.name().cmp(b.name()));
     all.extend(universal);
+    #[cfg(feature = "zookeeper")]
+    all.extend(UNIVERSAL_CASES.iter().filter_map(on_zookeeper));
     all.push(Trial::test("stores_declare_expected_capabilities", check_capabilities));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
@@ -117,6 +119,16 @@ fn universal(&(name, case): &UniversalCase) -> Vec<Trial> {
         #[cfg(feature = "etcd")]
         Trial::ignorable_test(title("etcd"), move || leasehold_testkit::server::on_etcd(case)),
     ]
+}
+
+/// Returns the trial of a universal case, if ZooKeeper supports it. `tests/stores/zookeeper` checks
+/// that the rest is rejected.
+#[cfg(feature = "zookeeper")]
+fn on_zookeeper(&(name, case): &UniversalCase) -> Option<Trial> {
+    let unsupported = ["atomic_batch_", "renewal_can_increase_ttl", "transfer_"];
+    let run = move || leasehold_testkit::server::on_zookeeper(case);
+    let trial = Trial::ignorable_test(format!("zookeeper::universal::{name}"), run);
+    (!unsupported.iter().any(|prefix| name.starts_with(prefix))).then_some(trial)
 }
 
 /// Checks each store's capabilities. Cases for unsupported features pass trivially, so the rest of

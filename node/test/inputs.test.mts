@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { InvalidInputError, Owner, StoreFailedError, UnsupportedError, connect } from "leasehold";
+import { InvalidInputError, Owner, StoreFailedError, connect } from "leasehold";
 import type { Client } from "leasehold";
 
 import { STORES, tempDir } from "./helpers.mjs";
@@ -185,7 +185,6 @@ describe("URLs", () => {
     ["sqlite:///a%00b", InvalidInputError, /NUL/],
     ["memory://a/b", InvalidInputError, /memory/],
     ["redis://", InvalidInputError, /no host/],
-    ["zookeeper://host", UnsupportedError, /zookeeper/],
     ["sqlite:///\udc80", InvalidInputError, /lone surrogate/],
     [Buffer.from("memory://"), TypeError, /store URL is <Buffer/],
     [7, TypeError, /store URL is 7/],

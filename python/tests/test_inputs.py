@@ -137,7 +137,6 @@ def test_similar_names_are_distinct_locks(client: leasehold.Client) -> None:
         ("sqlite:///a%00b", InvalidInput, "NUL"),
         ("memory://a/b", InvalidInput, "memory"),
         ("redis://", InvalidInput, "no host"),
-        ("zookeeper://host", Unsupported, "zookeeper"),
         ("sqlite:///\udc80", InvalidInput, "lone surrogate"),
         (b"memory://", TypeError, "store URL is of type bytes"),
         (None, TypeError, "store URL is None"),

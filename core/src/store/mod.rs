@@ -1,7 +1,7 @@
 //! The [`Store`] trait and its implementations.
 //!
 //! Memory, Redis and the SQL databases keep a queue of waiters and share the [`queue`] protocol.
-//! etcd orders waiters by revision and keeps locks alive through sessions.
+//! etcd and ZooKeeper order waiters by creation and keep locks alive through sessions.
 
 mod availability;
 mod capabilities;
@@ -15,7 +15,7 @@ mod net;
 mod open;
 pub mod queue;
 pub mod redis;
-#[cfg(feature = "etcd")]
+#[cfg(any(feature = "etcd", feature = "zookeeper"))]
 mod session;
 pub mod sql;
 #[cfg(feature = "sqlite")]
@@ -23,6 +23,7 @@ pub mod sqlite;
 mod types;
 mod url;
 mod wait_graph;
+pub mod zookeeper;
 
 use std::fmt;
 use std::sync::Weak;

@@ -18,6 +18,8 @@ pub fn open(
     env: &Env,
     redis_transport: Option<&dyn TransportFactory>,
 ) -> Result<Arc<dyn Store>> {
+    #[cfg(feature = "zookeeper-tls")]
+    super::zookeeper::ensure_crypto_provider();
     let backend: Arc<dyn QueueBackend> = match url {
         StoreUrl::Memory { name } => {
             let shared = name.as_deref().map_or_else(Arc::<Shared>::default, memory::named);
@@ -40,6 +42,10 @@ pub fn open(
         StoreUrl::Sql(url) => Arc::new(super::sql::SqlStore::new(url, env)?),
         #[cfg(feature = "etcd")]
         StoreUrl::Etcd(url) => return Ok(Arc::new(super::etcd::EtcdStore::new(url, env))),
+        #[cfg(feature = "zookeeper")]
+        StoreUrl::ZooKeeper(url) => {
+            return Ok(Arc::new(super::zookeeper::ZooKeeperStore::new(url, env)?));
+        }
         #[allow(unreachable_patterns, reason = "reachable if a store's feature is off")]
         url if cfg!(target_arch = "wasm32") => {
             let message =

@@ -8,6 +8,7 @@ use crate::name::quote_truncated;
 use crate::store::etcd::EtcdUrl;
 use crate::store::redis::RedisUrl;
 use crate::store::sql::{SqlDialect, SqlUrl};
+use crate::store::zookeeper::ZooKeeperUrl;
 use crate::{Error, ErrorKind, Result};
 
 /// A parsed store URL. Its `Display` and `Debug` output hides credentials.
@@ -29,13 +30,15 @@ pub enum StoreUrl {
     Etcd(EtcdUrl),
     /// `postgres://` or `mysql://user[:password]@host[:port]/database`: a SQL database server.
     Sql(Box<SqlUrl>),
+    /// `zookeeper://[user:password@]host[:port][,host[:port]…][/path]`: the servers of one ensemble.
+    ZooKeeper(Box<ZooKeeperUrl>),
 }
 
 /// Schemes of stores that are planned but not implemented.
-const PLANNED_SCHEMES: [&str; 4] = ["redis+sentinel", "redis+cluster", "redlock", "zookeeper"];
+const PLANNED_SCHEMES: [&str; 3] = ["redis+sentinel", "redis+cluster", "redlock"];
 
 /// The characters that are percent-encoded when a path is displayed.
-const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
+pub(super) const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
 
 impl StoreUrl {
     /// Parses a store URL.
@@ -54,13 +57,16 @@ impl StoreUrl {
             Some(("etcd", _)) => EtcdUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Etcd),
             Some(("postgres" | "postgresql", _)) => parse_sql(SqlDialect::Postgres, text),
             Some(("mysql" | "mariadb", _)) => parse_sql(SqlDialect::Mysql, text),
+            Some(("zookeeper", _)) => {
+                Ok(StoreUrl::ZooKeeper(Box::new(ZooKeeperUrl::from_hosts(&split_hosts(text)?)?)))
+            }
             Some((scheme, _)) if PLANNED_SCHEMES.contains(&scheme) => {
                 Err(unsupported_scheme(text, scheme))
             }
             // Without the slashes, the text before the colon may be a user name.
             Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
                 Err(Error::invalid_input(format!(
-                    "unknown scheme {} in the store URL {}: expected memory, sqlite, redis, etcd, postgres or mysql",
+                    "unknown scheme {} in the store URL {}: expected memory, sqlite, redis, etcd, zookeeper, postgres or mysql",
                     quote_truncated(scheme),
                     quote_truncated(&redacted(text))
                 )))
@@ -216,6 +222,7 @@ impl fmt::Display for StoreUrl {
             Self::Redis(url) => fmt::Display::fmt(url, f),
             Self::Etcd(url) => fmt::Display::fmt(url, f),
             Self::Sql(url) => fmt::Display::fmt(url, f),
+            Self::ZooKeeper(url) => fmt::Display::fmt(url, f),
         }
     }
 }
@@ -235,6 +242,7 @@ impl StoreUrl {
             Self::Redis(_) => "redis",
             Self::Etcd(_) => "etcd",
             Self::Sql(url) => url.dialect.name(),
+            Self::ZooKeeper(_) => "zookeeper",
         }
     }
 
@@ -334,6 +342,7 @@ mod tests {
                 format!("pigeon://canary:{password}@host"),
                 format!("etcd://canary:{password}@host"),
                 format!("etcd://canary:1,{password}@host,other:bad"),
+                format!("zookeeper://canary:{password}@host,other/locks"),
                 format!("postgres://canary:{password}@host/db"),
                 format!("mysql://canary@host/db?password={password}"),
                 format!("canary:{password}@host"),

@@ -8,6 +8,8 @@ mod deployment;
 mod redis;
 mod shared;
 mod support;
+#[cfg(feature = "zookeeper")]
+mod zookeeper;
 
 use std::process::ExitCode;
 
@@ -20,6 +22,8 @@ fn main() -> ExitCode {
     let suites = [
         // One store after the other, so that its tests overlap and share a server.
         redis::trials(),
+        #[cfg(feature = "zookeeper")]
+        zookeeper::trials(),
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);

@@ -11,6 +11,16 @@
       <artifactId>redisson</artifactId>
       <version>4.7.0</version>
     </dependency>
+    <dependency>
+      <groupId>org.apache.curator</groupId>
+      <artifactId>curator-recipes</artifactId>
+      <version>5.9.0</version>
+      <!-- Redisson's version of Netty and the logger below apply. -->
+      <exclusions>
+        <exclusion><groupId>io.netty</groupId><artifactId>*</artifactId></exclusion>
+        <exclusion><groupId>ch.qos.logback</groupId><artifactId>*</artifactId></exclusion>
+      </exclusions>
+    </dependency>
     <!-- Redisson logs through slf4j; without a binding it prints a warning at startup. -->
     <dependency>
       <groupId>org.slf4j</groupId>

@@ -17,6 +17,8 @@ import redis
 class Peer(Protocol):
     """An adapter for one library. Times are in milliseconds, and a ttl of 0 never expires."""
 
+    package: str
+
     def acquire(self, name: str, ttl: int, wait: int, renewed: bool) -> bool:
         """Returns whether the lock was acquired."""
 
@@ -122,6 +124,34 @@ class Pottery:
         return was_still_held(self.lock.extend, pottery.ExtendUnlockedLock)
 
 
+class Kazoo:
+    """`kazoo.recipe.lock.Lock`, on ZooKeeper. A lock lasts as long as its session."""
+
+    package = "kazoo"
+
+    def __init__(self, url: str) -> None:
+        from kazoo.client import KazooClient
+
+        self.client = KazooClient(url.removeprefix("zookeeper://"), timeout=30)
+        self.client.start(timeout=60)
+        self.lock: Any = None
+
+    def acquire(self, name: str, ttl: int, wait: int, renewed: bool) -> bool:
+        from kazoo.exceptions import LockTimeout
+
+        self.lock = self.client.Lock(f"/{name}")
+        try:
+            return bool(self.lock.acquire(blocking=wait > 0, timeout=wait / 1000 or None))
+        except LockTimeout:
+            return False
+
+    def release(self) -> bool:
+        return bool(self.lock.release())
+
+    def extend(self, ttl: int) -> bool:
+        raise ValueError("kazoo's locks have no ttl")
+
+
 def seconds(ttl: int) -> int | None:
     if ttl % 1000:
         raise ValueError("python-redis-lock supports only whole seconds")
@@ -153,15 +183,21 @@ def execute(peer: Peer, args: list[str]) -> str:
     raise ValueError(f"unknown command: {args}")
 
 
-def main() -> None:
+def connect(library: str, url: str) -> Peer:
+    if library == "kazoo":
+        return Kazoo(url)
     libraries = {"redis-py": RedisPy, "python-redis-lock": PythonRedisLock, "pottery": Pottery}
-    library, url = sys.argv[1:]
-    adapter = libraries[library]
     # Disable the default socket timeout of 5 s, because python-redis-lock blocks in BLPOP.
     client = redis.Redis.from_url(url, socket_timeout=None)
     client.ping()
-    peer: Peer = adapter(client)
-    print(f"ready {version(adapter.package)}", flush=True)
+    peer: Peer = libraries[library](client)
+    return peer
+
+
+def main() -> None:
+    library, url = sys.argv[1:]
+    peer = connect(library, url)
+    print(f"ready {version(peer.package)}", flush=True)
     for line in sys.stdin:
         try:
             response = execute(peer, line.split())

@@ -72,6 +72,13 @@ const DEFAULTS: Library = Library {
     reports_release: true,
 };
 
+/// Curator's `InterProcessMutex`, on ZooKeeper. The fields that describe a Redis key do not apply.
+pub static CURATOR: Library =
+    Library { name: "curator", version: "5.9.0", language: "jvm", ..DEFAULTS };
+/// kazoo's `Lock`, on ZooKeeper. The fields that describe a Redis key do not apply.
+pub static KAZOO: Library =
+    Library { name: "kazoo", version: "2.11.0", language: "python", ..DEFAULTS };
+
 /// The libraries that leasehold is tested against.
 pub static LIBRARIES: &[Library] = &[
     Library {

@@ -14,6 +14,7 @@ mod spawner;
 mod sql;
 mod trial;
 mod unprivileged;
+mod zookeeper;
 
 pub use self::redis::RedisServer;
 pub use etcd::{EtcdCluster, EtcdSetup, on_etcd, on_own_etcd};
@@ -22,3 +23,4 @@ pub use setup::{RedisSetup, ServerKind};
 pub use shared::Shared;
 pub use sql::{SqlKind, SqlServer};
 pub use trial::{SharedSqlServer, completion, on_redis};
+pub use zookeeper::{ZooKeeperEnsemble, ZooKeeperSetup, on_zookeeper};

@@ -155,7 +155,7 @@ impl EtcdStore {
         }
         let session = self.session_for(&LeaseRef::of(request), auto_renew).await?;
         let key = self.keys.contender(&request.name, session.id, attempt_id);
-        Ok(self.attempts.insert(attempt_id, key, session))
+        Ok(self.attempts.insert(attempt_id, Attempt::new(key, session)))
     }
 
     /// Sends the transaction, and records which keys exist and which requests had no response.

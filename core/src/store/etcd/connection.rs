@@ -9,16 +9,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use etcd_client::{Channel, Client, ConnectOptions, Txn, TxnResponse};
-use futures_util::FutureExt;
 use futures_util::future::Shared;
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
 use super::error::{convert, root_cause};
 use super::{EtcdTls, EtcdUrl};
 use crate::runtime::timeout_at;
-use crate::sys::{BoxFuture, Env, lock};
+use crate::store::session::{Task, spawn_shared};
+use crate::sys::{Env, lock};
 use crate::{Error, ErrorKind, Result};
 
 /// How long a member may be silent before the next one is tried. The second try gets twice as long.
@@ -27,9 +26,6 @@ const REQUEST_SILENCE: Duration = Duration::from_millis(1500);
 const RENEWAL_SILENCE: Duration = Duration::from_millis(750);
 /// Includes the login, for which etcd computes a slow password hash.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The result of a spawned task, which any number of callers can await or abandon.
-pub(super) type Task<T> = Shared<BoxFuture<'static, Result<T>>>;
 
 /// Which thread drives a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -167,14 +163,10 @@ impl Pool {
         &self,
         work: impl Future<Output = Result<T>> + Send + 'static,
     ) -> Task<T> {
-        let (sender, receiver) = oneshot::channel();
-        let task = Box::pin(async { drop(sender.send(work.await)) });
-        match self.role {
+        spawn_shared(work, |task| match self.role {
             Role::Requests => self.env.spawn(task),
             Role::Renewal => self.env.spawn_watchdog(task),
-        }
-        let panicked = |_| Err(Error::new(ErrorKind::Internal, "a background task panicked"));
-        receiver.map(move |result| result.unwrap_or_else(panicked)).boxed().shared()
+        })
     }
 
     fn endpoint(&self, generation: usize) -> &str {

@@ -9,11 +9,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::connection::{Pool, Task};
+use super::connection::Pool;
 use super::error::if_lease_exists;
 use super::store::EtcdStore;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
+use crate::store::session::Task;
 use crate::store::{LeaseRef, lease_deadline};
 use crate::sys::{BootTime, lock};
 use crate::{LostReason, Result};
@@ -147,8 +148,8 @@ impl EtcdStore {
         if !session.ended.swap(true, Ordering::AcqRel)
             && let Some(listener) = self.listener()
         {
-            listener
-                .on_lease_lost(&self.attempts.on_session(session.id), LostReason::SessionExpired);
+            let attempts = self.attempts.select(|attempt| attempt.session.id == session.id);
+            listener.on_lease_lost(&attempts, LostReason::SessionExpired);
         }
     }
 

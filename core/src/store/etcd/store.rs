@@ -6,11 +6,12 @@ use etcd_client::{GetOptions, Txn, TxnOp};
 use futures_util::future::{join_all, try_join_all};
 
 use super::EtcdUrl;
-use super::attempts::Attempts;
+use super::attempts::Attempt;
 use super::connection::{Pool, Role};
 use super::keys::KeyLayout;
 use super::kv::KvWatches;
 use super::session::{SharedSessions, revoke};
+use crate::store::session::{Attempts, try_each};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
     ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
@@ -18,7 +19,7 @@ use crate::store::{
     Wait, WaitForGraph,
 };
 use crate::sys::{BoxFuture, Env, lock};
-use crate::{Error, Name, Result};
+use crate::{Name, Result};
 
 /// etcd allows 128 operations in a transaction by default, and a lock needs two.
 pub(super) const MAX_LOCKS_PER_TXN: usize = 64;
@@ -30,7 +31,7 @@ pub(in crate::store) struct EtcdStore {
     pub(super) requests: Arc<Pool>,
     pub(super) renewals: Pool,
     pub(super) sessions: SharedSessions,
-    pub(super) attempts: Attempts,
+    pub(super) attempts: Attempts<Attempt>,
     pub(super) kv_watches: Arc<KvWatches>,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
     pub(super) availability: Availability,
@@ -96,14 +97,7 @@ impl Store for EtcdStore {
                     try_join_all(requests.iter().map(|it| self.downgrade(it))).await
                 }
                 BatchMode::Independent => {
-                    let results =
-                        join_all(requests.iter().map(|it| self.try_acquire_one(it))).await;
-                    // After an error with an unknown outcome, the caller must repeat or release the batch.
-                    let own_error = |error: Error| match error.kind().is_rejection() {
-                        true => Ok(TryAcquire::Rejected(error)),
-                        false => Err(error),
-                    };
-                    results.into_iter().map(|result| result.or_else(own_error)).collect()
+                    try_each(requests.iter().map(|it| self.try_acquire_one(it)).collect()).await
                 }
             }
         })

@@ -5,6 +5,7 @@
 
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 
+use super::attempts::Attempt;
 use super::keys::{Contender, Record};
 use super::store::EtcdStore;
 use crate::Result;
@@ -57,7 +58,7 @@ impl EtcdStore {
         let valid_until = session.deadline(to.lock_delay).min(lease_deadline(sent, to.ttl));
         if resumer.is_some() {
             let key = String::from_utf8_lossy(&holder.key).into_owned();
-            self.attempts.insert(to.attempt_id, key, session);
+            self.attempts.insert(to.attempt_id, Attempt::new(key, session));
             self.attempts.update(to.attempt_id, |attempt| {
                 (attempt.create_revision, attempt.granted) = (Some(holder.create_revision), true);
             });

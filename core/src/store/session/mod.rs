@@ -1,4 +1,4 @@
-//! The lock protocol of stores that have sessions and order their writes, such as etcd.
+//! The lock protocol of stores that have sessions and order their writes: etcd and ZooKeeper.
 //!
 //! Each holder or waiter creates one record, which ends with its client's session. The store keeps
 //! no other state: a contender holds the lock if it is compatible with all older records. Older
@@ -7,7 +7,43 @@
 //! This is the recipe of ZooKeeper (Hunt et al., USENIX ATC 2010, section 2.4) and of etcd's
 //! `concurrency` package, extended to permits.
 
-use super::LockMode;
+mod attempts;
+
+use futures_util::FutureExt;
+use futures_util::future::{Shared, join_all};
+use tokio::sync::oneshot;
+
+use super::{LockMode, TryAcquire};
+use crate::sys::BoxFuture;
+use crate::{Error, ErrorKind, Result};
+
+pub(super) use attempts::Attempts;
+
+/// The result of a spawned task, which any number of callers can await or abandon.
+pub(super) type Task<T> = Shared<BoxFuture<'static, Result<T>>>;
+
+/// Runs `work` through `spawn`.
+pub(super) fn spawn_shared<T: Clone + Send + 'static>(
+    work: impl Future<Output = Result<T>> + Send + 'static,
+    spawn: impl FnOnce(BoxFuture<'static, ()>),
+) -> Task<T> {
+    let (sender, receiver) = oneshot::channel();
+    spawn(Box::pin(async { drop(sender.send(work.await)) }));
+    let panicked = |_| Err(Error::new(ErrorKind::Internal, "a background task panicked"));
+    receiver.map(move |result| result.unwrap_or_else(panicked)).boxed().shared()
+}
+
+/// Runs the requests of a batch that succeed or fail independently. An error with an unknown outcome
+/// fails the whole batch, which the caller must then repeat or release.
+pub(super) async fn try_each(
+    requests: Vec<impl Future<Output = Result<TryAcquire>>>,
+) -> Result<Vec<TryAcquire>> {
+    let own_error = |error: Error| match error.kind().is_rejection() {
+        true => Ok(TryAcquire::Rejected(error)),
+        false => Err(error),
+    };
+    join_all(requests).await.into_iter().map(|result| result.or_else(own_error)).collect()
+}
 
 /// Returns how many of the oldest contenders hold the lock. `modes` is in order of creation.
 pub(super) fn holder_count(modes: impl IntoIterator<Item = LockMode>) -> usize {

@@ -1,6 +1,7 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.util.concurrent.TimeUnit;
+import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
 import org.redisson.api.RedissonClient;
@@ -8,7 +9,7 @@ import org.redisson.config.Config;
 
 /**
  * {@code Peer LIBRARY URL}: runs a third-party lock library, and executes commands from standard input.
- * The protocol is described in ../../README.md. It uses one thread, because Redisson's locks are owned by threads.
+ * The protocol is described in ../../README.md. It uses one thread, because both libraries' locks are owned by threads.
  */
 public final class Peer {
     private final String url;
@@ -74,12 +75,22 @@ public final class Peer {
     }
 
     public static void main(String[] arguments) throws Exception {
-        if (arguments.length != 2 || !arguments[0].equals("redisson")) {
-            System.err.println("usage: Peer redisson URL");
-            System.exit(64);
+        switch (arguments.length == 2 ? arguments[0] : "") {
+            case "redisson" -> serve(Redisson.class, new Peer(arguments[1])::execute);
+            case "curator" -> serve(InterProcessMutex.class, new CuratorPeer(arguments[1])::execute);
+            default -> {
+                System.err.println("usage: Peer redisson|curator URL");
+                System.exit(64);
+            }
         }
-        Peer peer = new Peer(arguments[1]);
-        System.out.println("ready " + Redisson.class.getPackage().getImplementationVersion());
+    }
+
+    private interface Commands {
+        String execute(String[] args) throws Exception;
+    }
+
+    private static void serve(Class<?> library, Commands peer) throws Exception {
+        System.out.println("ready " + library.getPackage().getImplementationVersion());
         BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             String response;

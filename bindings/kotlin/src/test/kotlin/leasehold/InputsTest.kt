@@ -130,11 +130,9 @@ internal class InputsTest {
         "sqlite:///a%00b" to "NUL",
         "memory://a/b" to "memory",
         "redis://" to "no host",
-        "zookeeper://host" to "zookeeper",
         "sqlite:///\udc80" to "lone surrogate",
     ).map { (url, messagePart) ->
-        val type = if (url.startsWith("zookeeper")) UnsupportedException::class else InvalidInputException::class
-        dynamicTest(quote(url)) { runBlocking { assertRejected(type, messagePart) { Leasehold.connect(url) } } }
+        dynamicTest(quote(url)) { runBlocking { assertRejected(InvalidInputException::class, messagePart) { Leasehold.connect(url) } } }
     }
 
     @Test

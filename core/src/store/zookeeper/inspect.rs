@@ -1,0 +1,158 @@
+//! Reads other clients' locks: inspection, force release and the wait-for graph.
+
+use futures_util::future::try_join_all;
+
+use super::acquire::apply_downgrade;
+use super::connection::Connection;
+use super::keys::{Contender, Contenders, Record, unescape};
+use super::store::ZooKeeperStore;
+use crate::store::{
+    ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, LockMode,
+    MAX_LISTED, WaitEdge, WaitForGraph, WaiterInfo,
+};
+use crate::sys::{AttemptId, BoxFuture};
+use crate::{Error, Name, Owner, Result};
+
+/// How many locks a listing reads concurrently.
+const LIST_PAGE: usize = 64;
+const FOREIGN_NOTE: &str = "a node that leasehold did not create";
+
+impl ZooKeeperStore {
+    /// Returns a connection whose reads include other clients' recent writes.
+    pub(super) async fn synced_connection(&self) -> Result<Connection> {
+        let connection = self.connection().await?;
+        connection.sync().await.map(|()| connection)
+    }
+
+    async fn read_lock(&self, connection: &Connection, name: &Name) -> Result<Contenders> {
+        let mut contenders = self.list(connection, name).await?;
+        apply_downgrade(connection, &mut contenders).await.map(|()| contenders)
+    }
+
+    pub(super) async fn snapshots(&self, query: &InspectQuery) -> Result<Vec<LockInfo>> {
+        let connection = self.synced_connection().await?;
+        let (prefix, after, limit) = match query {
+            InspectQuery::Name(name) => return Ok(vec![self.lock_info(&connection, name).await?]),
+            InspectQuery::Prefix { prefix, after, limit } => {
+                (prefix, after.as_ref(), *limit as usize)
+            }
+        };
+        let nodes = connection.children(connection.root()).await?;
+        let mut names: Vec<_> = nodes.iter().filter_map(|node| unescape(node)).collect();
+        names.retain(|name| name.as_str().starts_with(prefix) && Some(name) > after);
+        names.retain(|name| !name.as_str().starts_with(Name::RESERVED_PREFIX));
+        names.sort();
+        let mut locks = Vec::new();
+        for names in names.chunks(LIST_PAGE) {
+            if locks.len() >= limit {
+                break;
+            }
+            let found =
+                try_join_all(names.iter().map(|it| self.lock_info(&connection, it))).await?;
+            locks.extend(found.into_iter().filter(LockInfo::is_in_use));
+        }
+        locks.truncate(limit);
+        Ok(locks)
+    }
+
+    async fn lock_info(&self, connection: &Connection, name: &Name) -> Result<LockInfo> {
+        let waiter = |it: HolderInfo| WaiterInfo {
+            mode: it.mode,
+            waiter_ttl: it.store_ttl,
+            client_info: it.client_info,
+        };
+        loop {
+            let contenders = self.read_lock(connection, name).await?;
+            let (holders, waiters) = contenders.split();
+            let holding = describe_listed(connection, holders).await?;
+            // If all holders have left since the listing, a waiter may hold the lock by now.
+            if holding.is_empty() && !holders.is_empty() {
+                continue;
+            }
+            let waiting =
+                describe_listed(connection, waiters).await?.into_iter().map(waiter).collect();
+            let counts = (holders.len() as u64, waiters.len() as u64);
+            return Ok(LockInfo::new(name, (holding, counts.0), (waiting, counts.1)));
+        }
+    }
+
+    pub(super) async fn delete_holders(
+        &self,
+        name: &Name,
+        options: &ForceReleaseOptions,
+    ) -> Result<ForceReleaseResult> {
+        let connection = self.synced_connection().await?;
+        let contenders = self.read_lock(&connection, name).await?;
+        let mut result = ForceReleaseResult::NotHeld;
+        // A foreign holder is exclusive, so nothing has been deleted if it is rejected.
+        for holder in contenders.split().0.iter().rev() {
+            let Some(HolderInfo { fencing_token, client_info, .. }) =
+                describe(&connection, holder).await?
+            else {
+                continue;
+            };
+            if options.fencing_token.is_some_and(|token| token != fencing_token) {
+                continue;
+            }
+            if !options.foreign && holder.attempt_id.is_none() {
+                return Err(Error::invalid_input(format!(
+                    "lock {name} is held by {FOREIGN_NOTE}: another client's lock, or application \
+                     data. To delete it, set `foreign`"
+                )));
+            }
+            if connection.if_exists(connection.client.delete(&holder.path, None)).await?.is_some() {
+                result = ForceReleaseResult::Released { fencing_token, client_info };
+            }
+        }
+        Ok(result)
+    }
+
+    /// Returns the edge for an entry of an owner's index, if its attempt is still waiting.
+    async fn edge(&self, connection: &Connection, entry: String) -> Result<Option<WaitEdge>> {
+        let parsed = entry.split_once('-');
+        let parsed = parsed.and_then(|(id, name)| AttemptId::from_hex(id).zip(unescape(name)));
+        let Some((attempt, name)) = parsed else { return Ok(None) };
+        let contenders = self.read_lock(connection, &name).await?;
+        let (holders, waiters) = contenders.split();
+        let Some(waiter) = waiters.iter().find(|it| it.attempt_id == Some(attempt)) else {
+            return Ok(None);
+        };
+        let Some(HolderInfo { mode, client_info, .. }) = describe(connection, waiter).await? else {
+            return Ok(None);
+        };
+        let holders = describe_listed(connection, holders).await?;
+        Ok(Some(WaitEdge { name, attempt, mode, priority: 0, client_info, holders }))
+    }
+}
+
+/// Describes the first [`MAX_LISTED`] contenders, without those that have left meanwhile.
+async fn describe_listed(connection: &Connection, all: &[Contender]) -> Result<Vec<HolderInfo>> {
+    let reads: Vec<_> = all.iter().take(MAX_LISTED).map(|it| describe(connection, it)).collect();
+    Ok(try_join_all(reads).await?.into_iter().flatten().collect())
+}
+
+/// Describes a contender as a holder. ZooKeeper does not tell when a session expires, so the ttls are
+/// those of a session that has just been refreshed.
+async fn describe(connection: &Connection, contender: &Contender) -> Result<Option<HolderInfo>> {
+    let node = connection.if_exists(connection.client.get_data(&contender.path)).await?;
+    Ok(node.map(|(data, stat)| {
+        let fencing_token = stat.czxid.cast_unsigned();
+        let foreign = HolderInfo { fencing_token, ..HolderInfo::foreign(None, FOREIGN_NOTE) };
+        let Some(record) = Record::decode(&data) else { return foreign };
+        let mode = LockMode::decode(&record.mode).unwrap_or(contender.mode);
+        let (store_ttl, (client_info, owner)) = (record.session_ttl, record.client.into_parts());
+        let remaining_ttl = store_ttl.saturating_sub(record.lock_delay);
+        HolderInfo { mode, remaining_ttl, store_ttl, owner, client_info, ..foreign }
+    }))
+}
+
+impl WaitForGraph for ZooKeeperStore {
+    fn edges(&self, owner: Owner) -> BoxFuture<'_, Result<Vec<WaitEdge>>> {
+        Box::pin(async move {
+            let connection = self.synced_connection().await?;
+            let index = connection.children(&self.url.waits_path(owner)).await?;
+            let edges = try_join_all(index.into_iter().map(|entry| self.edge(&connection, entry)));
+            Ok(edges.await?.into_iter().flatten().collect())
+        })
+    }
+}

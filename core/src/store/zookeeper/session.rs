@@ -1,0 +1,180 @@
+//! Sessions, which own a client's ephemeral nodes.
+//!
+//! A session's timeout is fixed, so locks share a session if their ttls round up to the same second.
+//! `zookeeper-client` pings a session for as long as it is open. A session is therefore closed once
+//! it has been unused for its timeout, which is after the deadlines of all its leases.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+
+use super::connection::Connection;
+use super::error::unavailable;
+use super::store::ZooKeeperStore;
+use crate::options::{DEFAULT_TTL, REQUEST_TIMEOUT, lock_delay};
+use crate::runtime::timeout_at;
+use crate::store::session::{Task, spawn_shared};
+use crate::store::{LeaseRef, lease_deadline};
+use crate::sys::{BootTime, Env, lock};
+use crate::{Error, ErrorKind, LostReason, Result};
+
+/// The part of a session's timeout that no lease relies on.
+///
+/// The leader expires sessions, but a follower reports their activity only every half tick, which is
+/// 1 s by default. If the follower fails first, the leader counts from an earlier ping, which can be
+/// another second older.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
+/// The protocol has 31 bits for the timeout in milliseconds.
+const MAX_TIMEOUT_SECONDS: u64 = i32::MAX as u64 / 1000;
+
+/// The sessions by their requested timeout in seconds, or `None` once the store is closed.
+pub(super) type Sessions = Mutex<Option<HashMap<u64, Task<Arc<Session>>>>>;
+
+/// One ZooKeeper session.
+pub(super) struct Session {
+    /// How long ZooKeeper certainly keeps the session after a refresh.
+    pub(super) ttl: Duration,
+    env: Env,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// `None` once the session has ended.
+    connection: Option<Connection>,
+    used_at: BootTime,
+    /// When the last acknowledged write was sent.
+    refreshed_at: BootTime,
+}
+
+impl Session {
+    /// Returns the connection and postpones its closing, or returns `None` if the session has ended.
+    pub(super) fn connection(&self) -> Option<Connection> {
+        let mut state = lock(&self.state);
+        state.used_at = self.env.now();
+        state.connection.clone().filter(|it| !it.client.state().is_terminated())
+    }
+
+    /// Commits a write, so that leases can count from now. Returns false if the session has ended.
+    pub(super) async fn refresh(&self) -> Result<bool> {
+        let sent = self.env.now();
+        let Some(connection) = self.connection() else { return Ok(false) };
+        match connection.barrier().await {
+            Err(_) if connection.client.state().is_terminated() => return Ok(false),
+            result => result?,
+        }
+        self.record_write(sent);
+        Ok(true)
+    }
+
+    /// Records that a write was committed. `sent` must precede the call that returned its connection.
+    pub(super) fn record_write(&self, sent: BootTime) {
+        let mut state = lock(&self.state);
+        state.refreshed_at = state.refreshed_at.max(sent);
+    }
+
+    pub(super) fn refreshed_at(&self) -> BootTime {
+        lock(&self.state).refreshed_at
+    }
+
+    /// Returns the deadline that the last refresh gives to a lease on this session.
+    pub(super) fn deadline(&self, lock_delay: Duration) -> BootTime {
+        lease_deadline(self.refreshed_at(), self.ttl.saturating_sub(lock_delay))
+    }
+
+    /// Checks that the session can carry `lease`. Renewals make up for a shorter timeout, as long as
+    /// the lock-delay leaves half of it.
+    pub(super) fn ensure_covers(&self, lease: &LeaseRef, auto_renew: bool) -> Result<()> {
+        let LeaseRef { name, ttl, lock_delay, .. } = lease;
+        if *ttl + *lock_delay <= self.ttl || (auto_renew && 2 * *lock_delay <= self.ttl) {
+            return Ok(());
+        }
+        let message = format!(
+            "a ttl of {ttl:?} needs a ZooKeeper session timeout of {}s, but the session of lock {name} \
+             has {:?}: acquire the lock with a shorter ttl and automatic renewal, or with its longest \
+             ttl after raising the servers' maxSessionTimeout",
+            timeout_seconds(*ttl + *lock_delay),
+            self.ttl + EXPIRY_MARGIN,
+        );
+        Err(Error::new(ErrorKind::Unsupported, message))
+    }
+
+    /// Closes the session, which deletes its nodes.
+    pub(super) fn close(&self) {
+        let _connection = lock(&self.state).connection.take();
+    }
+
+    /// Returns when to check again, or closes the session if it has ended or been unused for too long.
+    fn close_if_unused(&self) -> Option<BootTime> {
+        let mut state = lock(&self.state);
+        let until = state.used_at + self.ttl + EXPIRY_MARGIN;
+        state.connection.take_if(|it| it.client.state().is_terminated() || until <= self.env.now());
+        state.connection.as_ref().map(|_| until)
+    }
+}
+
+fn timeout_seconds(ttl: Duration) -> u64 {
+    let timeout = ttl + EXPIRY_MARGIN;
+    timeout.as_secs() + u64::from(timeout.subsec_nanos() > 0)
+}
+
+impl ZooKeeperStore {
+    /// Returns a session that was requested to last for `ttl`.
+    pub(super) async fn session_for(&self, ttl: Duration) -> Result<Arc<Session>> {
+        let session = self.shared_session(timeout_seconds(ttl).min(MAX_TIMEOUT_SECONDS))?;
+        let session = timeout_at(&self.env, self.env.now() + REQUEST_TIMEOUT, session).await;
+        session.ok_or_else(|| unavailable(&self.url, "did not respond"))?
+    }
+
+    /// Returns a connection for requests that create no ephemeral node.
+    pub(super) async fn connection(&self) -> Result<Connection> {
+        let session = self.session_for(DEFAULT_TTL + lock_delay(DEFAULT_TTL)).await?;
+        session.connection().ok_or_else(|| unavailable(&self.url, "ended the session"))
+    }
+
+    fn shared_session(&self, seconds: u64) -> Result<Task<Arc<Session>>> {
+        let mut sessions = lock(&self.sessions);
+        let sessions = sessions.as_mut().ok_or_else(Error::closed)?;
+        // The task may have completed after its callers had given up.
+        let is_usable = |task: &&Task<Arc<Session>>| {
+            let result = (*task).clone().now_or_never();
+            result.is_none_or(|result| result.is_ok_and(|session| session.connection().is_some()))
+        };
+        if let Some(task) = sessions.get(&seconds).filter(is_usable) {
+            return Ok(task.clone());
+        }
+        let open = self.open_session(Duration::from_secs(seconds));
+        let task = spawn_shared(open, |task| self.env.spawn(task));
+        sessions.insert(seconds, task.clone());
+        Ok(task)
+    }
+
+    /// Creates a session, and a task that closes it and then reports the loss of its leases.
+    fn open_session(
+        &self,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Arc<Session>>> + use<> {
+        let (url, env) = (Arc::clone(&self.url), self.env.clone());
+        let (attempts, listener) = (Arc::clone(&self.attempts), self.listener.get().cloned());
+        async move {
+            let connection = Connection::open(url, env.clone(), timeout).await?;
+            let ttl = connection.client.session_timeout().saturating_sub(EXPIRY_MARGIN);
+            let mut states = connection.client.state_watcher();
+            let (used_at, refreshed_at) = (env.now(), BootTime::default());
+            let state = Mutex::new(State { connection: Some(connection), used_at, refreshed_at });
+            let session = Arc::new(Session { ttl, env: env.clone(), state });
+            let watched = Arc::clone(&session);
+            env.spawn(Box::pin(async move {
+                while let Some(until) = watched.close_if_unused() {
+                    timeout_at(&watched.env, until, states.changed()).await;
+                }
+                let lost = attempts.select(|attempt| Arc::ptr_eq(&attempt.session, &watched));
+                if let Some(listener) = listener.as_ref().and_then(Weak::upgrade) {
+                    listener.on_lease_lost(&lost, LostReason::SessionExpired);
+                }
+            }));
+            Ok(session)
+        }
+    }
+}

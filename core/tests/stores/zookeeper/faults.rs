@@ -1,0 +1,117 @@
+//! Failures of servers and of the network.
+
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use leasehold::{Client, ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
+use leasehold_testkit::server::ZooKeeperEnsemble;
+
+use super::await_waiters;
+use crate::deployment::Deployment;
+use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, connect, eventually, is_busy};
+
+/// Long enough for an election on a loaded machine.
+const FAILOVER_TTL: Duration = Duration::from_secs(40);
+/// The start of a contender's node name.
+const CONTENDER: &str = "_c_";
+
+/// Returns a client behind a proxy to the first server, and a lease that keeps its session open.
+fn behind_proxy(servers: &ZooKeeperEnsemble, name: &str) -> (Proxy, Client, Lease) {
+    let proxy = Proxy::start(servers.addresses()[0]);
+    let client = connect(&servers.url_with(&proxy.address().to_string()));
+    let lease = read(&client, name);
+    (proxy, client, lease)
+}
+
+fn read(client: &Client, name: &str) -> Lease {
+    client.rwlock(name).read().ttl(FAILOVER_TTL).wait(TIMEOUT).acquire_blocking().expect("granted")
+}
+
+/// Returns the numbers of holders and waiters.
+fn contenders(client: &Client, name: &str) -> (u64, u64) {
+    let lock = block_on(client.inspect(name)).expect("a snapshot");
+    (lock.holder_count, lock.waiter_count)
+}
+
+/// The first reader keeps the lock's container, so that the create whose response is lost succeeds.
+pub(super) fn lost_create_response_leaves_one_node(servers: &ZooKeeperEnsemble) {
+    let (proxy, client, _first) = behind_proxy(servers, "lost");
+    let trigger = proxy.add_trigger(Direction::ToServer, CONTENDER, Action::DropReply, 1);
+    let second = read(&client, "lost");
+    assert_eq!((proxy.stats().fired(trigger), contenders(&client, "lost")), (1, (2, 0)));
+    assert_eq!(block_on(second.release()), ReleaseStatus::Released);
+    assert_eq!(contenders(&client, "lost"), (1, 0));
+}
+
+pub(super) fn cancelled_attempt_without_a_response_leaves_no_node(servers: &ZooKeeperEnsemble) {
+    let (proxy, client, reader) = behind_proxy(servers, "cancelled");
+    let observer = connect(&servers.url());
+    proxy.set(Selector::All, Direction::ToClient, Fault::BlackHole);
+    let mut writer = Box::pin(client.lock("cancelled").ttl(FAILOVER_TTL).acquire());
+    eventually("the node is created", || {
+        assert!(writer.as_mut().now_or_never().is_none());
+        contenders(&observer, "cancelled") == (1, 1)
+    });
+    drop(writer);
+    proxy.heal();
+    await_waiters(&observer, "cancelled", 0);
+    block_on(reader.extend(FAILOVER_TTL)).expect("the session is still open");
+}
+
+pub(super) fn waiter_reports_an_outage_instead_of_a_busy_lock(servers: &ZooKeeperEnsemble) {
+    let (proxy, client, _reader) = behind_proxy(servers, "outage");
+    let observer = connect(&servers.url());
+    let writer = client.lock("outage").ttl(FAILOVER_TTL).wait(TTL);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| writer.acquire_blocking().expect_err("an outage"));
+        await_waiters(&observer, "outage", 1);
+        proxy.set_all(Fault::BlackHole);
+        assert_eq!(writer.join().expect("no panic").kind(), ErrorKind::StoreUnavailable);
+    });
+}
+
+pub(super) fn late_create_on_the_old_server_is_rejected(servers: &ZooKeeperEnsemble) {
+    let (proxy, client, _first) = behind_proxy(servers, "late");
+    let trigger = proxy.add_trigger(Direction::ToServer, CONTENDER, Action::Hold, 1);
+    proxy.set_target(servers.addresses()[1]);
+    block_on(read(&client, "late").release());
+    assert_eq!(proxy.stats().fired(trigger), 1);
+    proxy.heal();
+    proxy.wait_for(|stats| stats.open() <= 1);
+    // A write through the old server is ordered after the late request.
+    let observer = connect(&servers.url_with(&servers.addresses()[0].to_string()));
+    block_on(observer.ping()).expect("a response");
+    assert_eq!(contenders(&observer, "late"), (1, 0));
+}
+
+pub(super) fn leases_survive_a_killed_leader_but_not_a_lost_quorum(servers: &ZooKeeperEnsemble) {
+    let [holder, waiter] = [(); 2].map(|()| connect(&servers.url()));
+    let lease = acquire(&holder, "x", FAILOVER_TTL);
+    let first_leader = servers.leader().expect("a leader");
+    std::thread::scope(|scope| {
+        let waiters = [1, 2].map(|count| {
+            let thread = scope.spawn(|| acquire(&waiter, "x", FAILOVER_TTL).fencing_token());
+            await_waiters(&holder, "x", count);
+            thread
+        });
+        servers.kill(first_leader);
+        eventually("the lease is renewed", || block_on(lease.extend(FAILOVER_TTL)).is_ok());
+        let new_token = acquire(&holder, "y", FAILOVER_TTL).fencing_token();
+        assert!(is_busy(&holder, "x") && waiters.iter().all(|thread| !thread.is_finished()));
+        block_on(lease.release());
+        // A waiter that had queued again would have a token from the new leader's epoch.
+        let [first, second] = waiters.map(|thread| thread.join().expect("granted"));
+        assert!(lease.fencing_token() < first && first < second);
+        assert!(second >> 32 < new_token >> 32, "{second:x} {new_token:x}");
+    });
+
+    // The remaining server is the leader, which still answers reads until it notices.
+    let lease = acquire(&holder, "z", SHORT_TTL);
+    let leader = servers.leader().expect("a leader");
+    servers.kill(3 - first_leader - leader);
+    assert!(block_on(lease.extend(SHORT_TTL)).is_err());
+    assert_eq!(block_on(lease.lost()), LostReason::StoreUnreachable);
+    servers.restart_killed();
+    assert!(acquire(&holder, "z", TTL).fencing_token() > lease.fencing_token());
+}
