@@ -136,6 +136,7 @@ soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
 soak-rust: servers peers test-build ## Run the Rust tests, except the model tests, with full matrices and iteration counts
 	cargo build --release --workspace $(FEATURES) --bins
 	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace $(FEATURES) --no-fail-fast --test '*' -- --skip model:: $(ARGS)
+	cargo test -p leasehold --features zookeeper-tls --test stores -- zookeeper::tls
 
 soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
 	cargo test --release --workspace $(FEATURES) --test api -- --show-output model:: $(ARGS)
