@@ -136,6 +136,7 @@ soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
 soak-rust: servers peers test-build ## Run the Rust tests, except the model tests, with full matrices and iteration counts
 	cargo build --release --workspace $(FEATURES) --bins
 	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release --workspace $(FEATURES) --no-fail-fast --test '*' -- --skip model:: $(ARGS)
+	cargo test -p leasehold --features zookeeper-tls --test stores -- zookeeper::tls
 
 soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
 	cargo test --release --workspace $(FEATURES) --test api -- --show-output model:: $(ARGS)
@@ -258,7 +259,7 @@ build-swift: preflight $(VENV)/ready ## Build the Swift package
 # The suites of `make test` and the steps of `make check`. Each is one row of the final summary.
 
 # If a server is unavailable, its tests are ignored, unless REQUIRE lists it.
-SERVERS := redis valkey redis6 redis8 valkey9 etcd postgresql pgbouncer mariadb mysql
+SERVERS := redis valkey redis6 redis8 valkey9 etcd zookeeper postgresql pgbouncer mariadb mysql
 .PHONY: servers
 servers: ## Download the servers that tests run against
 	@code=0; for server in $(SERVERS); do \
@@ -369,7 +370,7 @@ check-lints: preflight-check $(VENV)/ready
 
 .PHONY: check-features
 check-features: preflight-check $(VENV)/ready
-	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd postgres mysql manager; do (set -x; \
+	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd zookeeper postgres mysql manager; do (set -x; \
 	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done'
 
 .PHONY: check-docs

@@ -147,6 +147,13 @@ async fn raw_mysql(job: &Job<'_>) -> Result<f64> {
 /// The least that a lock on ZooKeeper must send. It has no fencing token or queue.
 async fn raw_zookeeper(job: &Job<'_>) -> Result<f64> {
     use zookeeper_client::{Acls, Client, CreateMode};
+    struct Spawner;
+    impl spawns_core::Spawn for Spawner {
+        fn spawn(&self, task: spawns_core::Task) {
+            tokio::spawn(Box::into_pin(task.future));
+        }
+    }
+    let _scope = spawns_core::enter(&Spawner);
     let client = Client::connect(hosts(job)).await?;
     let ephemeral = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
     measure(job, async |name| {

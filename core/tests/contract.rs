@@ -101,6 +101,8 @@ fn main() {
     universal.sort_by(|a, b| a.name().cmp(b.name()));
     all.extend(universal);
     all.extend(REDLOCK_CASES.map(redlock));
+    #[cfg(feature = "zookeeper")]
+    all.extend(UNIVERSAL_CASES.iter().filter_map(on_zookeeper));
     all.push(Trial::test("stores_declare_expected_capabilities", check_capabilities));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
@@ -169,6 +171,16 @@ fn redlock(name: &'static str) -> Trial {
         let servers = (0..3).map(|_| RedisServer::start(&RedisSetup::new(ServerKind::Redis)));
         completion("redis", servers.collect::<Result<_, _>>().map(run))
     })
+}
+
+/// Returns the trial of a universal case, if ZooKeeper supports it. `tests/stores/zookeeper` checks
+/// that the rest is rejected.
+#[cfg(feature = "zookeeper")]
+fn on_zookeeper(&(name, case): &UniversalCase) -> Option<Trial> {
+    let unsupported = ["atomic_batch_", "renewal_can_increase_ttl", "transfer_"];
+    let run = move || leasehold_testkit::server::on_zookeeper(case);
+    let trial = Trial::ignorable_test(format!("zookeeper::universal::{name}"), run);
+    (!unsupported.iter().any(|prefix| name.starts_with(prefix))).then_some(trial)
 }
 
 /// Checks each store's capabilities. Cases for unsupported features pass trivially, so the rest of

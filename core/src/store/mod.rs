@@ -1,7 +1,7 @@
 //! The [`Store`] trait and its implementations.
 //!
 //! Memory, Redis and the SQL databases keep a queue of waiters and share the [`queue`] protocol.
-//! etcd orders waiters by revision and keeps locks alive through sessions.
+//! etcd and ZooKeeper order waiters by creation and keep locks alive through sessions.
 
 mod availability;
 mod capabilities;
@@ -17,7 +17,7 @@ mod open;
 pub mod queue;
 pub mod redis;
 pub mod redlock;
-#[cfg(feature = "etcd")]
+#[cfg(any(feature = "etcd", feature = "zookeeper"))]
 mod session;
 pub mod sql;
 #[cfg(feature = "sqlite")]
@@ -25,6 +25,7 @@ pub mod sqlite;
 mod types;
 mod url;
 mod wait_graph;
+pub mod zookeeper;
 
 use std::fmt;
 use std::sync::Weak;

@@ -33,9 +33,6 @@ fn invalid_url_error_names_the_invalid_part() {
         ("etcd://", InvalidInput, "host"),
         ("redis://localhost/db", InvalidInput, "database"),
         ("rediss://localhost?timeout=1", InvalidInput, "timeout"),
-        ("postgres://localhost/db", Unsupported, "postgres"),
-        ("mysql://localhost/db", Unsupported, "mysql"),
-        ("zookeeper://localhost", Unsupported, "zookeeper"),
     ];
     for (url, kind, expected) in table {
         let error = Client::connect(url).expect_err(url);

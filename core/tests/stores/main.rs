@@ -14,6 +14,8 @@ mod redlock;
 mod shared;
 mod sql;
 mod support;
+#[cfg(feature = "zookeeper")]
+mod zookeeper;
 
 use std::process::ExitCode;
 
@@ -32,6 +34,8 @@ fn main() -> ExitCode {
         sql::trials(),
         doctor::trials(),
         redlock::trials(),
+        #[cfg(feature = "zookeeper")]
+        zookeeper::trials(),
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);

@@ -16,6 +16,7 @@ mod sql;
 mod sql_connection;
 mod trial;
 mod unprivileged;
+mod zookeeper;
 
 pub use self::redis::RedisServer;
 pub use etcd::{EtcdCluster, EtcdSetup, on_etcd, on_own_etcd};
@@ -26,3 +27,4 @@ pub use shared::Shared;
 pub use sql::{SqlKind, SqlServer};
 pub use sql_connection::SqlConnection;
 pub use trial::{SharedSqlServer, completion, on_redis};
+pub use zookeeper::{ZooKeeperEnsemble, ZooKeeperSetup, on_zookeeper};

@@ -124,7 +124,6 @@ fn toml_errors_include_location() {
         ("", "stores.main.url = 5", InvalidInput, &["line 1", "integer `5`", "expected a string"]),
         ("", "stores.main.uri = \"memory://\"", InvalidInput, &["unknown field `uri`", "`url`"]),
         ("", "stores.main.url = \"nonsense://x\"", InvalidInput, &["store \"main\"", "nonsense"]),
-        ("", "stores.main.url = \"zookeeper://x\"", Unsupported, &["store \"main\"", "zookeeper"]),
         (ONE_STORE, "sotres = 1", InvalidInput, &["line 2, column 1", "unknown field `sotres`"]),
         (ONE_STORE, "[defaults]\nttl = \"1 parsec\"", InvalidInput, &["line 3", "1 parsec", "30s"]),
         (ONE_STORE, "[defaults]\nttl = -1", InvalidInput, &["line 3", "-1"]),
