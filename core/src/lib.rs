@@ -28,6 +28,7 @@ pub mod manager;
 mod name;
 mod observability;
 pub mod options;
+mod outage_policy;
 mod owner;
 mod recipes;
 pub mod runtime;
@@ -49,6 +50,7 @@ pub use name::Name;
 pub use observability::AuditFile;
 pub use observability::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
 pub use options::{LockOptions, WaitTimeout};
+pub use outage_policy::{OnUnavailable, RetryPolicy};
 pub use owner::{ClientInfo, Owner};
 pub use recipes::{
     AdaptiveTtl, BarrierGuard, Batcher, Campaign, CountDownLatch, DoubleBarrier, Election, Leader,

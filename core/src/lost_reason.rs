@@ -23,11 +23,13 @@ pub enum LostReason {
     Forked,
     /// The client was shut down.
     Shutdown,
+    /// The lease was [degraded](crate::Lease::is_degraded), and the store is available again.
+    StoreRecovered,
 }
 
 impl LostReason {
     /// All reasons, in declaration order.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Expired,
         Self::Revoked,
         Self::Superseded,
@@ -36,6 +38,7 @@ impl LostReason {
         Self::MaxHold,
         Self::Forked,
         Self::Shutdown,
+        Self::StoreRecovered,
     ];
 
     /// Returns the stable code, which is the same in every language.
@@ -50,6 +53,7 @@ impl LostReason {
             Self::MaxHold => "max_hold",
             Self::Forked => "forked",
             Self::Shutdown => "shutdown",
+            Self::StoreRecovered => "store_recovered",
         }
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::sys::{BootTime, Env};
-use crate::{ClientInfo, Error, Owner, Result};
+use crate::{ClientInfo, Error, OnUnavailable, Owner, Result};
 
 /// The minimum ttl. The safety margins for clock error would use up a shorter lease.
 pub const MIN_TTL: Duration = Duration::from_millis(10);
@@ -98,6 +98,8 @@ pub struct LockOptions {
     /// fencing tokens from its clock. Otherwise acquiring fails with
     /// [`Unsupported`](crate::ErrorKind::Unsupported).
     pub fair: bool,
+    /// What an acquire does while the store is unavailable. Default: it waits.
+    pub on_unavailable: OnUnavailable,
 }
 
 impl Default for LockOptions {
@@ -114,6 +116,7 @@ impl Default for LockOptions {
             deadlock_priority: None,
             max_queue: DEFAULT_MAX_WAITERS,
             fair: true,
+            on_unavailable: OnUnavailable::Wait,
         }
     }
 }

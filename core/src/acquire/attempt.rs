@@ -3,7 +3,7 @@
 
 use std::ops::Deref;
 use std::slice::from_ref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +21,7 @@ use crate::store::{
 };
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::{AttemptGuard, LeaseState};
-use crate::{DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, Result};
+use crate::{DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, OnUnavailable, Result};
 
 /// A validated description of the lock to acquire.
 #[derive(Clone)]
@@ -38,6 +38,8 @@ pub(crate) struct Acquirer {
     pub(super) deadlocks: DeadlockCounters,
     /// Permits to look up the holder for a timeout error.
     pub(super) lookups: Semaphore,
+    /// Grants degraded leases. Created for the first one.
+    pub(super) local: OnceLock<Arc<Self>>,
 }
 
 impl Acquirer {
@@ -48,6 +50,7 @@ impl Acquirer {
             cohorts: Arc::default(),
             deadlocks,
             lookups: Semaphore::new(MAX_CONCURRENT_LOOKUPS),
+            local: OnceLock::new(),
         }
     }
 
@@ -81,7 +84,9 @@ impl Attempt {
     pub(crate) async fn acquire(&self, spec: &LockSpec) -> Result<Option<Lease>> {
         let env = &self.runtime.env;
         let deadline = spec.options.wait.until(env);
-        self.await_cleanup(&spec.name, deadline).await;
+        if spec.options.on_unavailable == OnUnavailable::Wait || !self.breaker.is_open() {
+            self.await_cleanup(&spec.name, deadline).await;
+        }
         let result = self.until_shutdown(Box::pin(self.acquire_until(spec, deadline))).await;
         if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Timeout) {
             return Err(self.timeout_error(&spec.name, spec.options.wait).await);
@@ -104,14 +109,15 @@ impl Attempt {
         if let Some(owner) = options.owner.filter(|_| *mode == LockMode::Exclusive) {
             let (env, waits) = (&self.runtime.env, options.wait != WaitTimeout::NoWait);
             let until = if waits { deadline } else { env.now() };
-            match self.reentrancy.enter(env, name, owner, until).await {
+            let accepts_degraded = options.on_unavailable == OnUnavailable::Local;
+            match self.reentrancy.enter(env, name, owner, accepts_degraded, until).await {
                 EnterResult::Again(state) => return Ok(Some(Lease::new(state, self))),
                 EnterResult::First(guard) => first_acquire = Some(guard),
                 EnterResult::TimedOut if waits => return Err(self.wait_expired(name)),
                 EnterResult::TimedOut => return Ok(None),
             }
         }
-        let Some(state) = self.acquire_from_store(spec, deadline, 1).await? else {
+        let Some(state) = self.acquire_with_policy(spec, deadline, 1).await? else {
             return Ok(None);
         };
         if let Some(guard) = first_acquire {
@@ -133,7 +139,9 @@ impl Attempt {
         loop {
             let request = self.new_request(spec, token_count);
             let guard = self.track(from_ref(&request))?;
-            let mut grant = match self.send_with_retry(&request, deadline, &guard).await {
+            let retry = self.retry(request.wait.map(|_| deadline));
+            let retry = retry.subject_to(spec.options.on_unavailable);
+            let mut grant = match self.send_with_retry(&request, deadline, retry, &guard).await {
                 Ok(Some(grant)) => grant,
                 Ok(None) => return Ok(None),
                 Err(error) if error.kind() == ErrorKind::Cancelled => continue,
@@ -144,7 +152,7 @@ impl Attempt {
                     // The watchdog must notice soon if a local hand-off is never accepted.
                     grant.renew_by = grant.renew_by.min(env.now() + HANDOFF_TTL / 3);
                 }
-                let state = self.register(spec, &request, &grant);
+                let state = self.register(LeaseRef::of(&request), &grant, &spec.options);
                 // Disarmed afterwards, so that a shutdown finds it in one of the two places.
                 if !guard.disarm() {
                     self.runtime.watchdog.lose(&state, LostReason::Shutdown);
@@ -171,9 +179,9 @@ impl Attempt {
         &self,
         request: &AcquireRequest,
         deadline: BootTime,
+        mut retry: Retry,
         guard: &AttemptGuard,
     ) -> Result<Option<Grant>> {
-        let mut retry = Retry::new(&self.runtime.env, request.wait.map(|_| deadline));
         let (wait, mut in_doubt) = (Wait::until(deadline), false);
         loop {
             let result = match request.wait {
@@ -263,13 +271,17 @@ impl Attempt {
         self.attempts.track(requests.iter().map(LeaseRef::of).collect(), &self.shutdown)
     }
 
+    /// Passes a granted lease to the watchdog, and ends the client's degraded leases.
     pub(super) fn register(
         &self,
-        spec: &LockSpec,
-        request: &AcquireRequest,
+        lease: LeaseRef,
         grant: &Grant,
+        options: &LockOptions,
     ) -> Arc<LeaseState> {
-        self.runtime.watchdog.register(&self.store, LeaseRef::of(request), grant, &spec.options)
+        let state = self.runtime.watchdog.register(&self.store, lease, grant, options);
+        // In this order, a concurrent degraded acquire either finds the lease or is ended.
+        self.breaker.close(LostReason::StoreRecovered);
+        state
     }
 }
 

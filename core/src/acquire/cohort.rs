@@ -159,7 +159,7 @@ pub(super) async fn acquire(
                 Some(_) => return Err(Error::closed()),
             },
         };
-        let state = attempt.acquire_from_store(spec, deadline, guard.token_count).await?;
+        let state = attempt.acquire_with_policy(spec, deadline, guard.token_count).await?;
         return Ok(state.map(|state| guard.granted(state, attempt)));
     }
 }

@@ -1,13 +1,15 @@
-//! The client side of acquiring locks: retries, reentrancy, cohorts, multi-locks and deadlock
-//! detection. How an attempt waits is up to the store.
+//! The client side of acquiring locks: retries, outage policies, reentrancy, cohorts, multi-locks
+//! and deadlock detection. How an attempt waits is up to the store.
 
 mod attempt;
 mod cohort;
 mod deadlock;
 mod multi;
+mod outage;
 mod resume;
 mod timeout;
 
 pub(crate) use attempt::{Acquirer, Attempt, LockSpec};
 pub(crate) use cohort::unsupported;
 pub use deadlock::DeadlockStats;
+pub(crate) use outage::local_unsupported;

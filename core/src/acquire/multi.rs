@@ -13,10 +13,10 @@ use super::cohort::unsupported;
 use crate::lease::release_together;
 use crate::options::{REQUEST_TIMEOUT, WaitTimeout};
 use crate::runtime::timeout_at;
-use crate::store::{AcquireRequest, BatchMode, Grant, Retry, TryAcquire};
+use crate::store::{AcquireRequest, BatchMode, Grant, LeaseRef, TryAcquire};
 use crate::sys::BootTime;
 use crate::watchdog::{AttemptGuard, MAX_FLUSH_WAIT};
-use crate::{Error, ErrorKind, Lease, LostReason, Result};
+use crate::{Error, ErrorKind, Lease, LostReason, OnUnavailable, Result};
 
 /// The result of an atomic batch.
 enum BatchOutcome {
@@ -321,11 +321,25 @@ impl Attempt {
         Ok(BatchOutcome::Busy(busy.unwrap_or(0)))
     }
 
-    /// Sends one batch. If the call waits, an outage is retried until its deadline.
+    /// Sends one batch. It waits out an outage unless one of its locks has the policy to fail.
     async fn send_batch(
         &self,
         specs: &[LockSpec],
         mode: BatchMode,
+        budget: Budget,
+    ) -> Result<BatchResponse> {
+        let fails = specs.iter().find(|it| it.options.on_unavailable == OnUnavailable::Fail);
+        let LockSpec { name, options, .. } = fails.unwrap_or(&specs[0]);
+        let send =
+            Box::pin(self.send_batch_with_retry(specs, mode, options.on_unavailable, budget));
+        self.fail_fast(options.on_unavailable, name, send).await
+    }
+
+    async fn send_batch_with_retry(
+        &self,
+        specs: &[LockSpec],
+        mode: BatchMode,
+        policy: OnUnavailable,
         budget: Budget,
     ) -> Result<BatchResponse> {
         let (env, availability) = (&self.runtime.env, self.store.availability());
@@ -337,7 +351,7 @@ impl Attempt {
         let requests: Vec<_> = specs.iter().map(request).collect();
         let guard = self.track(&requests)?;
         let (name, retry_until) = (&specs[0].name, budget.waits().then_some(budget.deadline));
-        let (mut retry, mut in_doubt) = (Retry::new(env, retry_until), false);
+        let (mut retry, mut in_doubt) = (self.retry(retry_until).subject_to(policy), false);
         loop {
             let timeout =
                 retry_until.map_or(REQUEST_TIMEOUT, |it| availability.response_timeout(it));
@@ -373,7 +387,7 @@ impl Attempt {
             return Err(expired_grant_error(&spec.name));
         }
         let grant = Grant { in_doubt: in_doubt || grant.in_doubt, ..grant };
-        Ok(Lease::new(self.register(spec, request, &grant), self))
+        Ok(Lease::new(self.register(LeaseRef::of(request), &grant, &spec.options), self))
     }
 
     /// Disarms the `selected` attempts. If a shutdown has released them, `leases` are lost.

@@ -32,7 +32,7 @@ impl Attempt {
         if grant.valid_until <= env.now() {
             return Err(expired_grant_error(name));
         }
-        let state = self.runtime.watchdog.register(&self.store, request.to, &grant, &options);
+        let state = self.register(request.to, &grant, &options);
         if !guard.disarm() {
             self.runtime.watchdog.lose(&state, LostReason::Shutdown);
             return Err(Error::closed());

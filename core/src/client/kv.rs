@@ -70,7 +70,7 @@ impl KvClient {
 
     /// Returns fresh retry state for one operation.
     pub(crate) fn retry(&self) -> KvRetry {
-        let backoff = Retry::new(&self.runtime.env, Some(self.deadline()));
+        let backoff = self.context.retry(Some(self.deadline()));
         KvRetry { backoff, outage: OutageTimer::default() }
     }
 

@@ -21,7 +21,10 @@ use crate::store::{
 use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};
 use crate::watchdog::Runtime;
-use crate::{ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, Name, Owner, Result};
+use crate::{
+    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, LostReason, Name, Owner,
+    Result, RetryPolicy,
+};
 
 pub(crate) use kv::{KvClient, UpdateAction};
 
@@ -43,6 +46,7 @@ struct Shared {
     runtime: Option<Arc<Runtime>>,
     redis_transport: Option<Arc<dyn TransportFactory>>,
     deadlock_search_depth: u32,
+    retry: RetryPolicy,
     /// Per-process state. The `Once` subscribes to the store after initialization, so that a thread
     /// that loses the race to initialize this field does not subscribe.
     process: ForkSafeOnce<(Arc<Acquirer>, Once)>,
@@ -75,6 +79,8 @@ pub struct ClientOptions {
     /// searches are counted in [`DeadlockStats`], and the first is logged. Clients that share locks
     /// should use the same depth.
     pub deadlock_search_depth: Option<u32>,
+    /// The delays between retries, and the settings of the circuit breaker.
+    pub retry: RetryPolicy,
 }
 
 impl Client {
@@ -135,6 +141,8 @@ impl Client {
 
     fn from_source(source: Source, options: ClientOptions) -> Result<Self> {
         options.defaults.validate()?;
+        options.defaults.on_unavailable.validate_as_default()?;
+        options.retry.validate()?;
         let deadlock_search_depth =
             validate_depth(options.deadlock_search_depth.unwrap_or(DEFAULT_DEADLOCK_SEARCH_DEPTH))?;
         Ok(Self {
@@ -146,6 +154,7 @@ impl Client {
                 runtime: options.runtime,
                 redis_transport: options.redis_transport,
                 deadlock_search_depth,
+                retry: options.retry,
                 process: ForkSafeOnce::new(),
                 closed: AtomicBool::new(false),
             }),
@@ -342,6 +351,7 @@ impl Client {
         self.shared.closed.store(true, Ordering::SeqCst);
         let Some(context) = self.opened() else { return true };
         let deadline = context.runtime.env.now() + timeout;
+        context.breaker.close(LostReason::Shutdown);
         let done = context.runtime.end(timeout, Some(&context.store), true).await;
         // Otherwise the remaining releases continue in the background, and need the store.
         if done {
@@ -410,7 +420,8 @@ impl Client {
             }
             Source::Custom(store) => Arc::clone(store),
         };
-        let context = Arc::new(ClientContext::new(runtime, store, self.shared.language.clone()));
+        let language = self.shared.language.clone();
+        let context = Arc::new(ClientContext::new(runtime, store, language, self.shared.retry));
         Ok(Arc::new(Acquirer::new(context, self.shared.deadlock_search_depth)))
     }
 }

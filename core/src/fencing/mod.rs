@@ -26,8 +26,8 @@ use crate::{Error, Result};
 /// statements from [`sql`].
 ///
 /// # Errors
-/// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the token is 0 or above 2^53 − 1. Every
-/// lease of a store without fencing tokens (Redis with `lua=no`) has token 0, so accepting it would
+/// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the token is 0 or above 2^53 − 1. A lease
+/// without a token (a degraded one, or one from Redis with `lua=no`) reports 0, so accepting it would
 /// protect nothing. A token above the maximum would block all later holders.
 pub fn validate_token(fencing_token: u64) -> Result<u64> {
     match fencing_token {

@@ -8,8 +8,8 @@ use crate::options::REQUEST_TIMEOUT;
 use crate::owner::ProcessInfo;
 use crate::store::{Grant, KvWatchers, Retry, Store, StoreListener, TransferRequest};
 use crate::sys::{AttemptId, BootTime};
-use crate::watchdog::{AttemptTracker, Runtime};
-use crate::{Error, LostReason, Name, Result};
+use crate::watchdog::{AttemptTracker, CircuitBreaker, Runtime};
+use crate::{Error, LostReason, Name, Result, RetryPolicy};
 
 /// One client's store and bookkeeping. A forked child creates its own.
 pub(crate) struct ClientContext {
@@ -19,19 +19,34 @@ pub(crate) struct ClientContext {
     pub(crate) attempts: Arc<AttemptTracker>,
     pub(crate) reentrancy: ReentrancyTable,
     pub(crate) kv_watchers: KvWatchers,
+    pub(crate) retry_policy: RetryPolicy,
+    pub(crate) breaker: Arc<CircuitBreaker>,
 }
 
 impl ClientContext {
-    pub(crate) fn new(runtime: Arc<Runtime>, store: Arc<dyn Store>, language: String) -> Self {
+    pub(crate) fn new(
+        runtime: Arc<Runtime>,
+        store: Arc<dyn Store>,
+        language: String,
+        retry_policy: RetryPolicy,
+    ) -> Self {
+        let breaker = CircuitBreaker::new(Arc::clone(&runtime), Arc::clone(&store), retry_policy);
         let (host, pid) = runtime.env.process();
         Self {
             process: ProcessInfo { host, pid, language },
             attempts: runtime.add_client(&store),
             reentrancy: ReentrancyTable::default(),
             kv_watchers: KvWatchers::default(),
+            retry_policy,
+            breaker: Arc::new(breaker),
             runtime,
             store,
         }
+    }
+
+    /// Returns the retry state for a call that waits until `deadline`, or does not wait.
+    pub(crate) fn retry(&self, deadline: Option<BootTime>) -> Retry {
+        Retry::new(&self.runtime.env, &self.retry_policy, deadline)
     }
 
     /// Awaits a store request, at most until `deadline` or until the store has been silent for
@@ -51,7 +66,7 @@ impl ClientContext {
         request: &TransferRequest,
         deadline: BootTime,
     ) -> Result<Option<Grant>> {
-        let mut retry = Retry::new(&self.runtime.env, Some(deadline));
+        let mut retry = self.retry(Some(deadline));
         loop {
             match self.request(deadline, self.store.transfer(request)).await {
                 Err(error) => {

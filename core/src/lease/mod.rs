@@ -154,11 +154,43 @@ impl Lease {
     /// upgrade changes it, and a downgrade can discover an upgrade whose response was lost.
     ///
     /// For a read lease this is the [`epoch`](Self::epoch), and for semaphore permits it is a
-    /// number that is unique to the lease. Neither may be used to fence writes. It is 0 if the
-    /// store has no fencing tokens (Redis with `lua=no`).
+    /// number that is unique to the lease. Neither may be used to fence writes.
+    ///
+    /// A lease that is [degraded](Self::is_degraded), or from Redis with `lua=no`, has no token.
+    /// This then returns 0, which is never a valid token. If either can occur, use
+    /// [`try_fencing_token`](Self::try_fencing_token).
     #[must_use]
     pub fn fencing_token(&self) -> u64 {
         self.fencing_token.load(Ordering::Acquire)
+    }
+
+    /// Returns the [`fencing_token`](Self::fencing_token), or an error if the lease has none.
+    ///
+    /// # Errors
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the lease is degraded, or if its store
+    /// issues no fencing tokens.
+    pub fn try_fencing_token(&self) -> Result<u64> {
+        // A reader's token is its epoch, which is 0 before the first writer.
+        let token = self.epoch().or(Some(self.fencing_token()).filter(|token| *token != 0));
+        token.ok_or_else(|| {
+            let reason = match self.is_degraded() {
+                true => "its lease is degraded",
+                false => "its store uses lua=no",
+            };
+            let message = format!("lock {} has no fencing token, because {reason}", self.name());
+            Error::new(crate::ErrorKind::Unsupported, message)
+        })
+    }
+
+    /// Returns whether the lease was granted without the store, under
+    /// [`OnUnavailable::Local`](crate::OnUnavailable::Local).
+    ///
+    /// Such a lease excludes only the other leases of its client. It has no fencing token, cannot be
+    /// detached or downgraded, and is lost ([`StoreRecovered`](LostReason::StoreRecovered)) when the
+    /// store responds again.
+    #[must_use]
+    pub fn is_degraded(&self) -> bool {
+        self.inner.state.is_degraded()
     }
 
     /// Returns the epoch of a read lease, or `None` in other modes.
@@ -413,7 +445,7 @@ impl fmt::Debug for Lease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Lease")
             .field("name", self.name())
-            .field("fencing_token", &self.fencing_token())
+            .field("fencing_token", &self.try_fencing_token().ok())
             .field("held", &self.is_held())
             .finish_non_exhaustive()
     }

@@ -56,12 +56,14 @@ pub(crate) struct FirstAcquireGuard<'r> {
 
 impl ReentrancyTable {
     /// Re-enters lock `name` if `owner` holds it. If another acquire by the same owner is in
-    /// flight, waits for its outcome until `deadline`.
+    /// flight, waits for its outcome until `deadline`. A degraded lease counts only if the caller
+    /// `accepts_degraded`.
     pub(crate) async fn enter(
         &self,
         env: &Env,
         name: &Name,
         owner: Owner,
+        accepts_degraded: bool,
         deadline: BootTime,
     ) -> EnterResult<'_> {
         let key = (name.clone(), owner);
@@ -73,6 +75,7 @@ impl ReentrancyTable {
             };
             // Outside the mutex, because checking a lease can mark it as lost and wake other tasks.
             if let Some(lease) = known.upgrade()
+                && (accepts_degraded || !lease.is_degraded())
                 && lease.enter()
             {
                 return EnterResult::Again(lease);
@@ -180,9 +183,9 @@ mod tests {
         for index in 0..1000_u32 {
             let name = Name::new(index.to_string()).unwrap();
             let owner = Owner::from_id(u128::from(index));
-            let first = block_on(reentrancy.enter(&env, &name, owner, env.now()));
+            let first = block_on(reentrancy.enter(&env, &name, owner, false, env.now()));
             assert!(matches!(first, EnterResult::First(_)));
-            let second = block_on(reentrancy.enter(&env, &name, owner, env.now()));
+            let second = block_on(reentrancy.enter(&env, &name, owner, false, env.now()));
             assert!(matches!(second, EnterResult::TimedOut), "one at a time");
             drop(first);
         }

@@ -32,7 +32,7 @@ impl Lease {
     /// ```
     ///
     /// # Errors
-    /// [`Unsupported`](ErrorKind::Unsupported) if the lease is re-entered, is not
+    /// [`Unsupported`](ErrorKind::Unsupported) if the lease is degraded, is re-entered, is not
     /// [`fair`](crate::LockOptions::fair), has a pending `min_hold`, or is in a store that cannot
     /// transfer leases. The lease is then still held. [`Lost`](ErrorKind::Lost) if it has ended.
     /// After a store error, or if the future is dropped, the lock is released.
@@ -62,6 +62,8 @@ impl Lease {
         let capabilities = state.store().capabilities();
         let obstacle = if !capabilities.transfer {
             return Err(capabilities.unsupported("detaching leases", name));
+        } else if self.is_degraded() {
+            "its lease is degraded, so the store does not know it"
         } else if self.inner.successors.is_some() {
             "it was acquired with fair=false, so other local waiters share its lease"
         } else if self.runtime().env.now() < state.keep_until() {

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::acquire::{Attempt, LockSpec};
+use crate::acquire::{Attempt, LockSpec, local_unsupported};
 use crate::lease::UsageGuard;
 use crate::options::WaitTimeout;
 use crate::store::LockMode;
 use crate::sys::{BootTime, BoxFuture, Env};
-use crate::{Client, Error, ErrorKind, Lease, LockOptions, Name, Owner, ReleaseStatus, Result};
+use crate::{
+    Client, Error, ErrorKind, Lease, LockOptions, Name, OnUnavailable, Owner, ReleaseStatus, Result,
+};
 
 /// A handle on a lock, on one side of a read-write lock, or on permits of a semaphore.
 ///
@@ -128,6 +130,12 @@ impl Lock {
         self
     }
 
+    /// Sets what acquiring does while the store is unavailable. Default: it waits.
+    pub fn on_unavailable(mut self, policy: OnUnavailable) -> Self {
+        self.options_mut().on_unavailable = policy;
+        self
+    }
+
     /// Sets free text that is shown when the lock is inspected, at most 256 bytes.
     pub fn note(mut self, note: impl Into<String>) -> Self {
         self.options_mut().note = note.into();
@@ -210,12 +218,15 @@ impl Lock {
     }
 
     /// Checks that the store can identify every holder by its fencing token, as an election
-    /// requires. That rules out reentrant leases, which share a token, and local hand-offs, which
-    /// the store does not see.
+    /// requires. That rules out reentrant leases, which share a token, and local hand-offs and
+    /// degraded leases, which the store does not see.
     pub(crate) fn validate_for_election(&mut self, name: &Name) -> Result<()> {
         if self.options.owner.is_some() {
             let message = format!("election {name} does not support the owner option");
             return Err(Error::new(ErrorKind::Unsupported, message));
+        }
+        if self.options.on_unavailable == OnUnavailable::Local {
+            return Err(local_unsupported(name, "is not supported for elections"));
         }
         match self.options.fair {
             true => Ok(()),
@@ -256,13 +267,20 @@ impl Lock {
         Ok((attempt, self.into_spec()?, usage))
     }
 
-    /// Validates the lock, and checks that it belongs to `client`.
+    /// Validates the lock as part of a multi-lock or a batch of `client`.
     pub(crate) fn into_spec_for(self, client: &Client) -> Result<LockSpec> {
         if !self.client.is(client) {
             let name = self.name.map_err(Error::invalid_input)?;
             return Err(Error::invalid_input(format!("lock {name} belongs to another client")));
         }
-        self.into_spec()
+        let spec = self.into_spec()?;
+        if spec.options.on_unavailable == OnUnavailable::Local {
+            return Err(local_unsupported(
+                &spec.name,
+                "is not supported in a multi-lock or a batch",
+            ));
+        }
+        Ok(spec)
     }
 
     fn into_spec(self) -> Result<LockSpec> {
@@ -276,6 +294,11 @@ impl Lock {
             if !self.options.fair {
                 return Err(crate::acquire::unsupported(&name, "cannot be combined with min_hold"));
             }
+        }
+        if self.options.on_unavailable == OnUnavailable::Local
+            && (self.mode != LockMode::Exclusive || !self.options.fair)
+        {
+            return Err(local_unsupported(&name, "requires an exclusive lock with fair=true"));
         }
         Ok(LockSpec { name, mode: self.mode, options: self.options })
     }

@@ -8,7 +8,9 @@ use std::time::Duration;
 use crate::lease::release_together;
 use crate::options::WaitTimeout;
 use crate::runtime::run_unless;
-use crate::{Client, Error, ErrorKind, Lease, Lock, LostReason, ReleaseStatus, Result};
+use crate::{
+    Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result,
+};
 
 /// A group of locks that are acquired all or none, created by [`Client::multi_lock`].
 ///
@@ -140,7 +142,13 @@ impl MultiLock {
         }
         let client = &self.client;
         let locks = self.locks.into_iter().map(|lock| lock.into_spec_for(client));
-        let specs = locks.collect::<Result<Vec<_>>>()?;
+        let mut specs = locks.collect::<Result<Vec<_>>>()?;
+        // The call may be waiting for any of the locks when an outage begins.
+        if specs.iter().any(|spec| spec.options.on_unavailable == OnUnavailable::Fail) {
+            for spec in &mut specs {
+                Arc::make_mut(&mut spec.options).on_unavailable = OnUnavailable::Fail;
+            }
+        }
         let name = |index: &usize| &specs[*index].name;
         let mut order: Vec<usize> = (0..specs.len()).collect();
         order.sort_unstable_by(|a, b| name(a).cmp(name(b)));

@@ -60,8 +60,9 @@ impl Lease {
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) for semaphore permits, during another upgrade or
     /// downgrade, or while the owner holds the lock more than once. [`Lost`](ErrorKind::Lost) if
-    /// the lease has ended. After a store error the lease is a read lease, but it may block other
-    /// readers until it is released or downgraded again.
+    /// the lease has ended, and [`Unsupported`](ErrorKind::Unsupported) if it is degraded. After a
+    /// store error the lease is a read lease, but it may block other readers until it is released or
+    /// downgraded again.
     pub async fn downgrade(&self) -> Result<()> {
         let mut guard = self.begin_conversion(LockMode::Shared, "downgrade")?;
         let state = self.state();
@@ -119,6 +120,10 @@ impl Lease {
         let name = self.name();
         if matches!(self.mode(), LockMode::Permits { .. }) {
             return Err(Error::invalid_input(format!("cannot {operation} permits of {name}")));
+        }
+        if self.is_degraded() {
+            let message = format!("cannot {operation} lock {name}: its lease is degraded");
+            return Err(Error::new(ErrorKind::Unsupported, message));
         }
         let reject =
             |reason| Err(Error::invalid_input(format!("cannot {operation} lock {name}: {reason}")));

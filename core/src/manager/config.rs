@@ -9,11 +9,11 @@ use std::ops::Bound;
 
 use serde::Deserialize;
 
-use super::{LockConfig, LockType};
+use super::{LockConfig, LockType, RetryConfig};
 use crate::name::quote_truncated;
 use crate::options::LockOptions;
 use crate::store::redacted;
-use crate::{Error, Name, Result, StoreUrl};
+use crate::{Error, Name, OnUnavailable, Result, StoreUrl};
 
 /// Maps lock names to stores, lock types and options.
 ///
@@ -69,6 +69,8 @@ pub struct Config {
     pub prefix: BTreeMap<String, LockConfig>,
     /// The administrative actions that this application may take on other clients' leases.
     pub permissions: Permissions,
+    /// The delays between retries, and the settings of each store's circuit breaker.
+    pub retry: RetryConfig,
 }
 
 /// The configuration of one store.
@@ -164,6 +166,8 @@ impl Config {
                 )
             })?;
         }
+        let default_policy = self.defaults.on_unavailable.unwrap_or(base.on_unavailable);
+        default_policy.validate_as_default().map_err(|error| with_location("defaults", &error))?;
         self.check_settings("defaults", &LockConfig::default(), base, false)?;
         for (name, settings) in &self.name {
             let location = format!("name {}", quote_truncated(name));
@@ -232,7 +236,14 @@ impl Config {
                 kind.as_str()
             ));
         }
-        merged.options(base).validate().map_err(|error| with_location(location, &error))
+        let options = merged.options(base);
+        if options.on_unavailable == OnUnavailable::Local
+            && (kind != LockType::Exclusive || !options.fair)
+        {
+            let message = "on_unavailable = \"local\" requires an exclusive lock with fair = true";
+            return invalid(message.to_owned());
+        }
+        options.validate().map_err(|error| with_location(location, &error))
     }
 
     /// Returns the route for `name`.

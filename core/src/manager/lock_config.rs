@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 
+use crate::OnUnavailable;
 use crate::options::{LockOptions, WaitTimeout, duration_from_secs, parse_duration};
 
 /// The type of lock that a name refers to.
@@ -58,6 +59,9 @@ pub struct LockConfig {
     pub max_queue: Option<u32>,
     /// [`LockOptions::fair`].
     pub fair: Option<bool>,
+    /// [`LockOptions::on_unavailable`]. In TOML, `wait`, `fail` or `local`. `local` is valid only in a
+    /// rule for exclusive locks, not in the defaults.
+    pub on_unavailable: Option<OnUnavailable>,
     /// [`LockOptions::note`].
     pub note: Option<String>,
 }
@@ -81,6 +85,7 @@ impl LockConfig {
             deadlock_priority: self.deadlock_priority.or(defaults.deadlock_priority),
             max_queue: self.max_queue.or(defaults.max_queue),
             fair: self.fair.or(defaults.fair),
+            on_unavailable: self.on_unavailable.or(defaults.on_unavailable),
             note: text(&self.note, &defaults.note),
         }
     }
@@ -99,6 +104,7 @@ impl LockConfig {
             deadlock_priority: self.deadlock_priority.or(base.deadlock_priority),
             max_queue: self.max_queue.unwrap_or(base.max_queue),
             fair: self.fair.unwrap_or(base.fair),
+            on_unavailable: self.on_unavailable.unwrap_or(base.on_unavailable),
         }
     }
 }
@@ -115,7 +121,9 @@ impl LockType {
     }
 }
 
-fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+pub(super) fn duration<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Duration>, D::Error> {
     match deserializer.deserialize_any(DurationVisitor)? {
         DurationValue::Seconds(duration) => Ok(Some(duration)),
         DurationValue::Text(text) => {

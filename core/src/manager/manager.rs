@@ -103,9 +103,10 @@ impl Manager {
     /// force releases.
     ///
     /// # Errors
-    /// The errors of [`Config::validate`].
-    pub fn with_options(config: Config, options: ClientOptions) -> Result<Self> {
+    /// The errors of [`Config::validate`] and [`RetryPolicy::validate`](crate::RetryPolicy::validate).
+    pub fn with_options(config: Config, mut options: ClientOptions) -> Result<Self> {
         config.validate(&options.defaults)?;
+        options.retry = config.retry.policy(&options.retry);
         let base = options.defaults.clone();
         let clients = config.stores.iter().map(|(name, store)| {
             Ok((name.clone(), Client::with_options(&store.url, options.clone())?))

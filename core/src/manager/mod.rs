@@ -7,10 +7,12 @@ mod lock_config;
 #[allow(clippy::module_inception, reason = "one type per file")]
 mod manager;
 mod parse;
+mod retry_config;
 
 pub use config::{Config, Permissions, StoreConfig};
 pub use health::StoreHealth;
 pub use lock_config::{LockConfig, LockType};
 pub use manager::{Manager, RevokeResult, StoreLockInfo};
+pub use retry_config::RetryConfig;
 
 pub use crate::lease::LockUsage;

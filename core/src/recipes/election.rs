@@ -182,7 +182,7 @@ impl Campaign {
     /// * [`InvalidInput`](ErrorKind::InvalidInput) if the value is too long or another recipe uses
     ///   the name.
     /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or the options
-    ///   specify an owner or `fair = false`.
+    ///   specify an owner, `fair = false` or [`Local`](crate::OnUnavailable::Local).
     /// * [`Lost`](ErrorKind::Lost) if the lease was lost before the value was proclaimed.
     pub async fn acquire(self) -> Result<Leadership> {
         let name = self.election.name.clone();
@@ -215,7 +215,9 @@ impl Campaign {
         // Reject a name that another recipe uses before waiting.
         let env = &kv_client.runtime.env;
         let until = self.lock.wait_deadline(env);
-        let entry = kv_client.until(until).get(&name).await?;
+        let (attempt, reader) = (self.election.client.attempt()?, kv_client.until(until));
+        let policy = self.lock.get_options().on_unavailable;
+        let entry = attempt.fail_fast(policy, &name, Box::pin(reader.get(&name))).await?;
         record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
         let lease = if no_wait {
             match self.lock.try_acquire().await? {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Backoff, timeout_at};
 use crate::sys::{BootTime, Env};
-use crate::{Error, ErrorKind, Name, Result};
+use crate::{Error, ErrorKind, Name, OnUnavailable, Result, RetryPolicy};
 
 /// How long a call without a wait of its own, such as a latch's count-down, retries.
 pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(15);
@@ -22,9 +22,6 @@ const MAX_FAILURE_GAP: Duration = Duration::from_secs(20);
 const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(500);
 /// A first request that fails this quickly may have found a connection that was closed while idle.
 const STALE_CONNECTION_WINDOW: Duration = Duration::from_secs(1);
-const INITIAL_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Shorter than a provisional lease, so that a retry can still confirm a hand-off.
-const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// What one client has observed of its store's availability.
 pub struct Availability {
@@ -117,6 +114,14 @@ impl Availability {
         self.state().reached
     }
 
+    /// Whether a request has failed since the last response, or has been unanswered for `silence`.
+    pub(crate) fn is_failing(&self, silence: Duration) -> bool {
+        let now = self.env.now();
+        let failing =
+            |it: &Unanswered| it.last_error.is_some() || now.since(it.first_sent) >= silence;
+        self.state().unanswered.as_ref().is_some_and(failing)
+    }
+
     /// Returns the error for an expired wait: a timeout with `message`, or, during an outage, that
     /// the store is unavailable. A caller must not mistake an outage for a busy lock.
     pub(crate) fn wait_expired(&self, name: &Name, message: String) -> Error {
@@ -163,18 +168,26 @@ fn expired_in_outage(name: &Name) -> Error {
 pub(crate) struct Retry {
     /// When the call's wait expires, or `None` if the call does not wait.
     deadline: Option<BootTime>,
+    /// Whether the call waits for the store until `deadline`.
+    waits: bool,
     /// When the first request was sent, until the first retry.
     first_sent: Option<BootTime>,
     backoff: Backoff,
 }
 
 impl Retry {
-    pub(crate) fn new(env: &Env, deadline: Option<BootTime>) -> Self {
+    pub(crate) fn new(env: &Env, policy: &RetryPolicy, deadline: Option<BootTime>) -> Self {
         Self {
             deadline,
+            waits: deadline.is_some(),
             first_sent: Some(env.now()),
-            backoff: Backoff::new(INITIAL_RETRY_DELAY, MAX_RETRY_DELAY),
+            backoff: Backoff::new(policy.initial_delay, policy.max_delay),
         }
+    }
+
+    /// Applies a lock's outage policy. `Fail` leaves only the retry for a stale connection.
+    pub(crate) fn subject_to(self, policy: OnUnavailable) -> Self {
+        Self { waits: self.waits && policy != OnUnavailable::Fail, ..self }
     }
 
     /// Sleeps until the request may be repeated, or returns the error that ends the call.
@@ -185,7 +198,7 @@ impl Retry {
         error: Error,
     ) -> Result<()> {
         let (env, first_sent) = (&availability.env, self.first_sent.take());
-        let waits = self.deadline.is_some() && availability.was_reached();
+        let waits = self.waits && availability.was_reached();
         let stale = first_sent.is_some_and(|sent| env.now().since(sent) < STALE_CONNECTION_WINDOW);
         let deadline = self.deadline.unwrap_or(BootTime::NEVER);
         let may_retry = (waits || stale) && env.now() < deadline;
@@ -193,7 +206,9 @@ impl Retry {
             return Err(error);
         }
         tracing::debug!(%name, %error, "the store is unavailable; retrying");
-        env.sleep_until(deadline.min(self.backoff.next(env))).await;
+        let latest =
+            if waits { deadline } else { deadline.min(env.now() + STALE_CONNECTION_WINDOW) };
+        env.sleep_until(latest.min(self.backoff.next(env))).await;
         if env.now() >= deadline {
             return Err(expired_in_outage(name).with_source(error));
         }

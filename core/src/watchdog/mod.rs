@@ -1,7 +1,8 @@
-//! Background work on behalf of leases: renewal, loss notification, and releases that no caller
-//! waits for.
+//! Background work on behalf of leases: renewal, loss notification, probes during an outage, and
+//! releases that no caller waits for.
 
 mod attempts;
+mod breaker;
 #[cfg(feature = "native")]
 mod global;
 mod min_hold;
@@ -11,6 +12,7 @@ mod runtime;
 mod state;
 
 pub(crate) use attempts::{AttemptGuard, AttemptTracker};
+pub(crate) use breaker::{CircuitBreaker, Outage};
 #[cfg(feature = "native")]
 pub(crate) use global::shared_runtime;
 #[cfg(feature = "native")]

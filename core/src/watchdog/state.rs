@@ -5,7 +5,7 @@
 //! yet. A lost lease stays lost, even if a late renewal succeeds.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering, fence};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -64,6 +64,8 @@ pub(crate) struct LeaseState {
     owner: Option<Owner>,
     /// The token that the store has on record. For a cohort, it is the last token of the block.
     fencing_token: AtomicU64,
+    /// Whether the lease comes from the client's private store, because the real one is unavailable.
+    degraded: AtomicBool,
     /// 0 means no limit.
     max_hold: AtomicU64,
     min_hold: Duration,
@@ -108,6 +110,7 @@ impl LeaseState {
             lease_ref,
             owner: options.owner,
             fencing_token: AtomicU64::new(grant.fencing_token.unwrap_or(0)),
+            degraded: AtomicBool::new(false),
             renew: AtomicBool::new(options.renew),
             expires_at_exit: AtomicBool::new(false),
             max_hold,
@@ -154,6 +157,16 @@ impl LeaseState {
 
     pub(crate) fn set_fencing_token(&self, fencing_token: u64) {
         self.fencing_token.store(fencing_token, Ordering::Release);
+    }
+
+    pub(crate) fn is_degraded(&self) -> bool {
+        self.degraded.load(Ordering::Acquire)
+    }
+
+    /// Marks the lease as degraded, and discards its token, which the real store never issued.
+    pub(crate) fn set_degraded(&self) {
+        self.degraded.store(true, Ordering::Release);
+        self.set_fencing_token(0);
     }
 
     /// Returns whether a request for this lease got no response and may still take effect.
@@ -426,11 +439,15 @@ impl LeaseState {
 
     /// Marks the lease as released. Returns false if it had already ended.
     pub(crate) fn end(&self) -> bool {
-        self.is_held()
+        let ended = self.is_held()
             && self
                 .state
-                .compare_exchange(HELD, RELEASED, Ordering::AcqRel, Ordering::Acquire)
-                .is_ok()
+                .compare_exchange(HELD, RELEASED, Ordering::SeqCst, Ordering::Acquire)
+                .is_ok();
+        if self.watched.load(Ordering::SeqCst) {
+            self.lost.notify_waiters();
+        }
+        ended
     }
 
     /// Marks the lease as lost, and calls its listeners. Returns false if it had already ended.
@@ -483,6 +500,8 @@ impl LeaseState {
     /// Waits until the lease has ended, or the handle that owns the `released` flag is released.
     pub(crate) async fn ended(&self, released: &AtomicBool) {
         self.watched.store(true, Ordering::SeqCst);
+        // Orders the write above before the read of `state`, which `end` accesses in reverse.
+        fence(Ordering::SeqCst);
         loop {
             let notified = self.lost.notified();
             if released.load(Ordering::SeqCst) || !self.is_held() {

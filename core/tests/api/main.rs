@@ -19,6 +19,7 @@ mod min_hold;
 mod missing_state;
 mod model;
 mod multi;
+mod outage_policy;
 mod outages;
 mod parties_virtual;
 mod processes;

@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
 mod deployment;
+mod outage_policy;
 mod redis;
 mod shared;
 mod support;
@@ -20,6 +21,7 @@ fn main() -> ExitCode {
     let suites = [
         // One store after the other, so that its tests overlap and share a server.
         redis::trials(),
+        outage_policy::trials(),
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);
