@@ -8,6 +8,7 @@ import { LANGUAGE, PLATFORM_KEYS, type PlatformOptions, applyPlatformOptions } f
 import * as protocol from "./protocol.js";
 import type { LockInfo, RequestReleaseResult } from "./records.js";
 import { type RequestReleaseOptions, encodeReleaseRequest } from "./release-request.js";
+import { type RetryPolicy, encodeRetry } from "./retry.js";
 import {
   encodeDuration,
   optional,
@@ -31,6 +32,8 @@ export interface ClientOptions extends PlatformOptions {
    * release request. If the first line cannot be written, the action fails.
    */
   readonly audit?: string | undefined;
+  /** The delays between retries, and the settings of the circuit breaker. */
+  readonly retry?: RetryPolicy | undefined;
 }
 
 /** The options of `forceRelease`. */
@@ -72,13 +75,19 @@ export function openClient(
   options: ClientOptions | undefined,
   createSpec: (client: protocol.ClientSpec) => protocol.Spec,
 ): Handle {
-  const checked = requireOptions(options, ["deadlockSearchDepth", "audit", ...PLATFORM_KEYS]);
-  const { deadlockSearchDepth, audit } = checked;
+  const checked = requireOptions(options, [
+    "deadlockSearchDepth",
+    "audit",
+    "retry",
+    ...PLATFORM_KEYS,
+  ]);
+  const { deadlockSearchDepth, audit, retry } = checked;
   forwardLogs();
   const client = {
     language: LANGUAGE,
     deadlock_search_depth: optional(requireUint32, "deadlockSearchDepth", deadlockSearchDepth),
     audit_file: optional(requireString, "audit", audit),
+    retry: encodeRetry(retry),
   };
   return open(applyPlatformOptions(parent, checked), createSpec(client));
 }

@@ -1,7 +1,7 @@
 /** A manager's configuration as an object. The keys are those of the TOML file in docs/manager.md. */
 
 import { InvalidInputError } from "./errors.js";
-import type { Duration } from "./options.js";
+import type { Duration, OnUnavailable } from "./options.js";
 import { encodeDuration, encodeTtl, typeError } from "./validate.js";
 
 /**
@@ -25,6 +25,8 @@ export interface LockConfig {
   readonly deadlock_priority?: number;
   readonly max_queue?: number;
   readonly fair?: boolean;
+  /** `"local"` is not allowed in the defaults. */
+  readonly on_unavailable?: OnUnavailable;
   readonly note?: string;
 }
 
@@ -40,9 +42,24 @@ export interface Config {
   readonly prefix?: Readonly<Record<string, LockConfig>>;
   /** The administrative actions that this manager may perform. */
   readonly permissions?: { readonly force_release?: boolean };
+  /** Overrides the fields of the `retry` option. See `RetryPolicy`. */
+  readonly retry?: {
+    readonly initial_delay?: Duration;
+    readonly max_delay?: Duration;
+    readonly breaker_threshold?: number;
+    readonly probe_interval?: Duration;
+  };
 }
 
-const DURATION_KEYS = ["ttl", "wait", "max_hold", "min_hold"];
+const DURATION_KEYS = [
+  "ttl",
+  "wait",
+  "max_hold",
+  "min_hold",
+  "initial_delay",
+  "max_delay",
+  "probe_interval",
+];
 
 export function encodeConfig(config: Config): string {
   if (typeof config !== "object" || config === null) {

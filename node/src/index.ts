@@ -54,7 +54,14 @@ export { Lock } from "./lock.js";
 export type { LockCallback } from "./lock.js";
 export { Manager } from "./manager.js";
 export type { LockLike, LockSpec, MultiLease, MultiLockCallback } from "./multi-lock.js";
-export type { AbortOptions, Duration, LockOptions, TryOptions, WaitOptions } from "./options.js";
+export type {
+  AbortOptions,
+  Duration,
+  LockOptions,
+  OnUnavailable,
+  TryOptions,
+  WaitOptions,
+} from "./options.js";
 export { Owner } from "./owner.js";
 export type {
   ClientInfo,
@@ -77,6 +84,7 @@ export type {
   WaiterInfo,
 } from "./records.js";
 export type { ReleaseRequestStream, RequestReleaseOptions } from "./release-request.js";
+export type { RetryPolicy } from "./retry.js";
 export { RwLock } from "./rwlock.js";
 export type { TryResult } from "./scope.js";
 export { Semaphore } from "./semaphore.js";

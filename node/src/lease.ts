@@ -27,7 +27,7 @@ export class Lease extends LeaseBase {
    * 2^53 - 1. Send it with each write, so that the resource can reject a stale holder. Do not write
    * with the token of a read lease or of permits. `upgrade()` changes it.
    *
-   * Throws `UnsupportedError` if the store has no fencing tokens (Redis with `lua=no`).
+   * Throws `UnsupportedError` if the lease is `degraded`, or is from Redis with `lua=no`.
    */
   get fencingToken(): number {
     try {
@@ -35,6 +35,14 @@ export class Lease extends LeaseBase {
     } catch (error) {
       throw fromNativeError(error, this.name);
     }
+  }
+
+  /**
+   * Whether the lease was granted without the store, under `onUnavailable: "local"`. It then excludes
+   * only this client's leases, has no fencing token, and is lost when the store returns.
+   */
+  get degraded(): boolean {
+    return this.#details().degraded;
   }
 
   /** How the lock is held. */

@@ -16,6 +16,9 @@ import {
 /** Milliseconds, or a string with a unit such as `"500ms"`, `"30s"`, `"5m"` or `"1h 30m"`. */
 export type Duration = number | string;
 
+/** What an acquire does while the store is unavailable. */
+export type OnUnavailable = "wait" | "fail" | "local";
+
 /** The options of a call that can be aborted. */
 export interface AbortOptions {
   /**
@@ -51,6 +54,12 @@ export interface TryOptions extends AbortOptions {
   readonly owner?: Owner | undefined;
   /** Free text that is shown when the lock is inspected, at most 256 bytes. */
   readonly note?: string | undefined;
+  /**
+   * What happens during a store outage. `"wait"`, the default, retries until the wait expires.
+   * `"fail"` rejects with `StoreUnavailableError` early. `"local"` grants a `degraded` lease, **which
+   * does not exclude other processes**, and requires a single, fair, exclusive lock.
+   */
+  readonly onUnavailable?: OnUnavailable | undefined;
 }
 
 /** The options for acquiring a lock. */
@@ -73,7 +82,16 @@ export interface LockOptions extends TryOptions, WaitOptions {
 
 export const ABORT_KEYS = ["signal"];
 export const WAIT_KEYS = ["wait", "signal"];
-export const TRY_KEYS = ["ttl", "renew", "maxHold", "minHold", "owner", "note", "signal"];
+export const TRY_KEYS = [
+  "ttl",
+  "renew",
+  "maxHold",
+  "minHold",
+  "owner",
+  "note",
+  "onUnavailable",
+  "signal",
+];
 export const LOCK_KEYS = [...TRY_KEYS, "wait", "priority", "deadlockPriority", "maxQueue", "fair"];
 
 /** Selects a read lock or permits. The default is an exclusive lock. */
@@ -97,5 +115,6 @@ export function encodeLock(name: string, options: LockOptions, mode?: ModeSpec):
     deadlock_priority: optional(requireInt32, "deadlockPriority", options.deadlockPriority),
     max_queue: optional(requireUint32, "maxQueue", options.maxQueue),
     fair: optional(requireBoolean, "fair", options.fair),
+    on_unavailable: optional(requireString, "onUnavailable", options.onUnavailable),
   };
 }

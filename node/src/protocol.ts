@@ -23,6 +23,7 @@ export interface ClientSpec {
   /** Appends audit events to this file. */
   readonly audit_file?: string | undefined;
   readonly deadlock_search_depth?: number | undefined;
+  readonly retry?: RetrySpec | undefined;
 }
 
 /** The form of a configuration. */
@@ -44,6 +45,8 @@ export interface LockSpec {
   readonly max_queue?: number | undefined;
   readonly min_hold?: string | undefined;
   readonly note?: string | undefined;
+  /** `wait`, `fail` or `local`. */
+  readonly on_unavailable?: string | undefined;
   /** The owner's id, in hexadecimal. */
   readonly owner?: string | undefined;
   /** Requests this many permits of a semaphore with `capacity` permits. */
@@ -71,6 +74,14 @@ export interface ReleaseRequestSpec {
   readonly reason: string;
   readonly grace_period: string;
   readonly fencing_token?: number | undefined;
+}
+
+/** A retry policy. A field that is absent has its default. */
+export interface RetrySpec {
+  readonly breaker_threshold?: number | undefined;
+  readonly initial_delay?: string | undefined;
+  readonly max_delay?: string | undefined;
+  readonly probe_interval?: string | undefined;
 }
 
 /** Creates an empty history. */
@@ -523,6 +534,7 @@ export function toLeaseDetails(v: any): records.LeaseDetails {
     mode: toLockMode(v.mode),
     epoch: v.epoch,
     owner: v.owner,
+    degraded: v.degraded,
   };
 }
 

@@ -147,6 +147,8 @@ export interface LeaseDetails {
   readonly epoch: number | null;
   /** The owner's id, in hexadecimal. */
   readonly owner: string | null;
+  /** Whether the lease was granted without the store. */
+  readonly degraded: boolean;
 }
 
 /** A snapshot of one lock's holders and waiters. */
@@ -221,7 +223,9 @@ export type LostReason =
   /** It belongs to the parent of this forked process. */
   | "forked"
   /** The client was closed, or the process is exiting. */
-  | "shutdown";
+  | "shutdown"
+  /** It was degraded, and the store is available again. */
+  | "store_recovered";
 
 /** A request to release a lease, as its holder receives it. */
 export interface ReleaseRequest {

@@ -52,6 +52,7 @@ interface Step {
   readonly max_hold?: number;
   readonly min_hold?: number;
   readonly max_queue?: number;
+  readonly on_unavailable?: LockOptions["onUnavailable"];
   readonly priority?: number;
   readonly note?: string;
   readonly read?: boolean;
@@ -140,6 +141,18 @@ class Runner {
         return assert.equal(await numberOrCode(() => this.#latch(step).count()), expect);
       case "mode":
         return assert.equal(this.#singleLease(who).mode, expect);
+      case "degraded":
+        return assert.equal(this.#singleLease(who).degraded, expect);
+      case "fencing_token": {
+        const read = async () => this.#singleLease(who).fencingToken;
+        return assert.equal(
+          await read().then(
+            () => "ok",
+            (error: LockError) => error.code,
+          ),
+          expect,
+        );
+      }
       case "epoch":
         return assert.equal(this.#singleLease(who).epoch, this.#fencingToken(step.holder));
       case "resize": {
@@ -267,6 +280,7 @@ class Runner {
       renew,
       maxHold,
       minHold: step.min_hold,
+      onUnavailable: step.on_unavailable,
       note,
       owner,
       signal,

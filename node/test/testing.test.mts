@@ -48,6 +48,17 @@ test("an outage fails requests and ends leases", async () => {
   await client.ping();
 });
 
+test("the retry policy reaches the core", () => {
+  for (const [retry, message] of [
+    [{ initialDelay: 0 }, /retry.initial_delay is/],
+    [{ maxDelay: "2h" }, /retry.max_delay is/],
+    [{ breakerThreshold: 0 }, /retry.breaker_threshold is/],
+    [{ probeInterval: 1 }, /retry.probe_interval is 1ms/],
+  ] as const) {
+    assert.throws(() => new TestStore().client({ retry }), { code: "INVALID_INPUT", message });
+  }
+});
+
 test("minHold outlasts the release unless it is cancelled", async () => {
   const store = new TestStore();
   await using client = store.client();

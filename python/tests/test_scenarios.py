@@ -30,7 +30,7 @@ SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
 ]
 
 Step = dict[str, Any]
-OPTIONS = ("renew", "priority", "deadlock_priority", "note", "max_queue")
+OPTIONS = ("renew", "priority", "deadlock_priority", "note", "max_queue", "on_unavailable")
 _T = TypeVar("_T")
 
 
@@ -228,6 +228,10 @@ class ScenarioRunner:
                 assert error_code(self.lease(who).upgrade) == expect
             case "mode":
                 assert self.named_lease(who)._call_local(_protocol.describe_lease()).mode == expect
+            case "degraded":
+                assert self.lease(who).degraded is expect
+            case "fencing_token":
+                assert error_code(lambda: self.named_lease(who).fencing_token) == expect
             case "detach":
                 assert (
                     error_code(lambda: self.tickets.update({who: self.lease(who).detach()}))

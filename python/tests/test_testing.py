@@ -48,6 +48,29 @@ def test_outage_fails_acquires_and_loses_leases() -> None:
         client.ping()
 
 
+def test_retry_policy_reaches_the_core() -> None:
+    policies: list[leasehold.RetryPolicy] = [
+        {"initial_delay": 0},
+        {"max_delay": "2h"},
+        {"breaker_threshold": 0},
+        {"probe_interval": "1ms"},
+    ]
+    for policy in policies:
+        with pytest.raises(leasehold.InvalidInput, match=f"retry.{next(iter(policy))} is"):
+            leasehold.connect("memory://", retry=policy)
+
+
+def test_degraded_lease_is_lost_after_the_outage() -> None:
+    with TestStore() as store:
+        client = store.client(retry={"probe_interval": "10ms"})
+        client.ping()
+        with store.outage():
+            lease = client.lock("a", on_unavailable="local").acquire()
+            assert repr(lease) == "<Lease of 'a', held>"
+        store.advance(1)
+        assert lease.lost_reason == "store_recovered"
+
+
 def test_pytest_fixture(tmp_path: Path) -> None:
     (tmp_path / "test_user.py").write_text(
         "def test(leasehold_store):\n"

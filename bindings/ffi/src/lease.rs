@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use leasehold::{Error, ErrorKind, Lease, LostReason, MultiLease, ReleaseStatus, Result};
+use leasehold::{Error, Lease, LostReason, MultiLease, ReleaseStatus, Result};
 
 use crate::values::to_json;
 use crate::{CompletionQueue, Handle, Operation, Output};
@@ -96,16 +96,9 @@ impl LeaseHandle {
     /// Returns the fencing token.
     ///
     /// # Errors
-    /// `UNSUPPORTED` if the store has no fencing tokens; `INVALID_INPUT` for multiple leases.
+    /// `UNSUPPORTED` if the lease has none; `INVALID_INPUT` for multiple leases.
     pub fn fencing_token(&self) -> Result<u64> {
-        let lease = self.single()?;
-        // A reader's token is its epoch, which is 0 before the first writer.
-        lease.epoch().or(Some(lease.fencing_token()).filter(|token| *token != 0)).ok_or_else(|| {
-            let name = lease.name();
-            let message =
-                format!("lock {name} has no fencing token, because its store uses lua=no");
-            Error::new(ErrorKind::Unsupported, message)
-        })
+        self.single()?.try_fencing_token()
     }
 
     /// Returns whether all leases are held, judging by their local deadlines.

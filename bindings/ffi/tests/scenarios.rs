@@ -54,6 +54,7 @@ struct Step {
     max_hold: Option<f64>,
     min_hold: Option<f64>,
     max_queue: Option<u32>,
+    on_unavailable: Option<String>,
     priority: i32,
     deadlock_priority: Option<i32>,
     note: Option<String>,
@@ -185,6 +186,7 @@ fn lock_spec(step: &Step, name: &str) -> Value {
         "max_hold": duration(step.max_hold), "min_hold": duration(step.min_hold),
         "owner": step.owner.map(|id| format!("{id:x}")), "priority": step.priority,
         "deadlock_priority": step.deadlock_priority, "max_queue": step.max_queue, "note": step.note,
+        "on_unavailable": step.on_unavailable,
     })
 }
 
@@ -215,6 +217,8 @@ impl Runner {
             }
             "leave" => to_lease("LeaveBarrier", json!({ "wait": duration(step.wait) })).map(ok),
             "mode" => Ok(to_lease("DescribeLease", json!({}))?["mode"].take()),
+            "degraded" => Ok(to_lease("DescribeLease", json!({}))?["degraded"].take()),
+            "fencing_token" => self.leases[&step.who].fencing_token().map(ok),
             "held" => Ok(self.leases[&step.who].is_held().into()),
             "lost" => Ok(await_loss(&self.leases[&step.who]).into()),
             "detach" => {

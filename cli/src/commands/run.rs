@@ -45,6 +45,10 @@ pub(crate) struct RunArgs {
     /// lock is released immediately. At most --ttl. Implies --wait 0 unless --wait is given.
     #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
     min_hold: Option<Duration>,
+    /// Whether to keep waiting for the lock, or to fail, if the store becomes unavailable
+    // `local` is not offered: each run is a client of its own, so it would exclude nothing.
+    #[arg(long, value_name = "POLICY", value_parser = ["wait", "fail"], default_value = "wait")]
+    on_unavailable: String,
     /// Acquires a read lock, which is shared with other readers and excludes writers
     #[arg(long, conflicts_with = "permits")]
     shared: bool,
@@ -117,6 +121,7 @@ pub(crate) fn execute(args: RunArgs, store: Option<&OsStr>) -> Result<Exit, Fail
         max_hold: args.max_hold,
         min_hold,
         note: args.note,
+        on_unavailable: args.on_unavailable.parse()?,
         ..LockOptions::default()
     };
     let lock = match args.permits {

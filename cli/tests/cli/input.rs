@@ -78,6 +78,7 @@ fn invalid_durations_are_rejected() {
         ("--kill-after", "-1"),
         ("--min-hold", "-1"),
         ("--min-hold", "366d"),
+        ("--on-unavailable", "local"),
         ("--max-hold", "0"),
         ("--max-hold", "1ms"),
         ("--max-hold", "9223372036854775808"),

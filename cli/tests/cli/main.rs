@@ -7,6 +7,7 @@ mod inspect;
 mod lock_modes;
 mod loss;
 mod min_hold;
+mod on_unavailable;
 mod request_release;
 mod run;
 mod signals;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold::{ErrorKind, LostReason};
 
-const PAGES: [&str; 21] = [
+const PAGES: [&str; 22] = [
     "README.md",
     "ARCHITECTURE.md",
     "FEATURES.md",
@@ -20,6 +20,7 @@ const PAGES: [&str; 21] = [
     "docs/etcd.md",
     "docs/fencing.md",
     "docs/manager.md",
+    "docs/outages.md",
     "docs/hazards.md",
     "bench/README.md",
     "cli/README.md",

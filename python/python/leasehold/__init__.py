@@ -62,7 +62,7 @@ from leasehold.records import (
 from leasehold.release_request import ReleaseRequestStream
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, Owner
+from leasehold.types import Duration, LockOptions, Owner, RetryPolicy
 
 __version__: str = _native.VERSION
 
@@ -114,6 +114,7 @@ __all__ = [
     "ReleaseStatus",
     "RequestReleaseResult",
     "RequestReleaseStatus",
+    "RetryPolicy",
     "RwLock",
     "Semaphore",
     "ShutDown",

@@ -30,11 +30,13 @@ class _ClientBase(Source):
         spec: Callable[[_protocol.ClientSpec], _protocol.Spec],
         deadlock_search_depth: int | None,
         audit: AuditSink | None,
+        retry: _protocol.RetrySpec | None = None,
     ) -> None:
         options: _protocol.ClientSpec = {
             "language": "python",
             "deadlock_search_depth": optional_int("deadlock_search_depth", deadlock_search_depth),
             "audit_events": callable(audit),
+            "retry": retry,
         }
         if isinstance(audit, str | os.PathLike):
             options["audit_file"] = require_str("the path of the audit file", os.fspath(audit))

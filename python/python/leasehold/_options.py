@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from datetime import timedelta
 from typing import Any
 
-from leasehold._protocol import LockSpec
+from leasehold._protocol import LockSpec, RetrySpec
 from leasehold.errors import InvalidInput
 from leasehold.types import Duration, Name, Owner
 
@@ -93,7 +93,15 @@ _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
     "deadlock_priority": optional_int,
     "max_queue": optional_int,
     "fair": require_bool,
+    "on_unavailable": require_str,
     "note": require_str,
+}
+
+_RETRY_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
+    "initial_delay": duration,
+    "max_delay": duration,
+    "breaker_threshold": require_int,
+    "probe_interval": duration,
 }
 
 
@@ -104,6 +112,19 @@ def lock_spec(name: Name, options: Mapping[str, object]) -> LockSpec:
         if (convert := _CONVERTERS.get(option)) is None:
             raise TypeError(f"unknown option {option!r}: expected one of {', '.join(_CONVERTERS)}")
         spec[option] = convert(option, value)  # type: ignore[literal-required]
+    return spec
+
+
+def retry_spec(policy: Mapping[str, object]) -> RetrySpec:
+    """Converts a ``RetryPolicy``."""
+    if not isinstance(policy, Mapping):
+        raise TypeError(f"retry is {policy!r}: expected a dict")
+    spec: RetrySpec = {}
+    for key, value in policy.items():
+        if (convert := _RETRY_CONVERTERS.get(key)) is None:
+            expected = ", ".join(_RETRY_CONVERTERS)
+            raise TypeError(f"unknown retry option {key!r}: expected one of {expected}")
+        spec[key] = convert(f"retry.{key}", value)  # type: ignore[literal-required]
     return spec
 
 

@@ -56,6 +56,7 @@ class ClientSpec(TypedDict):
     audit_events: NotRequired[bool | None]
     audit_file: NotRequired[str | None]
     deadlock_search_depth: NotRequired[int | None]
+    retry: NotRequired[RetrySpec | None]
 
 
 ConfigFormat: TypeAlias = Literal["toml"] | Literal["file"] | Literal["json"]
@@ -72,6 +73,7 @@ class LockSpec(TypedDict):
     max_queue: NotRequired[int | None]
     min_hold: NotRequired[str | None]
     note: NotRequired[str | None]
+    on_unavailable: NotRequired[str | None]
     owner: NotRequired[str | None]
     permits: NotRequired[int | None]
     priority: NotRequired[int | None]
@@ -91,6 +93,15 @@ class ReleaseRequestSpec(TypedDict):
     reason: str
     grace_period: str
     fencing_token: NotRequired[int | None]
+
+
+class RetrySpec(TypedDict):
+    """A retry policy. A field that is absent has its default."""
+
+    breaker_threshold: NotRequired[int | None]
+    initial_delay: NotRequired[str | None]
+    max_delay: NotRequired[str | None]
+    probe_interval: NotRequired[str | None]
 
 
 def open_adaptive_ttl() -> Spec:
@@ -478,7 +489,7 @@ def _leader(v: Any) -> records.Leader:
 
 
 def _lease_details(v: Any) -> records.LeaseDetails:
-    return records.LeaseDetails(_lock_mode(v["mode"]), v["epoch"], v["owner"])
+    return records.LeaseDetails(_lock_mode(v["mode"]), v["epoch"], v["owner"], v["degraded"])
 
 
 def _lock_info(v: Any) -> records.LockInfo:

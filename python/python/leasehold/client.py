@@ -17,6 +17,7 @@ from leasehold._options import (
     page,
     require_name,
     require_secret,
+    retry_spec,
 )
 from leasehold.count_down_latch import CountDownLatch
 from leasehold.double_barrier import DoubleBarrier
@@ -28,7 +29,7 @@ from leasehold.multi_lock import MultiLock, TryAcquireEach
 from leasehold.records import DeadlockStats, LockInfo
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, Name, Owner
+from leasehold.types import Duration, LockOptions, Name, Owner, RetryPolicy
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -43,6 +44,7 @@ def connect(
     *,
     deadlock_search_depth: int | None = None,
     audit: AuditSink | None = None,
+    retry: RetryPolicy | None = None,
 ) -> Client:
     """Returns a client of the store at ``url``. It connects on first use; ``ping()`` tests it.
 
@@ -60,11 +62,13 @@ def connect(
     - ``audit``: records each force release and release request, before it starts and when it ends.
       A path appends JSON lines to that file, and an action that cannot be recorded fails. A
       function is called with each ``AuditEvent`` in a daemon thread.
+    - ``retry``: the delays between retries and the settings of the circuit breaker, as a dict. See
+      ``RetryPolicy``.
 
     Raises ``InvalidInput`` for an invalid URL, and ``Unsupported`` for a store that this build
     lacks.
     """
-    return Client(url, deadlock_search_depth=deadlock_search_depth, audit=audit)
+    return Client(url, deadlock_search_depth=deadlock_search_depth, audit=audit, retry=retry)
 
 
 class Client(_ClientBase):
@@ -82,6 +86,7 @@ class Client(_ClientBase):
         *,
         deadlock_search_depth: int | None = None,
         audit: AuditSink | None = None,
+        retry: RetryPolicy | None = None,
     ) -> None:
         if url is None:
             raise TypeError("the store URL is None: pass a URL, or no argument for the default")
@@ -96,6 +101,7 @@ class Client(_ClientBase):
             lambda options: _protocol.connect(url=resolved, client=options),
             deadlock_search_depth,
             audit,
+            None if retry is None else retry_spec(retry),
         )
         public_url = self.url
         if public_url != "memory://":
@@ -103,7 +109,11 @@ class Client(_ClientBase):
         # The core has made the path of an SQLite file absolute.
         portable_url = public_url if public_url.startswith("sqlite:") else resolved
         self._connect = functools.partial(
-            Client, portable_url, deadlock_search_depth=deadlock_search_depth, audit=audit
+            Client,
+            portable_url,
+            deadlock_search_depth=deadlock_search_depth,
+            audit=audit,
+            retry=retry,
         )
 
     @property
@@ -135,6 +145,9 @@ class Client(_ClientBase):
         - ``max_queue``: raises ``QueueFull`` instead of waiting behind this many waiters.
         - ``fair``: ``False`` lets this process's waiters hand the lock to each other without the
           store, at most 1,024 times or for 50 ms. It cannot be combined with an ``owner``.
+        - ``on_unavailable``: what happens during a store outage. ``"wait"``, the default, retries
+          until the wait expires. ``"fail"`` raises ``StoreUnavailable`` early. ``"local"`` grants a
+          ``degraded`` lease, **which does not exclude other processes**. See docs/outages.md.
         - ``note``: free text of at most 256 bytes, which ``inspect`` shows.
         """
         return Lock(self, lock_spec(name, options))

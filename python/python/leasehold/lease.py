@@ -186,7 +186,8 @@ class _NamedLease(_LeaseBase):
         """A number below 2**53 that is greater than that of every earlier grant of this lock.
 
         Only ``upgrade`` changes it. The token of a reader, of permits or of a barrier's member
-        must not be used for writes. Raises ``Unsupported`` if the store has no fencing tokens.
+        must not be used for writes. Raises ``Unsupported`` if the lease is degraded, or if the
+        store has no fencing tokens.
         """
         return take(self._native.fencing_token, self._native.name())
 
@@ -238,6 +239,15 @@ class Lease(_NamedLease):
     def mode(self) -> LockMode:
         """How the lock is held."""
         return self._call_local(_protocol.describe_lease()).mode
+
+    @property
+    def degraded(self) -> bool:
+        """Whether the lease was granted without the store, under ``on_unavailable="local"``.
+
+        It then excludes only this client's leases, has no fencing token, and is lost when the store
+        returns.
+        """
+        return self._call_local(_protocol.describe_lease()).degraded
 
     @property
     def epoch(self) -> int | None:

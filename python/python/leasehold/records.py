@@ -179,6 +179,8 @@ class LeaseDetails:
     epoch: int | None
     #: The owner's id, in hexadecimal.
     owner: str | None
+    #: Whether the lease was granted without the store.
+    degraded: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -265,6 +267,8 @@ class LostReason(StrEnum):
     FORKED = "forked"
     #: The client was closed, or the process is exiting.
     SHUTDOWN = "shutdown"
+    #: It was degraded, and the store is available again.
+    STORE_RECOVERED = "store_recovered"
 
 
 @dataclass(frozen=True, slots=True)

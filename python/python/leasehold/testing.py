@@ -17,9 +17,9 @@ from typing import Self
 from leasehold import _options, _protocol
 from leasehold._client_base import AuditSink
 from leasehold._operation import ROOT, call_local, open_handle
-from leasehold._options import require_bool, require_name
+from leasehold._options import require_bool, require_name, retry_spec
 from leasehold.client import Client
-from leasehold.types import Duration, Name
+from leasehold.types import Duration, Name, RetryPolicy
 
 
 class TestStore:
@@ -36,7 +36,11 @@ class TestStore:
         self._clients: list[Client] = []
 
     def client(
-        self, *, deadlock_search_depth: int | None = None, audit: AuditSink | None = None
+        self,
+        *,
+        deadlock_search_depth: int | None = None,
+        audit: AuditSink | None = None,
+        retry: RetryPolicy | None = None,
     ) -> Client:
         """Returns a new client of this store. The arguments are those of ``connect``."""
         client = Client.__new__(Client)
@@ -45,6 +49,7 @@ class TestStore:
             lambda options: _protocol.connect_test_store(client=options),
             deadlock_search_depth,
             audit,
+            None if retry is None else retry_spec(retry),
         )
         client._store_id = self._handle
         self._clients.append(client)

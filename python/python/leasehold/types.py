@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TypeAlias, TypedDict
+from typing import Literal, TypeAlias, TypedDict
 
 from leasehold.errors import InvalidInput
 
@@ -45,4 +45,19 @@ class LockOptions(TypedDict, total=False):
     deadlock_priority: int | None
     max_queue: int | None
     fair: bool
+    on_unavailable: Literal["wait", "fail", "local"]
     note: str
+
+
+class RetryPolicy(TypedDict, total=False):
+    """How a client retries failed requests, and when its circuit breaker opens."""
+
+    #: The delay before the first retry, which then doubles. The default is 50 ms.
+    initial_delay: Duration
+    #: The longest delay between retries. The default is 500 ms.
+    max_delay: Duration
+    #: The number of probe intervals without a successful ping that opens the breaker. The default
+    #: is 3.
+    breaker_threshold: int
+    #: How often a store that has stopped responding is pinged. The default is 1 s.
+    probe_interval: Duration

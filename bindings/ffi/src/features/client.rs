@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use leasehold::manager::Manager;
+use leasehold::manager::{Manager, RetryConfig};
 use leasehold::store::redis::TransportFactory;
 use leasehold::{AuditSink, Client, ErrorKind, Result};
 use macro_rules_attribute::apply;
@@ -11,7 +11,7 @@ use super::audit::AuditBuffer;
 use crate::Handle;
 use crate::message::{Request, Spec, Visitor, input, record};
 use crate::subscription::EventBuffer;
-use crate::values::DurationText;
+use crate::values::{DurationText, optional};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.spec::<Connect>();
@@ -34,6 +34,27 @@ pub(super) struct ClientSpec {
     audit_file: Option<String>,
     /// Buffers audit events for the topic `AuditEvents`.
     audit_events: Option<bool>,
+    retry: Option<RetrySpec>,
+}
+
+/// A retry policy. A field that is absent has its default.
+#[apply(input)]
+struct RetrySpec {
+    initial_delay: Option<DurationText>,
+    max_delay: Option<DurationText>,
+    breaker_threshold: Option<u32>,
+    probe_interval: Option<DurationText>,
+}
+
+impl RetrySpec {
+    fn parse(&self) -> Result<RetryConfig> {
+        Ok(RetryConfig {
+            initial_delay: optional("retry.initial_delay", self.initial_delay.as_ref())?,
+            max_delay: optional("retry.max_delay", self.max_delay.as_ref())?,
+            breaker_threshold: self.breaker_threshold,
+            probe_interval: optional("retry.probe_interval", self.probe_interval.as_ref())?,
+        })
+    }
 }
 
 impl ClientSpec {
@@ -42,6 +63,9 @@ impl ClientSpec {
         let (mut options, mut handle) = (leasehold::ClientOptions::default(), parent.clone());
         options.language = Some(self.language);
         options.deadlock_search_depth = self.deadlock_search_depth;
+        if let Some(retry) = &self.retry {
+            options.retry = retry.parse()?.policy(&options.retry);
+        }
         options.redis_transport = parent.find::<Arc<dyn TransportFactory>>().cloned();
         if let Some(path) = self.audit_file {
             options.audit = Some(open_audit_file(&path)?);

@@ -71,6 +71,8 @@ enum LostReason {
     Forked,
     /// The client was closed, or the process is exiting.
     Shutdown,
+    /// It was degraded, and the store is available again.
+    StoreRecovered,
 }
 
 /// The properties of a single lease that have no getter.
@@ -82,6 +84,8 @@ struct LeaseDetails {
     epoch: Option<u64>,
     /// The owner's id, in hexadecimal.
     owner: Option<String>,
+    /// Whether the lease was granted without the store.
+    degraded: bool,
 }
 
 /// Describes a single lease.
@@ -94,7 +98,8 @@ impl Request for DescribeLease {
     async fn run(self, handle: Handle) -> Result<LeaseDetails> {
         let lease = handle.get::<LeaseHandle>()?.single()?;
         let owner = lease.owner().map(|owner| format!("{:032x}", owner.id()));
-        Ok(LeaseDetails { mode: lease.mode().into(), epoch: lease.epoch(), owner })
+        let (mode, epoch, degraded) = (lease.mode().into(), lease.epoch(), lease.is_degraded());
+        Ok(LeaseDetails { mode, epoch, owner, degraded })
     }
 }
 

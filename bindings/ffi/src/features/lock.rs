@@ -33,6 +33,8 @@ pub(super) struct LockSpec {
     deadlock_priority: Option<i32>,
     max_queue: Option<u32>,
     fair: Option<bool>,
+    /// `wait`, `fail` or `local`.
+    on_unavailable: Option<String>,
     note: Option<String>,
 }
 
@@ -54,6 +56,7 @@ impl LockSpec {
     }
 
     pub(super) fn options(&self, base: &LockOptions) -> Result<LockOptions> {
+        let on_unavailable = self.on_unavailable.as_deref().map(str::parse).transpose()?;
         Ok(LockOptions {
             ttl: optional("ttl", self.ttl.as_ref())?.unwrap_or(base.ttl),
             wait: optional("wait", self.wait.as_ref())?.map_or(base.wait, WaitTimeout::After),
@@ -66,6 +69,7 @@ impl LockSpec {
             deadlock_priority: self.deadlock_priority.or(base.deadlock_priority),
             max_queue: self.max_queue.unwrap_or(base.max_queue),
             fair: self.fair.unwrap_or(base.fair),
+            on_unavailable: on_unavailable.unwrap_or(base.on_unavailable),
         })
     }
 }

@@ -21,11 +21,14 @@ public final class Client: Sendable {
     ///     10,000. The default is 64. Clients that wait for each other should use the same value.
     ///   - auditFile: The path of a file to which each force release and release request is appended as
     ///     JSON, before and after it runs. If the entry cannot be written, the action fails.
+    ///   - retry: The delays between retries, and the settings of the circuit breaker.
     /// - Throws: ``LockError/Code/invalidInput`` if the URL is invalid, or ``LockError/Code/unsupported``
     ///   if this build does not include the store.
-    public init(url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil) throws {
+    public init(
+        url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil
+    ) throws {
         let url = try url ?? Handle.root.callLocal(Messages.defaultURL(ignoreEnvironment: false))
-        let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile)
+        let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile, retry: retry)
         handle = try Handle.root.open(Messages.connect(url: url, client: spec))
     }
 
@@ -186,7 +189,7 @@ public final class Client: Sendable {
 }
 
 extension ClientSpec {
-    static func swift(deadlockSearchDepth: Int? = nil, auditFile: String? = nil) -> ClientSpec {
-        ClientSpec(language: "swift", auditFile: auditFile, deadlockSearchDepth: deadlockSearchDepth)
+    static func swift(deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil) -> ClientSpec {
+        ClientSpec(language: "swift", auditFile: auditFile, deadlockSearchDepth: deadlockSearchDepth, retry: retry?.spec)
     }
 }

@@ -22,10 +22,15 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     ///
     /// Only ``upgrade()`` changes it. Do not use the token of a read lease or of permits for writes.
     ///
-    /// - Throws: ``LockError/Code/unsupported`` if the store has no fencing tokens (Redis with `lua=no`).
+    /// - Throws: ``LockError/Code/unsupported`` if the lease is degraded, or is from Redis with `lua=no`.
     public var fencingToken: Int {
         get throws { Int(try mapFailure(lock: name, state.native.fencingToken)) }
     }
+
+    /// Whether the lease was granted without the store, under ``OnUnavailable/local``.
+    ///
+    /// It then excludes only this client's leases, has no fencing token, and is lost when the store returns.
+    public var isDegraded: Bool { details.degraded }
 
     /// The mode in which the lock is held.
     public var mode: LockMode { details.mode }

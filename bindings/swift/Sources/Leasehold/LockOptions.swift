@@ -26,12 +26,14 @@ public struct LockOptions: Sendable, Hashable {
     public var fair: Bool?
     /// Free text that ``Client/inspect(_:)`` shows, at most 256 bytes.
     public var note: String?
+    /// What an acquire does during a store outage. The default is to wait.
+    public var onUnavailable: OnUnavailable?
 
     /// Creates options. See the properties for their meaning.
     public init(
         renew: Bool? = nil, maxHold: Duration? = nil, minHold: Duration? = nil, maxQueue: Int? = nil,
         owner: Owner? = nil, priority: Int? = nil, deadlockPriority: Int? = nil, fair: Bool? = nil,
-        note: String? = nil
+        note: String? = nil, onUnavailable: OnUnavailable? = nil
     ) {
         self.renew = renew
         self.maxHold = maxHold
@@ -42,12 +44,13 @@ public struct LockOptions: Sendable, Hashable {
         self.deadlockPriority = deadlockPriority
         self.fair = fair
         self.note = note
+        self.onUnavailable = onUnavailable
     }
 
     func spec(_ name: String, ttl: Duration?, wait: Duration?) -> LockSpec {
         LockSpec(
             name: name, deadlockPriority: deadlockPriority, fair: fair, maxHold: maxHold?.text, maxQueue: maxQueue,
-            minHold: minHold?.text, note: note, owner: owner?.description, priority: priority, renew: renew,
-            ttl: ttl?.text, wait: wait?.text)
+            minHold: minHold?.text, note: note, onUnavailable: onUnavailable?.rawValue, owner: owner?.description,
+            priority: priority, renew: renew, ttl: ttl?.text, wait: wait?.text)
     }
 }

@@ -11,8 +11,9 @@ struct ClientSpec: Argument {
     /// Appends audit events to this file.
     var auditFile: String?
     var deadlockSearchDepth: Int?
+    var retry: RetrySpec?
 
-    var json: String { object(["language": language.json, "audit_events": auditEvents?.json, "audit_file": auditFile?.json, "deadlock_search_depth": deadlockSearchDepth?.json]) }
+    var json: String { object(["language": language.json, "audit_events": auditEvents?.json, "audit_file": auditFile?.json, "deadlock_search_depth": deadlockSearchDepth?.json, "retry": retry?.json]) }
 }
 
 /// The form of a configuration.
@@ -35,6 +36,8 @@ struct LockSpec: Argument {
     var maxQueue: Int?
     var minHold: String?
     var note: String?
+    /// `wait`, `fail` or `local`.
+    var onUnavailable: String?
     /// The owner's id, in hexadecimal.
     var owner: String?
     /// Requests this many permits of a semaphore with `capacity` permits.
@@ -46,7 +49,7 @@ struct LockSpec: Argument {
     var ttl: String?
     var wait: String?
 
-    var json: String { object(["name": name.json, "capacity": capacity?.json, "deadlock_priority": deadlockPriority?.json, "fair": fair?.json, "max_hold": maxHold?.json, "max_queue": maxQueue?.json, "min_hold": minHold?.json, "note": note?.json, "owner": owner?.json, "permits": permits?.json, "priority": priority?.json, "renew": renew?.json, "shared": shared?.json, "ttl": ttl?.json, "wait": wait?.json]) }
+    var json: String { object(["name": name.json, "capacity": capacity?.json, "deadlock_priority": deadlockPriority?.json, "fair": fair?.json, "max_hold": maxHold?.json, "max_queue": maxQueue?.json, "min_hold": minHold?.json, "note": note?.json, "on_unavailable": onUnavailable?.json, "owner": owner?.json, "permits": permits?.json, "priority": priority?.json, "renew": renew?.json, "shared": shared?.json, "ttl": ttl?.json, "wait": wait?.json]) }
 }
 
 /// The type of a managed lock.
@@ -67,6 +70,16 @@ struct ReleaseRequestSpec: Argument {
     var fencingToken: Int?
 
     var json: String { object(["name": name.json, "reason": reason.json, "grace_period": gracePeriod.json, "fencing_token": fencingToken?.json]) }
+}
+
+/// A retry policy. A field that is absent has its default.
+struct RetrySpec: Argument {
+    var breakerThreshold: Int?
+    var initialDelay: String?
+    var maxDelay: String?
+    var probeInterval: String?
+
+    var json: String { object(["breaker_threshold": breakerThreshold?.json, "initial_delay": initialDelay?.json, "max_delay": maxDelay?.json, "probe_interval": probeInterval?.json]) }
 }
 
 /// Encodes the messages to the native library.
@@ -518,6 +531,7 @@ extension LeaseDetails: Response {
         mode = try fields.decode("mode")
         epoch = try fields.decode("epoch")
         owner = try fields.decode("owner")
+        degraded = try fields.decode("degraded")
     }
 }
 

@@ -148,6 +148,8 @@ struct LeaseDetails: Sendable, Hashable {
     let epoch: Int?
     /// The owner's id, in hexadecimal.
     let owner: String?
+    /// Whether the lease was granted without the store.
+    let degraded: Bool
 }
 
 /// A snapshot of one lock's holders and waiters.
@@ -225,6 +227,8 @@ public enum LostReason: String, Sendable, CaseIterable {
     case forked = "forked"
     /// The client was closed, or the process is exiting.
     case shutdown = "shutdown"
+    /// It was degraded, and the store is available again.
+    case storeRecovered = "store_recovered"
 }
 
 /// A request to release a lease, as its holder receives it.

@@ -128,6 +128,17 @@ final class FeaturesTests: XCTestCase {
         XCTAssertEqual(lease.lostReason, .storeUnreachable)
     }
 
+    func testTheRetryPolicyReachesTheCore() async throws {
+        let policies: [String: RetryPolicy] = [
+            "initial_delay": .init(initialDelay: .zero), "max_delay": .init(maxDelay: .zero),
+            "breaker_threshold": .init(breakerThreshold: 0), "probe_interval": .init(probeInterval: .zero),
+        ]
+        for (key, policy) in policies {
+            let error: LockError = try await failure { try Client(url: "memory://", retry: policy) }
+            XCTAssertTrue("\(error)".contains("retry.\(key) is"), "\(error)")
+        }
+    }
+
     func testCancellingTheMinimumHold() async throws {
         let client = try TestStore().client()
         try await client.withLock("job", ttl: oneHour, options: .init(minHold: oneHour)) { $0.cancelMinHold() }

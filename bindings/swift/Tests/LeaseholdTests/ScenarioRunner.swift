@@ -99,6 +99,10 @@ actor Runner {
             if let leases = multiLeases[who] { return await leases.release().rawValue }
             return try await lease(who).release().rawValue
         case "held": return try String(multiLeases[who]?.isHeld ?? lease(who).isHeld)
+        case "degraded": return try String(lease(who).isDegraded)
+        case "fencing_token":
+            _ = try lease(who).fencingToken
+            return "ok"
         case "mode": return try lease(who).mode.rawValue
         case "lost":
             let event = try await (multiLeases[who]?.events ?? lease(who).events).firstElement()
@@ -242,7 +246,8 @@ actor Runner {
         let options = LockOptions(
             renew: step.renew, maxHold: millis(step.maxHold), minHold: millis(step.minHold), maxQueue: step.maxQueue,
             owner: step.owner.flatMap { Owner(String($0, radix: 16)) }, priority: step.priority,
-            deadlockPriority: step.deadlockPriority, note: step.note)
+            deadlockPriority: step.deadlockPriority, note: step.note,
+            onUnavailable: step.onUnavailable.flatMap { OnUnavailable(rawValue: $0) })
         if let permits = step.permits {
             return client.semaphore(name, capacity: step.capacity ?? 0, ttl: ttl, wait: wait, options: options).permits(permits)
         } else if step.read == true {

@@ -83,7 +83,7 @@ struct Step: Decodable {
     }
 
     let `do`: String
-    let who, lock, value, note, holder, url: String?
+    let who, lock, value, note, holder, url, onUnavailable: String?
     let client, latch, parties, ttl, wait, maxHold, minHold, maxQueue, priority, deadlockPriority: Int?
     let permits, capacity, owner, min, count, waiting: Int?
     let renew, read: Bool?

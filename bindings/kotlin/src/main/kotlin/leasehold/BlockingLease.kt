@@ -10,8 +10,11 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     /** The lock's name. */
     public val name: String get() = lease.name
 
-    /** A number that increases with every grant. Reading it throws [UnsupportedException] if the store has none. */
+    /** A number that increases with every grant. Reading it throws [UnsupportedException] if the lease has none. */
     public val fencingToken: Long get() = lease.fencingToken
+
+    /** Whether the lease was granted without the store. See [Lease.isDegraded]. */
+    public val isDegraded: Boolean get() = lease.isDegraded
 
     /** The mode in which the lock is held. */
     public val mode: LockMode get() = lease.mode

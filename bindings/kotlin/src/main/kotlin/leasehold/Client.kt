@@ -29,6 +29,7 @@ public class Client internal constructor(internal val handle: Handle) {
      * @param minHold the shortest time for which the lock stays held, at most the ttl. An earlier release returns
      *   immediately, and the store frees the lock when this time has passed. The default is zero.
      * @param maxQueue an acquire throws [QueueFullException] if the lock already has this many waiters.
+     * @param onUnavailable what an acquire does during a store outage. The default is to wait.
      */
     public fun lock(
         name: String,
@@ -43,9 +44,10 @@ public class Client internal constructor(internal val handle: Handle) {
         deadlockPriority: Int? = null,
         minHold: Duration? = null,
         maxQueue: Int? = null,
+        onUnavailable: OnUnavailable? = null,
     ): Lock = Lock(
         handle,
-        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue, fair),
+        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue, fair, onUnavailable),
     )
 
     /** Creates a read-write lock. See [lock] for the options. */
@@ -61,9 +63,10 @@ public class Client internal constructor(internal val handle: Handle) {
         deadlockPriority: Int? = null,
         minHold: Duration? = null,
         maxQueue: Int? = null,
+        onUnavailable: OnUnavailable? = null,
     ): RwLock = RwLock(
         handle,
-        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue),
+        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue, null, onUnavailable),
     )
 
     /** Creates a semaphore with [capacity] permits. See [lock] for the options. */
@@ -80,9 +83,10 @@ public class Client internal constructor(internal val handle: Handle) {
         deadlockPriority: Int? = null,
         minHold: Duration? = null,
         maxQueue: Int? = null,
+        onUnavailable: OnUnavailable? = null,
     ): Semaphore = Semaphore(
         handle,
-        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue),
+        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue, null, onUnavailable),
         capacity,
     )
 
@@ -97,7 +101,11 @@ public class Client internal constructor(internal val handle: Handle) {
         priority: Int? = null,
         note: String? = null,
         maxQueue: Int? = null,
-    ): Election = Election(handle, lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, maxQueue = maxQueue))
+        onUnavailable: OnUnavailable? = null,
+    ): Election = Election(
+        handle,
+        lockSpec(name, ttl, wait, renew, maxHold, owner, priority, note, maxQueue = maxQueue, onUnavailable = onUnavailable),
+    )
 
     /**
      * Creates a latch that opens when it has been counted down by [count], through at most about 2,000 latch objects.
@@ -134,8 +142,9 @@ public class Client internal constructor(internal val handle: Handle) {
         deadlockPriority: Int? = null,
         minHold: Duration? = null,
         maxQueue: Int? = null,
+        onUnavailable: OnUnavailable? = null,
         block: suspend CoroutineScope.(Lease) -> T,
-    ): T = lock(name, ttl, wait, renew, maxHold, owner, priority, note, fair, deadlockPriority, minHold, maxQueue)
+    ): T = lock(name, ttl, wait, renew, maxHold, owner, priority, note, fair, deadlockPriority, minHold, maxQueue, onUnavailable)
         .withLock(block)
 
     /**

@@ -49,9 +49,15 @@ public open class Lease internal constructor(
      * A number that increases with every grant of the lock, up to 2^53 - 1. Only [upgrade] changes it. Do not use the token
      * of a read lease or of permits for writes.
      *
-     * @throws UnsupportedException if the store has no fencing tokens (Redis with `lua=no`).
+     * @throws UnsupportedException if the lease [is degraded][isDegraded], or is from Redis with `lua=no`.
      */
     public val fencingToken: Long get() = mapFailure(name) { native.fencingToken() }
+
+    /**
+     * Whether the lease was granted without the store, under [OnUnavailable.LOCAL]. It then excludes only this client's
+     * leases, has no fencing token, and is lost when the store returns.
+     */
+    public val isDegraded: Boolean get() = details().degraded
 
     /** The mode in which the lock is held. */
     public val mode: LockMode get() = details().mode

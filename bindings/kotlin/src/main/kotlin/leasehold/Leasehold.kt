@@ -23,20 +23,26 @@ public object Leasehold {
      *   is 64. Clients that wait for each other should use the same value.
      * @param audit a file to which each force release and release request is appended as JSON, before and after it runs.
      *   If the entry cannot be written, the action fails.
+     * @param retry the delays between retries, and the settings of the circuit breaker.
      * @throws InvalidInputException if the URL is invalid.
      * @throws UnsupportedException if this build does not include the store.
      */
     @JvmStatic
     @JvmOverloads
-    public fun connect(url: String? = null, deadlockSearchDepth: Int? = null, audit: Path? = null): Client {
-        val spec = clientSpec(deadlockSearchDepth, audit)
+    public fun connect(
+        url: String? = null,
+        deadlockSearchDepth: Int? = null,
+        audit: Path? = null,
+        retry: RetryPolicy? = null,
+    ): Client {
+        val spec = clientSpec(deadlockSearchDepth, audit, retry)
         val storeUrl = url ?: rootHandle.callLocal(Protocol.defaultUrl(ignoreEnvironment = false))
         return Client(rootHandle.open(Protocol.connect(storeUrl, spec)))
     }
 }
 
 /** Returns the options for a new client or manager, and makes sure that its log events are forwarded. */
-internal fun clientSpec(deadlockSearchDepth: Int? = null, audit: Path? = null): ClientSpec {
+internal fun clientSpec(deadlockSearchDepth: Int? = null, audit: Path? = null, retry: RetryPolicy? = null): ClientSpec {
     Log.forwardCoreEvents()
-    return ClientSpec("kotlin", auditFile = audit?.toString(), deadlockSearchDepth = deadlockSearchDepth)
+    return ClientSpec("kotlin", auditFile = audit?.toString(), deadlockSearchDepth = deadlockSearchDepth, retry = retry?.toSpec())
 }

@@ -62,6 +62,7 @@ internal fun lockSpec(
     minHold: Duration? = null,
     maxQueue: Int? = null,
     fair: Boolean? = null,
+    onUnavailable: OnUnavailable? = null,
 ) = LockSpec(
     name = name,
     ttl = ttl?.toText(),
@@ -75,6 +76,7 @@ internal fun lockSpec(
     minHold = minHold?.toText(),
     maxQueue = maxQueue,
     fair = fair,
+    onUnavailable = onUnavailable?.toText(),
 )
 
 /** Replaces the lock mode. The default is exclusive. */

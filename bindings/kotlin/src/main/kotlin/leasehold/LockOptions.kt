@@ -46,6 +46,9 @@ public class LockOptions private constructor(private val spec: LockSpec) {
     /** Sets whether waiters are served in arrival order across processes. The default is true. */
     public fun fair(fair: Boolean): LockOptions = LockOptions(spec.copy(fair = fair))
 
+    /** Sets what an acquire does during a store outage. The default is to wait. */
+    public fun onUnavailable(policy: OnUnavailable): LockOptions = LockOptions(spec.copy(onUnavailable = policy.toText()))
+
     /** Sets free text of at most 256 bytes, which is shown when the lock is inspected. */
     public fun note(note: String): LockOptions = LockOptions(spec.copy(note = note))
 

@@ -35,8 +35,9 @@ internal data class ClientSpec(
     /** Appends audit events to this file. */
     val auditFile: String? = null,
     val deadlockSearchDepth: Int? = null,
+    val retry: RetrySpec? = null,
 ) {
-    fun toJson(): JsonElement = fields("language" to JsonPrimitive(language), "audit_events" to auditEvents?.let { JsonPrimitive(it) }, "audit_file" to auditFile?.let { JsonPrimitive(it) }, "deadlock_search_depth" to deadlockSearchDepth?.let { JsonPrimitive(it) })
+    fun toJson(): JsonElement = fields("language" to JsonPrimitive(language), "audit_events" to auditEvents?.let { JsonPrimitive(it) }, "audit_file" to auditFile?.let { JsonPrimitive(it) }, "deadlock_search_depth" to deadlockSearchDepth?.let { JsonPrimitive(it) }, "retry" to retry?.let { it.toJson() })
 }
 
 /** The form of a configuration. */
@@ -56,6 +57,8 @@ internal data class LockSpec(
     val maxQueue: Int? = null,
     val minHold: String? = null,
     val note: String? = null,
+    /** `wait`, `fail` or `local`. */
+    val onUnavailable: String? = null,
     /** The owner's id, in hexadecimal. */
     val owner: String? = null,
     /** Requests this many permits of a semaphore with `capacity` permits. */
@@ -67,7 +70,7 @@ internal data class LockSpec(
     val ttl: String? = null,
     val wait: String? = null,
 ) {
-    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "capacity" to capacity?.let { JsonPrimitive(it) }, "deadlock_priority" to deadlockPriority?.let { JsonPrimitive(it) }, "fair" to fair?.let { JsonPrimitive(it) }, "max_hold" to maxHold?.let { JsonPrimitive(it) }, "max_queue" to maxQueue?.let { JsonPrimitive(it) }, "min_hold" to minHold?.let { JsonPrimitive(it) }, "note" to note?.let { JsonPrimitive(it) }, "owner" to owner?.let { JsonPrimitive(it) }, "permits" to permits?.let { JsonPrimitive(it) }, "priority" to priority?.let { JsonPrimitive(it) }, "renew" to renew?.let { JsonPrimitive(it) }, "shared" to shared?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) })
+    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "capacity" to capacity?.let { JsonPrimitive(it) }, "deadlock_priority" to deadlockPriority?.let { JsonPrimitive(it) }, "fair" to fair?.let { JsonPrimitive(it) }, "max_hold" to maxHold?.let { JsonPrimitive(it) }, "max_queue" to maxQueue?.let { JsonPrimitive(it) }, "min_hold" to minHold?.let { JsonPrimitive(it) }, "note" to note?.let { JsonPrimitive(it) }, "on_unavailable" to onUnavailable?.let { JsonPrimitive(it) }, "owner" to owner?.let { JsonPrimitive(it) }, "permits" to permits?.let { JsonPrimitive(it) }, "priority" to priority?.let { JsonPrimitive(it) }, "renew" to renew?.let { JsonPrimitive(it) }, "shared" to shared?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) })
 }
 
 /** The type of a managed lock. */
@@ -85,6 +88,16 @@ internal data class ReleaseRequestSpec(
     val fencingToken: Long? = null,
 ) {
     fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "reason" to JsonPrimitive(reason), "grace_period" to JsonPrimitive(gracePeriod), "fencing_token" to fencingToken?.let { JsonPrimitive(it) })
+}
+
+/** A retry policy. A field that is absent has its default. */
+internal data class RetrySpec(
+    val breakerThreshold: Int? = null,
+    val initialDelay: String? = null,
+    val maxDelay: String? = null,
+    val probeInterval: String? = null,
+) {
+    fun toJson(): JsonElement = fields("breaker_threshold" to breakerThreshold?.let { JsonPrimitive(it) }, "initial_delay" to initialDelay?.let { JsonPrimitive(it) }, "max_delay" to maxDelay?.let { JsonPrimitive(it) }, "probe_interval" to probeInterval?.let { JsonPrimitive(it) })
 }
 
 /** Encodes the messages to the native library. */
@@ -450,6 +463,7 @@ internal fun toLeaseDetails(v: JsonElement): LeaseDetails = LeaseDetails(
     toLockMode(v["mode"]),
     if (v["epoch"] is JsonNull) null else v["epoch"].jsonPrimitive.long,
     if (v["owner"] is JsonNull) null else v["owner"].jsonPrimitive.content,
+    v["degraded"].jsonPrimitive.boolean,
 )
 
 internal fun toLockInfo(v: JsonElement): LockInfo = LockInfo(

@@ -156,6 +156,8 @@ internal data class LeaseDetails(
     val epoch: Long?,
     /** The owner's id, in hexadecimal. */
     val owner: String?,
+    /** Whether the lease was granted without the store. */
+    val degraded: Boolean,
 )
 
 /** A snapshot of one lock's holders and waiters. */
@@ -233,6 +235,8 @@ public enum class LostReason {
     FORKED,
     /** The client was closed, or the process is exiting. */
     SHUTDOWN,
+    /** It was degraded, and the store is available again. */
+    STORE_RECOVERED,
 }
 
 /** A request to release a lease, as its holder receives it. */

@@ -139,6 +139,8 @@ private class Runner(store: Store) {
             "count_down" -> assertEquals(step.expect, countOrErrorCode { latch(step).countDown(step.long("count") ?: 1) })
             "count" -> assertEquals(step.expect, countOrErrorCode { latch(step).count() })
             "mode" -> assertEquals(step.expect, lease(step).mode.name.lowercase())
+            "degraded" -> assertEquals(step.boolean("expect"), lease(step).isDegraded)
+            "fencing_token" -> assertEquals(step.expect, okOrErrorCode { lease(step).fencingToken })
             "epoch" -> assertEquals(step.string("holder")?.let { leases.getValue(it).fencingToken }, lease(step).epoch)
             "resize" -> {
                 val semaphore = client(step).semaphore(step.lock, step.int("capacity") ?: 0)
@@ -290,13 +292,14 @@ private class Runner(store: Store) {
         val (priority, note) = (step.int("priority") ?: 0) to step.string("note").orEmpty()
         val (permits, capacity) = step.int("permits") to (step.int("capacity") ?: 0)
         val deadlockPriority = step.int("deadlock_priority")
+        val policy = step.string("on_unavailable")?.let { OnUnavailable.valueOf(it.uppercase()) }
         return when {
             permits != null ->
                 client.semaphore(name, capacity, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue)
                     .permits(permits)
             step.boolean("read") == true ->
                 client.rwlock(name, ttl, wait, renew, maxHold, owner, priority, note, deadlockPriority, minHold, maxQueue).read()
-            else -> client.lock(name, ttl, wait, renew, maxHold, owner, priority, note, null, deadlockPriority, minHold, maxQueue)
+            else -> client.lock(name, ttl, wait, renew, maxHold, owner, priority, note, null, deadlockPriority, minHold, maxQueue, policy)
         }
     }
 

@@ -44,6 +44,21 @@ internal class TestStoreTest {
     }
 
     @Test
+    fun `the retry policy reaches the core`() {
+        val tooLong = java.time.Duration.ofHours(2)
+        val policies = mapOf(
+            "initial_delay" to RetryPolicy(initialDelay = tooLong),
+            "max_delay" to RetryPolicy(maxDelay = tooLong),
+            "breaker_threshold" to RetryPolicy(breakerThreshold = 0),
+            "probe_interval" to RetryPolicy(probeInterval = tooLong),
+        )
+        for ((key, policy) in policies) {
+            val error = assertFailsWith<InvalidInputException> { Leasehold.connect("memory://", retry = policy) }
+            assertTrue("retry.$key is" in "$error", "$error")
+        }
+    }
+
+    @Test
     fun `an outage stops renewals until it ends`(): Unit = runBlocking {
         val lease = client.lock("a", ttl = 1.minutes).acquire()
         store.outage = true
