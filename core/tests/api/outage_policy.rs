@@ -189,7 +189,8 @@ fn kind<T: std::fmt::Debug>(result: Result<T>) -> ErrorKind {
 
 #[test]
 fn fail_does_not_wait_out_an_outage() {
-    let calls: [fn(&Client, Lock) -> BoxFuture<'static, Result<()>>; 4] = [
+    type Call = fn(&Client, Lock) -> BoxFuture<'static, Result<()>>;
+    let calls: [Call; 4] = [
         |_, lock| Box::pin(async { lock.await.map(drop) }),
         |_, lock| Box::pin(async { lock.fair(false).await.map(drop) }),
         |client, lock| {
