@@ -71,7 +71,10 @@ fn main() -> Result<()> {
     let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis))?;
     let delay = calibrate(server.address())?;
     let redis = Target::new("redis://HOSTS", &[server.address()], delay);
-    println!("Round trip through the proxy: {:.2?}\n", rust::round_trip(redis.proxies[0].address())?);
+    println!(
+        "Round trip through the proxy: {:.2?}\n",
+        rust::round_trip(redis.proxies[0].address())?
+    );
     if !arguments.stores_only {
         compare_languages(&redis, &arguments)?;
     }
@@ -106,7 +109,8 @@ fn compare_languages(redis: &Target, arguments: &Arguments) -> Result<()> {
 fn calibrate(redis: SocketAddr) -> Result<Duration> {
     let mut delay = ROUND_TRIP / 4;
     for _ in 0..5 {
-        let measured = rust::round_trip(Target::new("HOSTS", &[redis], delay).proxies[0].address())?;
+        let measured =
+            rust::round_trip(Target::new("HOSTS", &[redis], delay).proxies[0].address())?;
         delay = (delay + ROUND_TRIP / 2).saturating_sub(measured / 2).max(Duration::from_micros(1));
     }
     Ok(delay)

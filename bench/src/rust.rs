@@ -27,7 +27,9 @@ pub(crate) fn runner() -> Result<Runner> {
                 "leasehold" => leasehold(job).await,
                 "two raw scripts" => raw_redis(job).await,
                 "rslock" => rslock(job).await,
-                "raw insert and delete" if job.url.starts_with("postgres") => raw_postgres(job).await,
+                "raw insert and delete" if job.url.starts_with("postgres") => {
+                    raw_postgres(job).await
+                }
                 "raw insert and delete" => raw_mysql(job).await,
                 "raw create and delete" => raw_zookeeper(job).await,
                 #[cfg(feature = "etcd")]
@@ -132,7 +134,8 @@ async fn raw_postgres(job: &Job<'_>) -> Result<f64> {
 
 async fn raw_mysql(job: &Job<'_>) -> Result<f64> {
     use mysql_async::prelude::Queryable;
-    let options = format!("pool_min={SQL_CONNECTIONS}&pool_max={SQL_CONNECTIONS}&reset_connection=false");
+    let options =
+        format!("pool_min={SQL_CONNECTIONS}&pool_max={SQL_CONNECTIONS}&reset_connection=false");
     let pool = mysql_async::Pool::from_url(format!("{}?prefer_socket=false&{options}", job.url))?;
     pool.get_conn().await?.query_drop(CREATE_TABLE).await?;
     measure(job, async |name| {

@@ -16,7 +16,12 @@ const SLOW_DELAY: Duration = Duration::from_millis(15);
 pub(crate) fn compare(delay: Duration, arguments: &Arguments) -> Result<()> {
     println!("| store | | {COLUMNS} | round trips per cycle |\n|---|---|--:|--:|--:|--:|--:|");
     let rows = |label, url, addresses: &[SocketAddr], raw| {
-        print_rows(label, [delay, SLOW_DELAY].map(|it| Target::new(url, addresses, it)), raw, arguments)
+        print_rows(
+            label,
+            [delay, SLOW_DELAY].map(|it| Target::new(url, addresses, it)),
+            raw,
+            arguments,
+        )
     };
     let start_redis = || RedisServer::start(&RedisSetup::new(ServerKind::Redis));
     let nodes = [start_redis()?, start_redis()?, start_redis()?];
@@ -42,7 +47,12 @@ pub(crate) fn compare(delay: Duration, arguments: &Arguments) -> Result<()> {
     Ok(())
 }
 
-fn print_rows(label: &str, [target, slow]: [Target; 2], raw: &str, arguments: &Arguments) -> Result<()> {
+fn print_rows(
+    label: &str,
+    [target, slow]: [Target; 2],
+    raw: &str,
+    arguments: &Arguments,
+) -> Result<()> {
     let (mut run, implementations) = (rust::runner()?, ["leasehold", raw]);
     let rows = measure_rows(&mut run, &implementations, &target, arguments)?;
     for (cells, implementation) in rows.into_iter().zip(implementations) {

@@ -9,6 +9,7 @@ mod lock_modes;
 mod loss;
 mod migrate;
 mod min_hold;
+mod on_unavailable;
 mod request_release;
 mod run;
 mod signals;

@@ -10,7 +10,7 @@ fn client() -> Client {
 
 #[test]
 fn invalid_url_error_names_the_invalid_part() {
-    use ErrorKind::{InvalidInput, Unsupported};
+    use ErrorKind::InvalidInput;
     let table: &[(&str, ErrorKind, &str)] = &[
         ("", InvalidInput, "scheme"),
         ("locks.db", InvalidInput, "locks.db"),

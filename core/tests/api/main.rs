@@ -18,6 +18,7 @@ mod min_hold;
 mod missing_state;
 mod model;
 mod multi_lock;
+mod outage_policy;
 mod outages;
 mod processes;
 mod recipes_virtual;

@@ -9,6 +9,7 @@ mod doctor;
 #[cfg(feature = "etcd")]
 mod etcd;
 mod languages;
+mod outage_policy;
 mod redis;
 mod redlock;
 mod shared;
@@ -36,6 +37,7 @@ fn main() -> ExitCode {
         redlock::trials(),
         #[cfg(feature = "zookeeper")]
         zookeeper::trials(),
+        outage_policy::trials(),
     ];
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);

@@ -12,7 +12,12 @@ impl RedlockStore {
             let check = check_server(self.nodes.transport(index), &self.env, &mut found);
             if let Err(error) = self.nodes.with_timeout(index, check).await {
                 let fix = "check its address, and that it is running and reachable";
-                found.push(Finding::new(Severity::Warning, "MEMBER_UNAVAILABLE", error.message(), fix));
+                found.push(Finding::new(
+                    Severity::Warning,
+                    "MEMBER_UNAVAILABLE",
+                    error.message(),
+                    fix,
+                ));
             }
             // The quarantine makes it safe to restart a node without its data.
             found.retain(|it| it.code != "NOT_DURABLE" || self.capabilities.max_ttl.is_none());

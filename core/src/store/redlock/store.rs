@@ -17,10 +17,10 @@ use crate::store::redis::keys::KeyLayout;
 use crate::store::redis::scripts::{Invocation, Script};
 use crate::store::redis::{ConnectionRole, LockKeys};
 use crate::store::{
-    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
-    ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
-    RenewResponse, Store, StoreListener, SupportedModes, TokenSource, TransferRequest, TryAcquire,
-    Wait, WaitForGraph,
+    AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding,
+    ForceReleaseOptions, ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo,
+    ReleaseResponse, RenewResponse, Store, StoreListener, SupportedModes, TokenSource,
+    TransferRequest, TryAcquire, Wait, WaitForGraph,
 };
 use crate::sys::{BoxFuture, Env};
 use crate::{Name, Result};

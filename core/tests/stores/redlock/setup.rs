@@ -70,7 +70,9 @@ pub(super) fn doctor_names_the_misconfigured_node(nodes: &Redlock) {
     let findings = block_on(connect(&nodes.url()).diagnose()).expect("findings");
     let nodes_with = |code| {
         let found = findings.iter().filter(|finding| finding.code == code);
-        found.map(|finding| finding.message.split(": ").next().map(str::to_owned)).collect::<Vec<_>>()
+        found
+            .map(|finding| finding.message.split(": ").next().map(str::to_owned))
+            .collect::<Vec<_>>()
     };
     let address = |index: usize| Some(nodes.0[index].address().to_string());
     assert_eq!(nodes_with("EVICTION_POLICY"), [address(0)]);

@@ -116,7 +116,7 @@ fn toml_supports_every_option() {
 fn toml_errors_include_location() {
     const ONE_STORE: &str = "stores.main.url = \"memory://\"\n";
     const TWO_STORES: &str = "stores.a.url = \"memory://\"\nstores.b.url = \"memory://\"\n";
-    use ErrorKind::{InvalidInput, Unsupported};
+    use ErrorKind::InvalidInput;
     let cases: &[(&str, &str, ErrorKind, &[&str])] = &[
         ("", "", InvalidInput, &["no store"]),
         ("", "stores = 5", InvalidInput, &["line 1, column 10", "expected a map"]),
