@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use leasehold::{ErrorKind, LostReason};
 
-const PAGES: [&str; 22] = [
+const PAGES: &[&str] = &[
     "README.md",
     "ARCHITECTURE.md",
     "FEATURES.md",
@@ -19,6 +19,10 @@ const PAGES: [&str; 22] = [
     "docs/redis.md",
     "docs/etcd.md",
     "docs/redlock.md",
+    "docs/sql.md",
+    "docs/doctor.md",
+    "docs/zookeeper.md",
+    "docs/stores.md",
     "docs/fencing.md",
     "docs/manager.md",
     "docs/outages.md",
@@ -47,7 +51,7 @@ fn between<'a>(text: &'a str, open: &'static str, close: char) -> impl Iterator<
 
 #[test]
 fn relative_links_resolve() {
-    for name in PAGES {
+    for &name in PAGES {
         let text = page(name);
         let dir = root().join(name).parent().expect("a page has a parent directory").to_owned();
         for link in between(&text, "](", ')').filter(|link| !link.contains("://")) {
@@ -73,7 +77,7 @@ fn mentioned_paths_exist() {
         ".ci/",
     ];
     let mut mentioned = 0;
-    for name in PAGES {
+    for &name in PAGES {
         for path in page(name).split('`').skip(1).step_by(2) {
             let template = path.contains(['<', ' ', '*']);
             if !template && top_dirs.iter().any(|top| path.starts_with(top)) {
