@@ -258,7 +258,7 @@ build-swift: preflight $(VENV)/ready ## Build the Swift package
 # The suites of `make test` and the steps of `make check`. Each is one row of the final summary.
 
 # If a server is unavailable, its tests are ignored, unless REQUIRE lists it.
-SERVERS := redis valkey redis6 redis8 valkey9 etcd postgresql mariadb
+SERVERS := redis valkey redis6 redis8 valkey9 twemproxy etcd postgresql mariadb
 .PHONY: servers
 servers: ## Download the servers that tests run against
 	@code=0; for server in $(SERVERS); do \

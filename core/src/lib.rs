@@ -57,7 +57,7 @@ pub use recipes::{
 };
 #[cfg(feature = "native")]
 pub use runtime::block_on;
-pub use store::StoreUrl;
+pub use store::{Credentials, CredentialsProvider, StoreUrl};
 pub use watchdog::Runtime;
 #[cfg(feature = "native")]
 pub use watchdog::{release_all, shutdown, stop_renewing};

@@ -63,6 +63,7 @@ impl Attempt {
         let sorted: Vec<_> = order.iter().map(|index| specs[*index].clone()).collect();
         let budget = Budget { wait, deadline: wait.until(&self.runtime.env) };
         loop {
+            let max_batch = self.store.capabilities().max_atomic_batch;
             let mut held = Vec::with_capacity(sorted.len());
             let complete = self
                 .until_shutdown(Box::pin(self.acquire_in_order(&sorted, budget, &mut held)))
@@ -72,6 +73,13 @@ impl Attempt {
                 let mut indexed: Vec<_> = order.iter().zip(held).collect();
                 indexed.sort_unstable_by_key(|(index, _)| **index);
                 return Ok(Some(indexed.into_iter().map(|(_, lease)| lease.delivered()).collect()));
+            }
+            // A store may learn its limit only from its first connection.
+            if complete.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unsupported)
+                && self.store.capabilities().max_atomic_batch < max_batch
+                && held.is_empty()
+            {
+                continue;
             }
             // Waiting for a lost lock while holding later ones could deadlock, so start over.
             release_together(&held).await;

@@ -15,8 +15,8 @@ use crate::runtime::timeout_at;
 use crate::store::queue::{QueueBackend, QueueStore};
 use crate::store::redis::TransportFactory;
 use crate::store::{
-    self, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery, LockInfo, Store,
-    StoreListener, StoreUrl,
+    self, Capabilities, CredentialsProvider, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
+    LockInfo, Store, StoreListener, StoreUrl,
 };
 use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};
@@ -42,6 +42,7 @@ struct Shared {
     audit: Option<Arc<dyn AuditSink>>,
     runtime: Option<Arc<Runtime>>,
     redis_transport: Option<Arc<dyn TransportFactory>>,
+    credentials: Option<Arc<dyn CredentialsProvider>>,
     deadlock_search_depth: u32,
     /// Per-process state. The `Once` subscribes to the store after initialization, so that a thread
     /// that loses the race to initialize this field does not subscribe.
@@ -69,6 +70,9 @@ pub struct ClientOptions {
     /// Reaches the servers of Redis URLs through another client library. Default: leasehold's own
     /// connections.
     pub redis_transport: Option<Arc<dyn TransportFactory>>,
+    /// Supplies the user and password of each new connection to Redis, instead of the URL. Other
+    /// stores reject it, and it cannot be combined with `redis_transport`. Default: none.
+    pub credentials: Option<Arc<dyn CredentialsProvider>>,
     /// The maximum number of owners that deadlock detection follows, from 1 to 10,000. Default 64.
     ///
     /// This client does not detect a longer cycle, so unbounded waits in it never end. Truncated
@@ -135,6 +139,10 @@ impl Client {
 
     fn from_source(source: Source, options: ClientOptions) -> Result<Self> {
         options.defaults.validate()?;
+        if options.credentials.is_some() && options.redis_transport.is_some() {
+            let message = "a credentials provider cannot be combined with a Redis transport";
+            return Err(Error::invalid_input(message));
+        }
         let deadlock_search_depth =
             validate_depth(options.deadlock_search_depth.unwrap_or(DEFAULT_DEADLOCK_SEARCH_DEPTH))?;
         Ok(Self {
@@ -145,6 +153,7 @@ impl Client {
                 audit: options.audit,
                 runtime: options.runtime,
                 redis_transport: options.redis_transport,
+                credentials: options.credentials,
                 deadlock_search_depth,
                 process: ForkSafeOnce::new(),
                 closed: AtomicBool::new(false),
@@ -401,6 +410,9 @@ impl Client {
     fn open(&self) -> Result<Arc<Acquirer>> {
         let runtime = self.shared.runtime.clone().map_or_else(shared_runtime, Ok)?;
         let store = match &self.shared.source {
+            Source::Url(url) if let Some(provider) = &self.shared.credentials => {
+                store::open_with_credentials(url, &runtime.env, provider)?
+            }
             Source::Url(url) => {
                 store::open(url, &runtime.env, self.shared.redis_transport.as_deref())?
             }

@@ -8,7 +8,7 @@ use crate::options::REQUEST_TIMEOUT;
 use crate::owner::ProcessInfo;
 use crate::store::{Grant, KvWatchers, Retry, Store, StoreListener, TransferRequest};
 use crate::sys::{AttemptId, BootTime};
-use crate::watchdog::{AttemptTracker, Runtime};
+use crate::watchdog::{AttemptTracker, Runtime, Verifier};
 use crate::{Error, LostReason, Name, Result};
 
 /// One client's store and bookkeeping. A forked child creates its own.
@@ -19,6 +19,7 @@ pub(crate) struct ClientContext {
     pub(crate) attempts: Arc<AttemptTracker>,
     pub(crate) reentrancy: ReentrancyTable,
     pub(crate) kv_watchers: KvWatchers,
+    verifier: Arc<Verifier>,
 }
 
 impl ClientContext {
@@ -29,6 +30,7 @@ impl ClientContext {
             attempts: runtime.add_client(&store),
             reentrancy: ReentrancyTable::default(),
             kv_watchers: KvWatchers::default(),
+            verifier: Verifier::new(&runtime, &store),
             runtime,
             store,
         }
@@ -91,5 +93,9 @@ impl StoreListener for ClientContext {
 
     fn on_disconnect(&self) {
         self.kv_watchers.notify_all();
+    }
+
+    fn on_failover(&self) {
+        self.verifier.request();
     }
 }

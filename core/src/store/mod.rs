@@ -6,6 +6,7 @@
 mod availability;
 mod capabilities;
 mod client_record;
+mod credentials;
 mod deadline;
 pub mod etcd;
 mod info;
@@ -30,6 +31,7 @@ use std::sync::Weak;
 pub use availability::Availability;
 pub(crate) use availability::{MAX_OUTAGE, OutageTimer, Retry};
 pub use capabilities::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
+pub use credentials::{Credentials, CredentialsProvider};
 pub(crate) use deadline::{handoff_deadline, lease_deadline};
 pub use info::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, MAX_LISTED,
@@ -39,6 +41,7 @@ pub(crate) use kv::KvWatchers;
 pub use kv::{KvEntry, KvStore, WatchResponse};
 pub use net::{TlsOptions, TlsVerify};
 pub use open::open;
+pub(crate) use open::open_with_credentials;
 pub use types::{
     AcquireRequest, BatchMode, CurrentHolder, Grant, LeaseRef, LockMode, QueueOptions,
     ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, TryAcquire,
@@ -86,7 +89,8 @@ pub trait Store: Send + Sync {
         wait: &'a Wait,
     ) -> BoxFuture<'a, Result<Grant>>;
 
-    /// Extends leases. It never shortens a lease or recreates a lost one.
+    /// Extends leases. It never shortens a lease or recreates a lost one. A store that reports
+    /// failovers must also accept a ttl of zero, which only checks the lease.
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>>;
 
     /// Ends leases and waits. With `in_doubt`, an acquire request of these attempts may still be in
@@ -161,6 +165,9 @@ pub trait StoreListener: Send + Sync {
 
     /// Notifications may have been lost, so watchers should check again.
     fn on_disconnect(&self);
+
+    /// The store may have lost leases, so they should be checked now.
+    fn on_failover(&self) {}
 }
 
 impl fmt::Debug for dyn Store {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::memory::{self, MemoryStore, Shared};
 use super::queue::{QueueBackend, QueueStore};
 use super::redis::TransportFactory;
-use super::{Store, StoreUrl};
+use super::{CredentialsProvider, Store, StoreUrl};
 use crate::sys::Env;
 use crate::{Error, ErrorKind, Result};
 
@@ -31,11 +31,7 @@ pub fn open(
             super::redis::open(factory.create(url)?, env, &url.config())
         }
         #[cfg(feature = "redis")]
-        StoreUrl::Redis(url) => {
-            let connector = Arc::new(super::redis::TcpConnector::new(url.clone()));
-            let transport = super::redis::Standalone::new(connector, env, &url.config());
-            super::redis::open(Arc::new(transport), env, &url.config())
-        }
+        StoreUrl::Redis(url) => super::redis::connect(url, env, None),
         #[cfg(feature = "sql")]
         StoreUrl::Sql(url) => Arc::new(super::sql::SqlStore::new(url, env)?),
         #[cfg(feature = "etcd")]
@@ -50,6 +46,26 @@ pub fn open(
         url => return Err(missing_feature(url.store_name())),
     };
     Ok(Arc::new(QueueStore::new(backend, env)))
+}
+
+/// Like [`open`], for a store that authenticates through `provider`.
+#[cfg_attr(not(feature = "redis"), allow(unused_variables))]
+pub(crate) fn open_with_credentials(
+    url: &StoreUrl,
+    env: &Env,
+    provider: &Arc<dyn CredentialsProvider>,
+) -> Result<Arc<dyn Store>> {
+    match url {
+        #[cfg(feature = "redis")]
+        StoreUrl::Redis(url) => {
+            let backend = super::redis::connect(url, env, Some(Arc::clone(provider)));
+            Ok(Arc::new(QueueStore::new(backend, env)))
+        }
+        url => {
+            let message = format!("{url} cannot use a credentials provider");
+            Err(Error::new(ErrorKind::Unsupported, message))
+        }
+    }
 }
 
 pub(super) fn missing_feature(store: &str) -> Error {

@@ -23,7 +23,8 @@ pub enum StoreUrl {
         /// The percent-decoded path of the database file.
         path: String,
     },
-    /// `redis://[user:password@]host[:port][/database]`, `rediss://` for TLS: one server.
+    /// `redis://[user:password@]host[:port][/database]`, and its variants for TLS, Unix sockets,
+    /// Sentinel and Cluster.
     Redis(RedisUrl),
     /// `etcd://[user:password@]host[:port][,host[:port]…]`: the members of one cluster.
     Etcd(EtcdUrl),
@@ -32,7 +33,7 @@ pub enum StoreUrl {
 }
 
 /// Schemes of stores that are planned but not implemented.
-const PLANNED_SCHEMES: [&str; 4] = ["redis+sentinel", "redis+cluster", "redlock", "zookeeper"];
+const PLANNED_SCHEMES: [&str; 2] = ["redlock", "zookeeper"];
 
 /// The characters that are percent-encoded when a path is displayed.
 const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
@@ -48,8 +49,8 @@ impl StoreUrl {
         match text.split_once(':') {
             Some(("memory", rest)) => parse_memory(text, rest),
             Some(("sqlite", rest)) => parse_sqlite(text, rest),
-            Some(("redis" | "rediss", _)) => {
-                RedisUrl::from_url(&parse_with_host(text)?).map(StoreUrl::Redis)
+            Some((scheme, _)) if RedisUrl::has_scheme(scheme) => {
+                RedisUrl::parse(text).map(StoreUrl::Redis)
             }
             Some(("etcd", _)) => EtcdUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Etcd),
             Some(("postgres" | "postgresql", _)) => parse_sql(SqlDialect::Postgres, text),
@@ -164,7 +165,7 @@ fn parse_with_host(text: &str) -> Result<url::Url> {
 }
 
 /// Parses a URL with comma-separated hosts into one URL per host.
-fn split_hosts(text: &str) -> Result<Vec<url::Url>> {
+pub(super) fn split_hosts(text: &str) -> Result<Vec<url::Url>> {
     let start = text.find("//").map_or(0, |index| index + 2);
     let end = text[start..].find(['/', '?', '#']).map_or(text.len(), |index| start + index);
     let start = text[start..end].rfind('@').map_or(start, |index| start + index + 1);

@@ -9,6 +9,7 @@ mod reaper;
 mod renew;
 mod runtime;
 mod state;
+mod verify;
 
 pub(crate) use attempts::{AttemptGuard, AttemptTracker};
 #[cfg(feature = "native")]
@@ -19,3 +20,4 @@ pub(crate) use min_hold::release_or_keep;
 pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT};
 pub use runtime::Runtime;
 pub(crate) use state::LeaseState;
+pub(crate) use verify::Verifier;

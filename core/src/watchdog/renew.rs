@@ -19,7 +19,7 @@ use crate::store::{Grant, LeaseRef, RenewResponse, Store, lease_deadline};
 use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, LockOptions, LostReason, Result};
 
-const MAX_BATCH: usize = 500;
+pub(super) const MAX_BATCH: usize = 500;
 /// The shortest response timeout and retry delay, however little is left of a lease.
 const MIN_DELAY: Duration = Duration::from_millis(50);
 /// Renewals are moved earlier by up to `ttl / ALIGNMENT_DIVISOR`, so that they share a batch.
@@ -67,6 +67,11 @@ impl Watchdog {
     /// Stops watching a lease.
     pub(crate) fn unregister(&self, lease: &LeaseState) {
         let _entry = lock(&self.schedule).remove(lease.id());
+    }
+
+    /// Returns whether a lease is watched, which means that it has not ended.
+    pub(super) fn watches(&self, lease: &LeaseState) -> bool {
+        lock(&self.schedule).get_mut(lease.id()).is_some()
     }
 
     /// Takes note that a lease's deadline has moved.

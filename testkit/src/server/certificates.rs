@@ -8,20 +8,22 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-/// Writes `ca.crt`, `server.crt`, `server.key`, `client.crt` and `client.key` to `dir`. The
+/// Writes a `.crt` and a `.key` file for `ca`, `server` and `client` to `dir`. The
 /// certificates are issued for `names`, and are valid at any system time.
 pub(super) fn write(dir: &Path, names: &[String]) {
     let ca_key = generate_key();
     let mut ca = CertificateParams::default();
     ca.distinguished_name.push(DnType::CommonName, "leasehold test authority");
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
     let ca_certificate = ca.self_signed(&ca_key).expect("sign the CA certificate");
+    let ca_key_pem = ca_key.serialize_pem();
     let issuer = Issuer::new(ca, ca_key);
 
     let write =
         |file: String, pem: String| std::fs::write(dir.join(file), pem).expect("write a PEM file");
     write("ca.crt".to_owned(), ca_certificate.pem());
+    write("ca.key".to_owned(), ca_key_pem);
     for (role, usage) in [
         ("server", ExtendedKeyUsagePurpose::ServerAuth),
         ("client", ExtendedKeyUsagePurpose::ClientAuth),

@@ -10,6 +10,19 @@ use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 /// A server that is not ready after this long is considered hung.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Polls for a state of a server that its log does not announce.
+///
+/// # Panics
+/// If that takes longer than a server may take to start.
+#[allow(clippy::disallowed_methods, reason = "real servers run in real time")]
+pub(super) fn poll_until(what: &str, mut condition: impl FnMut() -> bool) {
+    let start = std::time::Instant::now();
+    while !condition() {
+        assert!(start.elapsed() < STARTUP_TIMEOUT, "timed out waiting until {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
 /// A running server. It is terminated on drop, or by the kernel if this process dies.
 #[derive(Debug)]
 pub(super) struct Daemon {

@@ -8,11 +8,13 @@ mod locate;
 pub(crate) mod ports;
 mod redis;
 mod redis_connection;
+mod redis_replication;
 mod setup;
 mod shared;
 mod spawner;
 mod sql;
 mod trial;
+mod twemproxy;
 mod unprivileged;
 
 pub use self::redis::RedisServer;
@@ -22,3 +24,4 @@ pub use setup::{RedisSetup, ServerKind};
 pub use shared::Shared;
 pub use sql::{SqlKind, SqlServer};
 pub use trial::{SharedSqlServer, completion, on_redis};
+pub use twemproxy::Twemproxy;

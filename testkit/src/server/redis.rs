@@ -19,6 +19,8 @@ use super::{RedisConnection, RedisSetup, Reply, ServerKind};
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Another process can take a port between the check and the server's start.
 const MAX_START_TRIES: u32 = 20;
+/// A cluster node also listens 10,000 above its port, which must stay below the ephemeral range.
+const MAX_CLUSTER_PORT: u16 = 22_000;
 
 /// A server owned by one test. It is killed on drop, or by the kernel if the test process dies.
 #[derive(Debug)]
@@ -56,6 +58,9 @@ impl RedisServer {
         let mut server = Self { setup: setup.clone(), bin_dir, port, tls_port, running, dir };
         for _ in 0..MAX_START_TRIES {
             server.port = free_port();
+            while setup.cluster && server.port > MAX_CLUSTER_PORT {
+                server.port = free_port();
+            }
             server.tls_port = server.setup.tls.as_ref().map(|_| free_port());
             match server.spawn() {
                 Ok(running) => {

@@ -54,6 +54,7 @@ pub struct RedisSetup {
     pub(super) password: Option<String>,
     pub(super) socket: bool,
     pub(super) sentinel: bool,
+    pub(super) cluster: bool,
 }
 
 impl RedisSetup {
@@ -61,8 +62,8 @@ impl RedisSetup {
     #[must_use]
     pub fn new(kind: ServerKind) -> Self {
         let (lines, users) = (Vec::new(), Vec::new());
-        let (socket, sentinel) = (false, false);
-        Self { kind, lines, tls: None, users, password: None, socket, sentinel }
+        let (socket, sentinel, cluster) = (false, false, false);
+        Self { kind, lines, tls: None, users, password: None, socket, sentinel, cluster }
     }
 
     /// Appends a line to the configuration file. Later lines override earlier ones.
@@ -129,6 +130,13 @@ impl RedisSetup {
     pub fn sentinel(mut self) -> Self {
         self.sentinel = true;
         self
+    }
+
+    /// Runs the server as a cluster node without slots.
+    #[must_use]
+    pub fn cluster(mut self) -> Self {
+        self.cluster = true;
+        self.line("cluster-enabled yes")
     }
 
     /// Returns the contents of the configuration file.

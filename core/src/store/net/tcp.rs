@@ -1,4 +1,4 @@
-//! TCP connections.
+//! TCP and Unix socket connections.
 //!
 //! Client libraries get these sockets instead of opening their own, because a forked child must
 //! close its copy of each. Otherwise the server would still count a dead parent as a subscriber.
@@ -31,6 +31,13 @@ const RETRANSMIT_AFTER_CLOSE_MS: u32 = 5000;
 pub(crate) async fn connect(host: &str, port: u16, preferred: &AtomicUsize) -> io::Result<Socket> {
     let addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
     Socket::new(connect_any(&addresses, preferred).await?)
+}
+
+/// Connects to the Unix socket at `path`.
+#[cfg(feature = "redis")]
+pub(crate) async fn connect_unix(path: &str) -> io::Result<Socket<tokio::net::UnixStream>> {
+    let stream = tokio::net::UnixStream::connect(path).await?;
+    Ok(Socket { _close_on_fork: CloseOnForkGuard::new(stream.as_fd()), stream })
 }
 
 /// Tries each address, starting with the preferred one.
@@ -72,10 +79,10 @@ impl Drop for AddressGuard<'_> {
 }
 
 /// A socket that a forked child closes. It offers no vectored writes, which could raise SIGPIPE.
-pub(crate) struct Socket {
+pub(crate) struct Socket<S: AsFd = TcpStream> {
     // Dropped first, before the descriptor's number can be reused.
     _close_on_fork: CloseOnForkGuard,
-    stream: TcpStream,
+    stream: S,
 }
 
 impl Socket {
@@ -88,7 +95,7 @@ impl Socket {
     }
 }
 
-impl Drop for Socket {
+impl<S: AsFd> Drop for Socket<S> {
     fn drop(&mut self) {
         #[cfg(target_os = "linux")]
         let _ = sockopt::set_tcp_user_timeout(&self.stream, RETRANSMIT_AFTER_CLOSE_MS);
@@ -97,7 +104,7 @@ impl Drop for Socket {
     }
 }
 
-impl AsyncRead for Socket {
+impl<S: AsFd + AsyncRead + Unpin> AsyncRead for Socket<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -107,7 +114,7 @@ impl AsyncRead for Socket {
     }
 }
 
-impl AsyncWrite for Socket {
+impl<S: AsFd + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

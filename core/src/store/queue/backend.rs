@@ -142,6 +142,9 @@ pub trait BackendListener: Send + Sync {
 
     /// Notifications may have been lost.
     fn on_disconnect(&self);
+
+    /// The backend may have lost leases, as in a failover to an asynchronous replica.
+    fn on_failover(&self) {}
 }
 
 /// The notification of a provisional lease.

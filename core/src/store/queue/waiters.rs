@@ -299,6 +299,12 @@ impl BackendListener for WaiterRegistry {
             listener.on_disconnect();
         }
     }
+
+    fn on_failover(&self) {
+        if let Some(listener) = self.listener() {
+            listener.on_failover();
+        }
+    }
 }
 
 #[cfg(all(test, feature = "native"))]

@@ -6,20 +6,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use redis::aio::MultiplexedConnection;
-use redis::{
-    AsyncConnectionConfig, Pipeline, ProtocolVersion, PushInfo, PushKind, RedisConnectionInfo,
-    RedisError, ServerError, Value,
-};
-use tokio::io::{AsyncRead, AsyncWrite};
+use redis::{Pipeline, RedisError, Value};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::codec::text;
-use super::error::{check, server_error};
-use super::liveness::{Activity, Monitored};
-use super::{ConnectionRole, RedisConfig, Subscriber};
+use super::ConnectionRole;
+use super::endpoint::Endpoint;
+use super::liveness::Activity;
 use crate::runtime::{run_unless, timeout_at};
 use crate::sys::fork::ForkLocal;
-use crate::sys::{BootTime, BoxFuture, Env, lock};
+use crate::sys::{BootTime, lock};
 use crate::{Error, ErrorKind, Result};
 
 /// A connection counts as dead if a request is given up after this much silence.
@@ -30,29 +25,6 @@ const RENEWAL_SILENCE: Duration = Duration::from_millis(250);
 /// checked before use.
 const MAX_IDLE: Duration = Duration::from_secs(120);
 const PING_TIMEOUT: Duration = Duration::from_millis(500);
-/// Requests are queued in the order of their first poll, so the queue must not fill up.
-const MAX_QUEUED_REQUESTS: usize = 1 << 20;
-
-/// A bidirectional byte stream.
-pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
-
-/// Opens byte streams to one server.
-pub trait Connector: Send + Sync {
-    /// Opens a stream. It is called on the runtime that will drive the stream.
-    fn connect(&self, role: ConnectionRole) -> BoxFuture<'_, Result<Box<dyn ByteStream>>>;
-}
-
-/// Everything that is needed to open a connection.
-pub(super) struct Endpoint {
-    pub(super) connector: Arc<dyn Connector>,
-    pub(super) env: Env,
-    pub(super) config: RedisConfig,
-}
-
-/// A channel and the receiver of its messages.
-pub(super) type Subscription = (String, Arc<dyn Subscriber>);
 
 /// An open connection. Dropping it closes it.
 pub(super) struct Connection {
@@ -66,100 +38,45 @@ pub(super) struct Connection {
     _close_on_drop: DropGuard,
 }
 
-impl Endpoint {
-    pub(super) fn spawn(
-        &self,
-        role: ConnectionRole,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) {
-        match role {
-            ConnectionRole::Requests => self.env.spawn(Box::pin(task)),
-            ConnectionRole::Renewal => self.env.spawn_watchdog(Box::pin(task)),
-        }
-    }
-
-    fn handshake_error(&self, error: RedisError) -> Error {
-        let RedisConfig { redacted_url: url, password, .. } = &self.config;
-        if let Ok(error) = ServerError::try_from(error.clone()) {
-            return server_error(&error, password.as_deref());
-        }
-        if error.kind() == redis::ErrorKind::RESP3NotSupported {
-            let message = format!("{url} has no HELLO command{}", super::error::Failure::NoResp3);
-            return Error::new(ErrorKind::Unsupported, message);
-        }
-        // In each of these cases, the server closes the connection without an explanation.
-        let hint = match url.starts_with("redis://") {
-            true => "if it requires TLS, use rediss://",
-            false => {
-                "it may be full (maxclients) or require a client certificate (tls-auth-clients), which is not supported"
-            }
-        };
-        let message = format!("{url} did not complete the handshake; {hint}");
-        Error::new(ErrorKind::StoreUnavailable, message).with_source(describe(&error))
-    }
-}
-
 /// A parser's error may quote the server's bytes, which may echo the password.
-fn describe(error: &RedisError) -> String {
+pub(super) fn describe(error: &RedisError) -> String {
     if error.is_io_error() { error.to_string() } else { error.category().to_owned() }
 }
 
 impl Connection {
-    /// Connects, authenticates and subscribes.
-    pub(super) async fn open(
+    /// Runs `driver`, the connection's I/O, until `closed` is cancelled.
+    pub(super) fn start(
         endpoint: &Arc<Endpoint>,
         role: ConnectionRole,
-        subscription: Option<&Subscription>,
-    ) -> Result<Self> {
-        let Endpoint { connector, env, config } = &**endpoint;
-        let stream = connector.connect(role).await?;
-        let activity = Arc::<Mutex<Activity>>::default();
-        let stream = Monitored { stream, env: env.clone(), activity: Arc::clone(&activity) };
-        let (info, options, sent) = (connection_info(config), options(subscription), env.now());
-        let opened = MultiplexedConnection::new_with_config(&info, stream, options).await;
-        let (redis, driver) = opened.map_err(|error| endpoint.handshake_error(error))?;
-
-        let closed = CancellationToken::new();
+        redis: MultiplexedConnection,
+        driver: impl Future<Output = ()> + Send + 'static,
+        activity: Arc<Mutex<Activity>>,
+        closed: CancellationToken,
+    ) -> Self {
         let close_on_exit = closed.clone().drop_guard();
         let driver = run_unless(closed.clone().cancelled_owned(), driver);
         endpoint.spawn(role, async move {
             let _close_on_exit = close_on_exit;
             let _ = driver.await;
         });
-        let min_silence = match role {
-            ConnectionRole::Requests => REQUEST_SILENCE,
-            ConnectionRole::Renewal => RENEWAL_SILENCE,
-        };
-        let connection = Self {
+        Self {
             redis,
             endpoint: Arc::clone(endpoint),
             role,
             activity,
-            max_silence: min_silence.max(3 * env.now().since(sent)),
-            opened_at: env.now(),
+            max_silence: match role {
+                ConnectionRole::Requests => REQUEST_SILENCE,
+                ConnectionRole::Renewal => RENEWAL_SILENCE,
+            },
+            opened_at: endpoint.env.now(),
             _close_on_drop: closed.clone().drop_guard(),
             closed,
-        };
-        connection.set_up(subscription).await?;
-        Ok(connection)
+        }
     }
 
-    async fn set_up(&self, subscription: Option<&Subscription>) -> Result<()> {
-        let config = &self.endpoint.config;
-        let mut pipeline = Pipeline::new();
-        // The crate has sent HELLO already, but does not expose the reply.
-        pipeline.cmd("HELLO").arg(3).arg("SETNAME").arg("leasehold");
-        if config.database > 0 {
-            pipeline.cmd("SELECT").arg(config.database);
-        }
-        if let Some((channel, _)) = subscription {
-            pipeline.cmd("SUBSCRIBE").arg(channel);
-        }
-        let replies = self.redis.clone().send_packed_commands(&pipeline, 0, pipeline.len()).await;
-        let mut replies =
-            replies.map_err(|error| self.endpoint.handshake_error(error))?.into_iter();
-        check_server(&config.redacted_url, &check(replies.next().unwrap_or_default())?)?;
-        replies.try_for_each(|reply| check(reply).map(drop))
+    /// Allows a distant server to stay silent for longer.
+    pub(super) fn set_round_trip_time(&mut self, time: Duration) {
+        self.max_silence = self.max_silence.max(3 * time);
     }
 
     /// Sends a pipeline. If the caller gives up on a silent server, the connection is closed.
@@ -224,56 +141,4 @@ impl Drop for Pending<'_> {
             self.connection.closed.cancel();
         }
     }
-}
-
-fn connection_info(config: &RedisConfig) -> RedisConnectionInfo {
-    let mut info = RedisConnectionInfo::default().set_protocol(ProtocolVersion::RESP3);
-    if let Some(username) = &config.username {
-        info = info.set_username(username);
-    }
-    if let Some(password) = &config.password {
-        info = info.set_password(password);
-    }
-    info.set_skip_set_lib_name()
-}
-
-fn options(subscription: Option<&Subscription>) -> AsyncConnectionConfig {
-    let options = AsyncConnectionConfig::new()
-        .set_connection_timeout(None)
-        .set_response_timeout(None)
-        .set_pipeline_buffer_size(MAX_QUEUED_REQUESTS);
-    let Some(subscriber) = subscription.map(|(_, subscriber)| Arc::clone(subscriber)) else {
-        return options;
-    };
-    options.set_push_sender(move |push: PushInfo| {
-        if let (PushKind::Message, [_, Value::BulkString(payload)]) = (push.kind, &push.data[..]) {
-            subscriber.on_message(payload);
-        }
-        Ok::<(), ()>(())
-    })
-}
-
-/// Rejects servers that would accept a connection, but cannot serve all lock operations.
-fn check_server(url: &str, hello: &Value) -> Result<()> {
-    let Value::Map(fields) = hello else {
-        let message = format!("{url} does not speak RESP3{}", super::error::Failure::NoResp3);
-        return Err(Error::new(ErrorKind::Unsupported, message));
-    };
-    for (name, value) in fields {
-        let (kind, problem) = match (text(name), text(value)) {
-            (Some("mode"), Some("cluster")) => {
-                (ErrorKind::Unsupported, "is a cluster node: this version has no Redis Cluster")
-            }
-            (Some("mode"), Some("sentinel")) => {
-                (ErrorKind::Unsupported, "is a Sentinel, which stores no locks")
-            }
-            // Reads would succeed, and the client would then wait for writes forever.
-            (Some("role"), Some("replica")) => {
-                (ErrorKind::StoreUnavailable, "is a replica: connect to the primary")
-            }
-            _ => continue,
-        };
-        return Err(Error::new(kind, format!("{url} {problem}")));
-    }
-    Ok(())
 }

@@ -5,6 +5,8 @@ use redis::{ServerError, Value};
 use crate::{Error, ErrorKind, Name, Result};
 
 const MAX_QUOTED_CHARS: usize = 300;
+/// The code of a reply that the client substitutes for a missing one.
+const UNAVAILABLE: &str = "LEASEHOLD_UNAVAILABLE";
 
 /// The kinds of error reply that the store distinguishes. Each displays as advice for the user.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -18,11 +20,11 @@ pub(super) enum Failure {
     OutOfMemory,
     #[error("")]
     CannotPersist,
-    #[error(": check the user and password in the URL")]
+    #[error(": check the user and password (without a user, write redis://:password@host)")]
     Authentication,
     #[error(": docs/redis.md lists the rights that the user needs")]
     Permission,
-    #[error(": this version has no Redis Cluster")]
+    #[error(": the server is sharded; for Redis Cluster, use redis+cluster://")]
     Cluster,
     #[error(
         ": Redis 6.2 or newer is needed, on Redis Cloud and Enterprise 7.2 or newer with RESP3 enabled"
@@ -49,14 +51,14 @@ impl Failure {
         }
     }
 
-    fn classify(error: &ServerError) -> Self {
+    pub(super) fn classify(error: &ServerError) -> Self {
         let details = error.details().unwrap_or_default();
         // Redis 6.2 wraps the error of a script's command in one of its own.
         let wrapped = details.split_once(": -").and_then(|(_, inner)| inner.split(' ').next());
         let says = |text| details.contains(text);
         match wrapped.unwrap_or(error.code()) {
             "READONLY" | "MASTERDOWN" | "LOADING" | "NOREPLICAS" => Self::ReadOnly,
-            "BUSY" | "CLUSTERDOWN" | "TRYAGAIN" | "UNKILLABLE" => Self::Busy,
+            "BUSY" | "CLUSTERDOWN" | "TRYAGAIN" | "UNKILLABLE" | "UNBLOCKED" => Self::Busy,
             "OOM" => Self::OutOfMemory,
             "MISCONF" => Self::CannotPersist,
             "NOAUTH" | "WRONGPASS" => Self::Authentication,
@@ -67,13 +69,58 @@ impl Failure {
             "WRONGTYPE" => Self::WrongType,
             _ if says("LEASEHOLD_TOKEN_OVERFLOW") => Self::TokenOverflow,
             _ if says("max number of clients") => Self::Busy,
+            // A script touched a key of a migrating slot.
+            _ if says("non local key") => Self::Busy,
+            // twemproxy's replies for a server that it cannot reach.
+            _ if says("Connection refused") || says("Connection timed out") => Self::Busy,
+            _ if says("Connection reset") || says("Broken pipe") => Self::Busy,
+            _ if says("invalid password") => Self::Authentication,
             _ if says("user executing the script can't") || says("ACL failure") => Self::Permission,
             _ if says("unknown command") && says("HELLO") => Self::NoResp3,
-            _ if says("unknown command") || says("syntax error") => Self::UnknownCommand,
+            _ if says("unknown command") || says("unsupported command") => Self::UnknownCommand,
+            _ if says("syntax error") => Self::UnknownCommand,
             _ if says("Key should be of string type") => Self::WrongType,
             _ => Self::Other,
         }
     }
+}
+
+/// A cluster node's reason for not executing a command.
+#[cfg(feature = "redis")]
+pub(super) enum Redirect {
+    /// The slot belongs to this node. An empty host is that of the node that replied.
+    Moved(usize, super::Address),
+    /// The slot is migrating to this node.
+    Ask(super::Address),
+    /// The slot is migrating, and neither node has all of the command's keys.
+    TryAgain,
+    /// Some slots have no primary.
+    Down,
+}
+
+#[cfg(feature = "redis")]
+impl Redirect {
+    pub(super) fn of(reply: &Value) -> Option<Self> {
+        let Value::ServerError(error) = reply else { return None };
+        let target = || {
+            let (slot, address) = error.details()?.split_once(' ')?;
+            slot.parse().ok().zip(super::url::parse_address(address))
+        };
+        match error.code() {
+            "MOVED" => target().map(|(slot, address)| Self::Moved(slot, address)),
+            "ASK" => target().map(|(_, address)| Self::Ask(address)),
+            "TRYAGAIN" => Some(Self::TryAgain),
+            "CLUSTERDOWN" => Some(Self::Down),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the reply for a command that failed with `error`, and may have been executed.
+#[cfg(feature = "redis")]
+pub(super) fn unavailable_reply(error: &Error) -> Value {
+    let reply = format!("-{UNAVAILABLE} {}\r\n", error.message().replace(['\r', '\n'], " "));
+    redis::parse_redis_value(reply.as_bytes()).unwrap_or_default()
 }
 
 /// Turns an error reply into an error.
@@ -86,6 +133,9 @@ pub(super) fn check(reply: Value) -> Result<Value> {
 
 /// Converts an error reply, hiding `secret`.
 pub(super) fn server_error(error: &ServerError, secret: Option<&str>) -> Error {
+    if error.code() == UNAVAILABLE {
+        return Error::new(ErrorKind::StoreUnavailable, error.details().unwrap_or_default());
+    }
     let failure = Failure::classify(error);
     let kind = match failure {
         Failure::ReadOnly | Failure::Busy => ErrorKind::StoreUnavailable,

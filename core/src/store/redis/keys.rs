@@ -7,11 +7,11 @@
 
 use once_cell::race::OnceBox;
 
-use super::{Dialect, RedisConfig};
+use super::{Dialect, RedisConfig, ServerMode};
 use crate::sys::AttemptId;
 use crate::{Error, Name, Owner, Result};
 
-const SLOTS: usize = 16_384;
+pub(super) const SLOTS: usize = 16_384;
 /// Every internal key has this after the client's prefix.
 const INTERNAL: &str = "leasehold:{";
 
@@ -34,7 +34,8 @@ impl LockKeys {
     /// Returns the keys of `name` for a client with `prefix` and `dialect`.
     #[must_use]
     pub fn new(prefix: &str, dialect: Dialect, name: &Name) -> Self {
-        KeyLayout { prefix: prefix.to_owned(), dialect, dual: None }.lock_keys(name)
+        KeyLayout { prefix: prefix.to_owned(), dialect, dual: None, clustered: false }
+            .lock_keys(name)
     }
 }
 
@@ -43,11 +44,18 @@ pub(super) struct KeyLayout {
     prefix: String,
     dialect: Dialect,
     dual: Option<Dialect>,
+    clustered: bool,
 }
 
 impl KeyLayout {
     pub(super) fn new(config: &RedisConfig) -> Self {
-        Self { prefix: config.prefix.clone(), dialect: config.dialect, dual: config.dual }
+        let clustered = config.mode == ServerMode::Cluster;
+        Self {
+            prefix: config.prefix.clone(),
+            dialect: config.dialect,
+            dual: config.dual,
+            clustered,
+        }
     }
 
     pub(super) fn lock_key(&self, name: &Name) -> String {
@@ -83,13 +91,22 @@ impl KeyLayout {
             keys.push(key(dual.prefix(), ""));
             keys.extend(dual.signal_key_prefix().map(|head| key(head, "")));
         }
+        keys.extend(self.absent_key(name));
         keys
     }
 
     /// Returns the keys of a key-value entry and of its watchers.
     pub(super) fn kv_keys(&self, name: &Name) -> Vec<String> {
         let tag = tag_of(&self.lock_key(name));
-        ["kv", "watchers"].map(|kind| self.internal(tag, kind, name.as_str())).into()
+        let keys = ["kv", "watchers"].map(|kind| self.internal(tag, kind, name.as_str()));
+        keys.into_iter().chain(self.absent_key(name)).collect()
+    }
+
+    /// Returns a key that never exists, and so keeps a script from running while its slot migrates.
+    /// Redis would run it if all of its keys existed, and abort it halfway if it deleted one and then
+    /// wrote it again.
+    fn absent_key(&self, name: &Name) -> Option<String> {
+        self.clustered.then(|| self.internal(tag_of(&self.lock_key(name)), "absent", ""))
     }
 
     /// Returns the key of an owner's waits, which refer to locks in any slot.
@@ -150,7 +167,8 @@ fn tag_of(key: &str) -> &'static str {
     std::str::from_utf8(&tags[slot(key)]).unwrap_or_default()
 }
 
-fn slot(key: &str) -> usize {
+/// Returns the cluster slot of `key`.
+pub(super) fn slot(key: &str) -> usize {
     let tag = key.split_once('{').and_then(|(_, rest)| rest.split_once('}')).map(|(tag, _)| tag);
     hash(tag.filter(|tag| !tag.is_empty()).unwrap_or(key).as_bytes())
 }
@@ -164,7 +182,7 @@ mod tests {
     use super::*;
 
     fn layout(prefix: &str, dialect: Dialect, dual: Option<Dialect>) -> KeyLayout {
-        KeyLayout { prefix: prefix.to_owned(), dialect, dual }
+        KeyLayout { prefix: prefix.to_owned(), dialect, dual, clustered: false }
     }
 
     #[test]

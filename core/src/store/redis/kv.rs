@@ -66,7 +66,7 @@ impl KvStore for RedisStore {
         version: u64,
         duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
-        let call = self.kv_invocation(name).arg((version, &self.channel, millis(duration)));
+        let call = self.kv_invocation(name).arg((version, self.channel(), millis(duration)));
         Box::pin(async move {
             Ok(match self.call_kv(&self.scripts.kv_watch, call).await? {
                 (true, entry) => WatchResponse::Changed(entry),

@@ -5,15 +5,22 @@
 //! Each operation is one Lua script in `lua/`, sent through a [`Transport`].
 
 mod codec;
+mod config;
 #[cfg(feature = "redis")]
 mod connection;
 mod dialect;
+#[cfg(feature = "redis")]
+mod endpoint;
 mod error;
+#[cfg(feature = "redis")]
+mod handshake;
+mod inspect;
 mod keys;
 mod kv;
 #[cfg(feature = "redis")]
 mod liveness;
 mod notify;
+mod replication;
 mod scriptless;
 mod scripts;
 #[cfg(feature = "redis")]
@@ -27,19 +34,34 @@ mod wait_graph;
 
 use std::sync::Arc;
 
-#[cfg(feature = "redis")]
-pub use connection::{ByteStream, Connector};
+pub use config::{Protocol, RedisConfig, ServerMode};
 pub use dialect::Dialect;
+#[cfg(feature = "redis")]
+pub use endpoint::{ByteStream, Connector};
 pub use keys::LockKeys;
 #[cfg(feature = "redis")]
 pub use standalone::Standalone;
 #[cfg(feature = "redis")]
 pub use tcp::TcpConnector;
-pub use transport::{ConnectionRole, PubSub, Subscriber, Transport, TransportFactory};
-pub use url::{RedisConfig, RedisUrl};
+pub use transport::{
+    ConnectionRole, FailoverListener, PubSub, Subscriber, Transport, TransportFactory,
+};
+pub use url::{Address, RedisUrl, Seeds, SentinelService, Topology};
 
 use super::queue::QueueBackend;
 use crate::sys::Env;
+
+/// Creates the backend for the deployment at `url`, on leasehold's own connections.
+#[cfg(feature = "redis")]
+pub(super) fn connect(
+    url: &RedisUrl,
+    env: &Env,
+    credentials: Option<Arc<dyn super::CredentialsProvider>>,
+) -> Arc<dyn QueueBackend> {
+    let config = RedisConfig { credentials, ..url.config() };
+    let connector = Arc::new(TcpConnector::new(url.clone()));
+    open(Arc::new(Standalone::new(connector, env, &config)), env, &config)
+}
 
 /// Creates the backend that `config` describes, on `transport`.
 #[must_use]

@@ -13,6 +13,7 @@ use redis::{Cmd, Value, cmd};
 use super::codec::{decode, duration, int, millis, text};
 use super::error::{Failure, check, foreign_key};
 use super::keys::KeyLayout;
+use super::notify::Notifications;
 use super::store::{FAULT_TOLERANCE, renew_responses};
 use super::transport::{query, send_idempotent};
 use super::{ConnectionRole, RedisConfig, Transport};
@@ -37,6 +38,7 @@ pub(super) struct ScriptlessStore {
     keys: KeyLayout,
     redacted_url: String,
     capabilities: Capabilities,
+    notifications: Arc<Notifications>,
     /// `None` until the server has been probed.
     delete: Mutex<Option<ConditionalDelete>>,
     /// Each waiter's next poll delay, and when it last polled.
@@ -115,6 +117,7 @@ impl ScriptlessStore {
         };
         Self {
             env: env.clone(),
+            notifications: Notifications::new(&*transport, config),
             transport,
             keys: KeyLayout::new(config),
             redacted_url: config.redacted_url.clone(),
@@ -269,6 +272,11 @@ impl QueueBackend for ScriptlessStore {
             let commands = || leases.iter().map(|lease| command("PTTL", key(lease))).collect();
             let (ttls, _) = send_idempotent(transport, ConnectionRole::Renewal, commands).await?;
             let renew = |(lease, ttl): (&LeaseRef, &Value)| {
+                if lease.ttl.is_zero() {
+                    // A check must not undo a renewal that ran after the expiry was read.
+                    let id = lease.attempt_id.to_hex();
+                    return command("SET", (key(lease), &id, "IFEQ", &id, "GET", "KEEPTTL"));
+                }
                 extend(
                     &key(lease),
                     lease.attempt_id,
@@ -359,7 +367,9 @@ impl QueueBackend for ScriptlessStore {
         })
     }
 
-    fn subscribe(&self, _: Weak<dyn BackendListener>) {}
+    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
+        let _ = self.notifications.listener.set(listener);
+    }
 
     fn last_response_at(&self) -> BootTime {
         self.transport.last_response_at()

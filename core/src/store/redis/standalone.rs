@@ -8,14 +8,18 @@ use std::time::Duration;
 use redis::{Cmd, Pipeline, Value};
 use tokio::sync::Notify;
 
-use super::connection::{Connection, Endpoint, Subscription};
+use super::connection::Connection;
+use super::endpoint::{Endpoint, MAX_CONNECT_TIMEOUT};
 use super::error::Failure;
-use super::{ConnectionRole, Connector, PubSub, RedisConfig, Subscriber, Transport};
-use crate::runtime::{Backoff, timeout_at};
+use super::handshake::{Handshake, Subscription};
+use super::{
+    ConnectionRole, Connector, FailoverListener, Protocol, PubSub, RedisConfig, Subscriber,
+    Transport,
+};
+use crate::runtime::{Backoff, run_unless, timeout_at};
 use crate::sys::{BootTime, BoxFuture, Env, lock};
 use crate::{Error, ErrorKind, Result};
 
-const MAX_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// A renewal connection that opened quickly before gets only this long, so that one lost packet
 /// cannot cost a short lease its remaining time.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -62,10 +66,17 @@ impl Standalone {
     /// Creates a transport that connects through `connector` on first use.
     #[must_use]
     pub fn new(connector: Arc<dyn Connector>, env: &Env, config: &RedisConfig) -> Self {
-        let endpoint = Arc::new(Endpoint { connector, env: env.clone(), config: config.clone() });
+        let endpoint = Arc::new(Endpoint::new(connector, env, config));
         let renewals = Slot::new(&endpoint, ConnectionRole::Renewal, None);
         let requests = Slot::new(&endpoint, ConnectionRole::Requests, Some(Arc::clone(&renewals)));
         Self { requests, renewals }
+    }
+
+    /// Closes the current connections, which fails their requests. Later requests open new ones.
+    pub(super) fn disconnect(&self) {
+        for slot in [&self.requests, &self.renewals] {
+            slot.current().inspect(|connection| connection.closed.cancel());
+        }
     }
 
     /// A server that accepts no new connections may still serve the existing one.
@@ -113,6 +124,20 @@ impl Transport for Standalone {
         PubSub::Counted
     }
 
+    fn on_failover(&self, listener: FailoverListener) {
+        let _ = self.requests.endpoint.failover_listener.set(listener);
+    }
+
+    fn is_restricted(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let protocol = &self.requests.endpoint.protocol;
+            if protocol.get().is_none() {
+                self.requests.get().await?;
+            }
+            Ok(protocol.get() == Some(&Protocol::Resp2))
+        })
+    }
+
     fn last_response_at(&self) -> BootTime {
         // The handshake of a new connection is no progress for a request on the previous one.
         let last_read =
@@ -128,6 +153,7 @@ impl Transport for Standalone {
             }
             slot.changed.notify_waiters();
         }
+        self.requests.endpoint.connector.close();
     }
 }
 
@@ -206,24 +232,45 @@ impl Slot {
         Ok(true)
     }
 
-    /// Opens a connection, and reports its loss to the subscriber.
+    /// Opens a connection, and reports its loss.
     async fn run(self: Arc<Self>, timeout: Duration) {
-        let Endpoint { env, config, .. } = &*self.endpoint;
+        let env = &self.endpoint.env;
         let started = env.now();
-        let open = Connection::open(&self.endpoint, self.role, self.subscription.get());
-        let result = timeout_at(env, started + timeout, open).await.unwrap_or_else(|| {
-            let message = format!("timed out connecting to {}", config.redacted_url);
-            Err(Error::new(ErrorKind::StoreUnavailable, message))
-        });
+        let result = self.open(started + timeout).await;
         let closed = result.as_ref().ok().map(|connection| connection.closed.clone());
         if let (Some(_), Some(follower)) = (&closed, &self.follower) {
             // The host name may now lead to another server, which alone knows the new leases.
             follower.current().filter(|it| it.opened_at < started).inspect(|it| it.closed.cancel());
         }
         self.finish_connecting(result, env.now().since(started));
-        if let (Some(closed), Some((_, subscriber))) = (closed, self.subscription.get()) {
+        if let Some(closed) = closed {
             closed.cancelled().await;
-            if !matches!(lock(&self.state).status, Status::Closed) {
+            self.report_loss();
+        }
+    }
+
+    async fn open(&self, deadline: BootTime) -> Result<Connection> {
+        let Self { endpoint, role, .. } = self;
+        let open = async {
+            let (credentials, subscription) =
+                (endpoint.credentials(*role).await?, self.subscription.get());
+            Handshake { endpoint, role: *role, subscription, credentials }.run().await
+        };
+        let open = run_unless(endpoint.connector.replaced().cancelled_owned(), open);
+        let problem = match timeout_at(&endpoint.env, deadline, open).await {
+            Some(Ok(result)) => return result,
+            Some(Err(())) => "a failover interrupted",
+            None => "timed out",
+        };
+        let message = format!("{problem} connecting to {}", endpoint.config.redacted_url);
+        Err(Error::new(ErrorKind::StoreUnavailable, message))
+    }
+
+    fn report_loss(&self) {
+        let Endpoint { env, config, failover_listener, .. } = &*self.endpoint;
+        let is_open = !matches!(lock(&self.state).status, Status::Closed);
+        if let Some((_, subscriber)) = self.subscription.get() {
+            if is_open {
                 let url = config.redacted_url.clone();
                 env.log(move || tracing::warn!(%url, "connection lost; reconnecting on next use"));
             }
@@ -232,6 +279,8 @@ impl Slot {
                 subscriber.on_disconnect();
             }
         }
+        // The next connection may reach another server, or one that has restarted.
+        failover_listener.get().filter(|_| is_open).inspect(|listener| listener());
     }
 
     fn finish_connecting(&self, result: Result<Connection>, elapsed: Duration) {

@@ -1,7 +1,6 @@
 //! The queue backend for Redis. Each operation on a lock is one script call.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use redis::{Value, cmd};
@@ -10,25 +9,24 @@ use super::codec::{self, decode, int, list, millis, text};
 use super::error::foreign_key;
 use super::keys::KeyLayout;
 use super::notify::Notifications;
+use super::replication::Replicated;
 use super::scripts::{Invocation, Scripts};
 use super::transport::query;
-use super::{ConnectionRole, Dialect, PubSub, RedisConfig, Transport};
+use super::{ConnectionRole, Dialect, Protocol, PubSub, RedisConfig, ServerMode, Transport};
 use crate::store::client_record::ClientRecord;
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
-    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, MAX_LISTED, ReleaseResponse,
-    RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
+    ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
 use crate::sys::{BootTime, BoxFuture, Env};
-use crate::{LostReason, Name, Result};
+use crate::{Error, ErrorKind, LostReason, Name, Result};
 
 /// How often the first waiter checks a lock whose release will not be notified.
 const HEAD_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the other waiters check if the transport has no pub/sub.
 const FOLLOWER_POLL_INTERVAL: Duration = Duration::from_millis(300);
-const SCAN_COUNT: u32 = 1000;
-const INSPECT_BATCH: usize = 100;
 
 pub(super) const FAULT_TOLERANCE: FaultTolerance =
     FaultTolerance { holder_crash: true, store_restart: false, clock_step: false };
@@ -39,16 +37,20 @@ pub(super) struct RedisStore {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) keys: KeyLayout,
     pub(super) scripts: Scripts,
-    /// Where this client is notified. Empty if it polls.
-    pub(super) channel: String,
+    config: RedisConfig,
+    channel: String,
     pubsub: PubSub,
     notifications: Arc<Notifications>,
     capabilities: Capabilities,
+    /// The result of [`Transport::is_restricted`], once it is known.
+    restricted: OnceLock<bool>,
+    restricted_capabilities: Capabilities,
 }
 
 impl RedisStore {
     pub(super) fn new(transport: Arc<dyn Transport>, env: &Env, config: &RedisConfig) -> Self {
-        let (keys, notifications) = (KeyLayout::new(config), Arc::<Notifications>::default());
+        let (keys, notifications) =
+            (KeyLayout::new(config), Notifications::new(&*transport, config));
         let channel = keys.channel(env.attempt_id());
         let pubsub = transport.subscribe(&channel, Arc::clone(&notifications) as _);
         let mut capabilities = Capabilities::of_queue_store("redis", false, FAULT_TOLERANCE);
@@ -56,16 +58,65 @@ impl RedisStore {
         // Other libraries' layouts have room for one holder only.
         let plain = config.dialect == Dialect::Plain && config.dual.is_none();
         (capabilities.modes.shared, capabilities.modes.permits) = (plain, plain);
+        if config.mode == ServerMode::Cluster {
+            capabilities.max_atomic_batch = 1;
+        }
+        let restricted = config.protocol.filter(|it| *it == Protocol::Resp2).map(|_| true.into());
         Self {
             env: env.clone(),
             transport,
             keys,
             scripts: Scripts::new(config),
-            channel: if capabilities.push { channel } else { String::new() },
+            config: config.clone(),
+            channel,
             pubsub,
             notifications,
+            restricted: restricted.unwrap_or_default(),
+            // A sharding proxy would write all locks of a batch to the first one's server.
+            restricted_capabilities: Capabilities {
+                push: false,
+                max_atomic_batch: 1,
+                ..capabilities
+            },
             capabilities,
         }
+    }
+
+    /// Returns where this client is notified, or an empty string if it polls.
+    pub(super) fn channel(&self) -> &str {
+        if self.capabilities().push { &self.channel } else { "" }
+    }
+
+    /// Finds out whether the server is restricted. If so, and `feature` is given, it fails.
+    pub(super) async fn negotiate(&self, feature: Option<&str>) -> Result<()> {
+        if self.restricted.get().is_none() {
+            let _ = self.restricted.set(self.transport.is_restricted().await?);
+        }
+        let Some(feature) = feature.filter(|_| self.restricted.get() == Some(&true)) else {
+            return Ok(());
+        };
+        let url = &self.config.redacted_url;
+        let message = format!("{feature} needs RESP3, because {url} may be a sharding proxy");
+        Err(Error::new(ErrorKind::Unsupported, message))
+    }
+
+    /// Rejects requests that this deployment cannot serve safely.
+    async fn validate(&self, requests: &[AcquireRequest], mode: BatchMode) -> Result<()> {
+        self.capabilities.ensure_supported(requests)?;
+        requests.iter().try_for_each(|request| self.keys.validate(&request.name))?;
+        let wait = (self.config.wait_replicas > 0).then_some("wait_replicas");
+        self.negotiate(self.config.dual.map(|_| "dual").or(wait)).await?;
+        if mode == BatchMode::Atomic && requests.len() > self.capabilities().max_atomic_batch {
+            let feature = "atomic batches on a sharded deployment";
+            return Err(self.capabilities.unsupported(feature, &requests[0].name));
+        }
+        Ok(())
+    }
+
+    /// Returns the transport for one operation, which waits for replicas if it `extends` a lease.
+    fn replicated(&self, extends: bool) -> Replicated<'_> {
+        let required = if extends { self.config.wait_replicas } else { 0 };
+        Replicated::new(&*self.transport, required, self.config.wait_timeout)
     }
 
     pub(super) fn invocation(&self, name: &Name) -> Invocation {
@@ -83,12 +134,12 @@ impl RedisStore {
             let Some(wait) = &request.wait else { return call.arg(0) };
             call.arg((millis(wait.waiter_ttl).max(1), millis(wait.handoff_ttl)))
                 .arg((wait.max_queue, wait.priority))
-                .arg((&self.channel, self.pubsub == PubSub::Counted))
+                .arg((self.channel(), self.capabilities().push && self.pubsub == PubSub::Counted))
         })
     }
 
     fn poll_interval(&self, is_head: bool, holder_is_foreign: bool) -> Duration {
-        match (is_head, self.capabilities.push) {
+        match (is_head, self.capabilities().push) {
             (true, push) if holder_is_foreign || !push => self.env.jitter(HEAD_POLL_INTERVAL),
             (false, false) => self.env.jitter(FOLLOWER_POLL_INTERVAL),
             _ => Duration::MAX,
@@ -100,8 +151,7 @@ impl RedisStore {
         requests: &[AcquireRequest],
         mode: BatchMode,
     ) -> Result<Vec<AcquireResponse>> {
-        self.capabilities.ensure_supported(requests)?;
-        requests.iter().try_for_each(|request| self.keys.validate(&request.name))?;
+        self.validate(requests, mode).await?;
         let (mode, per_call) = match mode {
             BatchMode::Atomic => ("atomic", requests.len().max(1)),
             BatchMode::Independent => ("independent", 1),
@@ -112,11 +162,9 @@ impl RedisStore {
         }
         let calls: Vec<_> =
             requests.chunks(per_call).map(|it| self.acquire_invocation(it, mode)).collect();
-        let replies = self
-            .scripts
-            .acquire
-            .call_each(&*self.transport, ConnectionRole::Requests, &calls)
-            .await?;
+        let transport = self.replicated(true);
+        let replies =
+            self.scripts.acquire.call_each(&transport, ConnectionRole::Requests, &calls).await?;
         let poll_interval = |is_head, foreign| self.poll_interval(is_head, foreign);
         let mut responses = Vec::with_capacity(requests.len());
         for (requests, reply) in requests.chunks(per_call).zip(replies.values) {
@@ -129,59 +177,10 @@ impl RedisStore {
             })?);
         }
         self.record_waits(requests, &responses).await;
+        if responses.iter().any(|it| matches!(it, AcquireResponse::Granted { .. })) {
+            transport.ensure_acknowledged()?;
+        }
         Ok(responses)
-    }
-
-    async fn inspect_each(&self, names: &[Name]) -> Result<Vec<LockInfo>> {
-        let calls: Vec<_> =
-            names.iter().map(|name| self.invocation(name).arg((MAX_LISTED, ""))).collect();
-        let replies = self
-            .scripts
-            .inspect
-            .call_each(&*self.transport, ConnectionRole::Requests, &calls)
-            .await?;
-        let each = names.iter().zip(replies.values);
-        each.map(|(name, reply)| decode("inspect", reply, |it| Some(codec::lock_info(name, it)?.0)))
-            .collect()
-    }
-
-    /// Returns the names that have state, in order. This scans the whole database.
-    async fn scan_names(&self, prefix: &str) -> Result<BTreeSet<Name>> {
-        let pattern = self.keys.state_pattern(prefix);
-        let (mut cursor, mut names) = ("0".to_owned(), BTreeSet::new());
-        loop {
-            let mut scan = cmd("SCAN");
-            scan.arg((&cursor, "MATCH", &pattern, "COUNT", SCAN_COUNT));
-            cursor = decode("SCAN", query(&*self.transport, scan).await?, |page| {
-                let [cursor, keys] = list(page)? else { return None };
-                names.extend(
-                    list(keys)?.iter().filter_map(|key| self.keys.name_of_state_key(text(key)?)),
-                );
-                text(cursor).map(str::to_owned)
-            })?;
-            if cursor == "0" {
-                return Ok(names);
-            }
-        }
-    }
-
-    async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Vec<LockInfo>> {
-        let names = self.scan_names(prefix).await?.into_iter();
-        let names: Vec<_> = names.filter(|name| after.is_none_or(|after| name > after)).collect();
-        let mut locks = Vec::new();
-        for names in names.chunks(INSPECT_BATCH) {
-            if locks.len() >= limit {
-                break;
-            }
-            locks.extend(self.inspect_each(names).await?.into_iter().filter(LockInfo::is_in_use));
-        }
-        locks.truncate(limit);
-        Ok(locks)
     }
 }
 
@@ -206,7 +205,10 @@ pub(super) fn renew_responses(
 
 impl QueueBackend for RedisStore {
     fn capabilities(&self) -> &Capabilities {
-        &self.capabilities
+        match self.restricted.get() {
+            Some(true) => &self.restricted_capabilities,
+            _ => &self.capabilities,
+        }
     }
 
     fn acquire<'a>(
@@ -225,20 +227,18 @@ impl QueueBackend for RedisStore {
                     .arg((millis(lease.ttl + lease.lock_delay), millis(lease.lock_delay)))
             };
             let calls: Vec<_> = leases.iter().map(call).collect();
-            let replies = self
-                .scripts
-                .renew
-                .call_each(&*self.transport, ConnectionRole::Renewal, &calls)
-                .await?;
+            let transport = self.replicated(leases.iter().any(|lease| !lease.ttl.is_zero()));
+            let replies =
+                self.scripts.renew.call_each(&transport, ConnectionRole::Renewal, &calls).await?;
             let parse = |reply: &Value| match text(reply)? {
                 "renewed" => Some(None),
                 reason => LostReason::ALL.into_iter().find(|it| it.code() == reason).map(Some),
             };
-            renew_responses(
-                &self.env,
-                leases,
-                replies.values.into_iter().map(|it| decode("renew", it, parse)),
-            )
+            let result = |reply| match decode("renew", reply, parse)? {
+                None => transport.ensure_acknowledged().map(|()| None),
+                lost => Ok(lost),
+            };
+            renew_responses(&self.env, leases, replies.values.into_iter().map(result))
         })
     }
 
@@ -279,7 +279,9 @@ impl QueueBackend for RedisStore {
                 .arg((from.to_hex(), to.attempt_id.to_hex()))
                 .arg((millis(to.ttl + to.lock_delay), millis(to.lock_delay)))
                 .arg(client.and_then(|it| serde_json::to_string(&it).ok()).unwrap_or_default());
-            let reply = self.scripts.transfer.call(&*self.transport, call).await?;
+            let transport = self.replicated(true);
+            let reply = self.scripts.transfer.call(&transport, call).await?;
+            transport.ensure_acknowledged()?;
             decode("transfer", reply, |reply| {
                 int(reply).map(|token| Some(token).filter(|it| *it != 0))
             })

@@ -1,4 +1,4 @@
-//! TCP and TLS streams to a Redis server.
+//! TCP, TLS and Unix socket streams to a Redis server.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicUsize;
 use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
-use super::{ByteStream, ConnectionRole, Connector, RedisUrl};
-use crate::store::net::{TlsOptions, tcp, tls};
+use super::{ByteStream, ConnectionRole, Connector, RedisUrl, Topology};
+use crate::store::net::{tcp, tls};
 use crate::sys::BoxFuture;
 use crate::{Error, ErrorKind, Result};
 
@@ -29,13 +29,16 @@ impl Connector for TcpConnector {
     fn connect(&self, _: ConnectionRole) -> BoxFuture<'_, Result<Box<dyn ByteStream>>> {
         Box::pin(async move {
             let url = &self.url;
-            let options = TlsOptions { ca: url.ca.clone(), ..TlsOptions::default() };
-            let config = url.tls.then(|| tls::client_config(&options)).transpose()?;
-            let socket = tcp::connect(&url.host, url.port, &self.preferred_address).await;
-            let socket = socket.map_err(|cause| {
+            let unreachable = |cause| {
                 Error::new(ErrorKind::StoreUnavailable, format!("cannot connect to {url}"))
                     .with_source(cause)
-            })?;
+            };
+            if let Topology::Unix(path) = &url.topology {
+                return Ok(Box::new(tcp::connect_unix(path).await.map_err(unreachable)?) as _);
+            }
+            let config = url.tls.then(|| tls::client_config(&url.tls_options)).transpose()?;
+            let socket = tcp::connect(&url.host, url.port, &self.preferred_address).await;
+            let socket = socket.map_err(unreachable)?;
             let Some(config) = config else { return Ok(Box::new(socket) as _) };
             let host = ServerName::try_from(url.host.clone()).map_err(|cause| {
                 Error::invalid_input(format!("the host of {url} is not a valid TLS name"))

@@ -13,7 +13,8 @@ pub trait Transport: Send + Sync {
     /// Sends `commands` as a pipeline, and returns one reply for each. Error replies are values.
     ///
     /// The keys of each command are in one cluster slot, except for an atomic multi-lock, `dual=` and
-    /// some dialects. Different commands may be for different slots.
+    /// some dialects. Different commands may be for different slots. A final `WAIT` must be sent on the
+    /// same connection as the commands before it.
     ///
     /// # Errors
     /// [`StoreUnavailable`](ErrorKind::StoreUnavailable) if the connection failed, in which case the
@@ -26,6 +27,19 @@ pub trait Transport: Send + Sync {
         PubSub::Unsupported
     }
 
+    /// Calls `listener` whenever later commands may reach a server that has lost data, as after a
+    /// failover or restart. Called at most once, before `send`.
+    fn on_failover(&self, _listener: FailoverListener) {}
+
+    /// Returns whether the server turned out to lack pub/sub, connecting first if necessary. Such a
+    /// server may be a proxy that shards by each command's first key. The result never changes.
+    ///
+    /// # Errors
+    /// If connecting fails.
+    fn is_restricted(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+
     /// Returns when a reply to a [`Requests`](ConnectionRole::Requests) command last arrived.
     fn last_response_at(&self) -> BootTime {
         BootTime::default()
@@ -34,6 +48,9 @@ pub trait Transport: Send + Sync {
     /// Closes all connections. Later commands fail.
     fn close(&self);
 }
+
+/// The callback of [`Transport::on_failover`]. It does not block.
+pub type FailoverListener = Arc<dyn Fn() + Send + Sync>;
 
 /// Creates the transport of each client that uses a Redis URL.
 pub trait TransportFactory: std::fmt::Debug + Send + Sync {

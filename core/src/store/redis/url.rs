@@ -1,30 +1,44 @@
-//! Parses Redis URLs of the form `redis://[user:password@]host[:port][/database][?parameters]`.
-//!
-//! The scheme `rediss` enables TLS. The parameters `prefix`, `dialect` and `dual` select the key
-//! layout, `lua=no` disables scripts, and `ca` names a file of CA certificates.
+//! Redis URLs. Besides leasehold's own parameters, they accept those of redis-py and ioredis, so that
+//! an application's URL works unchanged.
+
+mod parameters;
 
 use std::fmt;
+use std::time::Duration;
 
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 use url::Url;
 
-use super::Dialect;
+use super::{Dialect, Protocol, RedisConfig, ServerMode};
 use crate::name::quote_truncated;
-use crate::store::url::{credentials, redacted};
+use crate::store::TlsOptions;
+use crate::store::url::{credentials, redacted, split_hosts};
 use crate::{Error, Result};
+
+pub(super) const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
+const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ').add(b'@');
+const SEGMENT_ESCAPES: &AsciiSet = &PATH_ESCAPES.add(b'/');
+
+/// A host name or IP address, and a port.
+pub type Address = (String, u16);
 
 /// A parsed Redis URL. Its `Display` and `Debug` output hides credentials.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct RedisUrl {
     /// Whether to connect with TLS.
     pub tls: bool,
-    /// The host name or IP address.
+    /// The first host name or IP address.
     pub host: String,
-    /// The port. Defaults to 6379.
+    /// Its port. Defaults to 6379, or to 26379 for a Sentinel.
     pub port: u16,
+    /// How the servers are found.
+    pub topology: Topology,
     /// The ACL user.
     pub username: Option<String>,
     /// The password.
     pub password: Option<String>,
+    /// A file with the password, which is read for each new connection, from `?password_file=`.
+    pub password_file: Option<String>,
     /// The database number. Defaults to 0.
     pub database: u32,
     /// The text before each lock's name in its key, from `?prefix=`. It is empty by default, and
@@ -36,202 +50,277 @@ pub struct RedisUrl {
     pub dual: Option<Dialect>,
     /// Whether to use Lua scripts. It is `true` unless the URL has `?lua=no`.
     pub lua: bool,
-    /// A PEM file of CA certificates to trust instead of the system's, from `?ca=`.
-    pub ca: Option<String>,
+    /// The certificates, and how the server's is verified.
+    pub tls_options: Box<TlsOptions>,
+    /// The protocol version, from `?protocol=`. By default it is negotiated.
+    pub protocol: Option<Protocol>,
+    /// How many replicas must acknowledge a grant or renewal, from `?wait_replicas=`. Defaults to 0.
+    pub wait_replicas: u16,
+    /// How long to wait for them, from `?wait_timeout_ms=`. Defaults to 500 ms.
+    pub wait_timeout: Duration,
 }
 
-/// The settings of a Redis store that do not depend on the network.
-#[derive(Clone)]
-pub struct RedisConfig {
-    /// The ACL user, or `None` for `default`.
+/// How the servers of a [`RedisUrl`] are found.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub enum Topology {
+    /// The URL's host is the server, or a proxy.
+    Single,
+    /// The server listens on the Unix socket at this path.
+    Unix(String),
+    /// The URL's hosts are Sentinels, which name the primary.
+    Sentinel(Box<Seeds>, Box<SentinelService>),
+    /// The URL's hosts are nodes of a cluster.
+    Cluster(Box<Seeds>),
+}
+
+/// The servers from which the others are discovered.
+#[derive(Clone, PartialEq, Eq, Hash, Default)]
+pub struct Seeds {
+    /// All hosts of the URL.
+    pub addresses: Vec<Address>,
+    /// Addresses that servers announce, and those to connect to instead, from `?address_map=`.
+    pub address_map: Vec<(Address, Address)>,
+}
+
+/// What to request from the Sentinels.
+#[derive(Clone, PartialEq, Eq, Hash, Default)]
+pub struct SentinelService {
+    /// The name under which they monitor the primary.
+    pub name: String,
+    /// The Sentinels' own ACL user, from `?sentinel_username=`.
     pub username: Option<String>,
-    /// The user's password.
+    /// The Sentinels' own password, from `?sentinel_password=`.
     pub password: Option<String>,
-    /// The database number.
-    pub database: u32,
-    /// The start of every key, after the dialect's own prefix. It must not contain a brace.
-    pub prefix: String,
-    /// The layout of the lock keys.
-    pub dialect: Dialect,
-    /// Another library's layout whose key is held too, during a migration.
-    pub dual: Option<Dialect>,
-    /// Whether the server runs scripts.
-    pub lua: bool,
-    /// The server's name in messages, without credentials.
-    pub redacted_url: String,
-    /// A Lua expression that replaces the server's clock, for tests.
-    #[doc(hidden)]
-    pub clock: Option<&'static str>,
-}
-
-impl Default for RedisConfig {
-    fn default() -> Self {
-        Self {
-            username: None,
-            password: None,
-            database: 0,
-            prefix: String::new(),
-            dialect: Dialect::Plain,
-            dual: None,
-            lua: true,
-            redacted_url: "the Redis server".to_owned(),
-            clock: None,
-        }
-    }
 }
 
 impl RedisUrl {
-    /// Validates `url` and extracts its settings.
+    /// Returns whether `scheme` is one of the Redis store's.
+    pub(in crate::store) fn has_scheme(scheme: &str) -> bool {
+        matches!(
+            split_scheme(scheme),
+            ("redis" | "rediss" | "valkey" | "valkeys", "" | "sentinel" | "cluster")
+                | ("redis" | "valkey", "unix" | "socket")
+        )
+    }
+
+    /// Parses a URL with any number of hosts.
+    pub(in crate::store) fn parse(text: &str) -> Result<Self> {
+        let urls = split_hosts(&with_placeholder_host(text)?)?;
+        let mut parsed = Self::from_url(&urls[0])?;
+        match &mut parsed.topology {
+            Topology::Sentinel(seeds, _) | Topology::Cluster(seeds) => {
+                seeds.addresses = urls.iter().map(address).collect::<Result<_>>()?;
+            }
+            _ if urls.len() > 1 => {
+                return Err(invalid(
+                    "has several hosts: use redis+sentinel:// or redis+cluster://",
+                ));
+            }
+            _ => {}
+        }
+        Ok(parsed)
+    }
+
+    /// Validates a URL with one host, and extracts its settings.
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput), with a message that names the invalid part
     /// and contains no credentials.
     pub(crate) fn from_url(url: &Url) -> Result<Self> {
-        let host = match url.host() {
-            Some(url::Host::Ipv6(address)) => address.to_string(),
-            Some(host) => host.to_string(),
-            None => String::new(),
-        };
-        if host.is_empty() {
-            return Err(Error::invalid_input("the Redis URL has no host"));
+        if url.fragment().is_some() {
+            return Err(invalid("cannot have a fragment (write %23 for a '#')"));
         }
-        let (username, password) = credentials(url, "Redis")?;
-        if password.is_none() && username.is_some() {
-            return Err(Error::invalid_input(
-                "the Redis URL has a user without a password: write redis://:password@host to use \
-                 only a password",
-            ));
-        }
+        let ((host, port), (username, password)) = (address(url)?, credentials(url, "Redis")?);
+        let (topology, database) = parse_path(url)?;
         let mut parsed = Self {
-            tls: url.scheme() == "rediss",
+            tls: matches!(split_scheme(url.scheme()).0, "rediss" | "valkeys"),
             host,
-            port: url.port().unwrap_or(6379),
+            port,
+            topology,
             username,
             password,
-            database: parse_database(url.path())?,
+            password_file: None,
+            database: database.unwrap_or(0),
             prefix: String::new(),
             dialect: Dialect::Plain,
             dual: None,
             lua: true,
-            ca: None,
+            tls_options: Box::default(),
+            protocol: None,
+            wait_replicas: 0,
+            wait_timeout: DEFAULT_WAIT_TIMEOUT,
         };
-        if url.fragment().is_some() {
-            return Err(Error::invalid_input(
-                "a Redis URL cannot have a fragment (write %23 for a '#')",
-            ));
+        parsed.apply_parameters(url)?;
+        if database.is_some_and(|database| database != parsed.database) {
+            // redis-py would use the parameter, and ioredis the path.
+            return Err(invalid("names two databases: remove the path or the db parameter"));
         }
-        for (key, value) in url.query_pairs() {
-            match &*key {
-                "prefix" if value.contains(['{', '}']) => {
-                    return Err(Error::invalid_input(
-                        "the prefix in the Redis URL contains a brace, which would break the cluster hash tags",
-                    ));
-                }
-                "prefix" if value.len() <= 256 => parsed.prefix = value.into_owned(),
-                "prefix" => {
-                    return Err(Error::invalid_input(
-                        "the prefix in the Redis URL is longer than 256 bytes",
-                    ));
-                }
-                "dialect" => parsed.dialect = Dialect::named(&value)?,
-                "dual" => parsed.dual = Some(Dialect::named(&value)?),
-                "lua" => {
-                    parsed.lua = match &*value {
-                        "yes" => true,
-                        "no" => false,
-                        _ => {
-                            return Err(Error::invalid_input(
-                                "lua in the Redis URL must be yes or no",
-                            ));
-                        }
-                    }
-                }
-                "ca" if parsed.tls && !value.is_empty() => parsed.ca = Some(value.into_owned()),
-                "ca" => {
-                    return Err(Error::invalid_input(
-                        "ca in the Redis URL must be a file path, and requires the rediss scheme",
-                    ));
-                }
-                _ => {
-                    return Err(Error::invalid_input(format!(
-                        "unknown parameter {} in the Redis URL: expected prefix, dialect, dual, \
-                         lua or ca",
-                        quote_truncated(&redacted(&key))
-                    )));
-                }
-            }
-        }
-        if let Some(dual) = parsed.dual {
-            parsed.dialect.check_dual(&parsed.prefix, dual)?;
-        }
-        if !parsed.lua && (parsed.dialect != Dialect::Plain || parsed.dual.is_some()) {
-            return Err(Error::invalid_input(
-                "lua=no in the Redis URL cannot be combined with dialect or dual, which need scripts",
-            ));
-        }
+        parsed.check_combination()?;
         Ok(parsed)
+    }
+
+    fn check_combination(&self) -> Result<()> {
+        if let Some(dual) = self.dual {
+            self.dialect.check_dual(&self.prefix, dual)?;
+        }
+        let plain = self.dialect == Dialect::Plain && self.dual.is_none();
+        if !self.lua && (!plain || self.wait_replicas > 0) {
+            return Err(invalid(
+                "cannot combine lua=no with dialect, dual or wait_replicas, which need scripts",
+            ));
+        }
+        let has_second_key = self.dual.is_some() || self.dialect == Dialect::PythonRedisLock;
+        if has_second_key && matches!(self.topology, Topology::Cluster(_)) {
+            return Err(invalid(
+                "of a cluster cannot have dual or dialect=python-redis-lock, whose keys are in \
+                 different slots",
+            ));
+        }
+        Ok(())
     }
 
     /// Returns the settings that do not depend on the network.
     #[must_use]
     pub fn config(&self) -> RedisConfig {
+        let (mode, protocol) = match self.topology {
+            Topology::Single | Topology::Unix(_) => (ServerMode::Standalone, self.protocol),
+            // No proxy is involved, and the reply to HELLO shows the server's role.
+            Topology::Sentinel(..) => (ServerMode::Standalone, Some(Protocol::Resp3)),
+            Topology::Cluster(_) => (ServerMode::Cluster, Some(Protocol::Resp3)),
+        };
         RedisConfig {
             username: self.username.clone(),
             password: self.password.clone(),
+            password_file: self.password_file.clone(),
+            credentials: None,
             database: self.database,
             prefix: self.prefix.clone(),
             dialect: self.dialect,
             dual: self.dual,
             lua: self.lua,
+            mode,
+            protocol,
+            wait_replicas: self.wait_replicas,
+            wait_timeout: self.wait_timeout,
             redacted_url: self.to_string(),
             clock: None,
         }
     }
+
+    /// Returns the URL of the single server that announces itself as `address`.
+    #[cfg(feature = "redis")]
+    pub(super) fn server(&self, address: &Address) -> Self {
+        let mut map = self.seeds().into_iter().flat_map(|seeds| &seeds.address_map);
+        let (host, port) = map.find(|(from, _)| from == address).map_or(address, |(_, to)| to);
+        Self { host: host.clone(), port: *port, topology: Topology::Single, ..self.clone() }
+    }
+
+    fn seeds(&self) -> Option<&Seeds> {
+        match &self.topology {
+            Topology::Sentinel(seeds, _) | Topology::Cluster(seeds) => Some(seeds),
+            Topology::Single | Topology::Unix(_) => None,
+        }
+    }
 }
 
-fn parse_database(path: &str) -> Result<u32> {
-    match path.strip_prefix('/').unwrap_or(path) {
-        "" => Ok(0),
-        digits => digits.parse().map_err(|cause| {
-            Error::invalid_input(format!(
-                "the database in the Redis URL is {}: expected a non-negative integer",
-                quote_truncated(&redacted(digits))
-            ))
-            .with_source(cause)
-        }),
+fn invalid(problem: &str) -> Error {
+    Error::invalid_input(format!("the Redis URL {problem}"))
+}
+
+/// Splits a scheme such as `redis+cluster`.
+fn split_scheme(scheme: &str) -> (&str, &str) {
+    match scheme {
+        "unix" => ("redis", "unix"),
+        _ => scheme.split_once('+').unwrap_or((scheme, "")),
     }
+}
+
+/// Adds a host to the URL of a Unix socket, because the `url` crate rejects credentials without one.
+fn with_placeholder_host(text: &str) -> Result<String> {
+    let (scheme, rest) = text.split_once(':').unwrap_or_default();
+    if !matches!(split_scheme(scheme).1, "unix" | "socket") {
+        return Ok(text.to_owned());
+    }
+    match rest.strip_prefix("//").and_then(|rest| rest.split_once('/')) {
+        Some((user, path)) if (user.is_empty() || user.ends_with('@')) && !path.is_empty() => {
+            Ok(format!("{scheme}://{user}localhost/{path}"))
+        }
+        _ => Err(invalid("of a socket needs an absolute path: write unix:///path")),
+    }
+}
+
+fn address(url: &Url) -> Result<Address> {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    // StackExchange.Redis writes `host:port,password=…`.
+    if host.is_empty() || host.contains('=') {
+        return Err(invalid("has no host, or an invalid one"));
+    }
+    let default_port = if split_scheme(url.scheme()).1 == "sentinel" { 26379 } else { 6379 };
+    Ok((host.to_owned(), url.port().unwrap_or(default_port)))
+}
+
+/// Parses `host:port`, where an IPv6 address may lack its brackets.
+pub(super) fn parse_address(text: &str) -> Option<Address> {
+    let (host, port) = text.rsplit_once(':')?;
+    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+}
+
+pub(super) fn format_address((host, port): &Address) -> String {
+    match host.contains(':') {
+        true => format!("[{host}]:{port}"),
+        false => format!("{host}:{port}"),
+    }
+}
+
+/// Returns the topology, and the database if the path names one.
+fn parse_path(url: &Url) -> Result<(Topology, Option<u32>)> {
+    let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let path = url.path().trim_matches('/');
+    let (topology, database) = match split_scheme(url.scheme()).1 {
+        "unix" | "socket" => (Topology::Unix(decode(url.path())), ""),
+        "cluster" => (Topology::Cluster(Box::default()), path),
+        "sentinel" if path.is_empty() => {
+            return Err(invalid("names no service: write redis+sentinel://host/service"));
+        }
+        "sentinel" => {
+            let (name, database) = path.split_once('/').unwrap_or((path, ""));
+            let service = SentinelService { name: decode(name), ..SentinelService::default() };
+            (Topology::Sentinel(Box::default(), Box::new(service)), database)
+        }
+        _ => (Topology::Single, path),
+    };
+    let parse = |digits: &str| {
+        digits.parse().map_err(|_| {
+            let digits = quote_truncated(&redacted(digits));
+            invalid(&format!("has the database {digits}: expected a non-negative integer"))
+        })
+    };
+    Ok((topology, Some(database).filter(|it| !it.is_empty()).map(parse).transpose()?))
 }
 
 impl fmt::Display for RedisUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.tls { "rediss://" } else { "redis://" })?;
-        if self.password.is_some() {
-            f.write_str("***@")?;
+        let scheme = if self.tls { "rediss" } else { "redis" };
+        let user = if self.password.is_some() || self.username.is_some() { "***@" } else { "" };
+        let hosts = match self.seeds() {
+            Some(seeds) => seeds.addresses.iter().map(format_address).collect::<Vec<_>>().join(","),
+            None => format_address(&(self.host.clone(), self.port)),
+        };
+        match &self.topology {
+            Topology::Single => write!(f, "{scheme}://{user}{hosts}")?,
+            Topology::Unix(path) => {
+                write!(f, "unix://{user}{}", utf8_percent_encode(path, PATH_ESCAPES))?;
+            }
+            Topology::Sentinel(_, service) => {
+                let name = utf8_percent_encode(&service.name, SEGMENT_ESCAPES);
+                write!(f, "{scheme}+sentinel://{user}{hosts}/{name}")?;
+            }
+            Topology::Cluster(_) => write!(f, "{scheme}+cluster://{user}{hosts}")?,
         }
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port)?,
-            false => write!(f, "{}:{}", self.host, self.port)?,
-        }
-        if self.database > 0 {
+        if self.database > 0 && !matches!(self.topology, Topology::Unix(_)) {
             write!(f, "/{}", self.database)?;
         }
-        let mut query = url::form_urlencoded::Serializer::new(String::new());
-        if !self.prefix.is_empty() {
-            query.append_pair("prefix", &self.prefix);
-        }
-        if self.dialect != Dialect::Plain {
-            query.append_pair("dialect", self.dialect.name());
-        }
-        if let Some(dual) = self.dual {
-            query.append_pair("dual", dual.name());
-        }
-        if !self.lua {
-            query.append_pair("lua", "no");
-        }
-        if let Some(ca) = &self.ca {
-            query.append_pair("ca", ca);
-        }
-        match query.finish() {
+        match self.query() {
             query if query.is_empty() => Ok(()),
             query => write!(f, "?{query}"),
         }
@@ -245,94 +334,4 @@ impl fmt::Debug for RedisUrl {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(text: &str) -> Result<RedisUrl> {
-        RedisUrl::from_url(&Url::parse(text).unwrap())
-    }
-
-    #[test]
-    fn parses_every_part() {
-        let url =
-            parse("rediss://us%40er:p%3Aw@[::1]:7000/3?prefix=a%20b:&ca=/etc/ca.pem").unwrap();
-        let expected = RedisUrl {
-            tls: true,
-            host: "::1".to_owned(),
-            port: 7000,
-            username: Some("us@er".to_owned()),
-            password: Some("p:w".to_owned()),
-            database: 3,
-            prefix: "a b:".to_owned(),
-            dialect: Dialect::Plain,
-            dual: None,
-            lua: true,
-            ca: Some("/etc/ca.pem".to_owned()),
-        };
-        assert_eq!(url, expected);
-        assert_eq!(url.to_string(), "rediss://***@[::1]:7000/3?prefix=a+b%3A&ca=%2Fetc%2Fca.pem");
-        let plain = parse("redis://localhost").unwrap();
-        assert_eq!((plain.port, plain.database, plain.password), (6379, 0, None));
-        let (without, with) =
-            (parse("redis://h:1?lua=no").unwrap(), parse("redis://h?lua=yes").unwrap());
-        assert_eq!((without.lua, with.lua, plain.lua), (false, true, true));
-        assert_eq!(without.to_string(), "redis://h:1?lua=no");
-        assert_eq!(parse("redis://:pw@h").unwrap().password.as_deref(), Some("pw"));
-    }
-
-    #[test]
-    fn dialects_round_trip() {
-        for (text, dialect, dual) in [
-            ("redis://h:1", Dialect::Plain, None),
-            ("redis://h:1?dialect=redisson", Dialect::Redisson, None),
-            ("redis://h:1?dual=python-redis-lock", Dialect::Plain, Some(Dialect::PythonRedisLock)),
-            ("redis://h:1?dialect=pottery&dual=plain", Dialect::Pottery, Some(Dialect::Plain)),
-            ("redis://h:1?prefix=new%3A&dual=redisson", Dialect::Plain, Some(Dialect::Redisson)),
-        ] {
-            let url = parse(text).unwrap();
-            assert_eq!((url.dialect, url.dual), (dialect, dual), "{text}");
-            assert_eq!(url.to_string(), text);
-        }
-        for dialect in Dialect::ALL {
-            assert_eq!(Dialect::named(dialect.name()).unwrap(), dialect);
-        }
-    }
-
-    #[test]
-    fn rejects_two_layouts_on_one_key() {
-        for text in [
-            "redis://h?dual=plain",
-            "redis://h?dual=redisson",
-            "redis://h?dialect=redisson&dual=plain",
-            "redis://h?dual=pottery&dialect=pottery",
-            "redis://h?prefix=mutex%3A&dual=redis-semaphore",
-        ] {
-            let error = parse(text).expect_err(text);
-            assert!(error.message().contains("the same key"), "{text}: {error}");
-        }
-        parse("redis://h?dialect=redisson&prefix=x&dual=redisson").unwrap();
-    }
-
-    #[test]
-    fn errors_name_the_invalid_part() {
-        for (text, fragment) in [
-            ("redis://h/x", "database"),
-            ("redis://h/-1", "database"),
-            ("redis://h?timeout=1", "timeout"),
-            ("redis://h?dialect=redison", "plain, python-redis-lock, pottery, redis-semaphore"),
-            ("redis://h?dual=", "unknown dialect"),
-            ("redis://h?ca=/x", "rediss"),
-            ("redis://h?prefix={app}:", "brace"),
-            ("redis://h?lua=off", "yes or no"),
-            ("redis://h?lua=no&dialect=pottery", "need scripts"),
-            ("redis://h?prefix=x&dual=pottery&lua=no", "need scripts"),
-            ("redis://h#x", "'#'"),
-            ("redis://user@h", "without a password"),
-            ("redis://:%FF@h", "password"),
-        ] {
-            let error = parse(text).expect_err(text);
-            assert_eq!(error.kind(), crate::ErrorKind::InvalidInput);
-            assert!(error.message().contains(fragment), "{text}: {error}");
-        }
-    }
-}
+mod tests;

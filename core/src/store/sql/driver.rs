@@ -109,8 +109,5 @@ pub(super) fn tls_not_offered(url: &SqlUrl) -> Error {
 /// Returns the URL's password, or the current content of its password file.
 pub(super) fn password(url: &SqlUrl) -> Result<Option<String>> {
     let Some(path) = &url.password_file else { return Ok(url.password.clone()) };
-    let text = std::fs::read_to_string(path).map_err(|cause| {
-        Error::invalid_input(format!("cannot read the password file {path:?}")).with_source(cause)
-    })?;
-    Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()))
+    crate::store::credentials::read_password_file(path).map(Some)
 }

@@ -178,7 +178,7 @@ end
 
 local batch_mode = next_arg()
 local locks, requests, responses = {}, {}, {}
-while keys_read < #KEYS do
+while args_read < #ARGV do
   locks[#locks + 1], requests[#requests + 1] = load_lock(), read_request()
 end
 

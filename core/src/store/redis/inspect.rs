@@ -1,0 +1,70 @@
+//! Snapshots and listings of locks.
+
+use std::collections::BTreeSet;
+
+use redis::cmd;
+
+use super::ConnectionRole;
+use super::codec::{self, decode, list, text};
+use super::store::RedisStore;
+use super::transport::query;
+use crate::store::{LockInfo, MAX_LISTED};
+use crate::{Name, Result};
+
+const SCAN_COUNT: u32 = 1000;
+const INSPECT_BATCH: usize = 100;
+
+impl RedisStore {
+    pub(super) async fn inspect_each(&self, names: &[Name]) -> Result<Vec<LockInfo>> {
+        let calls: Vec<_> =
+            names.iter().map(|name| self.invocation(name).arg((MAX_LISTED, ""))).collect();
+        let replies = self
+            .scripts
+            .inspect
+            .call_each(&*self.transport, ConnectionRole::Requests, &calls)
+            .await?;
+        let each = names.iter().zip(replies.values);
+        each.map(|(name, reply)| decode("inspect", reply, |it| Some(codec::lock_info(name, it)?.0)))
+            .collect()
+    }
+
+    /// Returns the names that have state, in order. This scans the whole database.
+    async fn scan_names(&self, prefix: &str) -> Result<BTreeSet<Name>> {
+        self.negotiate(Some("listing locks")).await?;
+        let pattern = self.keys.state_pattern(prefix);
+        let (mut cursor, mut names) = ("0".to_owned(), BTreeSet::new());
+        loop {
+            let mut scan = cmd("SCAN");
+            scan.arg((&cursor, "MATCH", &pattern, "COUNT", SCAN_COUNT));
+            cursor = decode("SCAN", query(&*self.transport, scan).await?, |page| {
+                let [cursor, keys] = list(page)? else { return None };
+                names.extend(
+                    list(keys)?.iter().filter_map(|key| self.keys.name_of_state_key(text(key)?)),
+                );
+                text(cursor).map(str::to_owned)
+            })?;
+            if cursor == "0" {
+                return Ok(names);
+            }
+        }
+    }
+
+    pub(super) async fn list(
+        &self,
+        prefix: &str,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> Result<Vec<LockInfo>> {
+        let names = self.scan_names(prefix).await?.into_iter();
+        let names: Vec<_> = names.filter(|name| after.is_none_or(|after| name > after)).collect();
+        let mut locks = Vec::new();
+        for names in names.chunks(INSPECT_BATCH) {
+            if locks.len() >= limit {
+                break;
+            }
+            locks.extend(self.inspect_each(names).await?.into_iter().filter(LockInfo::is_in_use));
+        }
+        locks.truncate(limit);
+        Ok(locks)
+    }
+}
