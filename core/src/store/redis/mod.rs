@@ -10,6 +10,8 @@ mod config;
 mod connection;
 mod dialect;
 #[cfg(feature = "redis")]
+mod discovery;
+#[cfg(feature = "redis")]
 mod endpoint;
 mod error;
 #[cfg(feature = "redis")]
@@ -23,6 +25,8 @@ mod notify;
 mod replication;
 mod scriptless;
 mod scripts;
+#[cfg(feature = "redis")]
+mod sentinel;
 #[cfg(feature = "redis")]
 mod standalone;
 mod store;
@@ -59,7 +63,12 @@ pub(super) fn connect(
     credentials: Option<Arc<dyn super::CredentialsProvider>>,
 ) -> Arc<dyn QueueBackend> {
     let config = RedisConfig { credentials, ..url.config() };
-    let connector = Arc::new(TcpConnector::new(url.clone()));
+    let connector: Arc<dyn Connector> = match &url.topology {
+        Topology::Sentinel(seeds, service) => {
+            Arc::new(sentinel::SentinelConnector::new(url, seeds, service, env))
+        }
+        _ => Arc::new(TcpConnector::new(url.clone())),
+    };
     open(Arc::new(Standalone::new(connector, env, &config)), env, &config)
 }
 

@@ -15,6 +15,7 @@ mod connecting;
 mod credentials;
 mod failover;
 mod resp2;
+mod sentinel;
 
 use std::net::SocketAddr;
 use std::sync::mpsc::channel;
@@ -42,6 +43,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         credentials::trials(),
         failover::trials(),
         resp2::trials(),
+        sentinel::trials(),
     ];
     suites.into_iter().flatten().collect()
 }
