@@ -14,6 +14,7 @@ use leasehold_testkit::contract::{
     SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase, all_cases, basic_cases,
     results_tsv, trials,
 };
+use leasehold_testkit::server::{RedisCluster, RedisSentinels, Shared, Twemproxy, completion};
 use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use libtest_mimic::{Arguments, Failed, Trial};
 
@@ -84,6 +85,7 @@ fn main() {
     let mut universal: Vec<_> = UNIVERSAL_CASES.iter().flat_map(universal).collect();
     universal.sort_by(|a, b| a.name().cmp(b.name()));
     all.extend(universal);
+    all.extend(redis_deployments());
     all.push(Trial::test("stores_declare_expected_capabilities", check_capabilities));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
@@ -117,6 +119,45 @@ fn universal(&(name, case): &UniversalCase) -> Vec<Trial> {
         #[cfg(feature = "etcd")]
         Trial::ignorable_test(title("etcd"), move || leasehold_testkit::server::on_etcd(case)),
     ]
+}
+
+/// Returns the universal cases for Redis behind twemproxy, behind Sentinels and as a cluster.
+fn redis_deployments() -> impl Iterator<Item = Trial> {
+    static PROXY: Shared<Twemproxy> = Shared::new();
+    static SENTINELS: Shared<RedisSentinels> = Shared::new();
+    static CLUSTER: Shared<RedisCluster> = Shared::new();
+    // Sharded deployments have no atomic batches, and twemproxy neither notifies nor lists.
+    let (batch, watch) = ("atomic_batch_grants_all_or_none", "kv_watch_reports_changes_and_expiry");
+    let list = "similar_names_are_separate_locks";
+    let suites = [
+        prefixed("redis-twemproxy", "twemproxy", &[batch, watch, list], |case| {
+            PROXY.get(Twemproxy::start).map(|it| case(it.url() + "?"))
+        }),
+        prefixed("redis-sentinel", "redis", &[], |case| {
+            SENTINELS
+                .get(|| RedisSentinels::start(ServerKind::Redis))
+                .map(|it| case(it.url() + "&"))
+        }),
+        prefixed("redis-cluster", "redis", &[batch], |case| {
+            let start = || RedisCluster::start(&RedisSetup::new(ServerKind::Redis));
+            CLUSTER.get(start).map(|it| case(it.url() + "?"))
+        }),
+    ];
+    suites.into_iter().flatten()
+}
+
+/// Calls its argument with a running deployment's URL, to which a parameter can be appended.
+type WithUrl = fn(&dyn Fn(String)) -> Result<(), String>;
+
+/// Returns the universal cases for a shared Redis deployment. Each has its own key prefix.
+fn prefixed(store: &str, server: &'static str, skipped: &[&str], with_url: WithUrl) -> Vec<Trial> {
+    let cases = UNIVERSAL_CASES.iter().filter(|(name, _)| !skipped.contains(name));
+    let trial = |&(name, case): &UniversalCase| {
+        let run =
+            move || completion(server, with_url(&|url| case(&format!("{url}prefix={name}:"))));
+        Trial::ignorable_test(format!("{store}::universal::{name}"), run)
+    };
+    cases.map(trial).collect()
 }
 
 /// Checks each store's capabilities. Cases for unsupported features pass trivially, so the rest of

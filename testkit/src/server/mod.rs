@@ -7,6 +7,7 @@ mod etcd;
 mod locate;
 pub(crate) mod ports;
 mod redis;
+mod redis_cluster;
 mod redis_connection;
 mod redis_replication;
 mod redis_sentinel;
@@ -20,6 +21,7 @@ mod unprivileged;
 
 pub use self::redis::RedisServer;
 pub use etcd::{EtcdCluster, EtcdSetup, on_etcd, on_own_etcd};
+pub use redis_cluster::RedisCluster;
 pub use redis_connection::{RedisConnection, Reply};
 pub use redis_sentinel::RedisSentinels;
 pub use setup::{RedisSetup, ServerKind};

@@ -4,6 +4,8 @@
 //! excludes leasehold and is excluded by it. The lock's other keys are in the same cluster slot.
 //! Each operation is one Lua script in `lua/`, sent through a [`Transport`].
 
+#[cfg(feature = "redis")]
+mod cluster;
 mod codec;
 mod config;
 #[cfg(feature = "redis")]
@@ -64,10 +66,14 @@ pub(super) fn connect(
 ) -> Arc<dyn QueueBackend> {
     let config = RedisConfig { credentials, ..url.config() };
     let connector: Arc<dyn Connector> = match &url.topology {
+        Topology::Single | Topology::Unix(_) => Arc::new(TcpConnector::new(url.clone())),
         Topology::Sentinel(seeds, service) => {
             Arc::new(sentinel::SentinelConnector::new(url, seeds, service, env))
         }
-        _ => Arc::new(TcpConnector::new(url.clone())),
+        Topology::Cluster(seeds) => {
+            let transport = cluster::Cluster::new(url, &seeds.addresses, env, &config);
+            return open(Arc::new(transport), env, &config);
+        }
     };
     open(Arc::new(Standalone::new(connector, env, &config)), env, &config)
 }

@@ -96,6 +96,7 @@ fn misconfiguration_is_reported() -> Outcome {
     acquire_error(&format!("redis://:canary@{host}"), "WRONGPASS");
     acquire_error(&format!("redis://canary@{host}"), "redis://:password@host");
     acquire_error(&tls_url.replace("rediss", "redis"), "use rediss://");
+    acquire_error(&format!("redis+cluster://:pw@{host}"), "use redis://");
     acquire_error(&format!("redis+sentinel://{host}/main?sentinel_password=pw"), "use redis://");
     let tls_to_plain_port = connect(&format!("rediss://{host}?ssl_cert_reqs=none"));
     let error = block_on(tls_to_plain_port.ping()).expect_err("no TLS");

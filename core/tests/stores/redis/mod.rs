@@ -11,6 +11,7 @@ macro_rules! own_trials {
     };
 }
 
+mod cluster;
 mod connecting;
 mod credentials;
 mod failover;
@@ -44,6 +45,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         failover::trials(),
         resp2::trials(),
         sentinel::trials(),
+        cluster::trials(),
     ];
     suites.into_iter().flatten().collect()
 }

@@ -1,0 +1,231 @@
+//! Redis Cluster.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::mpsc::channel;
+
+use leasehold::runtime::default_env;
+use leasehold::store::{self, LeaseRef, LockMode, RenewResponse, Store, WatchResponse};
+use leasehold::{Client, ErrorKind, LostReason, Name, ReleaseStatus, StoreUrl, block_on};
+use leasehold_testkit::contract::MINIMAL_ACL;
+use leasehold_testkit::proxy::Proxy;
+use leasehold_testkit::server::{RedisCluster, RedisServer, RedisSetup, ServerKind};
+use libtest_mimic::Trial;
+
+use super::{LONG_TTL, Outcome, await_loss, connected, mapped_proxies, setup};
+use crate::deployment::Deployment;
+use crate::shared;
+use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect, eventually, is_busy};
+
+const STORE: &str = "redis-cluster";
+
+pub(super) fn trials() -> Vec<Trial> {
+    let mut trials = own_trials!(
+        STORE,
+        "redis",
+        [
+            hanging_node_fails_only_its_own_renewals,
+            migration_under_load_keeps_exclusion(ServerKind::Redis),
+            migration_does_not_interrupt_a_script,
+            failover_reports_the_leases_that_were_not_replicated(ServerKind::Redis),
+            operations_span_all_nodes,
+            each_node_waits_for_its_own_replica,
+            discovered_nodes_use_tls,
+        ]
+    );
+    trials.extend(shared::trials(STORE, "redis", || RedisCluster::start(&setup())));
+    if leasehold_testkit::soak() {
+        for kind in [ServerKind::Redis6, ServerKind::Redis8, ServerKind::Valkey9] {
+            trials.extend(own_trials!(
+                format!("{}-cluster", kind.name()),
+                kind.name(),
+                [
+                    migration_under_load_keeps_exclusion(kind),
+                    failover_reports_the_leases_that_were_not_replicated(kind),
+                ]
+            ));
+        }
+    }
+    trials
+}
+
+impl Deployment for RedisCluster {
+    fn addresses(&self) -> Vec<SocketAddr> {
+        self.nodes.iter().map(RedisServer::address).collect()
+    }
+
+    fn url_with(&self, hosts: &str) -> String {
+        format!("redis+cluster://{hosts}")
+    }
+
+    fn restart(&self) {
+        self.nodes.iter().for_each(RedisServer::restart);
+        self.await_agreement();
+    }
+
+    fn behind_proxies(&self) -> (String, Vec<Proxy>) {
+        let (map, proxies) = mapped_proxies(&self.nodes);
+        (format!("{}?{map}", self.url()), proxies)
+    }
+}
+
+/// Returns names of locks that `node` serves.
+fn names_on(cluster: &RedisCluster, node: usize) -> impl Iterator<Item = String> {
+    (0..).map(|index| format!("job-{index}")).filter(move |name| cluster.locate(name).1 == node)
+}
+
+fn open_store(cluster: &RedisCluster) -> Arc<dyn Store> {
+    let url = StoreUrl::parse(&cluster.url()).expect("a URL");
+    store::open(&url, &default_env().expect("a runtime"), None).expect("a store")
+}
+
+fn hanging_node_fails_only_its_own_renewals() -> Outcome {
+    let cluster = RedisCluster::start(&setup())?;
+    let leases = [0, 1].map(|node| LeaseRef {
+        name: Name::new(names_on(&cluster, node).next().expect("a name")).expect("valid"),
+        attempt_id: default_env().expect("a runtime").attempt_id(),
+        mode: LockMode::Exclusive,
+        ttl: TTL,
+        lock_delay: TTL,
+    });
+    let (store, missing) = (open_store(&cluster), RenewResponse::Lost(LostReason::Expired));
+    eventually("both nodes respond", || {
+        block_on(store.renew(&leases)).is_ok_and(|responses| responses == [missing; 2])
+    });
+    cluster.nodes[0].pause();
+    let (sender, responses) = channel();
+    std::thread::spawn(move || sender.send(block_on(store.renew(&leases))));
+    let responses = responses.recv_timeout(TIMEOUT).expect("no hang").expect("responses");
+    assert_eq!(responses, [RenewResponse::Failed, missing]);
+    Ok(())
+}
+
+/// Takes turns with other clients until `stop`. `last_token` is the protected resource.
+fn contend(client: &Client, last_token: &AtomicU64, grants: &AtomicU64, stop: &AtomicBool) {
+    while !stop.load(SeqCst) {
+        // A lease that is not renewed is confirmed first, so a slow migration cannot end it.
+        let lock = client.lock("{moving}contended").ttl(LONG_TTL).auto_renew(false).wait(TIMEOUT);
+        let lease = lock.acquire_blocking().expect("granted");
+        let token = lease.fencing_token();
+        assert!(last_token.swap(token, SeqCst) < token);
+        block_on(client.ping()).ok();
+        assert_eq!(last_token.load(SeqCst), token, "another client held the lock");
+        assert!(!matches!(block_on(lease.release()), ReleaseStatus::Lost(_)));
+        grants.fetch_add(1, SeqCst);
+    }
+}
+
+fn migration_under_load_keeps_exclusion(kind: ServerKind) -> Outcome {
+    /// Stops the other threads even if this one panics.
+    struct Stop<'a>(&'a AtomicBool);
+    impl Drop for Stop<'_> {
+        fn drop(&mut self) {
+            self.0.store(true, SeqCst);
+        }
+    }
+
+    let rules = format!("{MINIMAL_ACL} +cluster|slots +asking");
+    let cluster = RedisCluster::start(&RedisSetup::new(kind).user("locks", "pw", &rules))?;
+    let clients = [(); 5].map(|()| connected(&cluster.url().replace("//", "//locks:pw@")));
+    let held = acquire(&clients[0], "{moving}held", LONG_TTL);
+    let (slot, first) = cluster.locate("{moving}");
+    let (last_token, grants, stop) = (AtomicU64::new(0), AtomicU64::new(0), AtomicBool::new(false));
+    let await_grants = || {
+        let target = grants.load(SeqCst) + 10;
+        eventually("the clients make progress", || grants.load(SeqCst) >= target);
+    };
+    std::thread::scope(|scope| {
+        let _stop = Stop(&stop);
+        for client in &clients[1..] {
+            scope.spawn(|| contend(client, &last_token, &grants, &stop));
+        }
+        for step in first..first + 4 {
+            await_grants();
+            let (from, to) = (step % 3, (step + 1) % 3);
+            cluster.begin_migration(&slot, from, to);
+            block_on(held.extend(LONG_TTL)).expect_err("the slot is migrating");
+            cluster.finish_migration(&slot, from, to);
+            eventually("the lease is renewed", || block_on(held.extend(LONG_TTL)).is_ok());
+        }
+        await_grants();
+    });
+    assert!(is_busy(&clients[1], "{moving}held"));
+    Ok(())
+}
+
+/// A write to a watched entry deletes both of its keys and then creates one again.
+fn migration_does_not_interrupt_a_script() -> Outcome {
+    let cluster = RedisCluster::start(&setup())?;
+    let store = open_store(&cluster);
+    let (kv, name) = (store.kv().expect("a key-value API"), Name::new("entry").expect("a name"));
+    let (_, entry) = block_on(kv.compare_and_set(&name, 0, b"old", None)).expect("a response");
+    let version = entry.as_ref().expect("written").version;
+    let watch = block_on(kv.watch(&name, version, LONG_TTL)).expect("a response");
+    assert!(matches!(watch, WatchResponse::Unchanged { .. }));
+
+    let (slot, from) = cluster.locate("entry");
+    cluster.begin_migration(&slot, from, (from + 1) % 3);
+    let error = block_on(kv.compare_and_set(&name, version, b"new", None)).expect_err("migrating");
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
+    cluster.finish_migration(&slot, from, (from + 1) % 3);
+    assert_eq!(block_on(kv.get(&name)).expect("a response"), entry);
+    Ok(())
+}
+
+/// The old primary, which is also the URL's only node, hangs with its connections open.
+fn failover_reports_the_leases_that_were_not_replicated(kind: ServerKind) -> Outcome {
+    let cluster = RedisCluster::start(&RedisSetup::new(kind))?;
+    let (replica, client) = (cluster.add_replica(0)?, connected(&cluster.url()));
+    let names: Vec<_> = names_on(&cluster, 0).take(2).collect();
+    let kept = acquire(&client, &names[0], LONG_TTL);
+    cluster.nodes[0].await_replica();
+    replica.stop_replicating();
+    let missing = acquire(&client, &names[1], LONG_TTL);
+    cluster.nodes[0].pause();
+    assert_eq!(replica.admin(&["CLUSTER", "FAILOVER", "TAKEOVER"]).text(), "OK");
+    assert_eq!(await_loss(&missing), LostReason::Expired);
+    assert!(acquire(&client, &names[1], TTL).fencing_token() > missing.fencing_token());
+    eventually("the other lease is renewed", || block_on(kept.extend(LONG_TTL)).is_ok());
+    Ok(())
+}
+
+fn operations_span_all_nodes() -> Outcome {
+    let cluster = RedisCluster::start(&setup())?;
+    let (client, other) = (connected(&cluster.url()), connect(&cluster.url()));
+    let mut names: Vec<_> = (0..3).flat_map(|node| names_on(&cluster, node).take(2)).collect();
+    names.sort();
+    let locks = names.iter().map(|name| client.lock(name).ttl(LONG_TTL));
+    let _leases = client.multi_lock(locks).wait(TIMEOUT).acquire_blocking().expect("free");
+    assert!(names.iter().all(|name| is_busy(&other, name)));
+    let listed = block_on(other.list("job-", None, 100)).expect("a response");
+    assert_eq!(listed.iter().map(|lock| lock.name.as_str()).collect::<Vec<_>>(), names);
+    acquire_error(&cluster.nodes[0].url(), "use redis+cluster://");
+    acquire_error(&cluster.url().replace("//", "//locks:canary@"), "WRONGPASS");
+    Ok(())
+}
+
+/// The nodes announce their plaintext ports, which the URL maps to their TLS ports.
+fn discovered_nodes_use_tls() -> Outcome {
+    let cluster = RedisCluster::start(&setup().tls())?;
+    let (ca, nodes) = (cluster.nodes[0].dir().join("all.crt"), || cluster.nodes.iter());
+    let pem = nodes().flat_map(|node| std::fs::read(node.ca_path()).expect("a certificate"));
+    std::fs::write(&ca, pem.collect::<Vec<_>>()).expect("written");
+    let map = nodes().map(|it| it.tls_url().replace("rediss://", &format!("{}=", it.address())));
+    let (url, map) = (cluster.url().replace("redis", "rediss"), map.collect::<Vec<_>>().join(","));
+    let client = connected(&format!("{url}?ca={}&address_map={map}", ca.display()));
+    assert!(acquire(&client, &names_on(&cluster, 2).next().expect("a name"), TTL).is_held());
+    Ok(())
+}
+
+fn each_node_waits_for_its_own_replica() -> Outcome {
+    let cluster = RedisCluster::start(&setup())?;
+    let _replica = cluster.add_replica(1)?;
+    let client = connected(&format!("{}?wait_replicas=1", cluster.url()));
+    let name_on = |node| names_on(&cluster, node).next().expect("a name");
+    assert!(acquire(&client, &name_on(1), TTL).is_held());
+    let error = block_on(client.lock(name_on(0)).try_acquire()).expect_err("no replica");
+    assert!(format!("{error:?}").contains("0 of 1 Redis replicas"), "{error:?}");
+    Ok(())
+}
