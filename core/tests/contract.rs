@@ -18,6 +18,7 @@ use leasehold_testkit::contract::{
 use leasehold_testkit::server::{
     RedisServer, RedisSetup, ServerKind, SharedSqlServer, SqlKind, completion, on_redis,
 };
+use leasehold_testkit::server::{RedisCluster, RedisSentinels, Shared, Twemproxy};
 use libtest_mimic::{Arguments, Failed, Trial};
 
 /// The universal cases that need no queue, shared modes, atomic batches or key-value API.
@@ -105,6 +106,7 @@ fn main() {
     all.extend(REDLOCK_CASES.map(redlock));
     #[cfg(feature = "zookeeper")]
     all.extend(UNIVERSAL_CASES.iter().filter_map(on_zookeeper));
+    all.extend(redis_deployments());
     all.push(Trial::test("stores_declare_expected_capabilities", check_capabilities));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
@@ -183,6 +185,45 @@ fn on_zookeeper(&(name, case): &UniversalCase) -> Option<Trial> {
     let run = move || leasehold_testkit::server::on_zookeeper(case);
     let trial = Trial::ignorable_test(format!("zookeeper::universal::{name}"), run);
     (!unsupported.iter().any(|prefix| name.starts_with(prefix))).then_some(trial)
+}
+
+/// Returns the universal cases for Redis behind twemproxy, behind Sentinels and as a cluster.
+fn redis_deployments() -> impl Iterator<Item = Trial> {
+    static PROXY: Shared<Twemproxy> = Shared::new();
+    static SENTINELS: Shared<RedisSentinels> = Shared::new();
+    static CLUSTER: Shared<RedisCluster> = Shared::new();
+    // Sharded deployments have no atomic batches, and twemproxy neither notifies nor lists.
+    let (batch, watch) = ("atomic_batch_grants_all_or_none", "kv_watch_reports_changes_and_expiry");
+    let list = "similar_names_are_separate_locks";
+    let suites = [
+        prefixed("redis-twemproxy", "twemproxy", &[batch, watch, list], |case| {
+            PROXY.get(Twemproxy::start).map(|it| case(it.url() + "?"))
+        }),
+        prefixed("redis-sentinel", "redis", &[], |case| {
+            SENTINELS
+                .get(|| RedisSentinels::start(ServerKind::Redis))
+                .map(|it| case(it.url() + "&"))
+        }),
+        prefixed("redis-cluster", "redis", &[batch], |case| {
+            let start = || RedisCluster::start(&RedisSetup::new(ServerKind::Redis));
+            CLUSTER.get(start).map(|it| case(it.url() + "?"))
+        }),
+    ];
+    suites.into_iter().flatten()
+}
+
+/// Calls its argument with a running deployment's URL, to which a parameter can be appended.
+type WithUrl = fn(&dyn Fn(String)) -> Result<(), String>;
+
+/// Returns the universal cases for a shared Redis deployment. Each has its own key prefix.
+fn prefixed(store: &str, server: &'static str, skipped: &[&str], with_url: WithUrl) -> Vec<Trial> {
+    let cases = UNIVERSAL_CASES.iter().filter(|(name, _)| !skipped.contains(name));
+    let trial = |&(name, case): &UniversalCase| {
+        let run =
+            move || completion(server, with_url(&|url| case(&format!("{url}prefix={name}:"))));
+        Trial::ignorable_test(format!("{store}::universal::{name}"), run)
+    };
+    cases.map(trial).collect()
 }
 
 /// Checks each store's capabilities. Cases for unsupported features pass trivially, so the rest of

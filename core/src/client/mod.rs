@@ -15,7 +15,7 @@ use crate::runtime::timeout_at;
 use crate::store::queue::{QueueBackend, QueueStore};
 use crate::store::redis::TransportFactory;
 use crate::store::{
-    self, Capabilities, DIAGNOSIS_TIMEOUT, Finding, ForceReleaseOptions, ForceReleaseResult,
+    self, Capabilities, CredentialsProvider, DIAGNOSIS_TIMEOUT, Finding, ForceReleaseOptions, ForceReleaseResult,
     InspectQuery, LockInfo, Store, StoreListener, StoreUrl,
 };
 use crate::sys::fork::ForkLocal;
@@ -45,6 +45,7 @@ struct Shared {
     audit: Option<Arc<dyn AuditSink>>,
     runtime: Option<Arc<Runtime>>,
     redis_transport: Option<Arc<dyn TransportFactory>>,
+    credentials: Option<Arc<dyn CredentialsProvider>>,
     deadlock_search_depth: u32,
     retry: RetryPolicy,
     /// Per-process state. The `Once` subscribes to the store after initialization, so that a thread
@@ -73,6 +74,9 @@ pub struct ClientOptions {
     /// Reaches the servers of Redis URLs through another client library. Default: leasehold's own
     /// connections.
     pub redis_transport: Option<Arc<dyn TransportFactory>>,
+    /// Supplies the user and password of each new connection to Redis, instead of the URL. Other
+    /// stores reject it, and it cannot be combined with `redis_transport`. Default: none.
+    pub credentials: Option<Arc<dyn CredentialsProvider>>,
     /// The maximum number of owners that deadlock detection follows, from 1 to 10,000. Default 64.
     ///
     /// This client does not detect a longer cycle, so unbounded waits in it never end. Truncated
@@ -143,6 +147,10 @@ impl Client {
         options.defaults.validate()?;
         options.defaults.on_unavailable.validate_as_default()?;
         options.retry.validate()?;
+        if options.credentials.is_some() && options.redis_transport.is_some() {
+            let message = "a credentials provider cannot be combined with a Redis transport";
+            return Err(Error::invalid_input(message));
+        }
         let deadlock_search_depth =
             validate_depth(options.deadlock_search_depth.unwrap_or(DEFAULT_DEADLOCK_SEARCH_DEPTH))?;
         Ok(Self {
@@ -153,6 +161,7 @@ impl Client {
                 audit: options.audit,
                 runtime: options.runtime,
                 redis_transport: options.redis_transport,
+                credentials: options.credentials,
                 deadlock_search_depth,
                 retry: options.retry,
                 process: ForkSafeOnce::new(),
@@ -429,6 +438,9 @@ impl Client {
     fn open(&self) -> Result<Arc<Acquirer>> {
         let runtime = self.shared.runtime.clone().map_or_else(shared_runtime, Ok)?;
         let store = match &self.shared.source {
+            Source::Url(url) if let Some(provider) = &self.shared.credentials => {
+                store::open_with_credentials(url, &runtime.env, provider)?
+            }
             Source::Url(url) => {
                 store::open(url, &runtime.env, self.shared.redis_transport.as_deref())?
             }

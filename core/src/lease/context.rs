@@ -8,7 +8,7 @@ use crate::options::REQUEST_TIMEOUT;
 use crate::owner::ProcessInfo;
 use crate::store::{Grant, KvWatchers, Retry, Store, StoreListener, TransferRequest};
 use crate::sys::{AttemptId, BootTime};
-use crate::watchdog::{AttemptTracker, CircuitBreaker, Runtime};
+use crate::watchdog::{AttemptTracker, CircuitBreaker, Runtime, Verifier};
 use crate::{Error, LostReason, Name, Result, RetryPolicy};
 
 /// One client's store and bookkeeping. A forked child creates its own.
@@ -21,6 +21,7 @@ pub(crate) struct ClientContext {
     pub(crate) kv_watchers: KvWatchers,
     pub(crate) retry_policy: RetryPolicy,
     pub(crate) breaker: Arc<CircuitBreaker>,
+    verifier: Arc<Verifier>,
 }
 
 impl ClientContext {
@@ -39,6 +40,7 @@ impl ClientContext {
             kv_watchers: KvWatchers::default(),
             retry_policy,
             breaker: Arc::new(breaker),
+            verifier: Verifier::new(&runtime, &store),
             runtime,
             store,
         }
@@ -106,5 +108,9 @@ impl StoreListener for ClientContext {
 
     fn on_disconnect(&self) {
         self.kv_watchers.notify_all();
+    }
+
+    fn on_failover(&self) {
+        self.verifier.request();
     }
 }

@@ -10,7 +10,7 @@ use crate::store::redis::RedisUrl;
 use crate::store::redlock::RedlockUrl;
 use crate::store::sql::{SqlDialect, SqlUrl};
 use crate::store::zookeeper::ZooKeeperUrl;
-use crate::{Error, ErrorKind, Result};
+use crate::{Error, Result};
 
 /// A parsed store URL. Its `Display` and `Debug` output hides credentials.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -25,7 +25,8 @@ pub enum StoreUrl {
         /// The percent-decoded path of the database file.
         path: String,
     },
-    /// `redis://[user:password@]host[:port][/database]`, `rediss://` for TLS: one server.
+    /// `redis://[user:password@]host[:port][/database]`, and its variants for TLS, Unix sockets,
+    /// Sentinel and Cluster.
     Redis(RedisUrl),
     /// `redlock://[user:password@]host[:port],host[:port],host[:port]…`: independent Redis servers.
     Redlock(RedlockUrl),
@@ -37,9 +38,6 @@ pub enum StoreUrl {
     ZooKeeper(Box<ZooKeeperUrl>),
 }
 
-/// Schemes of stores that are planned but not implemented.
-const PLANNED_SCHEMES: [&str; 2] = ["redis+sentinel", "redis+cluster"];
-
 /// The characters that are percent-encoded when a path is displayed.
 pub(super) const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ');
 
@@ -47,15 +45,14 @@ impl StoreUrl {
     /// Parses a store URL.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) if the URL is malformed, with a message that names
-    /// the invalid part. [`Unsupported`](ErrorKind::Unsupported) if the store is not implemented in
-    /// this version.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the URL is malformed, with a message that names
+    /// the invalid part.
     pub fn parse(text: &str) -> Result<Self> {
         match text.split_once(':') {
             Some(("memory", rest)) => parse_memory(text, rest),
             Some(("sqlite", rest)) => parse_sqlite(text, rest),
-            Some(("redis" | "rediss", _)) => {
-                RedisUrl::from_url(&parse_with_host(text)?).map(StoreUrl::Redis)
+            Some((scheme, _)) if RedisUrl::has_scheme(scheme) => {
+                RedisUrl::parse(text).map(StoreUrl::Redis)
             }
             Some(("redlock", _)) => {
                 RedlockUrl::from_hosts(&split_hosts(text)?).map(StoreUrl::Redlock)
@@ -65,9 +62,6 @@ impl StoreUrl {
             Some(("mysql" | "mariadb", _)) => parse_sql(SqlDialect::Mysql, text),
             Some(("zookeeper", _)) => {
                 Ok(StoreUrl::ZooKeeper(Box::new(ZooKeeperUrl::from_hosts(&split_hosts(text)?)?)))
-            }
-            Some((scheme, _)) if PLANNED_SCHEMES.contains(&scheme) => {
-                Err(unsupported_scheme(text, scheme))
             }
             // Without the slashes, the text before the colon may be a user name.
             Some((scheme, rest)) if is_scheme(scheme) && rest.starts_with("//") => {
@@ -139,19 +133,6 @@ fn parse_sqlite(text: &str, rest: &str) -> Result<StoreUrl> {
     Ok(StoreUrl::Sqlite { path })
 }
 
-fn unsupported_scheme(text: &str, scheme: &str) -> Error {
-    match parse_with_host(text) {
-        Err(error) => error,
-        Ok(_) => Error::new(
-            ErrorKind::Unsupported,
-            format!(
-                "the {scheme} store is not supported in this version: use memory, sqlite, redis \
-                 or etcd"
-            ),
-        ),
-    }
-}
-
 /// Parses a URL that must have a host.
 fn parse_with_host(text: &str) -> Result<url::Url> {
     let invalid = |problem: &str| {
@@ -177,7 +158,7 @@ fn parse_with_host(text: &str) -> Result<url::Url> {
 }
 
 /// Parses a URL with comma-separated hosts into one URL per host.
-fn split_hosts(text: &str) -> Result<Vec<url::Url>> {
+pub(super) fn split_hosts(text: &str) -> Result<Vec<url::Url>> {
     let start = text.find("//").map_or(0, |index| index + 2);
     let end = text[start..].find(['/', '?', '#']).map_or(text.len(), |index| start + index);
     let start = text[start..end].rfind('@').map_or(start, |index| start + index + 1);
@@ -257,7 +238,7 @@ impl StoreUrl {
     /// Returns the URL of the SQLite database at `path`.
     ///
     /// # Errors
-    /// [`InvalidInput`](ErrorKind::InvalidInput) if the path is not UTF-8.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the path is not UTF-8.
     pub fn from_path(path: &std::path::Path) -> Result<Self> {
         let text = path.to_str().ok_or_else(|| {
             Error::invalid_input(format!("the database path {} is not UTF-8", path.display()))
@@ -287,6 +268,7 @@ impl StoreUrl {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ErrorKind;
 
     #[test]
     fn parses_valid_urls() {

@@ -10,6 +10,7 @@ mod reaper;
 mod renew;
 mod runtime;
 mod state;
+mod verify;
 
 pub(crate) use attempts::{AttemptGuard, AttemptTracker};
 pub(crate) use breaker::{CircuitBreaker, Outage};
@@ -21,3 +22,4 @@ pub(crate) use min_hold::release_or_keep;
 pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT};
 pub use runtime::Runtime;
 pub(crate) use state::LeaseState;
+pub(crate) use verify::Verifier;

@@ -4,19 +4,32 @@
 //! excludes leasehold and is excluded by it. The lock's other keys are in the same cluster slot.
 //! Each operation is one Lua script in `lua/`, sent through a [`Transport`].
 
+#[cfg(feature = "redis")]
+mod cluster;
 pub(super) mod codec;
+mod config;
 #[cfg(feature = "redis")]
 mod connection;
 pub(super) mod diagnose;
 mod dialect;
+#[cfg(feature = "redis")]
+mod discovery;
+#[cfg(feature = "redis")]
+mod endpoint;
 pub(super) mod error;
+#[cfg(feature = "redis")]
+mod handshake;
+mod inspect;
 pub(super) mod keys;
 mod kv;
 #[cfg(feature = "redis")]
 mod liveness;
 mod notify;
+mod replication;
 mod scriptless;
 pub(super) mod scripts;
+#[cfg(feature = "redis")]
+mod sentinel;
 #[cfg(feature = "redis")]
 mod standalone;
 mod store;
@@ -28,19 +41,43 @@ mod wait_graph;
 
 use std::sync::Arc;
 
-#[cfg(feature = "redis")]
-pub use connection::{ByteStream, Connector};
+pub use config::{Protocol, RedisConfig, ServerMode};
 pub use dialect::Dialect;
+#[cfg(feature = "redis")]
+pub use endpoint::{ByteStream, Connector};
 pub use keys::LockKeys;
 #[cfg(feature = "redis")]
 pub use standalone::Standalone;
 #[cfg(feature = "redis")]
 pub use tcp::TcpConnector;
-pub use transport::{ConnectionRole, PubSub, Subscriber, Transport, TransportFactory};
-pub use url::{RedisConfig, RedisUrl};
+pub use transport::{
+    ConnectionRole, FailoverListener, PubSub, Subscriber, Transport, TransportFactory,
+};
+pub use url::{Address, RedisUrl, Seeds, SentinelService, Topology};
 
 use super::queue::QueueBackend;
 use crate::sys::Env;
+
+/// Creates the backend for the deployment at `url`, on leasehold's own connections.
+#[cfg(feature = "redis")]
+pub(super) fn connect(
+    url: &RedisUrl,
+    env: &Env,
+    credentials: Option<Arc<dyn super::CredentialsProvider>>,
+) -> Arc<dyn QueueBackend> {
+    let config = RedisConfig { credentials, ..url.config() };
+    let connector: Arc<dyn Connector> = match &url.topology {
+        Topology::Single | Topology::Unix(_) => Arc::new(TcpConnector::new(url.clone())),
+        Topology::Sentinel(seeds, service) => {
+            Arc::new(sentinel::SentinelConnector::new(url, seeds, service, env))
+        }
+        Topology::Cluster(seeds) => {
+            let transport = cluster::Cluster::new(url, &seeds.addresses, env, &config);
+            return open(Arc::new(transport), env, &config);
+        }
+    };
+    open(Arc::new(Standalone::new(connector, env, &config)), env, &config)
+}
 
 /// Creates the backend that `config` describes, on `transport`.
 #[must_use]
