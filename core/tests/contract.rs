@@ -15,10 +15,10 @@ use leasehold_testkit::contract::{
     SqlHarness, SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase, all_cases,
     basic_cases, results_tsv, trials,
 };
+use leasehold_testkit::server::{RedisCluster, RedisSentinels, Shared, Twemproxy};
 use leasehold_testkit::server::{
     RedisServer, RedisSetup, ServerKind, SharedSqlServer, SqlKind, completion, on_redis,
 };
-use leasehold_testkit::server::{RedisCluster, RedisSentinels, Shared, Twemproxy};
 use libtest_mimic::{Arguments, Failed, Trial};
 
 /// The universal cases that need no queue, shared modes, atomic batches or key-value API.

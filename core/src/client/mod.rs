@@ -15,8 +15,8 @@ use crate::runtime::timeout_at;
 use crate::store::queue::{QueueBackend, QueueStore};
 use crate::store::redis::TransportFactory;
 use crate::store::{
-    self, Capabilities, CredentialsProvider, DIAGNOSIS_TIMEOUT, Finding, ForceReleaseOptions, ForceReleaseResult,
-    InspectQuery, LockInfo, Store, StoreListener, StoreUrl,
+    self, Capabilities, CredentialsProvider, DIAGNOSIS_TIMEOUT, Finding, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, LockInfo, Store, StoreListener, StoreUrl,
 };
 use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};

@@ -17,9 +17,11 @@ const ENCODED: &AsciiSet =
 
 /// Returns the header value for a request made under `lease`, such as `1795487746175228;
 /// lock=invoice:42`.
-#[must_use]
-pub fn value(lease: &Lease) -> String {
-    format_header(lease.name(), lease.fencing_token())
+///
+/// # Errors
+/// The errors of [`Lease::try_fencing_token`].
+pub fn value(lease: &Lease) -> Result<String> {
+    Ok(format_header(lease.name(), lease.try_fencing_token()?))
 }
 
 /// Formats a header value from a lock name and a fencing token. The token is not validated here,

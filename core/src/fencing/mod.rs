@@ -22,8 +22,7 @@ use crate::{Error, Result};
 
 /// Returns `fencing_token` if a lock could have issued it.
 ///
-/// The validators in this module call this themselves. Call it yourself before you run the
-/// statements from [`sql`].
+/// The validators in this module call this themselves.
 ///
 /// # Errors
 /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the token is 0 or above 2^53 − 1. A lease

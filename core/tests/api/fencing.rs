@@ -63,7 +63,7 @@ fn fencing_table_rejects_stale_tokens_under_concurrency() {
                 let mut database = open(path);
                 barrier.wait();
                 // Each thread's tokens increase at a different rate, so some of them are stale.
-                (0..WRITES).filter(|it| !append(&mut database, table, it * (thread + 1))).count()
+                (1..=WRITES).filter(|it| !append(&mut database, table, it * (thread + 1))).count()
             })
         });
         threads.collect::<Vec<_>>().into_iter().map(|it| it.join().expect("no panic") as u64).sum()
@@ -122,7 +122,8 @@ fn paused_holder_is_fenced() {
     assert_eq!(account.read(|balance| *balance), 98);
     validator.remove("log");
     validator.validate("log", 1).expect("resource was removed");
-    let (name, token) = http::parse_header(&http::value(&next)).expect("header round-trips");
+    let (name, token) =
+        http::parse_header(&http::value(&next).expect("a token")).expect("header round-trips");
     assert_eq!((&name, token), (next.name(), next.fencing_token()));
     block_on(next.release());
 }

@@ -86,7 +86,7 @@ fn disconnect_during_handshake_suggests_tls() {
 fn server_without_resp3_is_rejected() {
     use std::io::{Read, Write};
     let server = std::net::TcpListener::bind("127.0.0.1:0").expect("bind succeeds");
-    let url = format!("redis://{}", server.local_addr().expect("socket is bound"));
+    let url = format!("redis://{}?protocol=3", server.local_addr().expect("socket is bound"));
     std::thread::spawn(move || {
         for stream in server.incoming() {
             let mut stream = stream.expect("accept succeeds");

@@ -24,6 +24,8 @@ mod processes;
 mod recipes_virtual;
 mod scale;
 mod stalled;
+#[cfg(feature = "etcd")]
+mod stores_table;
 mod testing;
 mod tickets;
 mod waiting;

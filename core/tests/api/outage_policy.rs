@@ -298,6 +298,7 @@ fn a_degraded_lease_has_no_token_and_lasts_until_the_store_returns() {
         let lease = it.time.run(it.lock("x", Local).try_acquire()).unwrap().unwrap();
         assert!(lease.is_degraded());
         assert_eq!(kind(lease.try_fencing_token()), ErrorKind::Unsupported);
+        assert_eq!(kind(fencing::http::value(&lease)), ErrorKind::Unsupported);
         assert!(fencing::validate_token(lease.fencing_token()).is_err());
         assert_eq!(kind(it.time.run(lease.detach())), ErrorKind::Unsupported);
         assert_eq!(kind(it.time.run(lease.downgrade())), ErrorKind::Unsupported);

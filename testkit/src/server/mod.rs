@@ -33,5 +33,5 @@ pub use shared::Shared;
 pub use sql::{SqlKind, SqlServer};
 pub use sql_connection::SqlConnection;
 pub use trial::{SharedSqlServer, completion, on_redis};
-pub use zookeeper::{ZooKeeperEnsemble, ZooKeeperSetup, on_zookeeper};
 pub use twemproxy::Twemproxy;
+pub use zookeeper::{ZooKeeperEnsemble, ZooKeeperSetup, on_zookeeper};

@@ -35,7 +35,7 @@ impl FencingColumn {
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `name` is not a valid column name.
     pub fn new(dialect: Dialect, name: &str, marker: &str) -> Result<Self> {
         let name = identifier("column", name)?;
-        let mut definition_sql = format!("{name} BIGINT NOT NULL DEFAULT 0 {}", bounds(name));
+        let mut definition_sql = format!("{name} BIGINT NOT NULL DEFAULT 1 {}", bounds(name, 1));
         let mut set_sql = format!("{name} = {marker}");
         if dialect == Dialect::Mysql {
             let writes = format!("{name}_writes");

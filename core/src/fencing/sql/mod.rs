@@ -39,7 +39,7 @@ fn identifier<'a>(what: &str, name: &'a str) -> Result<&'a str> {
 }
 
 /// Returns the `CHECK` constraint for a token column. A token above the maximum would block all
-/// holders forever, and a faulty cast can produce a negative one.
-fn bounds(column: &str) -> String {
-    format!("CHECK ({column} BETWEEN 0 AND {MAX_FENCING_TOKEN})")
+/// holders forever, a faulty cast can produce a negative one, and 0 stands for a missing one.
+fn bounds(column: &str, min: u64) -> String {
+    format!("CHECK ({column} BETWEEN {min} AND {MAX_FENCING_TOKEN})")
 }

@@ -89,7 +89,7 @@ impl FencingTable {
     /// Returns the statement that creates the table if it does not exist.
     #[must_use]
     pub fn create(&self) -> String {
-        let (table, bounds) = (&self.name, bounds("fence"));
+        let (table, bounds) = (&self.name, bounds("fence", 1));
         match self.dialect {
             Dialect::Sqlite | Dialect::Postgres => format!(
                 "CREATE TABLE IF NOT EXISTS {table} \
@@ -102,7 +102,7 @@ impl FencingTable {
                  (resource VARBINARY({}) NOT NULL PRIMARY KEY, fence BIGINT NOT NULL {bounds}, \
                  asked BIGINT {}) ENGINE = InnoDB",
                 Name::MAX_BYTES,
-                super::bounds("asked"),
+                super::bounds("asked", 1),
             ),
         }
     }
@@ -113,8 +113,8 @@ impl FencingTable {
     /// changes one row if the token is accepted. If it changes none, the token is stale: roll back
     /// promptly, because the transaction blocks other holders until then.
     ///
-    /// The database rejects a token that is out of range, even after a faulty cast. It accepts 0,
-    /// so call [`validate_token`](crate::fencing::validate_token) first.
+    /// The database rejects a token that is out of range, even after a faulty cast. That includes
+    /// the 0 of a lease without a token.
     #[must_use]
     pub fn validate(&self) -> Vec<String> {
         let (table, [resource, fencing_token]) = (&self.name, self.style.markers());
@@ -131,7 +131,7 @@ impl FencingTable {
                 let resource = as_utf8(resource);
                 vec![
                     format!(
-                        "INSERT INTO {table} (resource, fence, asked) VALUES ({resource}, 0, {fencing_token}) \
+                        "INSERT INTO {table} (resource, fence, asked) VALUES ({resource}, 1, {fencing_token}) \
                          ON DUPLICATE KEY UPDATE asked = VALUES(asked)"
                     ),
                     format!(

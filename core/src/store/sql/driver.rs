@@ -111,6 +111,8 @@ pub(super) fn tls_not_offered(url: &SqlUrl) -> Error {
 
 /// Returns the URL's password, or the current content of its password file.
 pub(super) fn password(url: &SqlUrl) -> Result<Option<String>> {
-    let Some(path) = &url.password_file else { return Ok(url.password.clone()) };
-    crate::store::credentials::read_password_file(path).map(Some)
+    match &url.password_file {
+        Some(path) => crate::store::credentials::read_password_file(path).map(Some),
+        None => Ok(url.password.clone()),
+    }
 }

@@ -179,7 +179,7 @@ fn password_echoed_by_server_is_redacted(fixture: &Fixture<'_>) {
         .expect("request succeeds")
         .text();
     assert!(echo.contains("n4ry"), "the server does not echo the password: {echo}");
-    let url = format!("redis://locks:{ENCODED}@127.0.0.1:{}", fixture.server.port());
+    let url = format!("redis://locks:{ENCODED}@127.0.0.1:{}?protocol=3", fixture.server.port());
     let client = Client::connect(&url).expect("create a client");
     for result in [block_on(client.ping()), client.lock("secret").acquire_blocking().map(drop)] {
         let error = result.expect_err("the handshake fails");

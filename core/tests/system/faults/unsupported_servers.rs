@@ -22,9 +22,9 @@ pub(super) const TESTS: &[Test] = &[
 /// A node that owns all slots could serve single locks, but not a multi-lock across slots.
 fn cluster_node_is_rejected(fixture: &Fixture<'_>) {
     let error =
-        fixture.other.lock("a").acquire_blocking().expect_err("Redis Cluster is unsupported");
+        fixture.other.lock("a").acquire_blocking().expect_err("the URL is for a single server");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
-    assert!(error.message().contains("no Redis Cluster"), "{error}");
+    assert!(error.message().contains("redis+cluster://"), "{error}");
 }
 
 /// A Sentinel responds to `PING` but cannot store locks.

@@ -119,7 +119,7 @@ fn accepts_tokens_that_are_not_stale(database: &Database) {
     let (fixture, mut connection) = (Fixture::new(database), database.open());
     let mut write = |token| fixture.write(&mut *connection, "account:42", token).expect("write");
     let newest = (1 << 53) - 1;
-    let tokens = [7, 7, 7, 6, 7, 8, 7, 0, 8, 1_795_487_746_175_228, 9, newest, newest, newest - 1];
+    let tokens = [7, 7, 7, 6, 7, 8, 7, 1, 8, 1_795_487_746_175_228, 9, newest, newest, newest - 1];
     let written = tokens.map(&mut write);
     let expected =
         [true, true, true, false, true, true, false, false, true, true, false, true, true, false];
@@ -132,17 +132,18 @@ fn accepts_tokens_that_are_not_stale(database: &Database) {
     let mut other = database.open();
     assert_eq!(remove(&mut *other, "account:4"), 0);
     assert_eq!(remove(&mut *other, "account:42"), 1);
-    assert!(write(0), "the resource's token was removed");
-    assert!(write(1));
-    assert!(!write(0));
+    assert!(fixture.validate(&mut *other, "account:42", 0).is_err(), "0 is not a token");
+    assert!(write(1), "the resource's token was removed");
+    assert!(write(2));
+    assert!(!write(1));
     // A rejected token changes nothing, even if the transaction is committed.
     let mut careless = database.open();
     for _ in 0..2 {
         careless.exec("BEGIN");
-        assert!(!fixture.validate(&mut *careless, "account:42", 0).expect("run the statement"));
+        assert!(!fixture.validate(&mut *careless, "account:42", 1).expect("run the statement"));
         careless.exec("COMMIT");
     }
-    assert!(write(1), "the current holder can still write");
+    assert!(write(2), "the current holder can still write");
     if let [_, second] = &fixture.tokens.validate()[..] {
         let changed = careless.run(second, &[Value::Text("account:42"), Value::Token(5)]);
         assert_eq!(
@@ -270,7 +271,7 @@ fn concurrent_writes_follow_token_order(database: &Database) {
                 let mut connection = database.open();
                 barrier.wait();
                 // Each thread's tokens increase at a different rate.
-                for write in 0..WRITES {
+                for write in 1..=WRITES {
                     if !fixture.write_with_retry(&mut *connection, "the log", write * thread) {
                         rejected.fetch_add(1, Ordering::Relaxed);
                     }
@@ -299,7 +300,7 @@ fn concurrent_first_writes_follow_token_order(database: &Database) {
                     let resource = format!("resource {round}");
                     // The threads alternate in having the newer token. Tokens increase from round
                     // to round.
-                    let token = round * 2 + (round + thread) % 2;
+                    let token = 1 + round * 2 + (round + thread) % 2;
                     fixture.write_with_retry(&mut *connection, &resource, token) as u64
                 };
                 (0..ROUNDS).map(write).sum::<u64>()
@@ -311,7 +312,7 @@ fn concurrent_first_writes_follow_token_order(database: &Database) {
     assert!(written.is_sorted(), "a stale token was written after a newer one: {written:?}");
     assert_eq!(written.len() as u64, accepted);
     for round in 0..ROUNDS as i64 {
-        assert!(written.contains(&(round * 2 + 1)), "round {round}: the newer token was rejected");
+        assert!(written.contains(&(round * 2 + 2)), "round {round}: the newer token was rejected");
     }
 }
 
@@ -367,6 +368,7 @@ fn fencing_column_protects_row(database: &Database) {
     };
     // Repeating a write with the same values is accepted.
     let found = [
+        changed(42, 70, 0),
         changed(42, 70, 7),
         changed(42, 70, 7),
         changed(42, 0, 6),
@@ -374,7 +376,7 @@ fn fencing_column_protects_row(database: &Database) {
         changed(42, 70, 7),
         changed(43, 70, 9),
     ];
-    assert_eq!(found, [1, 1, 0, 1, 0, 0]);
+    assert_eq!(found, [0, 1, 1, 0, 1, 0, 0]);
     assert_eq!(connection.query_integers(&format!("SELECT balance FROM {table}")), [40]);
 }
 
