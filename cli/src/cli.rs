@@ -58,10 +58,12 @@ pub(crate) enum Command {
 
 const AFTER_HELP: &str = "\
 Stores:
-  sqlite:///path   a database file, shared by one user's processes on one host
-  redis://host     a Redis or Valkey server; rediss:// for TLS
-  etcd://h1,h2,h3  an etcd cluster (requires the build feature `etcd`)
-  postgres://…     a PostgreSQL database; mysql://… for MySQL and MariaDB
+  sqlite:///path        a database file, shared by one user's processes on one host
+  redis://host          Redis or Valkey; also rediss://, redis+sentinel:// and redis+cluster://
+  redlock://h1,h2,h3    a majority of independent Redis servers
+  postgres://user@h/db  PostgreSQL; mysql:// for MySQL and MariaDB
+  etcd://h1,h2,h3       an etcd cluster (requires the build feature `etcd`)
+  zookeeper://h1,h2,h3  a ZooKeeper ensemble
 
 Exit status (run and elect return their program's):
   0   success

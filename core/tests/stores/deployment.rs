@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use leasehold_testkit::Language;
 use leasehold_testkit::proxy::Proxy;
 
 /// The running servers of one store.
@@ -24,6 +25,11 @@ pub(crate) trait Deployment: Send + Sync {
     fn behind_proxies(&self) -> (String, Vec<Proxy>) {
         let proxies: Vec<Proxy> = self.addresses().into_iter().map(Proxy::start).collect();
         (self.url_with(&join(proxies.iter().map(Proxy::address))), proxies)
+    }
+
+    /// Returns a language that cannot connect to this store, although its URL suggests so.
+    fn excluded_language(&self) -> Option<Language> {
+        None
     }
 
     /// Returns the bytes by which a proxy recognizes a request for the lock `name`.

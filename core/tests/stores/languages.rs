@@ -29,7 +29,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         .collect();
     trials.push(Trial::test("sqlite::languages_exclude_each_other", || {
         let dir = tempdir("languages-store").expect("create a temporary directory");
-        contend(&format!("sqlite://{}/locks.db", dir.path().display()));
+        contend(&format!("sqlite://{}/locks.db", dir.path().display()), None);
         Ok(())
     }));
     trials
@@ -46,7 +46,7 @@ fn check_available(language: Language) -> Result<Completion, Failed> {
 }
 
 pub(crate) fn languages_exclude_each_other(store: &dyn Deployment) {
-    contend(&store.url());
+    contend(&store.url(), store.excluded_language());
 }
 
 /// If the child had used or closed its parent's connections, the parent would have to reconnect.
@@ -66,9 +66,10 @@ pub(crate) fn forked_child_leaves_parent_connections_alone(store: &dyn Deploymen
     assert_eq!(connections(), before);
 }
 
-fn contend(url: &str) {
+fn contend(url: &str, excluded: Option<Language>) {
     let dir = tempdir("languages").expect("create a temporary directory");
-    let available = Language::ALL.into_iter().filter_map(|language| {
+    let languages = Language::ALL.into_iter().filter(|language| Some(*language) != excluded);
+    let available = languages.filter_map(|language| {
         let args = [url, "contended", language.name()];
         let mut command = language.contender(args, rounds(), dir.path()).ok()?;
         Some((language, Process::start(&mut command)))

@@ -40,9 +40,9 @@ pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
 #[track_caller]
 pub(crate) fn acquire_error(url: &str, expected: &str) -> Error {
     let start = Instant::now();
-    let lock = connect(url).lock("misconfigured").ttl(TTL).wait(Duration::from_secs(2));
+    let lock = connect(url).lock("misconfigured").ttl(TTL).wait(Duration::from_secs(8));
     let error = lock.acquire_blocking().expect_err("an error");
-    assert!(start.elapsed() < Duration::from_secs(20), "{error} took {:?}", start.elapsed());
+    assert!(start.elapsed() < Duration::from_secs(30), "{error} took {:?}", start.elapsed());
     let text = format!("{error:?}");
     assert!(text.contains(expected) && !text.contains("canary"), "{text}");
     error

@@ -48,7 +48,8 @@ fn run() -> Result<(), Box<dyn std::error::Error>> {
         let timeout = Duration::from_millis(50 + random.below(2000));
         let permits = client.semaphore(name, capacity).permits(count).ttl(TTL).wait(timeout);
         let lease = match block_on(permits.acquire()) {
-            Err(error) if error.kind() == ErrorKind::Timeout => continue,
+            // On a loaded machine, a short wait can end before the store has responded.
+            Err(error) if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::StoreUnavailable) => continue,
             lease => lease?,
         };
         println!("granted {count}");

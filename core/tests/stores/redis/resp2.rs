@@ -52,6 +52,11 @@ impl Deployment for Twemproxy {
     fn restart(&self) {
         self.shards.iter().for_each(RedisServer::restart);
     }
+
+    /// Its transports need commands that the proxy lacks.
+    fn excluded_language(&self) -> Option<leasehold_testkit::Language> {
+        Some(leasehold_testkit::Language::Wasm)
+    }
 }
 
 fn assert_polls(url: &str) {

@@ -295,7 +295,7 @@ fn credentials_are_redacted() {
         "stores.main.url = \"redis://user:canary@host:port\"",
         "stores.main.url = \"nonsense://user:canary@host\"",
         "stores.main.url = \"redis://user:can\\\"canary\\\"@host:port\"",
-        "stores.main.url = \"redis://host/0?password=canary\"",
+        "stores.main.url = \"redis://host/0?passwd=canary\"",
         "stores.\"redis://user:canary@host\" = 5",
         "\"redis://user:canary@host\" = 5",
         "stores.main.url = \"memory://\"\ndefaults.ttl = \"redis://user:canary@host\"",
