@@ -74,8 +74,9 @@ pub struct ClientOptions {
     /// Reaches the servers of Redis URLs through another client library. Default: leasehold's own
     /// connections.
     pub redis_transport: Option<Arc<dyn TransportFactory>>,
-    /// Supplies the user and password of each new connection to Redis, instead of the URL. Other
-    /// stores reject it, and it cannot be combined with `redis_transport`. Default: none.
+    /// Supplies the user and password of each new connection to Redis or a SQL database, instead of
+    /// the URL. Other stores, including Redlock, reject it with [`Unsupported`](ErrorKind::Unsupported).
+    /// It cannot be combined with `redis_transport`. Default: none.
     pub credentials: Option<Arc<dyn CredentialsProvider>>,
     /// The maximum number of owners that deadlock detection follows, from 1 to 10,000. Default 64.
     ///
@@ -150,6 +151,13 @@ impl Client {
         if options.credentials.is_some() && options.redis_transport.is_some() {
             let message = "a credentials provider cannot be combined with a Redis transport";
             return Err(Error::invalid_input(message));
+        }
+        if options.credentials.is_some()
+            && !matches!(source, Source::Url(StoreUrl::Redis(_) | StoreUrl::Sql(_)))
+        {
+            let message = "this store cannot use a credentials provider: \
+                only Redis (except Redlock), PostgreSQL, MySQL and MariaDB can";
+            return Err(Error::new(ErrorKind::Unsupported, message));
         }
         let deadlock_search_depth =
             validate_depth(options.deadlock_search_depth.unwrap_or(DEFAULT_DEADLOCK_SEARCH_DEPTH))?;

@@ -14,7 +14,7 @@ pub struct Credentials {
     pub password: String,
 }
 
-/// Supplies the credentials of a Redis store, such as the short-lived tokens of a cloud identity.
+/// Supplies the credentials of Redis or a SQL database, such as the tokens of a cloud identity.
 ///
 /// It is called for each new connection, on the shared runtime, and possibly concurrently. It must not
 /// block, and should cache credentials that are expensive to get. Open connections are not

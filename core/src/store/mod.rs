@@ -15,6 +15,8 @@ mod kv;
 pub mod memory;
 mod net;
 mod open;
+#[cfg(any(feature = "redis", feature = "sql"))]
+mod provider_cache;
 pub mod queue;
 pub mod redis;
 pub mod redlock;

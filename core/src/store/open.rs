@@ -57,7 +57,7 @@ pub fn open(
 }
 
 /// Like [`open`], for a store that authenticates through `provider`.
-#[cfg_attr(not(feature = "redis"), allow(unused_variables))]
+#[cfg_attr(not(any(feature = "redis", feature = "sql")), allow(unused_variables))]
 pub(crate) fn open_with_credentials(
     url: &StoreUrl,
     env: &Env,
@@ -69,10 +69,12 @@ pub(crate) fn open_with_credentials(
             let backend = super::redis::connect(url, env, Some(Arc::clone(provider)));
             Ok(Arc::new(QueueStore::new(backend, env)))
         }
-        url => {
-            let message = format!("{url} cannot use a credentials provider");
-            Err(Error::new(ErrorKind::Unsupported, message))
+        #[cfg(feature = "sql")]
+        StoreUrl::Sql(url) => {
+            let backend = super::sql::SqlStore::open(url, env, None, Some(Arc::clone(provider)))?;
+            Ok(Arc::new(QueueStore::new(Arc::new(backend), env)))
         }
+        url => Err(missing_feature(url.store_name())),
     }
 }
 

@@ -1,22 +1,19 @@
 //! Everything that is needed to open a connection to one server.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{ConnectionRole, FailoverListener, Protocol, RedisConfig};
-use crate::runtime::timeout_at;
+use crate::Result;
+use crate::store::Credentials;
 use crate::store::credentials::read_password_file;
-use crate::store::{Credentials, CredentialsProvider};
-use crate::sys::{BootTime, BoxFuture, Env, lock};
-use crate::{Error, ErrorKind, Result};
+use crate::store::provider_cache::ProviderCache;
+use crate::sys::{BoxFuture, Env};
 
 pub(super) const MAX_CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long a renewal waits for the credentials provider, before it uses the previous credentials.
-const RENEWAL_PROVIDER_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A bidirectional byte stream.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -45,7 +42,7 @@ pub(super) struct Endpoint {
     /// Set by the configuration or by the first connection.
     pub(super) protocol: OnceLock<Protocol>,
     pub(super) failover_listener: OnceLock<FailoverListener>,
-    last_provided: Arc<Mutex<Option<Credentials>>>,
+    provider: Option<ProviderCache>,
 }
 
 impl Endpoint {
@@ -56,7 +53,7 @@ impl Endpoint {
             config: config.clone(),
             protocol: config.protocol.map(OnceLock::from).unwrap_or_default(),
             failover_listener: OnceLock::new(),
-            last_provided: Arc::default(),
+            provider: config.credentials.clone().map(ProviderCache::new),
         }
     }
 
@@ -73,10 +70,11 @@ impl Endpoint {
 
     /// Returns the credentials for a new connection.
     pub(super) async fn credentials(&self, role: ConnectionRole) -> Result<Option<Credentials>> {
-        let RedisConfig { username, password, password_file, credentials, .. } = &self.config;
-        let (provided_username, password) = match (credentials, password_file, password) {
+        let RedisConfig { username, password, password_file, .. } = &self.config;
+        let (provided_username, password) = match (&self.provider, password_file, password) {
             (Some(provider), _, _) => {
-                let Credentials { username, password } = self.call_provider(provider, role).await?;
+                let Credentials { username, password } =
+                    provider.get(&self.env, role == ConnectionRole::Renewal).await?;
                 (username, password)
             }
             (_, Some(path), _) => (None, read_password_file(path)?),
@@ -86,38 +84,5 @@ impl Endpoint {
             _ => return Ok(None),
         };
         Ok(Some(Credentials { username: provided_username.or(username.clone()), password }))
-    }
-
-    /// The provider is user code. It never runs on the watchdog thread, and cannot stall renewals.
-    async fn call_provider(
-        &self,
-        provider: &Arc<dyn CredentialsProvider>,
-        role: ConnectionRole,
-    ) -> Result<Credentials> {
-        let (sender, receiver) = oneshot::channel();
-        let (env, provider) = (self.env.clone(), Arc::clone(provider));
-        let last_provided = Arc::clone(&self.last_provided);
-        self.env.spawn(Box::pin(async move {
-            let deadline = env.now() + MAX_CONNECT_TIMEOUT;
-            let Some(result) = timeout_at(&env, deadline, provider.credentials()).await else {
-                return;
-            };
-            if let Ok(credentials) = &result {
-                *lock(&last_provided) = Some(credentials.clone());
-            }
-            let _ = sender.send(result);
-        }));
-        let previous =
-            lock(&self.last_provided).clone().filter(|_| role == ConnectionRole::Renewal);
-        let deadline = match previous {
-            Some(_) => self.env.now() + RENEWAL_PROVIDER_TIMEOUT,
-            None => BootTime::NEVER,
-        };
-        let error = Error::new(ErrorKind::StoreUnavailable, "the credentials provider failed");
-        match timeout_at(&self.env, deadline, receiver).await {
-            Some(Ok(Ok(credentials))) => Ok(credentials),
-            Some(Ok(Err(cause))) => previous.ok_or(error.with_source(cause)),
-            _ => previous.ok_or(error),
-        }
     }
 }

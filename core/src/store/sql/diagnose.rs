@@ -9,7 +9,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::SqlDialect;
 use super::driver::{Connection, Failure, Row, SqlError};
-use super::pool::Connector;
+use super::pool::{Connector, Role};
 use super::statements::{Statements, number, unexpected_row};
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
@@ -45,7 +45,7 @@ pub(super) async fn diagnose(
 }
 
 async fn run(connector: &Connector, findings: &mut Vec<Finding>) -> Result<()> {
-    let (connection, url) = (connector.connect(None).await?, &connector.sql.url);
+    let (connection, url) = (connector.connect(Role::Requests, None).await?, &connector.sql.url);
     let postgres = url.dialect == SqlDialect::Postgres;
     let mut checks = Checks { connector, connection, postgres };
     for table in ["locks", "kv"].map(|suffix| url.table(suffix)) {
@@ -220,7 +220,8 @@ impl Checks<'_> {
             (Arc::new(Notify::new()), u128::from_be_bytes(*env.attempt_id().as_bytes()) as u64);
         let notify = Arc::clone(&arrived);
         let on_message = move |message: Option<&str>| message.map_or((), |_| notify.notify_one());
-        let mut listener = self.connector.connect(Some(Arc::new(on_message))).await?;
+        let mut listener =
+            self.connector.connect(Role::Requests, Some(Arc::new(on_message))).await?;
         let listen = Statements::listen(channel);
         listener.run(&listen).await.map_err(|it| it.error)?;
         self.query(&sql.notify(channel, "test")).await?;

@@ -22,6 +22,7 @@ pub(super) trait Driver: Send + Sync {
     /// Connects to the URL's host with index `host`.
     fn connect(
         &self,
+        url: Arc<SqlUrl>,
         host: usize,
         on_notification: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>>>;
@@ -63,7 +64,7 @@ impl SqlError {
         let (kind, advice) = match failure {
             Failure::Disconnected | Failure::Conflict | Failure::Busy => (StoreUnavailable, ""),
             Failure::ReadOnly => (StoreUnavailable, ": connect to the primary"),
-            Failure::Authentication => (StoreFailed, ": check the user and password in the URL"),
+            Failure::Authentication => (StoreFailed, ": check the user and password"),
             Failure::Permission => (StoreFailed, PERMISSION_ADVICE),
             Failure::OutOfSpace | Failure::MissingTable | Failure::Other => (StoreFailed, ""),
         };

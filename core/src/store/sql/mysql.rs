@@ -8,17 +8,15 @@ use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts, Value
 
 use super::SqlUrl;
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
-use crate::Result;
 use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
 use crate::sys::BoxFuture;
+use crate::{Error, ErrorKind, Result};
 
 /// Overrides the server's defaults. The timeouts are in seconds; see `statements.rs`.
 const SESSION_SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
     SET SESSION autocommit = 1, completion_type = 0, innodb_lock_wait_timeout = 2, lock_wait_timeout = 2";
 
-pub(super) struct MysqlDriver {
-    pub(super) url: Arc<SqlUrl>,
-}
+pub(super) struct MysqlDriver;
 
 struct MysqlConnection {
     connection: Conn,
@@ -28,16 +26,21 @@ struct MysqlConnection {
 impl Driver for MysqlDriver {
     fn connect(
         &self,
+        url: Arc<SqlUrl>,
         host: usize,
         _: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
         Box::pin(async move {
-            let (url, (host, port)) = (&self.url, &self.url.hosts[host]);
+            let (url, (host, port)) = (&url, &url.hosts[host]);
+            // Cloud identity tokens are sent with `mysql_clear_password`, which an impostor could also request.
+            let verified = url.require_tls
+                && url.tls.as_ref().is_some_and(|tls| tls.verify != TlsVerify::None);
             let options = OptsBuilder::default()
                 .ip_or_hostname(host)
                 .tcp_port(*port)
                 .user(Some(&url.user))
                 .pass(driver::password(url)?)
+                .enable_cleartext_plugin(verified)
                 .db_name(Some(&url.database))
                 .prefer_socket(false)
                 .tcp_keepalive(Some(tcp::KEEPALIVE_IDLE))
@@ -54,6 +57,10 @@ impl Driver for MysqlDriver {
             };
             let connection = connection.map_err(|error| match error {
                 mysql_async::Error::Server(_) => classify(url, &error).error,
+                mysql_async::Error::Driver(DriverError::CleartextPluginDisabled) => {
+                    let message = format!("{url} requests the password as clear text: set sslmode to verify-ca or verify-full");
+                    Error::new(ErrorKind::StoreFailed, message)
+                }
                 error => driver::connect_error(url, error),
             })?;
             Ok(Box::new(MysqlConnection { connection, url: Arc::clone(url) }) as _)

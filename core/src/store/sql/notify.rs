@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::pool::{Connector, Pool};
+use super::pool::{Connector, Pool, Role};
 use super::statements::{Statements, StoredRow, parse_name};
 use crate::options::{REQUEST_TIMEOUT, WAITER_TTL};
 use crate::runtime::{run_unless, timeout_at};
@@ -264,7 +264,8 @@ impl Notifier {
         let Connector { env, sql, .. } = &*self.connector;
         let (sender, mut messages) = mpsc::unbounded_channel();
         let forward = move |message: Option<&str>| drop(sender.send(message.map(str::to_owned)));
-        let mut connection = self.connector.connect(Some(Arc::new(forward))).await.ok()?;
+        let mut connection =
+            self.connector.connect(Role::Requests, Some(Arc::new(forward))).await.ok()?;
         let listen = Statements::listen(self.own_channel);
         timeout_at(env, env.now() + REQUEST_TIMEOUT, connection.run(&listen)).await?.ok()?;
         self.pool.query(sql.notify(self.own_channel, TEST_MESSAGE)).await.ok()?;

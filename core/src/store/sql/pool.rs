@@ -9,11 +9,13 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot};
 
+use super::SqlUrl;
 use super::driver::{Connection, Driver, Failure, OnNotification, Row, SqlError};
 use super::statements::Statements;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
-use crate::sys::{BootTime, BoxFuture, Env, lock};
+use crate::store::provider_cache::ProviderCache;
+use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, Result};
 
 /// The time for connecting, divided among the URL's hosts.
@@ -25,9 +27,18 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 const MAX_IDLE: Duration = Duration::from_secs(120);
 const MAX_RETRIES: u32 = 5;
 
+/// What a connection is used for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Requests,
+    /// The watchdog thread drives these connections.
+    Renewals,
+}
+
 /// Opens connections to the primary.
 pub(super) struct Connector {
     pub(super) driver: Box<dyn Driver>,
+    pub(super) provider: Option<ProviderCache>,
     pub(super) sql: Statements,
     pub(super) env: Env,
     /// The index of the host that was last found to accept writes.
@@ -37,16 +48,18 @@ pub(super) struct Connector {
 impl Connector {
     pub(super) async fn connect(
         &self,
+        role: Role,
         on_notification: Option<OnNotification>,
     ) -> Result<Box<dyn Connection>> {
-        let (url, first) = (&self.sql.url, self.primary.load(Ordering::Relaxed));
+        let (url, first) =
+            (self.url_with_credentials(role).await?, self.primary.load(Ordering::Relaxed));
         let timeout = (CONNECT_TIMEOUT / url.hosts.len() as u32).max(MIN_HOST_TIMEOUT);
         let mut error =
             Error::new(ErrorKind::StoreUnavailable, format!("timed out connecting to {url}"));
         for host in (0..url.hosts.len()).map(|offset| (first + offset) % url.hosts.len()) {
             // Set first, so that the next connect skips the hosts that failed if this one is cancelled.
             self.primary.store(host, Ordering::Relaxed);
-            let connect = self.connect_to(host, on_notification.clone());
+            let connect = self.connect_to(Arc::clone(&url), host, on_notification.clone());
             match timeout_at(&self.env, self.env.now() + timeout, connect).await {
                 Some(Err(cause)) if cause.kind() == ErrorKind::StoreUnavailable => error = cause,
                 Some(result) => return result,
@@ -56,12 +69,22 @@ impl Connector {
         Err(error)
     }
 
+    async fn url_with_credentials(&self, role: Role) -> Result<Arc<SqlUrl>> {
+        let Some(provider) = &self.provider else { return Ok(Arc::clone(&self.sql.url)) };
+        let credentials = provider.get(&self.env, role == Role::Renewals).await?;
+        let mut url = SqlUrl::clone(&self.sql.url);
+        url.user = credentials.username.unwrap_or(url.user);
+        (url.password, url.password_file) = (Some(credentials.password), None);
+        Ok(Arc::new(url))
+    }
+
     async fn connect_to(
         &self,
+        url: Arc<SqlUrl>,
         host: usize,
         on_notification: Option<OnNotification>,
     ) -> Result<Box<dyn Connection>> {
-        let mut connection = self.driver.connect(host, on_notification).await?;
+        let mut connection = self.driver.connect(url, host, on_notification).await?;
         // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
         if connection.run(self.sql.if_writable()).await.map_err(|it| it.error)?.is_empty() {
             let message = format!("{} is read-only: connect to the primary", self.sql.url);
@@ -74,7 +97,7 @@ impl Connector {
 /// The connections of one runtime.
 pub(super) struct Pool {
     connector: Arc<Connector>,
-    spawn: fn(&Env, BoxFuture<'static, ()>),
+    role: Role,
     permits: Arc<Semaphore>,
     state: Mutex<State>,
 }
@@ -94,12 +117,9 @@ pub(super) struct Response<T> {
 }
 
 impl Pool {
-    pub(super) fn new(
-        connector: &Arc<Connector>,
-        spawn: fn(&Env, BoxFuture<'static, ()>),
-    ) -> Arc<Self> {
+    pub(super) fn new(connector: &Arc<Connector>, role: Role) -> Arc<Self> {
         let permits = Arc::new(Semaphore::new(connector.sql.url.max_connections));
-        Arc::new(Self { connector: Arc::clone(connector), spawn, permits, state: Mutex::default() })
+        Arc::new(Self { connector: Arc::clone(connector), role, permits, state: Mutex::default() })
     }
 
     /// Runs statements that are safe to repeat, in one round trip.
@@ -127,7 +147,10 @@ impl Pool {
             drop(permit);
             let _ = sender.send(response);
         };
-        (self.spawn)(&self.connector.env, Box::pin(task));
+        match self.role {
+            Role::Requests => self.connector.env.spawn(Box::pin(task)),
+            Role::Renewals => self.connector.env.spawn_watchdog(Box::pin(task)),
+        }
         result.await.ok().flatten().unwrap_or_else(|| Err(Error::no_response()))
     }
 
@@ -208,7 +231,7 @@ impl Pool {
                 return Err(error.clone());
             }
         }
-        let connection = self.connector.connect(None).await.inspect_err(|error| {
+        let connection = self.connector.connect(self.role, None).await.inspect_err(|error| {
             lock(&self.state).connect_error = Some((error.clone(), env.now() + RECONNECT_DELAY));
         })?;
         Ok((connection, false))

@@ -19,8 +19,8 @@ use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
 use crate::sys::BoxFuture;
 use crate::{Error, ErrorKind, Result};
 
+#[derive(Default)]
 pub(super) struct PostgresDriver {
-    url: Arc<SqlUrl>,
     preferred_address: AtomicUsize,
 }
 
@@ -32,12 +32,8 @@ struct PostgresConnection {
 }
 
 impl PostgresDriver {
-    pub(super) fn new(url: Arc<SqlUrl>) -> Self {
-        Self { url, preferred_address: AtomicUsize::new(0) }
-    }
-
-    fn config(&self) -> Result<Config> {
-        let (url, mut config) = (&self.url, Config::new());
+    fn config(url: &SqlUrl) -> Result<Config> {
+        let mut config = Config::new();
         config.user(&url.user).dbname(&url.database);
         config.application_name(url.parameter("application_name").unwrap_or("leasehold"));
         config.ssl_mode(match (&url.tls, url.require_tls) {
@@ -59,16 +55,16 @@ impl PostgresDriver {
         Ok(config)
     }
 
-    fn connect_error(&self, error: tokio_postgres::Error) -> Error {
+    fn connect_error(url: &SqlUrl, error: tokio_postgres::Error) -> Error {
         // tokio-postgres has no typed errors for these cases.
         match error.source().map(ToString::to_string).as_deref() {
-            _ if error.as_db_error().is_some() => classify(&self.url, &error).error,
-            Some("server does not support TLS") => driver::tls_not_offered(&self.url),
+            _ if error.as_db_error().is_some() => classify(url, &error).error,
+            Some("server does not support TLS") => driver::tls_not_offered(url),
             Some(cause) if cause == "password missing" || cause.contains("channel binding") => {
-                let message = format!("cannot authenticate to {}: {cause}", self.url);
+                let message = format!("cannot authenticate to {url}: {cause}");
                 Error::new(ErrorKind::StoreFailed, message)
             }
-            _ => driver::connect_error(&self.url, error),
+            _ => driver::connect_error(url, error),
         }
     }
 }
@@ -76,11 +72,12 @@ impl PostgresDriver {
 impl Driver for PostgresDriver {
     fn connect(
         &self,
+        url: Arc<SqlUrl>,
         host: usize,
         on_notification: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
         Box::pin(async move {
-            let (url, (host, port)) = (&self.url, &self.url.hosts[host]);
+            let (url, (host, port)) = (&url, &url.hosts[host]);
             let unused = TlsOptions { verify: TlsVerify::None, ..TlsOptions::default() };
             let tls = tls::client_config(url.tls.as_ref().unwrap_or(&unused))?;
             let tls = MakeTlsConnect::<tcp::Socket>::make_tls_connect(
@@ -88,11 +85,13 @@ impl Driver for PostgresDriver {
                 host,
             )
             .map_err(|cause| driver::connect_error(url, cause))?;
-            let config = self.config()?;
+            let config = Self::config(url)?;
             let socket = tcp::connect(host, *port, &self.preferred_address).await;
             let socket = socket.map_err(|cause| driver::connect_error(url, cause))?;
-            let (client, mut connection) =
-                config.connect_raw(socket, tls).await.map_err(|error| self.connect_error(error))?;
+            let (client, mut connection) = config
+                .connect_raw(socket, tls)
+                .await
+                .map_err(|error| Self::connect_error(url, error))?;
 
             let closed = CancellationToken::new();
             let notify = on_notification.unwrap_or_else(|| Arc::new(|_| {}));

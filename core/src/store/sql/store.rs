@@ -9,16 +9,18 @@ use std::time::Duration;
 use super::driver::{Driver, Failure, SqlError};
 use super::lock_row::{LockRow, LockRows};
 use super::notify::{Notifier, grant_message};
-use super::pool::{Connector, Pool, Response};
+use super::pool::{Connector, Pool, Response, Role};
 use super::statements::{Statements, StoredRow, Table, number, unexpected_row};
 use super::{SqlDialect, SqlUrl};
 use crate::store::memory::MemoryLockTable;
+use crate::store::provider_cache::ProviderCache;
 use crate::store::queue::rules::{self, HandOff, Transaction};
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend};
 use crate::store::{
-    AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
-    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
-    RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitEdge, WaitForGraph,
+    AcquireRequest, BatchMode, Capabilities, CredentialsProvider, FaultTolerance, Finding,
+    ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitEdge,
+    WaitForGraph,
 };
 use crate::sys::{BootTime, BoxFuture, Env, Timestamp};
 use crate::{Error, ErrorKind, Name, Owner, Result};
@@ -50,24 +52,32 @@ impl SqlStore {
     /// Like [`new`](Self::new), with a SQL expression that replaces the database's clock, for tests.
     #[doc(hidden)]
     pub fn with_clock(url: &SqlUrl, env: &Env, clock: Option<&'static str>) -> Result<Self> {
+        Self::open(url, env, clock, None)
+    }
+
+    pub(in crate::store) fn open(
+        url: &SqlUrl,
+        env: &Env,
+        clock: Option<&'static str>,
+        provider: Option<Arc<dyn CredentialsProvider>>,
+    ) -> Result<Self> {
         let (url, store) = (Arc::new(url.clone()), url.dialect.name());
         let driver: Box<dyn Driver> = match url.dialect {
             #[cfg(feature = "postgres")]
-            SqlDialect::Postgres => {
-                Box::new(super::postgres::PostgresDriver::new(Arc::clone(&url)))
-            }
+            SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
             #[cfg(feature = "mysql")]
-            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver { url: Arc::clone(&url) }),
+            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver),
             #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
             _ => return Err(crate::store::open::missing_feature(store)),
         };
         let (sql, primary) = (Statements::new(url, clock), AtomicUsize::new(0));
-        let connector = Arc::new(Connector { driver, sql, env: env.clone(), primary });
-        let requests = Pool::new(&connector, Env::spawn);
+        let provider = provider.map(ProviderCache::new);
+        let connector = Arc::new(Connector { driver, provider, sql, env: env.clone(), primary });
+        let requests = Pool::new(&connector, Role::Requests);
         let fault_tolerance =
             FaultTolerance { holder_crash: true, store_restart: true, clock_step: false };
         Ok(Self {
-            renewals: Pool::new(&connector, Env::spawn_watchdog),
+            renewals: Pool::new(&connector, Role::Renewals),
             notifier: Notifier::new(&connector, &requests),
             capabilities: Capabilities::of_queue_store(store, false, fault_tolerance),
             // A random start lets short-lived clients do their share of the sweeps.

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use leasehold::sys::BoxFuture;
+use leasehold::testing::TestStore;
 use leasehold::{
     Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind, Result, block_on,
 };
@@ -21,6 +22,7 @@ pub(super) fn trials() -> Vec<Trial> {
             provider_is_called_for_new_connections,
             hanging_provider_does_not_stop_renewals,
             provider_errors_are_reported,
+            other_stores_reject_a_provider,
         ]
     )
 }
@@ -99,18 +101,32 @@ fn hanging_provider_does_not_stop_renewals() -> Outcome {
 fn provider_errors_are_reported() -> Outcome {
     let server = start()?;
     let url = format!("redis://{}", server.address());
-    for (url, result, kind, expected) in [
-        (&*url, Err(Error::invalid_input("no token")), ErrorKind::StoreUnavailable, "no token"),
-        (&*url, token("canary"), ErrorKind::StoreFailed, "WRONGPASS"),
-        ("memory://", token("canary"), ErrorKind::Unsupported, "credentials provider"),
+    for (result, kind, expected) in [
+        (Err(Error::invalid_input("no token")), ErrorKind::StoreUnavailable, "no token"),
+        (token("canary"), ErrorKind::StoreFailed, "WRONGPASS"),
     ] {
-        let (client, _) = client_with(url, result);
+        let (client, _) = client_with(&url, result);
         let error = client.lock("a").ttl(TTL).acquire_blocking().expect_err("an error");
         let text = format!("{error:?} {:?}", token("canary"));
         assert!(
             error.kind() == kind && text.contains(expected) && !text.contains("canary"),
             "{text}"
         );
+    }
+    Ok(())
+}
+
+fn other_stores_reject_a_provider() -> Outcome {
+    let provider = Arc::new(Provider(Mutex::new(None)));
+    let options = ClientOptions { credentials: Some(provider), ..ClientOptions::default() };
+    let urls = ["memory://", "sqlite:///a.db", "etcd://a", "zookeeper://a", "redlock://a,b,c"];
+    let custom = TestStore::new().expect("a store").client_with(options.clone());
+    for result in
+        urls.map(|url| Client::with_options(url, options.clone())).into_iter().chain([custom])
+    {
+        let error = result.expect_err("rejected");
+        assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
+        assert!(error.message().contains("credentials provider"), "{error}");
     }
     Ok(())
 }

@@ -1,6 +1,12 @@
 //! Credentials, privileges and TLS.
 
-use leasehold::{ErrorKind, ReleaseStatus, block_on};
+use std::sync::{Arc, Mutex};
+
+use leasehold::sys::BoxFuture;
+use leasehold::{
+    Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind, ReleaseStatus,
+    Result, block_on,
+};
 use leasehold_testkit::server::{SqlKind, SqlServer};
 use leasehold_testkit::tempdir;
 
@@ -11,6 +17,7 @@ pub(super) const TESTS: &[Test] = tests![
     minimal_role_works_once_the_tables_exist,
     wrong_credentials_are_reported,
     password_file_is_read_for_each_connection,
+    provider_is_called_for_each_connection,
     server_certificate_is_verified,
     concurrent_clients_create_the_tables_once,
 ];
@@ -86,6 +93,42 @@ fn password_file_is_read_for_each_connection(server: &SqlServer) {
     assert_eq!(block_on(client.ping()).expect_err("rejected").kind(), ErrorKind::StoreFailed);
     std::fs::write(&file, "canary\n").expect("a file");
     crate::support::eventually("the new password is used", || block_on(client.ping()).is_ok());
+}
+
+/// Returns its password for the user `provided`, or fails if it has none.
+#[derive(Debug)]
+struct Provider(Mutex<Option<&'static str>>);
+
+impl CredentialsProvider for Provider {
+    fn credentials(&self) -> BoxFuture<'_, Result<Credentials>> {
+        let password = *self.0.lock().expect("not poisoned");
+        Box::pin(async move {
+            let password = password.ok_or(Error::invalid_input("no token"))?.to_owned();
+            Ok(Credentials { username: Some("provided".to_owned()), password })
+        })
+    }
+}
+
+fn provider_is_called_for_each_connection(server: &SqlServer) {
+    create_user(server, "provided");
+    migrate(server, "provided_", "provided");
+    let provider = Arc::new(Provider(Mutex::new(Some("outdated"))));
+    let options =
+        ClientOptions { credentials: Some(Arc::clone(&provider) as _), ..ClientOptions::default() };
+    let client =
+        Client::with_options(&url(server, "unused:unused", "table_prefix=provided_"), options)
+            .expect("a client");
+    let error = block_on(client.ping()).expect_err("rejected");
+    assert_eq!(error.kind(), ErrorKind::StoreFailed);
+    let text = format!("{error:?}");
+    assert!(!text.contains("outdated") && !text.contains("'provided'"), "{text}");
+
+    *provider.0.lock().expect("not poisoned") = Some("canary");
+    crate::support::eventually("the new password is used", || block_on(client.ping()).is_ok());
+    let lease = acquire(&client, "x", TTL * 10);
+    // The first renewal opens a connection, with the previous credentials.
+    *provider.0.lock().expect("not poisoned") = None;
+    crate::support::eventually("a renewal succeeds", || block_on(lease.extend(TTL)).is_ok());
 }
 
 /// The server's certificate is for `localhost`.
