@@ -1,5 +1,6 @@
 /** The options and operations that clients and managers share. */
 
+import { type CredentialsProvider, openWithCredentials } from "./credentials.js";
 import { forwardLogs } from "./logs.js";
 import { call, open } from "./messages.js";
 import type { Handle } from "./native.js";
@@ -34,6 +35,13 @@ export interface ClientOptions extends PlatformOptions {
   readonly audit?: string | undefined;
   /** The delays between retries, and the settings of the circuit breaker. */
   readonly retry?: RetryPolicy | undefined;
+  /**
+   * Supplies the credentials of each new connection to Redis or a SQL database, such as the tokens of
+   * a cloud identity. If it fails or takes more than 4 s, the store counts as unavailable. A manager
+   * uses it for all of its stores. Other stores and WebAssembly throw `UnsupportedError`. See
+   * docs/credentials.md.
+   */
+  readonly credentials?: CredentialsProvider | undefined;
 }
 
 /** The options of `forceRelease`. */
@@ -79,9 +87,10 @@ export function openClient(
     "deadlockSearchDepth",
     "audit",
     "retry",
+    "credentials",
     ...PLATFORM_KEYS,
   ]);
-  const { deadlockSearchDepth, audit, retry } = checked;
+  const { deadlockSearchDepth, audit, retry, credentials } = checked;
   forwardLogs();
   const client = {
     language: LANGUAGE,
@@ -89,7 +98,10 @@ export function openClient(
     audit_file: optional(requireString, "audit", audit),
     retry: encodeRetry(retry),
   };
-  return open(applyPlatformOptions(parent, checked), createSpec(client));
+  const [handle, spec] = [applyPlatformOptions(parent, checked), createSpec(client)];
+  return credentials === undefined
+    ? open(handle, spec)
+    : openWithCredentials(handle, spec, credentials);
 }
 
 /** The base class of `Client` and `Manager`. */

@@ -20,6 +20,7 @@ export { Client, connect } from "./client.js";
 export type { Config, LockConfig } from "./config.js";
 export { CountDownLatch } from "./count-down-latch.js";
 export type { CountDownLatchOptions } from "./count-down-latch.js";
+export type { Credentials, CredentialsProvider } from "./credentials.js";
 export { DoubleBarrier } from "./double-barrier.js";
 export type { BarrierCallback, BarrierGuard, EnterOptions } from "./double-barrier.js";
 export { Election } from "./election.js";

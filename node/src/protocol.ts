@@ -175,6 +175,26 @@ export function awaitLatch(fields: { wait?: string | undefined }): Request<void>
   return { kind: "Request", name: "AwaitLatch", json: JSON.stringify(fields), convert: (v) => void v };
 }
 
+/** Creates a channel. The client that is opened from it gets its credentials through the channel. */
+export function openCredentialsChannel(): Spec {
+  return { kind: "Spec", name: "OpenCredentialsChannel", json: "{}" };
+}
+
+/** The requests of a channel, until its client is closed or dropped. */
+export function credentialsRequests(): Topic<records.CredentialsRequest> {
+  return { kind: "Topic", name: "CredentialsRequests", json: "{}", convert: (v) => toCredentialsRequest(v) };
+}
+
+/** Responds to a request with the provider's result. */
+export function provideCredentials(fields: { id: number; password: string; username?: string | undefined }): Request<void> {
+  return { kind: "Request", name: "ProvideCredentials", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Responds to a request with the type of the provider's exception, whose message may contain a secret. */
+export function failCredentials(fields: { id: number; error_type: string }): Request<void> {
+  return { kind: "Request", name: "FailCredentials", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
 /** Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note. */
 export function enterBarrier(fields: { lock: LockSpec; parties: number }): Acquisition {
   return { kind: "Acquisition", name: "EnterBarrier", json: JSON.stringify(fields) };
@@ -472,6 +492,12 @@ export function toColumnSql(v: any): records.ColumnSql {
     definitionSql: v.definition_sql,
     setSql: v.set_sql,
     whereSql: v.where_sql,
+  };
+}
+
+export function toCredentialsRequest(v: any): records.CredentialsRequest {
+  return {
+    id: v.id,
   };
 }
 

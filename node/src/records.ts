@@ -72,6 +72,11 @@ export interface ColumnSql {
   readonly whereSql: string;
 }
 
+/** A new connection needs credentials. */
+export interface CredentialsRequest {
+  readonly id: number;
+}
+
 /** The counters of one client's deadlock detection in this process. */
 export interface DeadlockStats {
   /** The number of checks that were started. */

@@ -260,6 +260,8 @@ test("unusable arguments are rejected with advice", async () => {
   const nodes = createCluster({ rootNodes: [] });
   assert.throws(() => nodeRedisTransport(nodes as never), unsupported(/Cluster/));
   assert.throws(() => connect("memory://", { audit: "audit.log" }), unsupported(/audit file/));
+  const credentials = () => "token";
+  assert.throws(() => connect("redis://host", { credentials }), unsupported(/owns the connection/));
   assert.throws(() => Manager.fromFile("locks.toml"), unsupported(/pass its text/));
   for (const url of ["redis://host", "etcd://host", "sqlite:///locks.db", "sqlite:locks.db"]) {
     await assert.rejects(async () => connect(url).acquire("x"), unsupported(/with a transport/));

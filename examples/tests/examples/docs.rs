@@ -17,6 +17,7 @@ const PAGES: &[&str] = &[
     "docs/errors.md",
     "docs/cli.md",
     "docs/redis.md",
+    "docs/credentials.md",
     "docs/etcd.md",
     "docs/redlock.md",
     "docs/sql.md",

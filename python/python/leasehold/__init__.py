@@ -62,7 +62,14 @@ from leasehold.records import (
 from leasehold.release_request import ReleaseRequestStream
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, Owner, RetryPolicy
+from leasehold.types import (
+    Credentials,
+    CredentialsProvider,
+    Duration,
+    LockOptions,
+    Owner,
+    RetryPolicy,
+)
 
 __version__: str = _native.VERSION
 
@@ -80,6 +87,8 @@ __all__ = [
     "Client",
     "ClientInfo",
     "CountDownLatch",
+    "Credentials",
+    "CredentialsProvider",
     "Deadlock",
     "DeadlockStats",
     "DetachedLease",

@@ -18,6 +18,8 @@ from leasehold import _native
 
 #: Called by ``prepare``, possibly more than once per process.
 prepare_hooks: list[Callable[[], None]] = []
+#: Called before each wait for an operation, to restart threads that it needs after a fork.
+wait_hooks: list[Callable[[], None]] = []
 #: Called at the exit of each prepared process, while its locks are still held.
 exit_hooks: list[Callable[[], None]] = []
 #: Whether an attempt has to call ``prepare`` first.

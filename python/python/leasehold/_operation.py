@@ -79,6 +79,8 @@ async def result_async(operation: Operation, name: str | None) -> str:
 
 
 def wait(operation: Operation) -> None:
+    for hook in _lifecycle.wait_hooks:
+        hook()
     if _greenlets.is_patched():
         _greenlets.wait(operation)
     elif not operation.is_done() and not operation.wait_timeout(_MAIN_SLICE_MS):
@@ -89,6 +91,8 @@ def wait(operation: Operation) -> None:
 
 def wait_async(operation: Operation) -> Awaitable[None]:
     global _wait_in_task
+    for hook in _lifecycle.wait_hooks:
+        hook()
     if _wait_in_task is None:
         # Imported on first use, because importing asyncio is slow.
         from leasehold._asyncio import wait as wait_in_task

@@ -191,6 +191,26 @@ def await_latch(*, wait: str | None = None) -> Request[None]:
     return Request("AwaitLatch", {"wait": wait}, lambda v: v)
 
 
+def open_credentials_channel() -> Spec:
+    """Creates a channel. The client that is opened from it gets its credentials through the channel."""
+    return Spec("OpenCredentialsChannel", {})
+
+
+def credentials_requests() -> Topic[records.CredentialsRequest]:
+    """The requests of a channel, until its client is closed or dropped."""
+    return Topic("CredentialsRequests", {}, lambda v: _credentials_request(v))
+
+
+def provide_credentials(*, id: int, password: str, username: str | None = None) -> Request[None]:
+    """Responds to a request with the provider's result."""
+    return Request("ProvideCredentials", {"id": id, "password": password, "username": username}, lambda v: v)
+
+
+def fail_credentials(*, id: int, error_type: str) -> Request[None]:
+    """Responds to a request with the type of the provider's exception, whose message may contain a secret."""
+    return Request("FailCredentials", {"id": id, "error_type": error_type}, lambda v: v)
+
+
 def enter_barrier(*, lock: LockSpec, parties: int) -> Acquisition:
     """Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note."""
     return Acquisition("EnterBarrier", {"lock": lock, "parties": parties})
@@ -462,6 +482,10 @@ def _client_info(v: Any) -> records.ClientInfo:
 
 def _column_sql(v: Any) -> records.ColumnSql:
     return records.ColumnSql(v["definition_sql"], v["set_sql"], v["where_sql"])
+
+
+def _credentials_request(v: Any) -> records.CredentialsRequest:
+    return records.CredentialsRequest(v["id"])
 
 
 def _deadlock_stats(v: Any) -> records.DeadlockStats:

@@ -8,7 +8,7 @@ import functools
 from collections.abc import Callable, Iterable
 from typing import Any, Literal, ParamSpec, TypeVar, Unpack, overload
 
-from leasehold import _decorator, _lifecycle, _protocol
+from leasehold import _credentials, _decorator, _lifecycle, _protocol
 from leasehold._client_base import AuditSink, _ClientBase
 from leasehold._operation import ROOT, call, call_async, call_local
 from leasehold._options import (
@@ -29,7 +29,7 @@ from leasehold.multi_lock import MultiLock, TryAcquireEach
 from leasehold.records import DeadlockStats, LockInfo
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, Name, Owner, RetryPolicy
+from leasehold.types import CredentialsProvider, Duration, LockOptions, Name, Owner, RetryPolicy
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -45,6 +45,7 @@ def connect(
     deadlock_search_depth: int | None = None,
     audit: AuditSink | None = None,
     retry: RetryPolicy | None = None,
+    credentials: CredentialsProvider | None = None,
 ) -> Client:
     """Returns a client of the store at ``url``. It connects on first use; ``ping()`` tests it.
 
@@ -64,11 +65,21 @@ def connect(
       function is called with each ``AuditEvent`` in a daemon thread.
     - ``retry``: the delays between retries and the settings of the circuit breaker, as a dict. See
       ``RetryPolicy``.
+    - ``credentials``: a function or an async function that returns the password, or ``(username,
+      password)``, for each new connection to Redis or a SQL database. It runs in a daemon thread
+      with its own event loop. If it raises or takes more than 4 s, the store counts as unavailable.
+      See docs/credentials.md.
 
     Raises ``InvalidInput`` for an invalid URL, and ``Unsupported`` for a store that this build
-    lacks.
+    lacks or that cannot use ``credentials``.
     """
-    return Client(url, deadlock_search_depth=deadlock_search_depth, audit=audit, retry=retry)
+    return Client(
+        url,
+        deadlock_search_depth=deadlock_search_depth,
+        audit=audit,
+        retry=retry,
+        credentials=credentials,
+    )
 
 
 class Client(_ClientBase):
@@ -87,6 +98,7 @@ class Client(_ClientBase):
         deadlock_search_depth: int | None = None,
         audit: AuditSink | None = None,
         retry: RetryPolicy | None = None,
+        credentials: CredentialsProvider | None = None,
     ) -> None:
         if url is None:
             raise TypeError("the store URL is None: pass a URL, or no argument for the default")
@@ -96,13 +108,16 @@ class Client(_ClientBase):
             resolved = call_local(ROOT, _protocol.default_url(ignore_environment=False))
         else:
             resolved = require_secret("the store URL", url)
+        parent = ROOT if credentials is None else _credentials.open_channel(credentials)
         self._open(
-            ROOT,
+            parent,
             lambda options: _protocol.connect(url=resolved, client=options),
             deadlock_search_depth,
             audit,
             None if retry is None else retry_spec(retry),
         )
+        if credentials is not None:
+            _credentials.serve(parent, credentials)
         public_url = self.url
         if public_url != "memory://":
             self._store_id = public_url
@@ -114,6 +129,7 @@ class Client(_ClientBase):
             deadlock_search_depth=deadlock_search_depth,
             audit=audit,
             retry=retry,
+            credentials=credentials,
         )
 
     @property

@@ -91,6 +91,13 @@ class ColumnSql:
 
 
 @dataclass(frozen=True, slots=True)
+class CredentialsRequest:
+    """A new connection needs credentials."""
+
+    id: int
+
+
+@dataclass(frozen=True, slots=True)
 class DeadlockStats:
     """The counters of one client's deadlock detection in this process."""
 

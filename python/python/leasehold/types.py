@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Literal, TypeAlias, TypedDict
+from typing import Literal, Protocol, TypeAlias, TypedDict
 
 from leasehold.errors import InvalidInput
 
@@ -13,6 +14,15 @@ Duration: TypeAlias = float | timedelta | str
 
 #: A lock's name: 1 to 1,024 bytes of UTF-8.
 Name: TypeAlias = str | bytes
+
+#: A password or access token, or a pair of a username and a password.
+Credentials: TypeAlias = str | tuple[str, str]
+
+
+class CredentialsProvider(Protocol):
+    """A function or an async function that returns the current credentials. See ``connect``."""
+
+    def __call__(self) -> Credentials | Awaitable[Credentials]: ...
 
 
 @dataclass(frozen=True, slots=True)

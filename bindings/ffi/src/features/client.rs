@@ -8,6 +8,7 @@ use leasehold::{AuditSink, Client, ErrorKind, Result};
 use macro_rules_attribute::apply;
 
 use super::audit::AuditBuffer;
+use super::credentials::CredentialsChannel;
 use crate::Handle;
 use crate::message::{Request, Spec, Visitor, input, record};
 use crate::subscription::EventBuffer;
@@ -67,6 +68,8 @@ impl ClientSpec {
             options.retry = retry.parse()?.policy(&options.retry);
         }
         options.redis_transport = parent.find::<Arc<dyn TransportFactory>>().cloned();
+        options.credentials =
+            parent.find::<Arc<CredentialsChannel>>().map(CredentialsChannel::provider);
         if let Some(path) = self.audit_file {
             options.audit = Some(open_audit_file(&path)?);
         } else if self.audit_events == Some(true) {
@@ -168,10 +171,15 @@ impl Request for Close {
 
     async fn run(self, handle: Handle) -> Result<bool> {
         let timeout = self.timeout.parse("timeout")?;
-        Ok(match handle.find::<Manager>() {
+        let done = match handle.find::<Manager>() {
             Some(manager) => manager.close(timeout).await,
             None => handle.get::<Client>()?.close(timeout).await,
-        })
+        };
+        // Releases that continue in the background may need a new connection.
+        if done && let Some(channel) = handle.find::<Arc<CredentialsChannel>>() {
+            channel.close();
+        }
+        Ok(done)
     }
 }
 

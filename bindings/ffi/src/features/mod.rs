@@ -19,6 +19,7 @@ mod adaptive_ttl;
 mod audit;
 mod client;
 mod count_down_latch;
+mod credentials;
 mod double_barrier;
 mod election;
 mod fencing;
@@ -36,6 +37,7 @@ features!(
     audit,
     client,
     count_down_latch,
+    credentials,
     double_barrier,
     election,
     fencing,

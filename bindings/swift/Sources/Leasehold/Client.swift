@@ -22,14 +22,17 @@ public final class Client: Sendable {
     ///   - auditFile: The path of a file to which each force release and release request is appended as
     ///     JSON, before and after it runs. If the entry cannot be written, the action fails.
     ///   - retry: The delays between retries, and the settings of the circuit breaker.
+    ///   - credentials: Supplies the user and password of each new connection to Redis or a SQL database.
     /// - Throws: ``LockError/Code/invalidInput`` if the URL is invalid, or ``LockError/Code/unsupported``
-    ///   if this build does not include the store.
+    ///   if this build does not include the store, or the store cannot use `credentials`.
     public init(
-        url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil
+        url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil,
+        credentials: CredentialsProvider? = nil
     ) throws {
         let url = try url ?? Handle.root.callLocal(Messages.defaultURL(ignoreEnvironment: false))
         let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile, retry: retry)
-        handle = try Handle.root.open(Messages.connect(url: url, client: spec))
+        let connect = Messages.connect(url: url, client: spec)
+        handle = try credentials.map { try Handle.root.open(connect, credentials: $0) } ?? Handle.root.open(connect)
     }
 
     init(handle: Handle) {

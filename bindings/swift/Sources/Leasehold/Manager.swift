@@ -11,7 +11,7 @@ internal import LeaseholdNative
 public final class Manager: Sendable {
     private let handle: Handle
 
-    /// Creates a manager from TOML text. See ``Client/init(url:deadlockSearchDepth:auditFile:retry:)`` for the other parameters.
+    /// Creates a manager from TOML text. See ``Client/init(url:deadlockSearchDepth:auditFile:retry:credentials:)`` for the other parameters.
     ///
     /// - Throws: ``LockError/Code/invalidInput`` if the configuration is invalid.
     public init(toml: String, deadlockSearchDepth: Int? = nil, auditFile: String? = nil) throws {

@@ -171,6 +171,26 @@ enum Messages {
         Request(name: "AwaitLatch", json: object(["wait": wait?.json]))
     }
 
+    /// Creates a channel. The client that is opened from it gets its credentials through the channel.
+    static func openCredentialsChannel() -> Spec {
+        Spec(name: "OpenCredentialsChannel", json: object([:]))
+    }
+
+    /// The requests of a channel, until its client is closed or dropped.
+    static func credentialsRequests() -> Topic<CredentialsRequest> {
+        Topic(name: "CredentialsRequests", json: object([:]))
+    }
+
+    /// Responds to a request with the provider's result.
+    static func provideCredentials(id: Int, password: String, username: String? = nil) -> Request<Empty> {
+        Request(name: "ProvideCredentials", json: object(["id": id.json, "password": password.json, "username": username?.json]))
+    }
+
+    /// Responds to a request with the type of the provider's exception, whose message may contain a secret.
+    static func failCredentials(id: Int, errorType: String) -> Request<Empty> {
+        Request(name: "FailCredentials", json: object(["id": id.json, "error_type": errorType.json]))
+    }
+
     /// Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note.
     static func enterBarrier(lock: LockSpec, parties: Int) -> Acquisition {
         Acquisition(name: "EnterBarrier", json: object(["lock": lock.json, "parties": parties.json]))
@@ -462,6 +482,13 @@ extension ColumnSQL: Response {
         definitionSQL = try fields.decode("definition_sql")
         setSQL = try fields.decode("set_sql")
         whereSQL = try fields.decode("where_sql")
+    }
+}
+
+extension CredentialsRequest: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        id = try fields.decode("id")
     }
 }
 

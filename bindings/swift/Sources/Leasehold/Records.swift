@@ -73,6 +73,11 @@ struct ColumnSQL: Sendable, Hashable {
     let whereSQL: String
 }
 
+/// A new connection needs credentials.
+struct CredentialsRequest: Sendable, Hashable {
+    let id: Int
+}
+
 /// The counters of one client's deadlock detection in this process.
 public struct DeadlockStats: Sendable, Hashable {
     /// The number of checks that were started.

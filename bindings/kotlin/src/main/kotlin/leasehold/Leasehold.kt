@@ -24,8 +24,9 @@ public object Leasehold {
      * @param audit a file to which each force release and release request is appended as JSON, before and after it runs.
      *   If the entry cannot be written, the action fails.
      * @param retry the delays between retries, and the settings of the circuit breaker.
+     * @param credentials supplies the user and password of each new connection to Redis or a SQL database.
      * @throws InvalidInputException if the URL is invalid.
-     * @throws UnsupportedException if this build does not include the store.
+     * @throws UnsupportedException if this build does not include the store, or the store cannot use [credentials].
      */
     @JvmStatic
     @JvmOverloads
@@ -34,11 +35,17 @@ public object Leasehold {
         deadlockSearchDepth: Int? = null,
         audit: Path? = null,
         retry: RetryPolicy? = null,
+        credentials: CredentialsProvider? = null,
     ): Client {
         val spec = clientSpec(deadlockSearchDepth, audit, retry)
         val storeUrl = url ?: rootHandle.callLocal(Protocol.defaultUrl(ignoreEnvironment = false))
-        return Client(rootHandle.open(Protocol.connect(storeUrl, spec)))
+        val connect = Protocol.connect(storeUrl, spec)
+        return Client(if (credentials == null) rootHandle.open(connect) else openWithCredentials(connect, credentials))
     }
+
+    /** Creates a client with [credentials] and no other options, for Java. */
+    @JvmStatic
+    public fun connect(url: String, credentials: CredentialsProvider): Client = connect(url, null, null, null, credentials)
 }
 
 /** Returns the options for a new client or manager, and makes sure that its log events are forwarded. */

@@ -176,6 +176,22 @@ internal object Protocol {
     fun awaitLatch(wait: String? = null): Request<Unit> =
         Request("AwaitLatch", fields("wait" to wait?.let { JsonPrimitive(it) }).toString()) {}
 
+    /** Creates a channel. The client that is opened from it gets its credentials through the channel. */
+    fun openCredentialsChannel(): Spec =
+        Spec("OpenCredentialsChannel", fields().toString())
+
+    /** The requests of a channel, until its client is closed or dropped. */
+    fun credentialsRequests(): Topic<CredentialsRequest> =
+        Topic("CredentialsRequests", fields().toString()) { v -> toCredentialsRequest(v) }
+
+    /** Responds to a request with the provider's result. */
+    fun provideCredentials(id: Long, password: String, username: String? = null): Request<Unit> =
+        Request("ProvideCredentials", fields("id" to JsonPrimitive(id), "password" to JsonPrimitive(password), "username" to username?.let { JsonPrimitive(it) }).toString()) {}
+
+    /** Responds to a request with the type of the provider's exception, whose message may contain a secret. */
+    fun failCredentials(id: Long, errorType: String): Request<Unit> =
+        Request("FailCredentials", fields("id" to JsonPrimitive(id), "error_type" to JsonPrimitive(errorType)).toString()) {}
+
     /** Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note. */
     fun enterBarrier(lock: LockSpec, parties: Int): Acquisition =
         Acquisition("EnterBarrier", fields("lock" to lock.toJson(), "parties" to JsonPrimitive(parties)).toString())
@@ -415,6 +431,10 @@ internal fun toColumnSql(v: JsonElement): ColumnSql = ColumnSql(
     v["definition_sql"].jsonPrimitive.content,
     v["set_sql"].jsonPrimitive.content,
     v["where_sql"].jsonPrimitive.content,
+)
+
+internal fun toCredentialsRequest(v: JsonElement): CredentialsRequest = CredentialsRequest(
+    v["id"].jsonPrimitive.long,
 )
 
 internal fun toDeadlockStats(v: JsonElement): DeadlockStats = DeadlockStats(

@@ -75,6 +75,11 @@ internal data class ColumnSql(
     val whereSql: String,
 )
 
+/** A new connection needs credentials. */
+internal data class CredentialsRequest(
+    val id: Long,
+)
+
 /** The counters of one client's deadlock detection in this process. */
 public data class DeadlockStats(
     /** The number of checks that were started. */
