@@ -49,7 +49,11 @@ fn run() -> Result<(), Box<dyn std::error::Error>> {
         let permits = client.semaphore(name, capacity).permits(count).ttl(TTL).wait(timeout);
         let lease = match block_on(permits.acquire()) {
             // On a loaded machine, a short wait can end before the store has responded.
-            Err(error) if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::StoreUnavailable) => continue,
+            Err(error)
+                if matches!(error.kind(), ErrorKind::Timeout | ErrorKind::StoreUnavailable) =>
+            {
+                continue;
+            }
             lease => lease?,
         };
         println!("granted {count}");
