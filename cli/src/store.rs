@@ -17,6 +17,23 @@ pub(crate) fn client(store: Option<&OsStr>) -> Result<Client, Failure> {
     connect(store, None)
 }
 
+/// Returns the URL of a subcommand that accepts it both as an argument and with `--store`.
+///
+/// # Errors
+/// Fails if both are given.
+pub(crate) fn select<'a>(
+    argument: Option<&'a OsStr>,
+    store: Option<&'a OsStr>,
+) -> Result<Option<&'a OsStr>, Failure> {
+    if argument.is_some() && store.is_some() {
+        return Err(Failure::new(
+            code::USAGE,
+            "give the URL as an argument or with --store, not both",
+        ));
+    }
+    Ok(argument.or(store))
+}
+
 /// Creates a client that appends administrative actions to the file `audit`, which defaults to
 /// `LEASEHOLD_AUDIT`.
 ///

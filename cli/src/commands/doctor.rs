@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use clap::Args;
 use leasehold::store::{Finding, Severity};
 
-use crate::exit::{Exit, Failure, code};
+use crate::exit::{Exit, Failure};
 use crate::{json, output};
 
 /// Checks a store for settings that break locks
@@ -34,13 +34,7 @@ pub(crate) struct DoctorArgs {
 }
 
 pub(crate) fn execute(args: &DoctorArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
-    if args.url.is_some() && store.is_some() {
-        return Err(Failure::new(
-            code::USAGE,
-            "give the URL as an argument or with --store, not both",
-        ));
-    }
-    let client = crate::store::client(args.url.as_deref().or(store))?;
+    let client = crate::store::client(crate::store::select(args.url.as_deref(), store)?)?;
     let findings = leasehold::block_on(client.diagnose())?;
     let url = client.url().map(ToString::to_string).unwrap_or_default();
     let ok = passes(&findings, args.strict);

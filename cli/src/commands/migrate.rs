@@ -1,6 +1,6 @@
 //! `leasehold migrate`: creates the tables of a SQL store.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 
 use clap::Args;
 use leasehold::StoreUrl;
@@ -14,15 +14,17 @@ use crate::output;
 /// left unchanged.
 #[derive(Debug, Args)]
 pub(crate) struct MigrateArgs {
+    /// The store's URL, as an alternative to --store
+    url: Option<OsString>,
     /// Prints the SQL instead of running it, without connecting
     #[arg(long)]
     print: bool,
 }
 
 pub(crate) fn execute(args: &MigrateArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
-    let client = crate::store::client(store)?;
+    let client = crate::store::client(crate::store::select(args.url.as_deref(), store)?)?;
     let Some(StoreUrl::Sql(url)) = client.url() else {
-        let message = "only postgres:// and mysql:// stores need tables: select one with --store";
+        let message = "only postgres:// and mysql:// stores need tables: give the URL of one";
         return Err(Failure::new(code::USAGE, message));
     };
     if args.print {

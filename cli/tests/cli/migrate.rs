@@ -7,7 +7,7 @@ fn print_writes_the_dialects_sql_without_connecting() {
     let fixture = Fixture::new();
     for (scheme, name_type) in [("postgres", "BYTEA"), ("mysql", "VARBINARY")] {
         let url = format!("{scheme}://app:canary@127.0.0.1:1/orders?table_prefix=app_");
-        let output = fixture.run(["migrate", "--print", "--store", &url]);
+        let output = fixture.run(["migrate", "--print", &url]);
         assert_eq!((output.code(), &*output.stderr), (Some(0), ""), "{output:?}");
         for expected in ["IF NOT EXISTS app_locks (", "IF NOT EXISTS app_kv (", name_type] {
             assert!(output.stdout_text().contains(expected), "{}", output.stdout_text());
