@@ -229,7 +229,7 @@ impl Transport for Cluster {
         })
     }
 
-    /// Subscribes on each node that is used, so a waiter hears directly from its lock's node. The
+    /// Subscribes on each node that is used, so a waiter is notified by its own lock's node. The
     /// copies that the cluster forwards to the other nodes are harmless.
     fn subscribe(&self, channel: &str, subscriber: Arc<dyn Subscriber>) -> PubSub {
         let _ = self.slots.subscription.set((channel.to_owned(), subscriber));

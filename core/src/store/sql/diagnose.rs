@@ -106,7 +106,7 @@ impl Checks<'_> {
         Ok((!denied.is_empty()).then(|| {
             let denied = denied.join(", ");
             let message = format!("the user lacks {denied} on the table {table}");
-            // MySQL does not tell a user without privileges whether a table exists.
+            // MySQL reports a missing table as a missing privilege, unless the user may access it.
             let fix = format!(
                 "GRANT {denied} ON {table} to the user; if the table does not exist, run \
                  `leasehold migrate` first"

@@ -7,7 +7,7 @@ use crate::sys::BoxFuture;
 use crate::{Error, ErrorKind, Result};
 
 const MAX_QUOTED_CHARS: usize = 300;
-/// MySQL does not tell a user without privileges whether a table exists.
+/// MySQL reports a missing table as a missing privilege, unless the user may access it.
 const PERMISSION_ADVICE: &str =
     ": create the tables with `leasehold migrate`, and grant the privileges listed in docs/sql.md";
 

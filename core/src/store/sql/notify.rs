@@ -1,4 +1,4 @@
-//! Tells a client about hand-offs to its waiters, and about changes of the entries that it watches.
+//! Notifies a client of hand-offs to its waiters, and of changes to the entries that it watches.
 //!
 //! On PostgreSQL, the writer sends `NOTIFY` to the client's own channel. A connection pooler accepts
 //! `LISTEN` but delivers nothing, so the channel is used only after a test message has arrived.
@@ -58,7 +58,7 @@ enum Subscription {
 
 struct Waiter {
     name: Name,
-    /// Whether the last request was answered with `Queued`. The client counts a provisional lease
+    /// Whether the last response was `Queued`. The client counts a provisional lease
     /// from that request, so a notice is passed on only then.
     queued: bool,
     /// Whether a notice has arrived since the last request was sent.

@@ -97,7 +97,7 @@ impl Connection {
 
     /// Commits an empty transaction. That proves that the session is alive and its server is part of a
     /// quorum. Later reads see all earlier writes, and no request of an earlier connection can still
-    /// take effect. A `sync` proves none of this, because a deposed leader can answer it.
+    /// take effect. A `sync` proves none of this, because a deposed leader can respond to it.
     pub(super) async fn barrier(&self) -> Result<()> {
         let mut writer = self.client.new_multi_writer();
         writer.add_check_version(self.root(), -1).map_err(|error| self.error(error))?;

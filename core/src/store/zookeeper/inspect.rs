@@ -131,7 +131,7 @@ async fn describe_listed(connection: &Connection, all: &[Contender]) -> Result<V
     Ok(try_join_all(reads).await?.into_iter().flatten().collect())
 }
 
-/// Describes a contender as a holder. ZooKeeper does not tell when a session expires, so the ttls are
+/// Describes a contender as a holder. ZooKeeper does not report when a session expires, so the ttls are
 /// those of a session that has just been refreshed.
 async fn describe(connection: &Connection, contender: &Contender) -> Result<Option<HolderInfo>> {
     let node = connection.if_exists(connection.client.get_data(&contender.path)).await?;

@@ -64,7 +64,7 @@ impl Deployment for RedisSentinels {
     }
 }
 
-/// The old primary hangs with its connections open, so only the Sentinels can tell the holder.
+/// The old primary hangs with its connections open, so only the Sentinels can notify the holder.
 fn failover_reports_the_leases_that_were_not_replicated(kind: ServerKind) -> Outcome {
     let servers = RedisSentinels::start(kind)?;
     let (client, other) = (connected(&servers.url()), connected(&servers.url()));

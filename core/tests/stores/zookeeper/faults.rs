@@ -106,7 +106,7 @@ pub(super) fn leases_survive_a_killed_leader_but_not_a_lost_quorum(servers: &Zoo
         assert!(second >> 32 < new_token >> 32, "{second:x} {new_token:x}");
     });
 
-    // The remaining server is the leader, which still answers reads until it notices.
+    // The remaining server is the leader, which still serves reads until it notices.
     let lease = acquire(&holder, "z", SHORT_TTL);
     let leader = servers.leader().expect("a leader");
     servers.kill(3 - first_leader - leader);
