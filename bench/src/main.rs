@@ -1,5 +1,7 @@
-//! Measures uncontended acquire/release cycles, and prints a table of languages and a table of stores. See `bench/README.md`.
+//! Measures uncontended acquire/release cycles, and prints tables of the overhead of metrics, of languages and of
+//! stores. See `bench/README.md`.
 
+mod metrics;
 mod rust;
 mod stores;
 mod worker;
@@ -26,9 +28,12 @@ struct Arguments {
     /// The duration of one measurement, in milliseconds.
     #[arg(long, default_value_t = 500)]
     millis: u64,
-    /// Skips the table of languages.
+    /// Skips the tables of metrics and languages.
     #[arg(long)]
     stores_only: bool,
+    /// Measures only the overhead of metrics.
+    #[arg(long, conflicts_with = "stores_only")]
+    metrics_only: bool,
 }
 
 /// One measurement: `tasks` concurrent loops, each on a lock of its own.
@@ -76,6 +81,10 @@ fn main() -> Result<()> {
         rust::round_trip(redis.proxies[0].address())?
     );
     if !arguments.stores_only {
+        metrics::report(&redis.loopback, &arguments)?;
+        if arguments.metrics_only {
+            return Ok(());
+        }
         compare_languages(&redis, &arguments)?;
     }
     stores::compare(delay, &arguments)

@@ -24,7 +24,8 @@ pub(crate) fn runner() -> Result<Runner> {
     Ok(Box::new(move |job| {
         runtime.block_on(async {
             match job.implementation {
-                "leasehold" => leasehold(job).await,
+                "leasehold" => leasehold(job, true).await,
+                "leasehold without metrics" => leasehold(job, false).await,
                 "two raw scripts" => raw_redis(job).await,
                 "rslock" => rslock(job).await,
                 "raw insert and delete" if job.url.starts_with("postgres") => {
@@ -70,8 +71,10 @@ async fn measure(job: &Job<'_>, cycle: impl AsyncFn(&str) -> Result<()>) -> Resu
     Ok(f64::from(cycles) / start.elapsed().as_secs_f64())
 }
 
-async fn leasehold(job: &Job<'_>) -> Result<f64> {
-    let client = leasehold::Client::connect(job.url)?;
+async fn leasehold(job: &Job<'_>, metrics: bool) -> Result<f64> {
+    let mut options = leasehold::ClientOptions::default();
+    options.metrics.enabled = metrics;
+    let client = leasehold::Client::with_options(job.url, options)?;
     measure(job, async |name| {
         client.lock(name).ttl(TTL).acquire().await?.release().await;
         Ok(())

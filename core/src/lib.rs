@@ -48,7 +48,13 @@ pub use lost_reason::LostReason;
 pub use name::Name;
 #[cfg(feature = "native")]
 pub use observability::AuditFile;
-pub use observability::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
+#[cfg(feature = "opentelemetry")]
+pub use observability::OpenTelemetry;
+pub use observability::{
+    AuditAction, AuditEvent, AuditOutcome, AuditSink, Distribution, Event, EventKind, Events,
+    LockStats, MetricFamily, MetricKind, Metrics, MetricsOptions, Series, Span, SpanKind, Stats,
+    TraceParent, Tracer,
+};
 pub use options::{LockOptions, WaitTimeout};
 pub use outage_policy::{OnUnavailable, RetryPolicy};
 pub use owner::{ClientInfo, Owner};

@@ -51,6 +51,9 @@ pub struct ClientInfo {
     /// priority. It is stored so that all clients that detect a deadlock choose the same victim.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadlock_priority: Option<i32>,
+    /// The W3C `traceparent` of the span in which the lock was requested, if the call was traced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub traceparent: Option<String>,
 }
 
 /// The fields of [`ClientInfo`] that are the same for all attempts of a client.
@@ -71,6 +74,7 @@ impl ProcessInfo {
             since_us: now.wall_us,
             note: options.note.clone(),
             deadlock_priority: options.deadlock_priority,
+            traceparent: None,
         }
     }
 }

@@ -23,6 +23,7 @@ export interface ClientSpec {
   /** Appends audit events to this file. */
   readonly audit_file?: string | undefined;
   readonly deadlock_search_depth?: number | undefined;
+  readonly metrics?: MetricsSpec | undefined;
   readonly retry?: RetrySpec | undefined;
 }
 
@@ -34,6 +35,12 @@ export type ConfigFormat =
   | "file"
   /** JSON text. */
   | "json";
+
+/** A label for every series. */
+export interface LabelSpec {
+  readonly name: string;
+  readonly value: string;
+}
 
 /** A lock and its options. An option that is absent comes from the client or the manager. */
 export interface LockSpec {
@@ -67,6 +74,14 @@ export type LockType =
   | "rwlock"
   /** A semaphore. */
   | "semaphore";
+
+/** The options of metrics. A field that is absent has its default. */
+export interface MetricsSpec {
+  readonly enabled?: boolean | undefined;
+  readonly groups?: readonly string[] | undefined;
+  readonly labels?: readonly LabelSpec[] | undefined;
+  readonly report_interval?: string | undefined;
+}
 
 /** The lock and the options of a release request. */
 export interface ReleaseRequestSpec {
@@ -203,6 +218,11 @@ export function getLeader(fields: { name: string }): Request<records.Leader | nu
 /** An election's current leader, and then each change. It never ends. */
 export function leaderChanges(fields: { name: string }): Topic<records.Leader | null> {
   return { kind: "Topic", name: "LeaderChanges", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toLeader(v)) };
+}
+
+/** The events of a client or a manager from now on, until it is closed. */
+export function lockEvents(): Topic<records.LockEvent> {
+  return { kind: "Topic", name: "LockEvents", json: "{}", convert: (v) => toLockEvent(v) };
 }
 
 /** Returns the statements for a table. */
@@ -376,6 +396,21 @@ export function listUsage(): Request<readonly records.LockUsage[]> {
   return { kind: "Request", name: "ListUsage", json: "{}", convert: (v) => v.map((x: any) => toLockUsage(x)) };
 }
 
+/** Returns the metrics in the Prometheus text format. */
+export function metricsText(): Request<string> {
+  return { kind: "Request", name: "MetricsText", json: "{}", convert: (v) => v };
+}
+
+/** Returns the metrics, for a language's own metrics library. */
+export function collectMetrics(): Request<readonly records.MetricFamily[]> {
+  return { kind: "Request", name: "CollectMetrics", json: "{}", convert: (v) => v.map((x: any) => toMetricFamily(x)) };
+}
+
+/** Returns the statistics. */
+export function getStats(): Request<records.Stats> {
+  return { kind: "Request", name: "GetStats", json: "{}", convert: (v) => toStats(v) };
+}
+
 /** Acquires all locks or none. Their own waits are ignored. */
 export function acquireAll(fields: { locks: readonly LockSpec[]; try_only?: boolean | undefined; wait?: string | undefined }): Acquisition {
   return { kind: "Acquisition", name: "AcquireAll", json: JSON.stringify(fields) };
@@ -407,6 +442,21 @@ export function revoke(fields: { request: ReleaseRequestSpec }): Request<records
  */
 export function releaseRequests(): Topic<records.ReleaseRequest> {
   return { kind: "Topic", name: "ReleaseRequests", json: "{}", convert: (v) => toReleaseRequest(v) };
+}
+
+/** Creates a tracer. */
+export function openTracer(): Spec {
+  return { kind: "Spec", name: "OpenTracer", json: "{}" };
+}
+
+/** Opens the caller's current span, from a tracer. */
+export function openTraceParent(fields: { traceparent: string }): Spec {
+  return { kind: "Spec", name: "OpenTraceParent", json: JSON.stringify(fields) };
+}
+
+/** The spans of a tracer. It never ends. */
+export function spans(): Topic<records.FinishedSpan> {
+  return { kind: "Topic", name: "Spans", json: "{}", convert: (v) => toFinishedSpan(v) };
 }
 
 /** Creates an empty test store. */
@@ -487,6 +537,17 @@ export function toDeadlockStats(v: any): records.DeadlockStats {
   };
 }
 
+export function toDistribution(v: any): records.Distribution {
+  return {
+    count: v.count,
+    total: v.total * 1000,
+    p50: v.p50 * 1000,
+    p95: v.p95 * 1000,
+    p99: v.p99 * 1000,
+    max: v.max * 1000,
+  };
+}
+
 export function toEachResult(v: any): records.EachResult {
   return {
     part: v.part,
@@ -507,6 +568,20 @@ export function toFencingHeader(v: any): records.FencingHeader {
   return {
     lock: v.lock,
     fencingToken: v.fencing_token,
+  };
+}
+
+export function toFinishedSpan(v: any): records.FinishedSpan {
+  return {
+    name: v.name,
+    parent: v.parent,
+    blocker: v.blocker,
+    startUs: v.start_us,
+    endUs: v.end_us,
+    lock: v.lock,
+    outcome: v.outcome,
+    fencingToken: v.fencing_token,
+    error: v.error,
   };
 }
 
@@ -538,6 +613,23 @@ export function toLeaseDetails(v: any): records.LeaseDetails {
   };
 }
 
+export function toLockEvent(v: any): records.LockEvent {
+  return {
+    kind: toLockEventKind(v.kind),
+    at: new Date(v.at * 1000),
+    lock: v.lock,
+    fencingToken: v.fencing_token,
+    duration: (v.duration === null ? null : v.duration * 1000),
+    lostReason: (v.lost_reason === null ? null : toLostReason(v.lost_reason)),
+    detail: v.detail,
+    dropped: v.dropped,
+  };
+}
+
+export function toLockEventKind(v: any): records.LockEventKind {
+  return v;
+}
+
 export function toLockInfo(v: any): records.LockInfo {
   return {
     name: v.name,
@@ -550,6 +642,24 @@ export function toLockInfo(v: any): records.LockInfo {
 
 export function toLockMode(v: any): records.LockMode {
   return v;
+}
+
+export function toLockStats(v: any): records.LockStats {
+  return {
+    name: v.name,
+    calls: v.calls,
+    acquires: v.acquires,
+    busy: v.busy,
+    timeouts: v.timeouts,
+    deadlocks: v.deadlocks,
+    failures: v.failures,
+    losses: v.losses,
+    held: v.held,
+    waiting: v.waiting,
+    acquireTime: toDistribution(v.acquire_time),
+    waitTime: toDistribution(v.wait_time),
+    holdTime: toDistribution(v.hold_time),
+  };
 }
 
 export function toLockUsage(v: any): records.LockUsage {
@@ -577,6 +687,29 @@ export function toLostReason(v: any): records.LostReason {
   return v;
 }
 
+export function toMetricFamily(v: any): records.MetricFamily {
+  return {
+    name: v.name,
+    help: v.help,
+    kind: toMetricKind(v.kind),
+    bounds: v.bounds.map((x: any) => x),
+    series: v.series.map((x: any) => toMetricSeries(x)),
+  };
+}
+
+export function toMetricKind(v: any): records.MetricKind {
+  return v;
+}
+
+export function toMetricSeries(v: any): records.MetricSeries {
+  return {
+    labelNames: v.label_names.map((x: any) => x),
+    labelValues: v.label_values.map((x: any) => x),
+    value: v.value,
+    buckets: v.buckets.map((x: any) => x),
+  };
+}
+
 export function toReleaseRequest(v: any): records.ReleaseRequest {
   return {
     requester: toClientInfo(v.requester),
@@ -600,6 +733,13 @@ export function toRequestReleaseResult(v: any): records.RequestReleaseResult {
 
 export function toRequestReleaseStatus(v: any): records.RequestReleaseStatus {
   return v;
+}
+
+export function toStats(v: any): records.Stats {
+  return {
+    total: toLockStats(v.total),
+    locks: v.locks.map((x: any) => toLockStats(x)),
+  };
 }
 
 export function toStoreHealth(v: any): records.StoreHealth {

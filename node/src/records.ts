@@ -90,6 +90,22 @@ export interface DeadlockStats {
   readonly truncatedChecks: number;
 }
 
+/** A summary of durations. All are zero if there are none. Percentiles are estimates. */
+export interface Distribution {
+  /** The number of durations. */
+  readonly count: number;
+  /** Their sum. */
+  readonly total: number;
+  /** The median. */
+  readonly p50: number;
+  /** The 95th percentile. */
+  readonly p95: number;
+  /** The 99th percentile. */
+  readonly p99: number;
+  /** The longest. */
+  readonly max: number;
+}
+
 /** The result for one lock. If it has neither field, the lock is busy. */
 export interface EachResult {
   /** The index of the lease's part. */
@@ -112,6 +128,22 @@ export interface FencingHeader {
   readonly lock: string;
   /** The lease's fencing token. */
   readonly fencingToken: number;
+}
+
+/** A span that has ended. */
+export interface FinishedSpan {
+  readonly name: string;
+  /** The W3C `traceparent` of the caller's span. */
+  readonly parent: string;
+  /** The `traceparent` of the holder that the call waited for. */
+  readonly blocker: string | null;
+  /** In microseconds since the Unix epoch, because JavaScript's dates have only milliseconds. */
+  readonly startUs: number;
+  readonly endUs: number;
+  readonly lock: string;
+  readonly outcome: string;
+  readonly fencingToken: number | null;
+  readonly error: string | null;
 }
 
 /** A snapshot of one holder of a lock. */
@@ -151,6 +183,53 @@ export interface LeaseDetails {
   readonly degraded: boolean;
 }
 
+/** Something that happened to one of a client's locks, or to its store. */
+export interface LockEvent {
+  /** What happened. */
+  readonly kind: LockEventKind;
+  /** When it happened. */
+  readonly at: Date;
+  /** The lock's name, unless the event is about the store. */
+  readonly lock: string | null;
+  /** The fencing token of the lease, if there is one. */
+  readonly fencingToken: number | null;
+  /** How long the acquire call took or, after a release or loss, how long the lease was held. */
+  readonly duration: number | null;
+  /** The reason of a loss. */
+  readonly lostReason: LostReason | null;
+  /**
+   * The error message of a timeout or deadlock, the reason that was given for a force release, or
+   * the URL of the store that is down or up, without credentials.
+   */
+  readonly detail: string | null;
+  /** The number of events that this subscriber missed just before this one, because it was slow. */
+  readonly dropped: number;
+}
+
+/** What happened to a lock or a store. */
+export type LockEventKind =
+  /** A caller got a lease. */
+  | "acquired"
+  /**
+   * A holder released or detached its lease. A loss follows if the store then reports that the
+   * lease had already ended.
+   */
+  | "released"
+  /** A wait expired. A call that does not wait has no such event. */
+  | "timed_out"
+  /** A lease ended before its release. */
+  | "lost"
+  /** A renewal failed or got no response. It is retried until the lease's deadline. */
+  | "renewal_failed"
+  /** An acquire failed as the victim of a deadlock. */
+  | "deadlock"
+  /** This client force-released a lease. Its holder's client reports a loss. */
+  | "force_released"
+  /** Two consecutive requests found the store unavailable. */
+  | "store_down"
+  /** The store responds again. */
+  | "store_up";
+
 /** A snapshot of one lock's holders and waiters. */
 export interface LockInfo {
   /** The lock's name. */
@@ -173,6 +252,36 @@ export type LockMode =
   | "shared"
   /** As permits of a semaphore. */
   | "permits";
+
+/** What a client has done with a lock, or with all of its locks, in this process. */
+export interface LockStats {
+  /** The lock's name. It is empty for the total. */
+  readonly name: string;
+  /** The number of acquire calls that have ended, whatever their outcome. */
+  readonly calls: number;
+  /** The number of calls that returned a lease. */
+  readonly acquires: number;
+  /** The number of calls that found the lock busy and did not wait. */
+  readonly busy: number;
+  /** The number of calls whose wait expired. */
+  readonly timeouts: number;
+  /** The number of calls that failed as deadlock victims. */
+  readonly deadlocks: number;
+  /** The number of calls that failed for another reason, except for a cancellation. */
+  readonly failures: number;
+  /** The number of leases that ended before their release. */
+  readonly losses: number;
+  /** The number of leases that are held now. */
+  readonly held: number;
+  /** The number of acquire calls in progress. */
+  readonly waiting: number;
+  /** The durations of the calls that returned a lease. */
+  readonly acquireTime: Distribution;
+  /** The durations of the calls that waited for another holder, whatever their outcome. */
+  readonly waitTime: Distribution;
+  /** How long the leases that have ended were held. */
+  readonly holdTime: Distribution;
+}
 
 /** This process's use of one lock through a manager. */
 export interface LockUsage {
@@ -227,6 +336,36 @@ export type LostReason =
   /** It was degraded, and the store is available again. */
   | "store_recovered";
 
+/** One metric, with all of its series. */
+export interface MetricFamily {
+  /** The Prometheus name, without a counter's `_total`. */
+  readonly name: string;
+  readonly help: string;
+  readonly kind: MetricKind;
+  /** The upper bounds of a histogram's buckets. One more bucket has no bound. */
+  readonly bounds: readonly number[];
+  readonly series: readonly MetricSeries[];
+}
+
+/** The type of a metric. */
+export type MetricKind =
+  /** A count that only increases. */
+  | "counter"
+  /** A current value. */
+  | "gauge"
+  /** A distribution of durations, in seconds. */
+  | "histogram";
+
+/** The value of a metric for one combination of labels. */
+export interface MetricSeries {
+  readonly labelNames: readonly string[];
+  readonly labelValues: readonly string[];
+  /** The value, or the sum of a histogram. */
+  readonly value: number;
+  /** The count in each bucket of a histogram. They are not cumulative. */
+  readonly buckets: readonly number[];
+}
+
 /** A request to release a lease, as its holder receives it. */
 export interface ReleaseRequest {
   /** The process that made the request. */
@@ -270,6 +409,17 @@ export type RequestReleaseStatus =
   | "still_held"
   /** The holder did not release the lock in time, so a manager's `revoke` force-released it. */
   | "force_released";
+
+/** A snapshot of a client's statistics. */
+export interface Stats {
+  /** The statistics of all locks together. */
+  readonly total: LockStats;
+  /**
+   * Up to 512 locks, ordered by their number of calls, hottest first. If more names are used, those
+   * with the fewest recent calls are forgotten.
+   */
+  readonly locks: readonly LockStats[];
+}
 
 /** The result of one store's health check. */
 export interface StoreHealth {

@@ -1,6 +1,7 @@
 //! One call to acquire a lock, from the first request to the lease. If the future is dropped at any
 //! point, whatever it obtained is released.
 
+use std::convert::Infallible;
 use std::ops::Deref;
 use std::slice::from_ref;
 use std::sync::{Arc, OnceLock};
@@ -12,6 +13,7 @@ use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
 use super::timeout::MAX_CONCURRENT_LOOKUPS;
 use crate::lease::{ClientContext, EnterResult};
+use crate::observability::{Call, Trace};
 use crate::options::{
     HANDOFF_TTL, HEARTBEAT_INTERVAL, LockOptions, WAITER_TTL, WaitTimeout, lock_delay,
 };
@@ -21,7 +23,9 @@ use crate::store::{
 };
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::{AttemptGuard, LeaseState};
-use crate::{DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, OnUnavailable, Result};
+use crate::{
+    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, OnUnavailable, Result,
+};
 
 /// A validated description of the lock to acquire.
 #[derive(Clone)]
@@ -29,6 +33,9 @@ pub(crate) struct LockSpec {
     pub(crate) name: Name,
     pub(crate) mode: LockMode,
     pub(crate) options: Arc<LockOptions>,
+    pub(crate) trace: Option<Trace>,
+    /// Present once the call has begun.
+    pub(crate) call: Option<Arc<Call>>,
 }
 
 /// The state that the attempts of one client share.
@@ -36,7 +43,7 @@ pub(crate) struct Acquirer {
     pub(crate) context: Arc<ClientContext>,
     pub(super) cohorts: Arc<Cohorts>,
     pub(super) deadlocks: DeadlockCounters,
-    /// Permits to look up the holder for a timeout error.
+    /// Permits to look up the holder for a timeout error or a span.
     pub(super) lookups: Semaphore,
     /// Grants degraded leases. Created for the first one.
     pub(super) local: OnceLock<Arc<Self>>,
@@ -81,7 +88,7 @@ impl Attempt {
     }
 
     /// Acquires the lock. Returns `None` if it is busy and the request does not wait.
-    pub(crate) async fn acquire(&self, spec: &LockSpec) -> Result<Option<Lease>> {
+    pub(super) async fn acquire(&self, spec: &LockSpec) -> Result<Option<Lease>> {
         let env = &self.runtime.env;
         let deadline = spec.options.wait.until(env);
         if spec.options.on_unavailable == OnUnavailable::Wait || !self.breaker.is_open() {
@@ -101,7 +108,7 @@ impl Attempt {
     }
 
     async fn acquire_until(&self, spec: &LockSpec, deadline: BootTime) -> Result<Option<Lease>> {
-        let LockSpec { name, mode, options } = spec;
+        let LockSpec { name, mode, options, .. } = spec;
         if !options.fair {
             return cohort::acquire(self, spec, deadline).await;
         }
@@ -141,12 +148,14 @@ impl Attempt {
             let guard = self.track(from_ref(&request))?;
             let retry = self.retry(request.wait.map(|_| deadline));
             let retry = retry.subject_to(spec.options.on_unavailable);
-            let mut grant = match self.send_with_retry(&request, deadline, retry, &guard).await {
-                Ok(Some(grant)) => grant,
-                Ok(None) => return Ok(None),
-                Err(error) if error.kind() == ErrorKind::Cancelled => continue,
-                Err(error) => return Err(error),
-            };
+            let call = spec.call.as_deref();
+            let mut grant =
+                match self.send_with_retry(&request, call, deadline, retry, &guard).await {
+                    Ok(Some(grant)) => grant,
+                    Ok(None) => return Ok(None),
+                    Err(error) if error.kind() == ErrorKind::Cancelled => continue,
+                    Err(error) => return Err(error),
+                };
             if env.now() < grant.valid_until {
                 if token_count > 1 {
                     // The watchdog must notice soon if a local hand-off is never accepted.
@@ -178,6 +187,7 @@ impl Attempt {
     async fn send_with_retry(
         &self,
         request: &AcquireRequest,
+        call: Option<&Call>,
         deadline: BootTime,
         mut retry: Retry,
         guard: &AttemptGuard,
@@ -185,7 +195,7 @@ impl Attempt {
         let (wait, mut in_doubt) = (Wait::until(deadline), false);
         loop {
             let result = match request.wait {
-                Some(_) => self.wait_for_grant(request, &wait).await.map(Some),
+                Some(_) => self.wait_for_grant(request, call, &wait).await.map(Some),
                 None => self.try_once(request, deadline).await,
             };
             let left_nothing = match result {
@@ -222,12 +232,25 @@ impl Attempt {
         }
     }
 
-    async fn wait_for_grant(&self, request: &AcquireRequest, wait: &Wait) -> Result<Grant> {
+    async fn wait_for_grant(
+        &self,
+        request: &AcquireRequest,
+        call: Option<&Call>,
+        wait: &Wait,
+    ) -> Result<Grant> {
         let detect_deadlock = async {
             let Some(owner) = request.owner else { return std::future::pending().await };
             wait.queued.wait().await;
             deadlock::detect(&self.acquirer, owner, request.attempt_id).await
         };
+        let observe = async {
+            if let Some(call) = call {
+                wait.queued.wait().await;
+                self.observe_wait(call, &request.name).await;
+            }
+            std::future::pending::<Infallible>().await
+        };
+        let detect_deadlock = run_unless(observe, detect_deadlock);
         // The grant wins if both are ready: a wait that was granted is not part of a deadlock.
         let race = run_unless(self.store.acquire(request, wait), detect_deadlock);
         let outcome = timeout_at(&self.runtime.env, wait.deadline, race).await;
@@ -238,7 +261,7 @@ impl Attempt {
         }
         match outcome {
             Some(Err(result)) => result,
-            Some(Ok(cycle)) => Err(Error::deadlock(&request.name, cycle)),
+            Some(Ok(Ok(cycle))) => Err(Error::deadlock(&request.name, cycle)),
             None => Err(self.wait_expired(&request.name)),
         }
     }
@@ -263,7 +286,10 @@ impl Attempt {
             auto_renew: options.renew,
             wait,
             owner: options.owner,
-            client_info: Arc::new(self.process.client_info(env.timestamp(), options)),
+            client_info: Arc::new(ClientInfo {
+                traceparent: spec.trace.as_ref().map(|trace| trace.parent.as_str().to_owned()),
+                ..self.process.client_info(env.timestamp(), options)
+            }),
         }
     }
 

@@ -141,7 +141,11 @@ pub(super) async fn acquire(
     let (cohorts, env) = (&attempt.acquirer.cohorts, &attempt.runtime.env);
     let mut arrival = None;
     loop {
-        let guard = match cohorts.join(spec, &mut arrival)? {
+        let joined = cohorts.join(spec, &mut arrival)?;
+        if let (Joined::Wait(_), Some(call)) = (&joined, &spec.call) {
+            call.set_queued();
+        }
+        let guard = match joined {
             Joined::Busy => return Ok(None),
             Joined::Lead(guard) => guard,
             Joined::Wait(mut waiter) => match timeout_at(env, deadline, waiter.recv()).await {

@@ -5,6 +5,7 @@ mod attempt;
 mod cohort;
 mod deadlock;
 mod multi;
+mod observed;
 mod outage;
 mod resume;
 mod timeout;

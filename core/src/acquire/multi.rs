@@ -53,7 +53,7 @@ impl Attempt {
     /// Acquires all of `specs` or none, ignoring their own waits. `order` lists their indices in name
     /// order. Returns the leases in the order of `specs`, or `None` if a lock is busy and `wait` is
     /// [`NoWait`](WaitTimeout::NoWait).
-    pub(crate) async fn acquire_all(
+    pub(super) async fn acquire_sorted(
         &self,
         specs: Vec<LockSpec>,
         order: &[usize],
@@ -72,7 +72,7 @@ impl Attempt {
             if let (Ok(true), None) = (&complete, &lost) {
                 let mut indexed: Vec<_> = order.iter().zip(held).collect();
                 indexed.sort_unstable_by_key(|(index, _)| **index);
-                return Ok(Some(indexed.into_iter().map(|(_, lease)| lease.delivered()).collect()));
+                return Ok(Some(indexed.into_iter().map(|(_, lease)| lease).collect()));
             }
             // A store may learn its limit only from its first connection.
             if complete.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unsupported)
@@ -93,10 +93,7 @@ impl Attempt {
     }
 
     /// Tries each lock independently, without waiting.
-    pub(crate) async fn try_acquire_each(
-        &self,
-        specs: &[LockSpec],
-    ) -> Result<Vec<Result<Option<Lease>>>> {
+    pub(super) async fn try_each(&self, specs: &[LockSpec]) -> Result<Vec<Result<Option<Lease>>>> {
         reject_cohorts(specs)?;
         let env = &self.runtime.env;
         let mut budget =
@@ -119,7 +116,7 @@ impl Attempt {
             }
             results.push(result.unwrap_or_else(|| Err(Error::no_response())));
         }
-        Ok(results.into_iter().map(|result| Ok(result?.map(Lease::delivered))).collect())
+        Ok(results)
     }
 
     async fn try_unowned(

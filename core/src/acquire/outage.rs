@@ -127,7 +127,8 @@ impl Attempt {
         let (runtime, language) = (Arc::clone(&self.runtime), self.process.language.clone());
         let backend = Arc::new(MemoryStore::new(Arc::default(), runtime.env.clock()));
         let store = Arc::new(QueueStore::new(backend, &runtime.env));
-        let context = Arc::new(ClientContext::new(runtime, store, language, self.retry_policy));
+        let (retry, monitor) = (self.retry_policy, Arc::clone(&self.monitor));
+        let context = Arc::new(ClientContext::new(runtime, store, language, retry, monitor));
         let listener: Weak<ClientContext> = Arc::downgrade(&context);
         context.store.subscribe(listener);
         Arc::new(Acquirer::new(context, DEFAULT_DEADLOCK_SEARCH_DEPTH))

@@ -5,13 +5,21 @@ use std::sync::Arc;
 use super::Attempt;
 use super::attempt::expired_grant_error;
 use crate::lease::decode_ticket;
+use crate::observability::Call;
 use crate::store::{LeaseRef, MAX_OUTAGE, TransferRequest};
 use crate::{Error, ErrorKind, Lease, LockOptions, LostReason, Result};
 
 impl Attempt {
     /// Takes over the lease of `ticket`. `defaults` supplies the note.
     pub(crate) async fn resume(&self, ticket: &str, defaults: &LockOptions) -> Result<Lease> {
-        let (detached, env) = (decode_ticket(ticket)?, &self.runtime.env);
+        let detached = decode_ticket(ticket)?;
+        let call = Call::begin(&self.monitor, &detached.name, None);
+        let lease = self.take_over(&detached, defaults).await;
+        Ok(lease.inspect_err(|error| call.failed(error))?.delivered(&call))
+    }
+
+    async fn take_over(&self, detached: &LeaseRef, defaults: &LockOptions) -> Result<Lease> {
+        let env = &self.runtime.env;
         let (name, note) = (&detached.name, defaults.note.clone());
         let options = LockOptions { ttl: detached.ttl, note, ..LockOptions::default() };
         let request = TransferRequest {

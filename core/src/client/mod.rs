@@ -1,6 +1,7 @@
 //! The client and its options.
 
 mod kv;
+mod observe;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +10,9 @@ use std::time::Duration;
 
 use crate::acquire::{Acquirer, Attempt};
 use crate::lease::ClientContext;
-use crate::observability::{Audit, AuditAction, AuditEvent, AuditOutcome, AuditSink, AuditTarget};
+use crate::observability::{
+    Audit, AuditAction, AuditEvent, AuditOutcome, AuditSink, AuditTarget, LazyMonitor,
+};
 use crate::options::{DEFAULT_DEADLOCK_SEARCH_DEPTH, validate_depth};
 use crate::runtime::timeout_at;
 use crate::store::queue::{QueueBackend, QueueStore};
@@ -22,8 +25,8 @@ use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};
 use crate::watchdog::Runtime;
 use crate::{
-    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, LostReason, Name, Owner,
-    Result, RetryPolicy,
+    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, LostReason, MetricsOptions,
+    Name, Owner, Result, RetryPolicy, Tracer,
 };
 
 pub(crate) use kv::{KvClient, UpdateAction};
@@ -48,6 +51,10 @@ struct Shared {
     credentials: Option<Arc<dyn CredentialsProvider>>,
     deadlock_search_depth: u32,
     retry: RetryPolicy,
+    monitor: Arc<LazyMonitor>,
+    /// False for the clients of a manager, which share its monitor.
+    owns_monitor: bool,
+    tracer: Option<Arc<dyn Tracer>>,
     /// Per-process state. The `Once` subscribes to the store after initialization, so that a thread
     /// that loses the race to initialize this field does not subscribe.
     process: ForkSafeOnce<(Arc<Acquirer>, Once)>,
@@ -85,6 +92,16 @@ pub struct ClientOptions {
     pub deadlock_search_depth: Option<u32>,
     /// The delays between retries, and the settings of the circuit breaker.
     pub retry: RetryPolicy,
+    /// The groups and labels of the client's metrics, and its periodic report.
+    pub metrics: MetricsOptions,
+    /// Receives a span for each acquire and each lease whose caller has a current span. Default: none.
+    pub tracer: Option<Arc<dyn Tracer>>,
+}
+
+impl ClientOptions {
+    pub(crate) fn new_monitor(&self) -> Result<Arc<LazyMonitor>> {
+        LazyMonitor::new(self.metrics.clone(), self.runtime.as_ref().map(|it| it.env.clone()))
+    }
 }
 
 impl Client {
@@ -119,7 +136,16 @@ impl Client {
     /// The errors of [`connect`](Self::connect), or [`InvalidInput`](ErrorKind::InvalidInput) if an
     /// option is out of range.
     pub fn with_options(url: &str, options: ClientOptions) -> Result<Self> {
-        Self::from_source(Source::Url(StoreUrl::parse(url)?.into_absolute()?), options)
+        Self::with_monitor(url, options, None)
+    }
+
+    /// Like [`with_options`](Self::with_options), optionally with the monitor of a manager.
+    pub(crate) fn with_monitor(
+        url: &str,
+        options: ClientOptions,
+        monitor: Option<Arc<LazyMonitor>>,
+    ) -> Result<Self> {
+        Self::from_source(Source::Url(StoreUrl::parse(url)?.into_absolute()?), options, monitor)
     }
 
     /// Creates a client for a custom or simulated store. The store must not be shared with another
@@ -128,7 +154,7 @@ impl Client {
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if an option is out of range.
     pub fn from_store(store: Arc<dyn Store>, options: ClientOptions) -> Result<Self> {
-        Self::from_source(Source::Custom(ForkLocal::new(store)), options)
+        Self::from_source(Source::Custom(ForkLocal::new(store)), options, None)
     }
 
     /// Like [`from_store`](Self::from_store), for a backend of the queue protocol.
@@ -143,7 +169,11 @@ impl Client {
         Self::from_store(Arc::new(QueueStore::new(backend, &runtime.env)), options)
     }
 
-    fn from_source(source: Source, options: ClientOptions) -> Result<Self> {
+    fn from_source(
+        source: Source,
+        options: ClientOptions,
+        monitor: Option<Arc<LazyMonitor>>,
+    ) -> Result<Self> {
         options.defaults.validate()?;
         options.defaults.on_unavailable.validate_as_default()?;
         options.retry.validate()?;
@@ -156,6 +186,9 @@ impl Client {
         Ok(Self {
             shared: Arc::new(Shared {
                 source,
+                owns_monitor: monitor.is_none(),
+                monitor: monitor.map_or_else(|| options.new_monitor(), Ok)?,
+                tracer: options.tracer,
                 defaults: Arc::new(options.defaults),
                 language: options.language.unwrap_or_else(|| "rust".to_owned()),
                 audit: options.audit,
@@ -187,6 +220,10 @@ impl Client {
 
     pub(crate) fn shared_defaults(&self) -> Arc<LockOptions> {
         Arc::clone(&self.shared.defaults)
+    }
+
+    pub(crate) fn tracer(&self) -> Option<&Arc<dyn Tracer>> {
+        self.shared.tracer.as_ref()
     }
 
     /// Returns whether `other` is this client or a clone of it.
@@ -316,6 +353,7 @@ impl Client {
             context.request(BootTime::NEVER, context.store.force_release(&name, options)).await;
         if let Ok(ForceReleaseResult::Released { fencing_token, .. }) = &result {
             tracing::warn!(%name, fencing_token, reason = options.reason, "lease force-released");
+            context.monitor.force_released(&name, *fencing_token, &options.reason);
         }
         audit.end(result, |result| match result {
             ForceReleaseResult::Released { fencing_token, client_info } => (
@@ -376,6 +414,14 @@ impl Client {
     /// background, and the connections close when they have finished and the client is dropped.
     pub async fn close(&self, timeout: Duration) -> bool {
         self.shared.closed.store(true, Ordering::SeqCst);
+        let done = self.close_store(timeout).await;
+        if self.shared.owns_monitor {
+            self.shared.monitor.close();
+        }
+        done
+    }
+
+    async fn close_store(&self, timeout: Duration) -> bool {
         let Some(context) = self.opened() else { return true };
         let deadline = context.runtime.env.now() + timeout;
         context.breaker.close(LostReason::Shutdown);
@@ -450,8 +496,11 @@ impl Client {
             }
             Source::Custom(store) => Arc::clone(store),
         };
-        let language = self.shared.language.clone();
-        let context = Arc::new(ClientContext::new(runtime, store, language, self.shared.retry));
+        let (language, monitor) = (self.shared.language.clone(), self.shared.monitor.get()?);
+        let (url, listener) = (self.url().map(StoreUrl::to_string), Arc::clone(&monitor));
+        store.availability().on_change(move |is_up| listener.store_changed(url.as_deref(), is_up));
+        let context =
+            Arc::new(ClientContext::new(runtime, store, language, self.shared.retry, monitor));
         Ok(Arc::new(Acquirer::new(context, self.shared.deadlock_search_depth)))
     }
 }

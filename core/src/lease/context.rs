@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::reentrancy::ReentrancyTable;
+use crate::observability::Monitor;
 use crate::options::REQUEST_TIMEOUT;
 use crate::owner::ProcessInfo;
 use crate::store::{Grant, KvWatchers, Retry, Store, StoreListener, TransferRequest};
@@ -21,6 +22,7 @@ pub(crate) struct ClientContext {
     pub(crate) kv_watchers: KvWatchers,
     pub(crate) retry_policy: RetryPolicy,
     pub(crate) breaker: Arc<CircuitBreaker>,
+    pub(crate) monitor: Arc<Monitor>,
     verifier: Arc<Verifier>,
 }
 
@@ -30,6 +32,7 @@ impl ClientContext {
         store: Arc<dyn Store>,
         language: String,
         retry_policy: RetryPolicy,
+        monitor: Arc<Monitor>,
     ) -> Self {
         let breaker = CircuitBreaker::new(Arc::clone(&runtime), Arc::clone(&store), retry_policy);
         let (host, pid) = runtime.env.process();
@@ -40,6 +43,7 @@ impl ClientContext {
             kv_watchers: KvWatchers::default(),
             retry_policy,
             breaker: Arc::new(breaker),
+            monitor,
             verifier: Verifier::new(&runtime, &store),
             runtime,
             store,

@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use crate::observability::{Call, Hold};
 use crate::options::validate_ttl;
 use crate::runtime::run_unless;
 use crate::store::LockMode;
@@ -79,6 +80,8 @@ struct Inner {
     /// The release requests that were delivered. Created when the holder first watches for them.
     seen: OnceLock<Arc<Mutex<SeenRequests>>>,
     usage: OnceLock<Arc<UsageGuard>>,
+    /// Present once the caller has the lease.
+    hold: OnceLock<Arc<Hold>>,
     /// The cohort that may take over the lease when this handle is released.
     successors: Option<Arc<dyn Successors>>,
 }
@@ -96,7 +99,7 @@ impl Lease {
         fencing_token: u64,
         successors: Option<Arc<dyn Successors>>,
     ) -> Self {
-        let (released, lost_at_release, seen, usage) = Default::default();
+        let (released, lost_at_release, seen, usage, hold) = Default::default();
         let inner = Inner {
             state,
             context: Arc::clone(context),
@@ -104,6 +107,7 @@ impl Lease {
             lost_at_release,
             seen,
             usage,
+            hold,
             successors,
         };
         Self { inner: ForkLocal::new(inner), fencing_token: AtomicU64::new(fencing_token) }
@@ -122,9 +126,21 @@ impl Lease {
         self
     }
 
-    /// Starts `min_hold`. A lease that is rolled back before the caller gets it has none.
-    pub(crate) fn delivered(self) -> Self {
-        self.inner.state.start_min_hold();
+    /// Ends `call`, and starts `min_hold`. A lease that is rolled back before the caller gets it has no
+    /// `min_hold`, events or metrics.
+    pub(crate) fn delivered(self, call: &Call) -> Self {
+        if self.inner.forked() {
+            return self;
+        }
+        let Inner { state, context, released, .. } = &*self.inner;
+        state.start_min_hold();
+        if !state.is_degraded() {
+            state.set_monitor(&context.monitor);
+        }
+        let bytes = size_of::<Self>() + size_of::<LeaseState>();
+        let hold = Arc::new(call.acquired(self.fencing_token(), bytes));
+        let _ = self.inner.hold.set(Arc::clone(&hold));
+        state.on_lost(Some(Arc::clone(released)), move |reason| hold.lost(reason));
         self
     }
 
@@ -411,8 +427,11 @@ impl Inner {
         self.successors.clone().is_some_and(|next| next.hand_off(&self.state, &self.context, now))
     }
 
-    /// Stops counting the lease as held in the usage registry.
+    /// Stops counting the lease as held in the usage registry and, unless it is lost, in the metrics.
     fn mark_idle(&self) {
+        if let Some(hold) = self.hold.get().filter(|_| self.released.load(Ordering::Acquire)) {
+            hold.released();
+        }
         if let Some(usage) = self.usage.get() {
             usage.set_state(UsageState::Idle);
         }

@@ -74,6 +74,8 @@ impl Lease {
         if !self.is_released()
             && let Some(reason) = state.lost_reason_at(now)
         {
+            // The watchdog may not have called the listeners yet.
+            self.inner.hold.get().inspect(|hold| hold.lost(reason));
             return Err(ReleaseStatus::Lost(reason));
         }
         if released.swap(true, Ordering::SeqCst) {
@@ -111,6 +113,7 @@ impl Lease {
     pub(super) fn record_loss(&self, status: ReleaseStatus) {
         if let ReleaseStatus::Lost(reason) = status {
             let _ = self.inner.lost_at_release.set(reason);
+            self.inner.hold.get().inspect(|hold| hold.lost(reason));
         }
     }
 }
@@ -164,6 +167,7 @@ pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
         batches.push(async move { indices.into_iter().zip(release_batch(batch, first.1).await) });
     }
     for (index, status) in join_all(batches).await.into_iter().flatten() {
+        leases[index].inner.hold.get().inspect(|hold| hold.release_finished());
         leases[index].record_loss(status);
         statuses[index] = status;
     }

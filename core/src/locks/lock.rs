@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use crate::acquire::{Attempt, LockSpec, local_unsupported};
 use crate::lease::UsageGuard;
+use crate::observability::Trace;
 use crate::options::WaitTimeout;
 use crate::store::LockMode;
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{
-    Client, Error, ErrorKind, Lease, LockOptions, Name, OnUnavailable, Owner, ReleaseStatus, Result,
+    Client, Error, ErrorKind, Lease, LockOptions, Name, OnUnavailable, Owner, ReleaseStatus,
+    Result, Tracer,
 };
 
 /// A handle on a lock, on one side of a read-write lock, or on permits of a semaphore.
@@ -35,13 +37,15 @@ pub struct Lock {
     /// Shared with the client's defaults until an option is set, which keeps the handle small.
     options: Arc<LockOptions>,
     usage: Option<Arc<UsageGuard>>,
+    /// Overrides the client's tracer.
+    tracer: Option<Arc<dyn Tracer>>,
 }
 
 impl Lock {
     pub(crate) fn new(client: Client, name: Result<Name>) -> Self {
         let options = client.shared_defaults();
         let name = name.map_err(|error| error.message().to_owned());
-        Self { client, name, mode: LockMode::Exclusive, options, usage: None }
+        Self { client, name, mode: LockMode::Exclusive, options, usage: None, tracer: None }
     }
 
     pub(crate) fn mode(mut self, mode: LockMode) -> Self {
@@ -142,6 +146,12 @@ impl Lock {
         self
     }
 
+    /// Reports this lock's spans to `tracer`. Default: the [client's](crate::ClientOptions::tracer).
+    pub fn tracer(mut self, tracer: Arc<dyn Tracer>) -> Self {
+        self.tracer = Some(tracer);
+        self
+    }
+
     /// Replaces all options.
     pub fn options(mut self, options: LockOptions) -> Self {
         self.options = Arc::new(options);
@@ -167,9 +177,9 @@ impl Lock {
     /// [`Deadlock`](ErrorKind::Deadlock) if this wait is the victim of a deadlock, or any store
     /// error.
     pub async fn acquire(self) -> Result<Lease> {
-        let (attempt, spec, usage) = self.begin()?;
-        match attempt.acquire(&spec).await? {
-            Some(lease) => Ok(lease.counted(usage).delivered()),
+        let (attempt, mut spec, usage) = self.begin()?;
+        match attempt.acquire_one(&mut spec).await? {
+            Some(lease) => Ok(lease.counted(usage)),
             None => Err(attempt.timeout_error(&spec.name, spec.options.wait).await),
         }
     }
@@ -180,8 +190,8 @@ impl Lock {
     /// [`InvalidInput`](ErrorKind::InvalidInput) for an invalid name or option, or any store error.
     pub async fn try_acquire(mut self) -> Result<Option<Lease>> {
         self.options_mut().wait = WaitTimeout::NoWait;
-        let (attempt, spec, usage) = self.begin()?;
-        Ok(attempt.acquire(&spec).await?.map(|lease| lease.counted(usage).delivered()))
+        let (attempt, mut spec, usage) = self.begin()?;
+        Ok(attempt.acquire_one(&mut spec).await?.map(|lease| lease.counted(usage)))
     }
 
     /// Acquires the lock, runs `body`, and releases the lock.
@@ -301,7 +311,8 @@ impl Lock {
         {
             return Err(local_unsupported(&name, "requires an exclusive lock with fair=true"));
         }
-        Ok(LockSpec { name, mode: self.mode, options: self.options })
+        let trace = self.tracer.as_ref().or(self.client.tracer()).and_then(Trace::current);
+        Ok(LockSpec { name, mode: self.mode, options: self.options, trace, call: None })
     }
 }
 

@@ -90,7 +90,7 @@ impl MultiLock {
     pub async fn try_acquire_each(self) -> Result<Vec<Result<Option<Lease>>>> {
         let client = self.client.clone();
         let (specs, _) = self.into_specs()?;
-        client.attempt()?.try_acquire_each(&specs).await
+        client.attempt()?.try_acquire_each(specs).await
     }
 
     /// Acquires all locks, runs `body`, and releases them.

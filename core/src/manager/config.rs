@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 use serde::Deserialize;
 
-use super::{LockConfig, LockType, RetryConfig};
+use super::{LockConfig, LockType, MetricsConfig, RetryConfig};
 use crate::name::quote_truncated;
 use crate::options::LockOptions;
 use crate::store::redacted;
@@ -71,6 +71,8 @@ pub struct Config {
     pub permissions: Permissions,
     /// The delays between retries, and the settings of each store's circuit breaker.
     pub retry: RetryConfig,
+    /// The groups and labels of the manager's metrics, and its periodic report.
+    pub metrics: MetricsConfig,
 }
 
 /// The configuration of one store.

@@ -17,14 +17,14 @@ use super::health::health_of;
 use super::{Config, LockType, StoreHealth};
 use crate::lease::LockUsage;
 use crate::lease::UsageRegistry;
-use crate::observability::{AuditAction, AuditTarget};
+use crate::observability::{AuditAction, AuditTarget, LazyMonitor};
 use crate::store::{ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo};
 use crate::sys::ForkSafeOnce;
 use crate::{
     Client, ClientInfo, ClientOptions, Error, ErrorKind, Lock, LockOptions, Name, Result, RwLock,
     Semaphore,
 };
-use crate::{RequestReleaseOptions, RequestReleaseResult};
+use crate::{Events, Metrics, RequestReleaseOptions, RequestReleaseResult, Stats};
 
 /// Creates locks by name, with the stores, types and options of a [`Config`].
 ///
@@ -57,6 +57,7 @@ struct Shared {
     base: LockOptions,
     clients: BTreeMap<String, Client>,
     registry: ForkSafeOnce<Arc<UsageRegistry>>,
+    monitor: Arc<LazyMonitor>,
 }
 
 /// The result of [`Manager::revoke`].
@@ -107,13 +108,15 @@ impl Manager {
     pub fn with_options(config: Config, mut options: ClientOptions) -> Result<Self> {
         config.validate(&options.defaults)?;
         options.retry = config.retry.policy(&options.retry);
-        let base = options.defaults.clone();
+        options.metrics = config.metrics.options(options.metrics);
+        let (base, monitor) = (options.defaults.clone(), options.new_monitor()?);
         let clients = config.stores.iter().map(|(name, store)| {
-            Ok((name.clone(), Client::with_options(&store.url, options.clone())?))
+            let monitor = Some(Arc::clone(&monitor));
+            Ok((name.clone(), Client::with_monitor(&store.url, options.clone(), monitor)?))
         });
         let clients = clients.collect::<Result<_>>()?;
         let registry = ForkSafeOnce::new();
-        Ok(Self { shared: Arc::new(Shared { config, base, clients, registry }) })
+        Ok(Self { shared: Arc::new(Shared { config, base, clients, registry, monitor }) })
     }
 
     /// Creates a manager from a TOML configuration.
@@ -364,11 +367,45 @@ impl Manager {
         self.registry().list_usage()
     }
 
+    /// Subscribes to the events of all stores.
+    ///
+    /// # Errors
+    /// The errors of [`Client::events`].
+    pub fn events(&self) -> Result<Events> {
+        Ok(self.shared.monitor.get()?.events())
+    }
+
+    /// Returns the metrics of all stores together.
+    ///
+    /// # Errors
+    /// The errors of [`Client::metrics`].
+    pub fn metrics(&self) -> Result<Metrics> {
+        Ok(self.shared.monitor.get()?.metrics())
+    }
+
+    /// Returns the [`metrics`](Self::metrics) in the Prometheus text format.
+    ///
+    /// # Errors
+    /// The errors of [`Client::metrics`].
+    pub fn metrics_text(&self) -> Result<String> {
+        Ok(self.metrics()?.to_string())
+    }
+
+    /// Returns the statistics of all stores together.
+    ///
+    /// # Errors
+    /// The errors of [`Client::stats`].
+    pub fn stats(&self) -> Result<Stats> {
+        Ok(self.shared.monitor.get()?.stats())
+    }
+
     /// Closes the clients of all stores concurrently, and returns whether all of them finished
     /// within `timeout`. See [`Client::close`].
     pub async fn close(&self, timeout: Duration) -> bool {
         let closes = self.shared.clients.values().map(|client| client.close(timeout));
-        !join_all(closes).await.contains(&false)
+        let results = join_all(closes).await;
+        self.shared.monitor.close();
+        !results.contains(&false)
     }
 
     fn describe(&self, name: &str, kind: LockType) -> Result<(Lock, u32)> {

@@ -1,10 +1,37 @@
-//! The audit log of force releases and release requests.
+//! Events, metrics, statistics and spans of a client's locks, and the audit log.
+//!
+//! Each acquire call has a [`Call`], which turns into a [`Hold`] when the caller gets its lease. Both
+//! report to the client's [`Monitor`].
 
 mod audit;
+mod call;
+mod counters;
+mod events;
+mod exposition;
 #[cfg(feature = "native")]
 mod file;
+mod histogram;
+mod ledger;
+mod metrics;
+mod monitor;
+#[cfg(feature = "opentelemetry")]
+mod opentelemetry;
+mod options;
+mod stats;
+mod trace;
 
+#[cfg(feature = "opentelemetry")]
+pub use self::opentelemetry::OpenTelemetry;
 pub(crate) use audit::{Audit, AuditTarget};
 pub use audit::{AuditAction, AuditEvent, AuditOutcome, AuditSink};
+pub(crate) use call::{Call, Hold};
+pub use events::{Event, EventKind, Events};
 #[cfg(feature = "native")]
 pub use file::AuditFile;
+pub use histogram::Distribution;
+pub use metrics::{MetricFamily, MetricKind, Metrics, Series};
+pub(crate) use monitor::{LazyMonitor, Monitor};
+pub use options::MetricsOptions;
+pub use stats::{LockStats, Stats};
+pub(crate) use trace::Trace;
+pub use trace::{Span, SpanKind, TraceParent, Tracer};

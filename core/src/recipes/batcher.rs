@@ -194,7 +194,7 @@ async fn send(attempt: Attempt, mut callers: Vec<Caller>) {
     }
     let (specs, senders): (Vec<_>, Vec<_>) =
         callers.into_iter().map(|caller| (caller.spec, caller.sender)).unzip();
-    match attempt.try_acquire_each(&specs).await {
+    match attempt.try_acquire_each(specs).await {
         Ok(responses) => {
             for (sender, response) in senders.into_iter().zip(responses) {
                 // If the caller is gone, the lease is dropped, which releases it.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Backoff, timeout_at};
-use crate::sys::{BootTime, Env};
+use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, Name, OnUnavailable, Result, RetryPolicy};
 
 /// How long a call without a wait of its own, such as a latch's count-down, retries.
@@ -23,10 +23,22 @@ const UNRESPONSIVE_AFTER: Duration = Duration::from_millis(500);
 /// A first request that fails this quickly may have found a connection that was closed while idle.
 const STALE_CONNECTION_WINDOW: Duration = Duration::from_secs(1);
 
+/// This many consecutive failures are reported as an outage. One may be due to a stale connection.
+const OUTAGE_THRESHOLD: u32 = 2;
+
 /// What one client has observed of its store's availability.
 pub struct Availability {
     env: Env,
     state: Mutex<State>,
+    outages: Mutex<OutageReporter>,
+}
+
+/// Reports the start and end of outages. It has no effect on retries.
+#[derive(Default)]
+struct OutageReporter {
+    consecutive_failures: u32,
+    /// Is called with whether the store is up.
+    listener: Option<Box<dyn Fn(bool) + Send>>,
 }
 
 #[derive(Default)]
@@ -47,7 +59,23 @@ impl Availability {
     /// Creates the record for a store that has not been used yet.
     #[must_use]
     pub fn new(env: Env) -> Self {
-        Self { env, state: Mutex::default() }
+        Self { env, state: Mutex::default(), outages: Mutex::default() }
+    }
+
+    /// Calls `listener` with false when an outage begins, and with true when it ends. It must not block.
+    pub(crate) fn on_change(&self, listener: impl Fn(bool) + Send + 'static) {
+        lock(&self.outages).listener = Some(Box::new(listener));
+    }
+
+    /// Records for the [listener](Self::on_change) whether the store responded to a request.
+    pub(crate) fn report(&self, responded: bool) {
+        let mut outages = lock(&self.outages);
+        let before = outages.consecutive_failures;
+        let after = if responded { 0 } else { before.saturating_add(1) };
+        outages.consecutive_failures = after;
+        if (before < OUTAGE_THRESHOLD) != (after < OUTAGE_THRESHOLD) {
+            outages.listener.as_ref().inspect(|listener| listener(responded));
+        }
     }
 
     /// Runs `request` and records its outcome. A request that is dropped counts as unanswered.
@@ -57,6 +85,7 @@ impl Availability {
         match &response {
             Err(error) if error.kind() == ErrorKind::StoreUnavailable => {
                 self.record_unanswered(Some(error.to_string()));
+                self.report(false);
             }
             response => self.record_response(response.is_ok()),
         }
@@ -81,6 +110,9 @@ impl Availability {
                 return response;
             }
             if limit == deadline || last_response_at() <= since {
+                if limit < deadline {
+                    self.report(false);
+                }
                 return Err(Error::no_response());
             }
             since = last_response_at();
@@ -104,6 +136,7 @@ impl Availability {
 
     /// Records that the store responded, successfully or not.
     pub(crate) fn record_response(&self, success: bool) {
+        self.report(true);
         let mut state = self.state();
         state.reached |= success;
         state.unanswered = None;
@@ -131,6 +164,7 @@ impl Availability {
                 expired_in_outage(name).with_source(cause.clone())
             }
             Some(it) if now.since(it.first_sent) >= UNRESPONSIVE_AFTER => {
+                self.report(false);
                 expired_in_outage(name).with_source("the store did not respond")
             }
             _ => Error::new(ErrorKind::Timeout, message),

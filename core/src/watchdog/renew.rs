@@ -210,15 +210,18 @@ impl Watchdog {
             .iter()
             .map(|lease| (lease.ttl() / 3).min((lease.deadline().since(sent) / 2).max(MIN_DELAY)));
         let timeout = timeouts.fold(REQUEST_TIMEOUT, Duration::min);
+        let availability = leases[0].store().availability();
         let mut renewal = leases[0].store().renew(&requests);
         let responses = match timeout_at(&self.env, sent + timeout, &mut renewal).await {
             Some(Ok(responses)) => responses,
             Some(Err(error)) => {
+                availability.report(error.kind() != ErrorKind::StoreUnavailable);
                 let leases = requests.len();
                 self.env.log(move || tracing::warn!(%error, leases, "renewal failed; retrying"));
                 Vec::new()
             }
             None => {
+                availability.report(false);
                 self.on_responses(&leases, sent, &requests, &[]);
                 // On a slow network the retries are late too, so this response is still useful.
                 let last = leases.iter().map(|lease| lease.deadline()).max().unwrap_or_default();
@@ -228,6 +231,9 @@ impl Watchdog {
                 }
             }
         };
+        if !responses.is_empty() {
+            availability.report(true);
+        }
         self.on_responses(&leases, sent, &requests, &responses);
     }
 
@@ -247,6 +253,7 @@ impl Watchdog {
                 Some(RenewResponse::Renewed { granted_ttl }) => {
                     let ttl = request.ttl.min(granted_ttl.saturating_sub(request.lock_delay));
                     lease.renewed(lease_deadline(sent, ttl));
+                    lease.report_renewal(true);
                     if next_renewal.0 != request.ttl {
                         next_renewal = (request.ttl, self.next_renewal(sent, request.ttl));
                     }
@@ -255,6 +262,7 @@ impl Watchdog {
                 Some(RenewResponse::Lost(_)) => continue,
                 Some(RenewResponse::Failed) | None => {
                     lease.renewal_failed();
+                    lease.report_renewal(false);
                     let remaining = lease.deadline().since(now);
                     now + (lease.ttl() / 12).min((remaining / 4).max(MIN_DELAY))
                 }

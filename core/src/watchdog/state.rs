@@ -6,11 +6,12 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering, fence};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use crate::observability::Monitor;
 use crate::options::HANDOFF_TTL;
 use crate::store::{Grant, LeaseRef, LockMode, Store};
 use crate::sys::{BootTime, Env};
@@ -88,6 +89,8 @@ pub(crate) struct LeaseState {
     listeners: Mutex<Vec<Listener>>,
     /// Whether any listener was ever tied to a handle.
     has_handle_listeners: AtomicBool,
+    /// Counts the renewals, once a caller has the lease.
+    monitor: OnceLock<Arc<Monitor>>,
 }
 
 impl LeaseState {
@@ -132,6 +135,7 @@ impl LeaseState {
             watched: AtomicBool::new(false),
             listeners: Mutex::default(),
             has_handle_listeners: AtomicBool::new(false),
+            monitor: OnceLock::new(),
         }
     }
 
@@ -430,6 +434,18 @@ impl LeaseState {
         self.deadline.fetch_max(until.as_nanos(), Ordering::AcqRel);
         // Another thread may have marked the lease as lost since the check above.
         self.state.load(Ordering::Acquire) == HELD
+    }
+
+    pub(crate) fn set_monitor(&self, monitor: &Arc<Monitor>) {
+        self.monitor.get_or_init(|| Arc::clone(monitor));
+    }
+
+    /// Reports a renewal to the client's metrics and events, unless the lease has been released.
+    pub(crate) fn report_renewal(&self, succeeded: bool) {
+        let is_released = self.state.load(Ordering::Acquire) == RELEASED;
+        if let Some(monitor) = self.monitor.get().filter(|_| !is_released) {
+            monitor.renewal(&self.lease_ref.name, self.fencing_token(), succeeded);
+        }
     }
 
     /// Records a failed renewal, after which the lease's state in the store is unknown.

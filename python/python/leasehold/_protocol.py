@@ -56,10 +56,18 @@ class ClientSpec(TypedDict):
     audit_events: NotRequired[bool | None]
     audit_file: NotRequired[str | None]
     deadlock_search_depth: NotRequired[int | None]
+    metrics: NotRequired[MetricsSpec | None]
     retry: NotRequired[RetrySpec | None]
 
 
 ConfigFormat: TypeAlias = Literal["toml"] | Literal["file"] | Literal["json"]
+
+
+class LabelSpec(TypedDict):
+    """A label for every series."""
+
+    name: str
+    value: str
 
 
 class LockSpec(TypedDict):
@@ -84,6 +92,15 @@ class LockSpec(TypedDict):
 
 
 LockType: TypeAlias = Literal["exclusive"] | Literal["rwlock"] | Literal["semaphore"]
+
+
+class MetricsSpec(TypedDict):
+    """The options of metrics. A field that is absent has its default."""
+
+    enabled: NotRequired[bool | None]
+    groups: NotRequired[tuple[str, ...] | None]
+    labels: NotRequired[tuple[LabelSpec, ...] | None]
+    report_interval: NotRequired[str | None]
 
 
 class ReleaseRequestSpec(TypedDict):
@@ -219,6 +236,11 @@ def get_leader(*, name: str) -> Request[records.Leader | None]:
 def leader_changes(*, name: str) -> Topic[records.Leader | None]:
     """An election's current leader, and then each change. It never ends."""
     return Topic("LeaderChanges", {"name": name}, lambda v: None if v is None else _leader(v))
+
+
+def lock_events() -> Topic[records.LockEvent]:
+    """The events of a client or a manager from now on, until it is closed."""
+    return Topic("LockEvents", {}, lambda v: _lock_event(v))
 
 
 def fencing_table_sql(*, dialect: str, name: str, param_style: str) -> Request[records.TableSql]:
@@ -388,6 +410,21 @@ def list_usage() -> Request[tuple[records.LockUsage, ...]]:
     return Request("ListUsage", {}, lambda v: tuple(_lock_usage(x) for x in v))
 
 
+def metrics_text() -> Request[str]:
+    """Returns the metrics in the Prometheus text format."""
+    return Request("MetricsText", {}, lambda v: v)
+
+
+def collect_metrics() -> Request[tuple[records.MetricFamily, ...]]:
+    """Returns the metrics, for a language's own metrics library."""
+    return Request("CollectMetrics", {}, lambda v: tuple(_metric_family(x) for x in v))
+
+
+def get_stats() -> Request[records.Stats]:
+    """Returns the statistics."""
+    return Request("GetStats", {}, lambda v: _stats(v))
+
+
 def acquire_all(*, locks: Sequence[LockSpec], try_only: bool | None = None, wait: str | None = None) -> Acquisition:
     """Acquires all locks or none. Their own waits are ignored."""
     return Acquisition("AcquireAll", {"locks": locks, "try_only": try_only, "wait": wait})
@@ -417,6 +454,21 @@ def release_requests() -> Topic[records.ReleaseRequest]:
     """The release requests for a single lease, until it ends. Each request goes to one subscription, so
     a lease's listeners should share one."""
     return Topic("ReleaseRequests", {}, lambda v: _release_request(v))
+
+
+def open_tracer() -> Spec:
+    """Creates a tracer."""
+    return Spec("OpenTracer", {})
+
+
+def open_trace_parent(*, traceparent: str) -> Spec:
+    """Opens the caller's current span, from a tracer."""
+    return Spec("OpenTraceParent", {"traceparent": traceparent})
+
+
+def spans() -> Topic[records.FinishedSpan]:
+    """The spans of a tracer. It never ends."""
+    return Topic("Spans", {}, lambda v: _finished_span(v))
 
 
 def open_test_store() -> Spec:
@@ -468,6 +520,10 @@ def _deadlock_stats(v: Any) -> records.DeadlockStats:
     return records.DeadlockStats(v["checks"], v["cycles_found"], v["victims"], v["max_cycle_len"], v["max_chain_len"], v["max_blocked_waiters"], v["truncated_checks"])
 
 
+def _distribution(v: Any) -> records.Distribution:
+    return records.Distribution(v["count"], v["total"], v["p50"], v["p95"], v["p99"], v["max"])
+
+
 def _each_result(v: Any) -> records.EachResult:
     return records.EachResult(v["part"], None if v["error"] is None else from_failure(v["error"]))
 
@@ -478,6 +534,10 @@ def _fencing_constants(v: Any) -> records.FencingConstants:
 
 def _fencing_header(v: Any) -> records.FencingHeader:
     return records.FencingHeader(v["lock"], v["fencing_token"])
+
+
+def _finished_span(v: Any) -> records.FinishedSpan:
+    return records.FinishedSpan(v["name"], v["parent"], v["blocker"], v["start_us"], v["end_us"], v["lock"], v["outcome"], v["fencing_token"], v["error"])
 
 
 def _holder_info(v: Any) -> records.HolderInfo:
@@ -492,12 +552,24 @@ def _lease_details(v: Any) -> records.LeaseDetails:
     return records.LeaseDetails(_lock_mode(v["mode"]), v["epoch"], v["owner"], v["degraded"])
 
 
+def _lock_event(v: Any) -> records.LockEvent:
+    return records.LockEvent(_lock_event_kind(v["kind"]), v["at"], v["lock"], v["fencing_token"], v["duration"], None if v["lost_reason"] is None else _lost_reason(v["lost_reason"]), v["detail"], v["dropped"])
+
+
+def _lock_event_kind(v: Any) -> records.LockEventKind:
+    return records.LockEventKind(v)
+
+
 def _lock_info(v: Any) -> records.LockInfo:
     return records.LockInfo(v["name"], tuple(_holder_info(x) for x in v["holders"]), v["holder_count"], tuple(_waiter_info(x) for x in v["waiters"]), v["waiter_count"])
 
 
 def _lock_mode(v: Any) -> records.LockMode:
     return records.LockMode(v)
+
+
+def _lock_stats(v: Any) -> records.LockStats:
+    return records.LockStats(v["name"], v["calls"], v["acquires"], v["busy"], v["timeouts"], v["deadlocks"], v["failures"], v["losses"], v["held"], v["waiting"], _distribution(v["acquire_time"]), _distribution(v["wait_time"]), _distribution(v["hold_time"]))
 
 
 def _lock_usage(v: Any) -> records.LockUsage:
@@ -516,6 +588,18 @@ def _lost_reason(v: Any) -> records.LostReason:
     return records.LostReason(v)
 
 
+def _metric_family(v: Any) -> records.MetricFamily:
+    return records.MetricFamily(v["name"], v["help"], _metric_kind(v["kind"]), tuple(x for x in v["bounds"]), tuple(_metric_series(x) for x in v["series"]))
+
+
+def _metric_kind(v: Any) -> records.MetricKind:
+    return records.MetricKind(v)
+
+
+def _metric_series(v: Any) -> records.MetricSeries:
+    return records.MetricSeries(tuple(x for x in v["label_names"]), tuple(x for x in v["label_values"]), v["value"], tuple(x for x in v["buckets"]))
+
+
 def _release_request(v: Any) -> records.ReleaseRequest:
     return records.ReleaseRequest(_client_info(v["requester"]), v["reason"], v["grace_period"])
 
@@ -530,6 +614,10 @@ def _request_release_result(v: Any) -> records.RequestReleaseResult:
 
 def _request_release_status(v: Any) -> records.RequestReleaseStatus:
     return records.RequestReleaseStatus(v)
+
+
+def _stats(v: Any) -> records.Stats:
+    return records.Stats(_lock_stats(v["total"]), tuple(_lock_stats(x) for x in v["locks"]))
 
 
 def _store_health(v: Any) -> records.StoreHealth:

@@ -111,6 +111,24 @@ class DeadlockStats:
 
 
 @dataclass(frozen=True, slots=True)
+class Distribution:
+    """A summary of durations. All are zero if there are none. Percentiles are estimates."""
+
+    #: The number of durations.
+    count: int
+    #: Their sum.
+    total: float
+    #: The median.
+    p50: float
+    #: The 95th percentile.
+    p95: float
+    #: The 99th percentile.
+    p99: float
+    #: The longest.
+    max: float
+
+
+@dataclass(frozen=True, slots=True)
 class EachResult:
     """The result for one lock. If it has neither field, the lock is busy."""
 
@@ -138,6 +156,24 @@ class FencingHeader:
     lock: str
     #: The lease's fencing token.
     fencing_token: int
+
+
+@dataclass(frozen=True, slots=True)
+class FinishedSpan:
+    """A span that has ended."""
+
+    name: str
+    #: The W3C `traceparent` of the caller's span.
+    parent: str
+    #: The `traceparent` of the holder that the call waited for.
+    blocker: str | None
+    #: In microseconds since the Unix epoch, because JavaScript's dates have only milliseconds.
+    start_us: int
+    end_us: int
+    lock: str
+    outcome: str
+    fencing_token: int | None
+    error: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,6 +220,53 @@ class LeaseDetails:
 
 
 @dataclass(frozen=True, slots=True)
+class LockEvent:
+    """Something that happened to one of a client's locks, or to its store."""
+
+    #: What happened.
+    kind: LockEventKind
+    #: When it happened.
+    at: float
+    #: The lock's name, unless the event is about the store.
+    lock: str | None
+    #: The fencing token of the lease, if there is one.
+    fencing_token: int | None
+    #: How long the acquire call took or, after a release or loss, how long the lease was held.
+    duration: float | None
+    #: The reason of a loss.
+    lost_reason: LostReason | None
+    #: The error message of a timeout or deadlock, the reason that was given for a force release, or
+    #: the URL of the store that is down or up, without credentials.
+    detail: str | None
+    #: The number of events that this subscriber missed just before this one, because it was slow.
+    dropped: int
+
+
+class LockEventKind(StrEnum):
+    """What happened to a lock or a store."""
+
+    #: A caller got a lease.
+    ACQUIRED = "acquired"
+    #: A holder released or detached its lease. A loss follows if the store then reports that the
+    #: lease had already ended.
+    RELEASED = "released"
+    #: A wait expired. A call that does not wait has no such event.
+    TIMED_OUT = "timed_out"
+    #: A lease ended before its release.
+    LOST = "lost"
+    #: A renewal failed or got no response. It is retried until the lease's deadline.
+    RENEWAL_FAILED = "renewal_failed"
+    #: An acquire failed as the victim of a deadlock.
+    DEADLOCK = "deadlock"
+    #: This client force-released a lease. Its holder's client reports a loss.
+    FORCE_RELEASED = "force_released"
+    #: Two consecutive requests found the store unavailable.
+    STORE_DOWN = "store_down"
+    #: The store responds again.
+    STORE_UP = "store_up"
+
+
+@dataclass(frozen=True, slots=True)
 class LockInfo:
     """A snapshot of one lock's holders and waiters."""
 
@@ -208,6 +291,38 @@ class LockMode(StrEnum):
     SHARED = "shared"
     #: As permits of a semaphore.
     PERMITS = "permits"
+
+
+@dataclass(frozen=True, slots=True)
+class LockStats:
+    """What a client has done with a lock, or with all of its locks, in this process."""
+
+    #: The lock's name. It is empty for the total.
+    name: str
+    #: The number of acquire calls that have ended, whatever their outcome.
+    calls: int
+    #: The number of calls that returned a lease.
+    acquires: int
+    #: The number of calls that found the lock busy and did not wait.
+    busy: int
+    #: The number of calls whose wait expired.
+    timeouts: int
+    #: The number of calls that failed as deadlock victims.
+    deadlocks: int
+    #: The number of calls that failed for another reason, except for a cancellation.
+    failures: int
+    #: The number of leases that ended before their release.
+    losses: int
+    #: The number of leases that are held now.
+    held: int
+    #: The number of acquire calls in progress.
+    waiting: int
+    #: The durations of the calls that returned a lease.
+    acquire_time: Distribution
+    #: The durations of the calls that waited for another holder, whatever their outcome.
+    wait_time: Distribution
+    #: How long the leases that have ended were held.
+    hold_time: Distribution
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,6 +387,42 @@ class LostReason(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class MetricFamily:
+    """One metric, with all of its series."""
+
+    #: The Prometheus name, without a counter's `_total`.
+    name: str
+    help: str
+    kind: MetricKind
+    #: The upper bounds of a histogram's buckets. One more bucket has no bound.
+    bounds: tuple[float, ...]
+    series: tuple[MetricSeries, ...]
+
+
+class MetricKind(StrEnum):
+    """The type of a metric."""
+
+    #: A count that only increases.
+    COUNTER = "counter"
+    #: A current value.
+    GAUGE = "gauge"
+    #: A distribution of durations, in seconds.
+    HISTOGRAM = "histogram"
+
+
+@dataclass(frozen=True, slots=True)
+class MetricSeries:
+    """The value of a metric for one combination of labels."""
+
+    label_names: tuple[str, ...]
+    label_values: tuple[str, ...]
+    #: The value, or the sum of a histogram.
+    value: float
+    #: The count in each bucket of a histogram. They are not cumulative.
+    buckets: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class ReleaseRequest:
     """A request to release a lease, as its holder receives it."""
 
@@ -321,6 +472,17 @@ class RequestReleaseStatus(StrEnum):
     STILL_HELD = "still_held"
     #: The holder did not release the lock in time, so a manager's `revoke` force-released it.
     FORCE_RELEASED = "force_released"
+
+
+@dataclass(frozen=True, slots=True)
+class Stats:
+    """A snapshot of a client's statistics."""
+
+    #: The statistics of all locks together.
+    total: LockStats
+    #: Up to 512 locks, ordered by their number of calls, hottest first. If more names are used, those
+    #: with the fewest recent calls are forgotten.
+    locks: tuple[LockStats, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -69,6 +69,7 @@ impl<'r> Fixture<'r> {
             since_us: 1,
             note: format!("attempt {}", self.attempts),
             deadlock_priority: self.attempts.is_multiple_of(2).then_some(-3),
+            traceparent: None,
         };
         AcquireRequest {
             name: parse_name(name),

@@ -8,6 +8,7 @@ use leasehold::{AuditSink, Client, ErrorKind, Result};
 use macro_rules_attribute::apply;
 
 use super::audit::AuditBuffer;
+use super::metrics::MetricsSpec;
 use crate::Handle;
 use crate::message::{Request, Spec, Visitor, input, record};
 use crate::subscription::EventBuffer;
@@ -35,6 +36,7 @@ pub(super) struct ClientSpec {
     /// Buffers audit events for the topic `AuditEvents`.
     audit_events: Option<bool>,
     retry: Option<RetrySpec>,
+    metrics: Option<MetricsSpec>,
 }
 
 /// A retry policy. A field that is absent has its default.
@@ -65,6 +67,9 @@ impl ClientSpec {
         options.deadlock_search_depth = self.deadlock_search_depth;
         if let Some(retry) = &self.retry {
             options.retry = retry.parse()?.policy(&options.retry);
+        }
+        if let Some(metrics) = self.metrics {
+            options.metrics = metrics.parse()?;
         }
         options.redis_transport = parent.find::<Arc<dyn TransportFactory>>().cloned();
         if let Some(path) = self.audit_file {

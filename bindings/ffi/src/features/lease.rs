@@ -52,9 +52,8 @@ impl From<leasehold::ReleaseStatus> for ReleaseStatus {
 }
 
 /// Why a lease ended before its release.
-#[allow(dead_code, reason = "the type of `LeaseHandle::lost_reason` in the stubs")]
 #[apply(record)]
-enum LostReason {
+pub(super) enum LostReason {
     /// It was not renewed in time, because the process was paused or the lease is non-renewing.
     Expired,
     /// It was force-released.
@@ -73,6 +72,25 @@ enum LostReason {
     Shutdown,
     /// It was degraded, and the store is available again.
     StoreRecovered,
+}
+
+impl LostReason {
+    /// Returns `None` for a reason that is missing here.
+    pub(super) fn of(reason: leasehold::LostReason) -> Option<Self> {
+        use leasehold::LostReason as Core;
+        Some(match reason {
+            Core::Expired => Self::Expired,
+            Core::Revoked => Self::Revoked,
+            Core::Superseded => Self::Superseded,
+            Core::StoreUnreachable => Self::StoreUnreachable,
+            Core::SessionExpired => Self::SessionExpired,
+            Core::MaxHold => Self::MaxHold,
+            Core::Forked => Self::Forked,
+            Core::Shutdown => Self::Shutdown,
+            Core::StoreRecovered => Self::StoreRecovered,
+            _ => return None,
+        })
+    }
 }
 
 /// The properties of a single lease that have no getter.

@@ -3,6 +3,7 @@
 use leasehold::{Client, Error, Lock, LockOptions, Owner, Result, RwLock, Semaphore, WaitTimeout};
 use macro_rules_attribute::apply;
 
+use super::spans::traced;
 use crate::message::{Acquisition, Request, Visitor, input};
 use crate::values::{DurationText, optional};
 use crate::{Handle, LeaseHandle};
@@ -52,7 +53,7 @@ impl LockSpec {
             },
         };
         let options = self.options(lock.get_options())?;
-        Ok(lock.options(options))
+        Ok(traced(lock.options(options), handle))
     }
 
     pub(super) fn options(&self, base: &LockOptions) -> Result<LockOptions> {

@@ -21,14 +21,17 @@ mod client;
 mod count_down_latch;
 mod double_barrier;
 mod election;
+mod events;
 mod fencing;
 mod inspect;
 mod lease;
 mod lock;
 mod logs;
 mod manager;
+mod metrics;
 mod multi_lock;
 mod release_request;
+mod spans;
 mod testing;
 
 features!(
@@ -38,13 +41,16 @@ features!(
     count_down_latch,
     double_barrier,
     election,
+    events,
     fencing,
     inspect,
     lease,
     lock,
     logs,
     manager,
+    metrics,
     multi_lock,
     release_request,
+    spans,
     testing
 );

@@ -11,9 +11,10 @@ struct ClientSpec: Argument {
     /// Appends audit events to this file.
     var auditFile: String?
     var deadlockSearchDepth: Int?
+    var metrics: MetricsSpec?
     var retry: RetrySpec?
 
-    var json: String { object(["language": language.json, "audit_events": auditEvents?.json, "audit_file": auditFile?.json, "deadlock_search_depth": deadlockSearchDepth?.json, "retry": retry?.json]) }
+    var json: String { object(["language": language.json, "audit_events": auditEvents?.json, "audit_file": auditFile?.json, "deadlock_search_depth": deadlockSearchDepth?.json, "metrics": metrics?.json, "retry": retry?.json]) }
 }
 
 /// The form of a configuration.
@@ -24,6 +25,14 @@ enum ConfigFormat: String, Argument {
     case file = "file"
     /// JSON text.
     case json = "json"
+}
+
+/// A label for every series.
+struct LabelSpec: Argument {
+    var name: String
+    var value: String
+
+    var json: String { object(["name": name.json, "value": value.json]) }
 }
 
 /// A lock and its options. An option that is absent comes from the client or the manager.
@@ -60,6 +69,16 @@ enum LockType: String, Argument {
     case rwlock = "rwlock"
     /// A semaphore.
     case semaphore = "semaphore"
+}
+
+/// The options of metrics. A field that is absent has its default.
+struct MetricsSpec: Argument {
+    var enabled: Bool?
+    var groups: [String]?
+    var labels: [LabelSpec]?
+    var reportInterval: String?
+
+    var json: String { object(["enabled": enabled?.json, "groups": groups?.json, "labels": labels?.json, "report_interval": reportInterval?.json]) }
 }
 
 /// The lock and the options of a release request.
@@ -199,6 +218,11 @@ enum Messages {
     /// An election's current leader, and then each change. It never ends.
     static func leaderChanges(name: String) -> Topic<Leader?> {
         Topic(name: "LeaderChanges", json: object(["name": name.json]))
+    }
+
+    /// The events of a client or a manager from now on, until it is closed.
+    static func lockEvents() -> Topic<LockEvent> {
+        Topic(name: "LockEvents", json: object([:]))
     }
 
     /// Returns the statements for a table.
@@ -368,6 +392,21 @@ enum Messages {
         Request(name: "ListUsage", json: object([:]))
     }
 
+    /// Returns the metrics in the Prometheus text format.
+    static func metricsText() -> Request<String> {
+        Request(name: "MetricsText", json: object([:]))
+    }
+
+    /// Returns the metrics, for a language's own metrics library.
+    static func collectMetrics() -> Request<[MetricFamily]> {
+        Request(name: "CollectMetrics", json: object([:]))
+    }
+
+    /// Returns the statistics.
+    static func getStats() -> Request<Stats> {
+        Request(name: "GetStats", json: object([:]))
+    }
+
     /// Acquires all locks or none. Their own waits are ignored.
     static func acquireAll(locks: [LockSpec], tryOnly: Bool? = nil, wait: String? = nil) -> Acquisition {
         Acquisition(name: "AcquireAll", json: object(["locks": locks.json, "try_only": tryOnly?.json, "wait": wait?.json]))
@@ -397,6 +436,21 @@ enum Messages {
     /// a lease's listeners should share one.
     static func releaseRequests() -> Topic<ReleaseRequest> {
         Topic(name: "ReleaseRequests", json: object([:]))
+    }
+
+    /// Creates a tracer.
+    static func openTracer() -> Spec {
+        Spec(name: "OpenTracer", json: object([:]))
+    }
+
+    /// Opens the caller's current span, from a tracer.
+    static func openTraceParent(traceparent: String) -> Spec {
+        Spec(name: "OpenTraceParent", json: object(["traceparent": traceparent.json]))
+    }
+
+    /// The spans of a tracer. It never ends.
+    static func spans() -> Topic<FinishedSpan> {
+        Topic(name: "Spans", json: object([:]))
     }
 
     /// Creates an empty test store.
@@ -478,6 +532,18 @@ extension DeadlockStats: Response {
     }
 }
 
+extension Distribution: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        count = try fields.decode("count")
+        total = try fields.decode("total")
+        p50 = try fields.decode("p50")
+        p95 = try fields.decode("p95")
+        p99 = try fields.decode("p99")
+        max = try fields.decode("max")
+    }
+}
+
 extension EachResult: Response {
     init(response: any Decoder) throws {
         let fields = try Fields(response)
@@ -501,6 +567,21 @@ extension FencingHeader: Response {
         let fields = try Fields(response)
         lock = try fields.decode("lock")
         fencingToken = try fields.decode("fencing_token")
+    }
+}
+
+extension FinishedSpan: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        name = try fields.decode("name")
+        parent = try fields.decode("parent")
+        blocker = try fields.decode("blocker")
+        startUs = try fields.decode("start_us")
+        endUs = try fields.decode("end_us")
+        lock = try fields.decode("lock")
+        outcome = try fields.decode("outcome")
+        fencingToken = try fields.decode("fencing_token")
+        error = try fields.decode("error")
     }
 }
 
@@ -535,6 +616,22 @@ extension LeaseDetails: Response {
     }
 }
 
+extension LockEvent: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        kind = try fields.decode("kind")
+        at = try fields.decode("at")
+        lock = try fields.decode("lock")
+        fencingToken = try fields.decode("fencing_token")
+        duration = try fields.decode("duration")
+        lostReason = try fields.decode("lost_reason")
+        detail = try fields.decode("detail")
+        dropped = try fields.decode("dropped")
+    }
+}
+
+extension LockEventKind: Response {}
+
 extension LockInfo: Response {
     init(response: any Decoder) throws {
         let fields = try Fields(response)
@@ -547,6 +644,25 @@ extension LockInfo: Response {
 }
 
 extension LockMode: Response {}
+
+extension LockStats: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        name = try fields.decode("name")
+        calls = try fields.decode("calls")
+        acquires = try fields.decode("acquires")
+        busy = try fields.decode("busy")
+        timeouts = try fields.decode("timeouts")
+        deadlocks = try fields.decode("deadlocks")
+        failures = try fields.decode("failures")
+        losses = try fields.decode("losses")
+        held = try fields.decode("held")
+        waiting = try fields.decode("waiting")
+        acquireTime = try fields.decode("acquire_time")
+        waitTime = try fields.decode("wait_time")
+        holdTime = try fields.decode("hold_time")
+    }
+}
 
 extension LockUsage: Response {
     init(response: any Decoder) throws {
@@ -571,6 +687,29 @@ extension LogLevel: Response {}
 
 extension LostReason: Response {}
 
+extension MetricFamily: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        name = try fields.decode("name")
+        help = try fields.decode("help")
+        kind = try fields.decode("kind")
+        bounds = try fields.decode("bounds")
+        series = try fields.decode("series")
+    }
+}
+
+extension MetricKind: Response {}
+
+extension MetricSeries: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        labelNames = try fields.decode("label_names")
+        labelValues = try fields.decode("label_values")
+        value = try fields.decode("value")
+        buckets = try fields.decode("buckets")
+    }
+}
+
 extension ReleaseRequest: Response {
     init(response: any Decoder) throws {
         let fields = try Fields(response)
@@ -593,6 +732,14 @@ extension RequestReleaseResult: Response {
 }
 
 extension RequestReleaseStatus: Response {}
+
+extension Stats: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        total = try fields.decode("total")
+        locks = try fields.decode("locks")
+    }
+}
 
 extension StoreHealth: Response {
     init(response: any Decoder) throws {

@@ -91,6 +91,22 @@ public struct DeadlockStats: Sendable, Hashable {
     public let truncatedChecks: Int
 }
 
+/// A summary of durations. All are zero if there are none. Percentiles are estimates.
+public struct Distribution: Sendable, Hashable {
+    /// The number of durations.
+    public let count: Int
+    /// Their sum.
+    public let total: Duration
+    /// The median.
+    public let p50: Duration
+    /// The 95th percentile.
+    public let p95: Duration
+    /// The 99th percentile.
+    public let p99: Duration
+    /// The longest.
+    public let max: Duration
+}
+
 /// The result for one lock. If it has neither field, the lock is busy.
 struct EachResult: Sendable, Hashable {
     /// The index of the lease's part.
@@ -113,6 +129,22 @@ public struct FencingHeader: Sendable, Hashable {
     public let lock: String
     /// The lease's fencing token.
     public let fencingToken: Int
+}
+
+/// A span that has ended.
+struct FinishedSpan: Sendable, Hashable {
+    let name: String
+    /// The W3C `traceparent` of the caller's span.
+    let parent: String
+    /// The `traceparent` of the holder that the call waited for.
+    let blocker: String?
+    /// In microseconds since the Unix epoch, because JavaScript's dates have only milliseconds.
+    let startUs: Int
+    let endUs: Int
+    let lock: String
+    let outcome: String
+    let fencingToken: Int?
+    let error: String?
 }
 
 /// A snapshot of one holder of a lock.
@@ -152,6 +184,50 @@ struct LeaseDetails: Sendable, Hashable {
     let degraded: Bool
 }
 
+/// Something that happened to one of a client's locks, or to its store.
+public struct LockEvent: Sendable, Hashable {
+    /// What happened.
+    public let kind: LockEventKind
+    /// When it happened.
+    public let at: Date
+    /// The lock's name, unless the event is about the store.
+    public let lock: String?
+    /// The fencing token of the lease, if there is one.
+    public let fencingToken: Int?
+    /// How long the acquire call took or, after a release or loss, how long the lease was held.
+    public let duration: Duration?
+    /// The reason of a loss.
+    public let lostReason: LostReason?
+    /// The error message of a timeout or deadlock, the reason that was given for a force release, or
+    /// the URL of the store that is down or up, without credentials.
+    public let detail: String?
+    /// The number of events that this subscriber missed just before this one, because it was slow.
+    public let dropped: Int
+}
+
+/// What happened to a lock or a store.
+public enum LockEventKind: String, Sendable, CaseIterable {
+    /// A caller got a lease.
+    case acquired = "acquired"
+    /// A holder released or detached its lease. A loss follows if the store then reports that the
+    /// lease had already ended.
+    case released = "released"
+    /// A wait expired. A call that does not wait has no such event.
+    case timedOut = "timed_out"
+    /// A lease ended before its release.
+    case lost = "lost"
+    /// A renewal failed or got no response. It is retried until the lease's deadline.
+    case renewalFailed = "renewal_failed"
+    /// An acquire failed as the victim of a deadlock.
+    case deadlock = "deadlock"
+    /// This client force-released a lease. Its holder's client reports a loss.
+    case forceReleased = "force_released"
+    /// Two consecutive requests found the store unavailable.
+    case storeDown = "store_down"
+    /// The store responds again.
+    case storeUp = "store_up"
+}
+
 /// A snapshot of one lock's holders and waiters.
 public struct LockInfo: Sendable, Hashable {
     /// The lock's name.
@@ -174,6 +250,36 @@ public enum LockMode: String, Sendable, CaseIterable {
     case shared = "shared"
     /// As permits of a semaphore.
     case permits = "permits"
+}
+
+/// What a client has done with a lock, or with all of its locks, in this process.
+public struct LockStats: Sendable, Hashable {
+    /// The lock's name. It is empty for the total.
+    public let name: String
+    /// The number of acquire calls that have ended, whatever their outcome.
+    public let calls: Int
+    /// The number of calls that returned a lease.
+    public let acquires: Int
+    /// The number of calls that found the lock busy and did not wait.
+    public let busy: Int
+    /// The number of calls whose wait expired.
+    public let timeouts: Int
+    /// The number of calls that failed as deadlock victims.
+    public let deadlocks: Int
+    /// The number of calls that failed for another reason, except for a cancellation.
+    public let failures: Int
+    /// The number of leases that ended before their release.
+    public let losses: Int
+    /// The number of leases that are held now.
+    public let held: Int
+    /// The number of acquire calls in progress.
+    public let waiting: Int
+    /// The durations of the calls that returned a lease.
+    public let acquireTime: Distribution
+    /// The durations of the calls that waited for another holder, whatever their outcome.
+    public let waitTime: Distribution
+    /// How long the leases that have ended were held.
+    public let holdTime: Distribution
 }
 
 /// This process's use of one lock through a manager.
@@ -231,6 +337,37 @@ public enum LostReason: String, Sendable, CaseIterable {
     case storeRecovered = "store_recovered"
 }
 
+/// One metric, with all of its series.
+struct MetricFamily: Sendable, Hashable {
+    /// The Prometheus name, without a counter's `_total`.
+    let name: String
+    let help: String
+    let kind: MetricKind
+    /// The upper bounds of a histogram's buckets. One more bucket has no bound.
+    let bounds: [Double]
+    let series: [MetricSeries]
+}
+
+/// The type of a metric.
+enum MetricKind: String, Sendable, CaseIterable {
+    /// A count that only increases.
+    case counter = "counter"
+    /// A current value.
+    case gauge = "gauge"
+    /// A distribution of durations, in seconds.
+    case histogram = "histogram"
+}
+
+/// The value of a metric for one combination of labels.
+struct MetricSeries: Sendable, Hashable {
+    let labelNames: [String]
+    let labelValues: [String]
+    /// The value, or the sum of a histogram.
+    let value: Double
+    /// The count in each bucket of a histogram. They are not cumulative.
+    let buckets: [Int]
+}
+
 /// A request to release a lease, as its holder receives it.
 public struct ReleaseRequest: Sendable, Hashable {
     /// The process that made the request.
@@ -275,6 +412,15 @@ public enum RequestReleaseStatus: String, Sendable, CaseIterable {
     case stillHeld = "still_held"
     /// The holder did not release the lock in time, so a manager's `revoke` force-released it.
     case forceReleased = "force_released"
+}
+
+/// A snapshot of a client's statistics.
+public struct Stats: Sendable, Hashable {
+    /// The statistics of all locks together.
+    public let total: LockStats
+    /// Up to 512 locks, ordered by their number of calls, hottest first. If more names are used, those
+    /// with the fewest recent calls are forgotten.
+    public let locks: [LockStats]
 }
 
 /// The result of one store's health check.

@@ -24,6 +24,7 @@ pub(super) async fn inspect_shows_holders_and_waiters(fixture: &Fixture) {
         TTL / 2 < holder.remaining_ttl && holder.remaining_ttl < holder.store_ttl,
         "{holder:?}"
     );
+    assert_eq!(holder.client_info.traceparent, request.client_info.traceparent);
     assert_eq!((waiters[0].mode, &*waiters[0].client_info.note), (Shared, "wants x"));
 }
 

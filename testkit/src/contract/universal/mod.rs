@@ -117,6 +117,7 @@ impl Fixture {
             owner: None,
             client_info: Arc::new(ClientInfo {
                 note: format!("wants {lock}"),
+                traceparent: Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into()),
                 ..ClientInfo::default()
             }),
         }

@@ -35,9 +35,10 @@ internal data class ClientSpec(
     /** Appends audit events to this file. */
     val auditFile: String? = null,
     val deadlockSearchDepth: Int? = null,
+    val metrics: MetricsSpec? = null,
     val retry: RetrySpec? = null,
 ) {
-    fun toJson(): JsonElement = fields("language" to JsonPrimitive(language), "audit_events" to auditEvents?.let { JsonPrimitive(it) }, "audit_file" to auditFile?.let { JsonPrimitive(it) }, "deadlock_search_depth" to deadlockSearchDepth?.let { JsonPrimitive(it) }, "retry" to retry?.let { it.toJson() })
+    fun toJson(): JsonElement = fields("language" to JsonPrimitive(language), "audit_events" to auditEvents?.let { JsonPrimitive(it) }, "audit_file" to auditFile?.let { JsonPrimitive(it) }, "deadlock_search_depth" to deadlockSearchDepth?.let { JsonPrimitive(it) }, "metrics" to metrics?.let { it.toJson() }, "retry" to retry?.let { it.toJson() })
 }
 
 /** The form of a configuration. */
@@ -45,6 +46,14 @@ internal enum class ConfigFormat {
     TOML, FILE, JSON;
 
     fun toJson(): JsonElement = JsonPrimitive(name.lowercase())
+}
+
+/** A label for every series. */
+internal data class LabelSpec(
+    val name: String,
+    val value: String,
+) {
+    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "value" to JsonPrimitive(value))
 }
 
 /** A lock and its options. An option that is absent comes from the client or the manager. */
@@ -78,6 +87,16 @@ internal enum class LockType {
     EXCLUSIVE, RWLOCK, SEMAPHORE;
 
     fun toJson(): JsonElement = JsonPrimitive(name.lowercase())
+}
+
+/** The options of metrics. A field that is absent has its default. */
+internal data class MetricsSpec(
+    val enabled: Boolean? = null,
+    val groups: List<String>? = null,
+    val labels: List<LabelSpec>? = null,
+    val reportInterval: String? = null,
+) {
+    fun toJson(): JsonElement = fields("enabled" to enabled?.let { JsonPrimitive(it) }, "groups" to groups?.let { JsonArray(it.map { JsonPrimitive(it) }) }, "labels" to labels?.let { JsonArray(it.map { it.toJson() }) }, "report_interval" to reportInterval?.let { JsonPrimitive(it) })
 }
 
 /** The lock and the options of a release request. */
@@ -199,6 +218,10 @@ internal object Protocol {
     /** An election's current leader, and then each change. It never ends. */
     fun leaderChanges(name: String): Topic<Leader?> =
         Topic("LeaderChanges", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toLeader(v) }
+
+    /** The events of a client or a manager from now on, until it is closed. */
+    fun lockEvents(): Topic<LockEvent> =
+        Topic("LockEvents", fields().toString()) { v -> toLockEvent(v) }
 
     /** Returns the statements for a table. */
     fun fencingTableSql(dialect: String, name: String, paramStyle: String): Request<TableSql> =
@@ -338,6 +361,18 @@ internal object Protocol {
     fun listUsage(): Request<List<LockUsage>> =
         Request("ListUsage", fields().toString()) { v -> v.jsonArray.map { toLockUsage(it) } }
 
+    /** Returns the metrics in the Prometheus text format. */
+    fun metricsText(): Request<String> =
+        Request("MetricsText", fields().toString()) { v -> v.jsonPrimitive.content }
+
+    /** Returns the metrics, for a language's own metrics library. */
+    fun collectMetrics(): Request<List<MetricFamily>> =
+        Request("CollectMetrics", fields().toString()) { v -> v.jsonArray.map { toMetricFamily(it) } }
+
+    /** Returns the statistics. */
+    fun getStats(): Request<Stats> =
+        Request("GetStats", fields().toString()) { v -> toStats(v) }
+
     /** Acquires all locks or none. Their own waits are ignored. */
     fun acquireAll(locks: List<LockSpec>, tryOnly: Boolean? = null, wait: String? = null): Acquisition =
         Acquisition("AcquireAll", fields("locks" to JsonArray(locks.map { it.toJson() }), "try_only" to tryOnly?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
@@ -364,6 +399,18 @@ internal object Protocol {
      */
     fun releaseRequests(): Topic<ReleaseRequest> =
         Topic("ReleaseRequests", fields().toString()) { v -> toReleaseRequest(v) }
+
+    /** Creates a tracer. */
+    fun openTracer(): Spec =
+        Spec("OpenTracer", fields().toString())
+
+    /** Opens the caller's current span, from a tracer. */
+    fun openTraceParent(traceparent: String): Spec =
+        Spec("OpenTraceParent", fields("traceparent" to JsonPrimitive(traceparent)).toString())
+
+    /** The spans of a tracer. It never ends. */
+    fun spans(): Topic<FinishedSpan> =
+        Topic("Spans", fields().toString()) { v -> toFinishedSpan(v) }
 
     /** Creates an empty test store. */
     fun openTestStore(): Spec =
@@ -427,6 +474,15 @@ internal fun toDeadlockStats(v: JsonElement): DeadlockStats = DeadlockStats(
     v["truncated_checks"].jsonPrimitive.long,
 )
 
+internal fun toDistribution(v: JsonElement): Distribution = Distribution(
+    v["count"].jsonPrimitive.long,
+    toDuration(v["total"].jsonPrimitive.double),
+    toDuration(v["p50"].jsonPrimitive.double),
+    toDuration(v["p95"].jsonPrimitive.double),
+    toDuration(v["p99"].jsonPrimitive.double),
+    toDuration(v["max"].jsonPrimitive.double),
+)
+
 internal fun toEachResult(v: JsonElement): EachResult = EachResult(
     if (v["part"] is JsonNull) null else v["part"].jsonPrimitive.long.toInt(),
     if (v["error"] is JsonNull) null else fromFailure(v["error"]),
@@ -442,6 +498,18 @@ internal fun toFencingConstants(v: JsonElement): FencingConstants = FencingConst
 internal fun toFencingHeader(v: JsonElement): FencingHeader = FencingHeader(
     v["lock"].jsonPrimitive.content,
     v["fencing_token"].jsonPrimitive.long,
+)
+
+internal fun toFinishedSpan(v: JsonElement): FinishedSpan = FinishedSpan(
+    v["name"].jsonPrimitive.content,
+    v["parent"].jsonPrimitive.content,
+    if (v["blocker"] is JsonNull) null else v["blocker"].jsonPrimitive.content,
+    v["start_us"].jsonPrimitive.long,
+    v["end_us"].jsonPrimitive.long,
+    v["lock"].jsonPrimitive.content,
+    v["outcome"].jsonPrimitive.content,
+    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+    if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
 )
 
 internal fun toHolderInfo(v: JsonElement): HolderInfo = HolderInfo(
@@ -466,6 +534,19 @@ internal fun toLeaseDetails(v: JsonElement): LeaseDetails = LeaseDetails(
     v["degraded"].jsonPrimitive.boolean,
 )
 
+internal fun toLockEvent(v: JsonElement): LockEvent = LockEvent(
+    toLockEventKind(v["kind"]),
+    Instant.EPOCH + toDuration(v["at"].jsonPrimitive.double),
+    if (v["lock"] is JsonNull) null else v["lock"].jsonPrimitive.content,
+    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+    if (v["duration"] is JsonNull) null else toDuration(v["duration"].jsonPrimitive.double),
+    if (v["lost_reason"] is JsonNull) null else toLostReason(v["lost_reason"]),
+    if (v["detail"] is JsonNull) null else v["detail"].jsonPrimitive.content,
+    v["dropped"].jsonPrimitive.long,
+)
+
+internal fun toLockEventKind(v: JsonElement): LockEventKind = LockEventKind.valueOf(v.jsonPrimitive.content.uppercase())
+
 internal fun toLockInfo(v: JsonElement): LockInfo = LockInfo(
     v["name"].jsonPrimitive.content,
     v["holders"].jsonArray.map { toHolderInfo(it) },
@@ -475,6 +556,22 @@ internal fun toLockInfo(v: JsonElement): LockInfo = LockInfo(
 )
 
 internal fun toLockMode(v: JsonElement): LockMode = LockMode.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toLockStats(v: JsonElement): LockStats = LockStats(
+    v["name"].jsonPrimitive.content,
+    v["calls"].jsonPrimitive.long,
+    v["acquires"].jsonPrimitive.long,
+    v["busy"].jsonPrimitive.long,
+    v["timeouts"].jsonPrimitive.long,
+    v["deadlocks"].jsonPrimitive.long,
+    v["failures"].jsonPrimitive.long,
+    v["losses"].jsonPrimitive.long,
+    v["held"].jsonPrimitive.long,
+    v["waiting"].jsonPrimitive.long,
+    toDistribution(v["acquire_time"]),
+    toDistribution(v["wait_time"]),
+    toDistribution(v["hold_time"]),
+)
 
 internal fun toLockUsage(v: JsonElement): LockUsage = LockUsage(
     v["name"].jsonPrimitive.content,
@@ -493,6 +590,23 @@ internal fun toLogLevel(v: JsonElement): LogLevel = LogLevel.valueOf(v.jsonPrimi
 
 internal fun toLostReason(v: JsonElement): LostReason = LostReason.valueOf(v.jsonPrimitive.content.uppercase())
 
+internal fun toMetricFamily(v: JsonElement): MetricFamily = MetricFamily(
+    v["name"].jsonPrimitive.content,
+    v["help"].jsonPrimitive.content,
+    toMetricKind(v["kind"]),
+    v["bounds"].jsonArray.map { it.jsonPrimitive.double },
+    v["series"].jsonArray.map { toMetricSeries(it) },
+)
+
+internal fun toMetricKind(v: JsonElement): MetricKind = MetricKind.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toMetricSeries(v: JsonElement): MetricSeries = MetricSeries(
+    v["label_names"].jsonArray.map { it.jsonPrimitive.content },
+    v["label_values"].jsonArray.map { it.jsonPrimitive.content },
+    v["value"].jsonPrimitive.double,
+    v["buckets"].jsonArray.map { it.jsonPrimitive.long },
+)
+
 internal fun toReleaseRequest(v: JsonElement): ReleaseRequest = ReleaseRequest(
     toClientInfo(v["requester"]),
     v["reason"].jsonPrimitive.content,
@@ -509,6 +623,11 @@ internal fun toRequestReleaseResult(v: JsonElement): RequestReleaseResult = Requ
 )
 
 internal fun toRequestReleaseStatus(v: JsonElement): RequestReleaseStatus = RequestReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toStats(v: JsonElement): Stats = Stats(
+    toLockStats(v["total"]),
+    v["locks"].jsonArray.map { toLockStats(it) },
+)
 
 internal fun toStoreHealth(v: JsonElement): StoreHealth = StoreHealth(
     v["store"].jsonPrimitive.content,

@@ -93,6 +93,22 @@ public data class DeadlockStats(
     val truncatedChecks: Long,
 )
 
+/** A summary of durations. All are zero if there are none. Percentiles are estimates. */
+public data class Distribution(
+    /** The number of durations. */
+    val count: Long,
+    /** Their sum. */
+    val total: Duration,
+    /** The median. */
+    val p50: Duration,
+    /** The 95th percentile. */
+    val p95: Duration,
+    /** The 99th percentile. */
+    val p99: Duration,
+    /** The longest. */
+    val max: Duration,
+)
+
 /** The result for one lock. If it has neither field, the lock is busy. */
 internal data class EachResult(
     /** The index of the lease's part. */
@@ -115,6 +131,22 @@ public data class FencingHeader(
     val lock: String,
     /** The lease's fencing token. */
     val fencingToken: Long,
+)
+
+/** A span that has ended. */
+internal data class FinishedSpan(
+    val name: String,
+    /** The W3C `traceparent` of the caller's span. */
+    val parent: String,
+    /** The `traceparent` of the holder that the call waited for. */
+    val blocker: String?,
+    /** In microseconds since the Unix epoch, because JavaScript's dates have only milliseconds. */
+    val startUs: Long,
+    val endUs: Long,
+    val lock: String,
+    val outcome: String,
+    val fencingToken: Long?,
+    val error: String?,
 )
 
 /** A snapshot of one holder of a lock. */
@@ -160,6 +192,54 @@ internal data class LeaseDetails(
     val degraded: Boolean,
 )
 
+/** Something that happened to one of a client's locks, or to its store. */
+public data class LockEvent(
+    /** What happened. */
+    val kind: LockEventKind,
+    /** When it happened. */
+    val at: Instant,
+    /** The lock's name, unless the event is about the store. */
+    val lock: String?,
+    /** The fencing token of the lease, if there is one. */
+    val fencingToken: Long?,
+    /** How long the acquire call took or, after a release or loss, how long the lease was held. */
+    val duration: Duration?,
+    /** The reason of a loss. */
+    val lostReason: LostReason?,
+    /**
+     * The error message of a timeout or deadlock, the reason that was given for a force release, or
+     * the URL of the store that is down or up, without credentials.
+     */
+    val detail: String?,
+    /** The number of events that this subscriber missed just before this one, because it was slow. */
+    val dropped: Long,
+)
+
+/** What happened to a lock or a store. */
+public enum class LockEventKind {
+    /** A caller got a lease. */
+    ACQUIRED,
+    /**
+     * A holder released or detached its lease. A loss follows if the store then reports that the
+     * lease had already ended.
+     */
+    RELEASED,
+    /** A wait expired. A call that does not wait has no such event. */
+    TIMED_OUT,
+    /** A lease ended before its release. */
+    LOST,
+    /** A renewal failed or got no response. It is retried until the lease's deadline. */
+    RENEWAL_FAILED,
+    /** An acquire failed as the victim of a deadlock. */
+    DEADLOCK,
+    /** This client force-released a lease. Its holder's client reports a loss. */
+    FORCE_RELEASED,
+    /** Two consecutive requests found the store unavailable. */
+    STORE_DOWN,
+    /** The store responds again. */
+    STORE_UP,
+}
+
 /** A snapshot of one lock's holders and waiters. */
 public data class LockInfo(
     /** The lock's name. */
@@ -183,6 +263,36 @@ public enum class LockMode {
     /** As permits of a semaphore. */
     PERMITS,
 }
+
+/** What a client has done with a lock, or with all of its locks, in this process. */
+public data class LockStats(
+    /** The lock's name. It is empty for the total. */
+    val name: String,
+    /** The number of acquire calls that have ended, whatever their outcome. */
+    val calls: Long,
+    /** The number of calls that returned a lease. */
+    val acquires: Long,
+    /** The number of calls that found the lock busy and did not wait. */
+    val busy: Long,
+    /** The number of calls whose wait expired. */
+    val timeouts: Long,
+    /** The number of calls that failed as deadlock victims. */
+    val deadlocks: Long,
+    /** The number of calls that failed for another reason, except for a cancellation. */
+    val failures: Long,
+    /** The number of leases that ended before their release. */
+    val losses: Long,
+    /** The number of leases that are held now. */
+    val held: Long,
+    /** The number of acquire calls in progress. */
+    val waiting: Long,
+    /** The durations of the calls that returned a lease. */
+    val acquireTime: Distribution,
+    /** The durations of the calls that waited for another holder, whatever their outcome. */
+    val waitTime: Distribution,
+    /** How long the leases that have ended were held. */
+    val holdTime: Distribution,
+)
 
 /** This process's use of one lock through a manager. */
 public data class LockUsage(
@@ -239,6 +349,37 @@ public enum class LostReason {
     STORE_RECOVERED,
 }
 
+/** One metric, with all of its series. */
+internal data class MetricFamily(
+    /** The Prometheus name, without a counter's `_total`. */
+    val name: String,
+    val help: String,
+    val kind: MetricKind,
+    /** The upper bounds of a histogram's buckets. One more bucket has no bound. */
+    val bounds: List<Double>,
+    val series: List<MetricSeries>,
+)
+
+/** The type of a metric. */
+internal enum class MetricKind {
+    /** A count that only increases. */
+    COUNTER,
+    /** A current value. */
+    GAUGE,
+    /** A distribution of durations, in seconds. */
+    HISTOGRAM,
+}
+
+/** The value of a metric for one combination of labels. */
+internal data class MetricSeries(
+    val labelNames: List<String>,
+    val labelValues: List<String>,
+    /** The value, or the sum of a histogram. */
+    val value: Double,
+    /** The count in each bucket of a histogram. They are not cumulative. */
+    val buckets: List<Long>,
+)
+
 /** A request to release a lease, as its holder receives it. */
 public data class ReleaseRequest(
     /** The process that made the request. */
@@ -284,6 +425,17 @@ public enum class RequestReleaseStatus {
     /** The holder did not release the lock in time, so a manager's `revoke` force-released it. */
     FORCE_RELEASED,
 }
+
+/** A snapshot of a client's statistics. */
+public data class Stats(
+    /** The statistics of all locks together. */
+    val total: LockStats,
+    /**
+     * Up to 512 locks, ordered by their number of calls, hottest first. If more names are used, those
+     * with the fewest recent calls are forgotten.
+     */
+    val locks: List<LockStats>,
+)
 
 /** The result of one store's health check. */
 public data class StoreHealth(

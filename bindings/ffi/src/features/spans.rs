@@ -1,0 +1,125 @@
+//! Spans for a language's tracing library.
+//!
+//! The language opens a tracer once. For each acquire it opens a parent from the tracer, and joins that
+//! to the lock's handle. It receives the spans after they have ended.
+
+use std::fmt;
+use std::sync::Arc;
+
+use leasehold::{Error, Lock, Result, TraceParent, Tracer};
+use macro_rules_attribute::apply;
+
+use crate::Handle;
+use crate::message::{EventSource, Spec, Topic, Visitor, input, record};
+use crate::subscription::EventBuffer;
+
+pub(super) fn visit(visitor: &mut impl Visitor) {
+    // The WebAssembly package has no tracing, to keep its module small.
+    if cfg!(feature = "native") {
+        visitor.spec::<OpenTracer>();
+        visitor.spec::<OpenTraceParent>();
+        visitor.topic::<Spans>();
+    }
+}
+
+/// Further spans are dropped while the language is this far behind.
+const MAX_BUFFERED: usize = 10_000;
+
+/// A span that has ended.
+#[apply(record)]
+#[schemars(extend("internal" = true))]
+struct FinishedSpan {
+    name: &'static str,
+    /// The W3C `traceparent` of the caller's span.
+    parent: String,
+    /// The `traceparent` of the holder that the call waited for.
+    blocker: Option<String>,
+    /// In microseconds since the Unix epoch, because JavaScript's dates have only milliseconds.
+    start_us: u64,
+    end_us: u64,
+    lock: String,
+    outcome: &'static str,
+    fencing_token: Option<u64>,
+    error: Option<String>,
+}
+
+type SpanBuffer = Arc<EventBuffer<FinishedSpan>>;
+
+/// Creates a tracer.
+#[apply(input)]
+struct OpenTracer {}
+
+impl Spec for OpenTracer {
+    fn open(self, parent: &Handle) -> Result<Handle> {
+        Ok(parent.with(SpanBuffer::new(EventBuffer::new())))
+    }
+}
+
+/// The spans of a tracer. It never ends.
+#[apply(input)]
+struct Spans {}
+
+impl Topic for Spans {
+    type Event = FinishedSpan;
+
+    fn subscribe(self, handle: &Handle) -> Result<impl EventSource<FinishedSpan> + use<>> {
+        handle.get::<SpanBuffer>().cloned()
+    }
+}
+
+/// Opens the caller's current span, from a tracer.
+#[apply(input)]
+struct OpenTraceParent {
+    traceparent: String,
+}
+
+impl Spec for OpenTraceParent {
+    fn open(self, handle: &Handle) -> Result<Handle> {
+        let parent = TraceParent::parse(&self.traceparent).ok_or_else(|| {
+            Error::invalid_input(format!("{:?} is not a W3C traceparent", self.traceparent))
+        })?;
+        let spans = handle.get::<SpanBuffer>()?.clone();
+        let tracer: Arc<dyn Tracer> = Arc::new(CallTracer { parent, spans });
+        Ok(Handle::default().with(tracer))
+    }
+}
+
+/// Traces `lock` if a parent has been joined to `handle`.
+pub(super) fn traced(lock: Lock, handle: &Handle) -> Lock {
+    match handle.find::<Arc<dyn Tracer>>() {
+        Some(tracer) => lock.tracer(Arc::clone(tracer)),
+        None => lock,
+    }
+}
+
+struct CallTracer {
+    parent: TraceParent,
+    spans: SpanBuffer,
+}
+
+impl Tracer for CallTracer {
+    fn current(&self) -> Option<TraceParent> {
+        Some(self.parent.clone())
+    }
+
+    fn record(&self, span: leasehold::Span) {
+        let span = FinishedSpan {
+            name: span.kind.name(),
+            parent: span.parent.as_str().to_owned(),
+            blocker: span.blocker.map(|it| it.as_str().to_owned()),
+            start_us: span.start_us,
+            end_us: span.end_us,
+            lock: span.lock.as_str().to_owned(),
+            outcome: span.outcome,
+            fencing_token: span.fencing_token,
+            error: span.error,
+        };
+        self.spans.push(span, MAX_BUFFERED);
+    }
+}
+
+impl fmt::Debug for CallTracer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CallTracer").field(&self.parent).finish()
+    }
+}

@@ -1,0 +1,77 @@
+//! The entry points for acquiring, which report each call to the client's monitor.
+//!
+//! Only leases that reach the caller are reported. Each lock of a multi-lock counts as one call, with
+//! the duration and outcome of the whole.
+
+use std::sync::Arc;
+
+use super::{Attempt, LockSpec};
+use crate::observability::{Call, TraceParent};
+use crate::options::WaitTimeout;
+use crate::store::InspectQuery;
+use crate::{Lease, Name, Result};
+
+impl Attempt {
+    /// See [`acquire`](Self::acquire).
+    pub(crate) async fn acquire_one(&self, spec: &mut LockSpec) -> Result<Option<Lease>> {
+        let call = self.begin_call(spec);
+        finish(&call, self.acquire(spec).await)
+    }
+
+    /// See [`acquire_sorted`](Self::acquire_sorted).
+    pub(crate) async fn acquire_all(
+        &self,
+        mut specs: Vec<LockSpec>,
+        order: &[usize],
+        wait: WaitTimeout,
+    ) -> Result<Option<Vec<Lease>>> {
+        let calls: Vec<_> = specs.iter_mut().map(|spec| self.begin_call(spec)).collect();
+        let result = self.acquire_sorted(specs, order, wait).await;
+        let Some(leases) =
+            result.inspect_err(|it| calls.iter().for_each(|call| call.failed(it)))?
+        else {
+            calls.iter().for_each(|call| call.busy());
+            return Ok(None);
+        };
+        Ok(Some(leases.into_iter().zip(&calls).map(|(it, call)| it.delivered(call)).collect()))
+    }
+
+    /// See [`try_each`](Self::try_each).
+    pub(crate) async fn try_acquire_each(
+        &self,
+        mut specs: Vec<LockSpec>,
+    ) -> Result<Vec<Result<Option<Lease>>>> {
+        let calls: Vec<_> = specs.iter_mut().map(|spec| self.begin_call(spec)).collect();
+        let result = self.try_each(&specs).await;
+        let results = result.inspect_err(|it| calls.iter().for_each(|call| call.failed(it)))?;
+        Ok(calls.iter().zip(results).map(|(call, result)| finish(call, result)).collect())
+    }
+
+    fn begin_call(&self, spec: &mut LockSpec) -> Arc<Call> {
+        let call = Call::begin(&self.monitor, &spec.name, spec.trace.clone());
+        Arc::clone(spec.call.insert(Arc::new(call)))
+    }
+
+    /// Records that `call` has joined the queue. If it is traced, one more request finds the holder's
+    /// span, unless many such requests are in flight already.
+    pub(super) async fn observe_wait(&self, call: &Call, name: &Name) {
+        call.set_queued();
+        if call.wants_blocker()
+            && let Ok(_permit) = self.acquirer.lookups.try_acquire()
+            && let Ok(locks) = self.store.inspect(&InspectQuery::Name(name.clone())).await
+            && let Some(holder) = locks.first().and_then(|lock| lock.holder.as_ref())
+            && let Some(span) = holder.client_info.traceparent.as_deref()
+            && let Some(span) = TraceParent::parse(span)
+        {
+            call.set_blocker(span);
+        }
+    }
+}
+
+fn finish(call: &Call, result: Result<Option<Lease>>) -> Result<Option<Lease>> {
+    let lease = result.inspect_err(|error| call.failed(error))?;
+    if lease.is_none() {
+        call.busy();
+    }
+    Ok(lease.map(|lease| lease.delivered(call)))
+}

@@ -1,0 +1,37 @@
+//! The `[metrics]` section of a configuration.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use super::lock_config::duration;
+use crate::MetricsOptions;
+
+/// The [`MetricsOptions`] of a manager. An unset field comes from the client options.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct MetricsConfig {
+    /// [`MetricsOptions::enabled`].
+    pub enabled: Option<bool>,
+    /// [`MetricsOptions::groups`].
+    pub groups: Option<Vec<String>>,
+    /// [`MetricsOptions::labels`].
+    pub labels: Option<BTreeMap<String, String>>,
+    /// [`MetricsOptions::report_interval`].
+    #[serde(deserialize_with = "duration")]
+    pub report_interval: Option<Duration>,
+}
+
+impl MetricsConfig {
+    /// Returns the options for these settings, with unset fields taken from `base`.
+    #[must_use]
+    pub fn options(&self, base: MetricsOptions) -> MetricsOptions {
+        MetricsOptions {
+            enabled: self.enabled.unwrap_or(base.enabled),
+            groups: self.groups.clone().unwrap_or(base.groups),
+            labels: self.labels.clone().unwrap_or(base.labels),
+            report_interval: self.report_interval.or(base.report_interval),
+        }
+    }
+}
