@@ -1,12 +1,14 @@
 /** The options and operations that clients and managers share. */
 
+import { EventStream } from "./event-stream.js";
 import { forwardLogs } from "./logs.js";
-import { call, open } from "./messages.js";
+import { call, callSync, open, subscribe } from "./messages.js";
+import { type MetricsOptions, encodeMetrics } from "./metrics.js";
 import type { Handle } from "./native.js";
-import type { Duration } from "./options.js";
+import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
 import { LANGUAGE, PLATFORM_KEYS, type PlatformOptions, applyPlatformOptions } from "./platform.js";
 import * as protocol from "./protocol.js";
-import type { LockInfo, RequestReleaseResult } from "./records.js";
+import type { LockEvent, LockInfo, MetricFamily, RequestReleaseResult, Stats } from "./records.js";
 import { type RequestReleaseOptions, encodeReleaseRequest } from "./release-request.js";
 import { type RetryPolicy, encodeRetry } from "./retry.js";
 import {
@@ -34,7 +36,12 @@ export interface ClientOptions extends PlatformOptions {
   readonly audit?: string | undefined;
   /** The delays between retries, and the settings of the circuit breaker. */
   readonly retry?: RetryPolicy | undefined;
+  /** The groups and labels of the metrics, and the periodic report. */
+  readonly metrics?: MetricsOptions | undefined;
 }
+
+/** The events of a client or a manager, from `events()`. */
+export type LockEventStream = EventStream<LockEvent>;
 
 /** The options of `forceRelease`. */
 export interface ForceReleaseOptions {
@@ -79,6 +86,7 @@ export function openClient(
     "deadlockSearchDepth",
     "audit",
     "retry",
+    "metrics",
     ...PLATFORM_KEYS,
   ]);
   const { deadlockSearchDepth, audit, retry } = checked;
@@ -88,6 +96,7 @@ export function openClient(
     deadlock_search_depth: optional(requireUint32, "deadlockSearchDepth", deadlockSearchDepth),
     audit_file: optional(requireString, "audit", audit),
     retry: encodeRetry(retry),
+    metrics: encodeMetrics(checked.metrics),
   };
   return open(applyPlatformOptions(parent, checked), createSpec(client));
 }
@@ -142,6 +151,32 @@ export abstract class ClientBase implements AsyncDisposable {
   ): Promise<RequestReleaseResult> {
     const request = encodeReleaseRequest(name, options);
     return call(this.handle, protocol.requestRelease({ request }), name, options.signal);
+  }
+
+  /**
+   * Subscribes to the events from now on, for `for await`. The stream ends when the client is closed.
+   *
+   * A subscriber never delays a lock. If it is more than 1,024 events behind, it misses the oldest,
+   * and `dropped` of its next event has their number.
+   */
+  events(options?: AbortOptions): LockEventStream {
+    const [{ signal }, topic] = [requireOptions(options, ABORT_KEYS), protocol.lockEvents()];
+    return new EventStream(subscribe(this.handle, topic), topic.convert, undefined, signal);
+  }
+
+  /** Returns the metrics in the Prometheus text format. See docs/metrics.md. */
+  metricsText(): string {
+    return callSync(this.handle, protocol.metricsText());
+  }
+
+  /** Returns the counts and percentiles of all locks together, and of the hottest ones. */
+  stats(): Stats {
+    return callSync(this.handle, protocol.getStats());
+  }
+
+  /** @internal */
+  collectMetrics(): readonly MetricFamily[] {
+    return callSync(this.handle, protocol.collectMetrics());
   }
 
   /**

@@ -49,6 +49,13 @@ export interface Config {
     readonly breaker_threshold?: number;
     readonly probe_interval?: Duration;
   };
+  /** Overrides the fields of the `metrics` option. See `MetricsOptions`. */
+  readonly metrics?: {
+    readonly enabled?: boolean;
+    readonly groups?: readonly string[];
+    readonly labels?: Readonly<Record<string, string>>;
+    readonly report_interval?: Duration;
+  };
 }
 
 const DURATION_KEYS = [
@@ -59,13 +66,18 @@ const DURATION_KEYS = [
   "initial_delay",
   "max_delay",
   "probe_interval",
+  "report_interval",
 ];
 
 export function encodeConfig(config: Config): string {
   if (typeof config !== "object" || config === null) {
     throw typeError("the configuration", config, "an object");
   }
-  return JSON.stringify(config, (key, value: unknown) => {
+  return JSON.stringify(config, function (this: unknown, key, value: unknown) {
+    // A label may have the name of an option.
+    if (this === config.metrics?.labels) {
+      return value;
+    }
     if (DURATION_KEYS.includes(key) && (typeof value === "number" || typeof value === "string")) {
       return (key === "ttl" ? encodeTtl : encodeDuration)(key, value);
     }

@@ -10,7 +10,7 @@ import { emitWarning } from "./platform.js";
 export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable {
   readonly #subscription: Subscription;
   readonly #convert: (value: unknown) => T;
-  readonly #lock: string;
+  readonly #lock: string | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #closed = new AbortController();
 
@@ -18,7 +18,7 @@ export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable
   constructor(
     subscription: Subscription,
     convert: (value: unknown) => T,
-    lock: string,
+    lock: string | undefined,
     signal: AbortSignal | undefined,
   ) {
     this.#subscription = subscription;

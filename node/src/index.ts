@@ -15,7 +15,12 @@
 
 export { AdaptiveTtl } from "./adaptive-ttl.js";
 export type { AdaptiveLock, AdaptiveLockOptions } from "./adaptive-ttl.js";
-export type { ClientOptions, ForceReleaseOptions, ListOptions } from "./client-base.js";
+export type {
+  ClientOptions,
+  ForceReleaseOptions,
+  ListOptions,
+  LockEventStream,
+} from "./client-base.js";
 export { Client, connect } from "./client.js";
 export type { Config, LockConfig } from "./config.js";
 export { CountDownLatch } from "./count-down-latch.js";
@@ -53,6 +58,7 @@ export type { Lease } from "./lease.js";
 export { Lock } from "./lock.js";
 export type { LockCallback } from "./lock.js";
 export { Manager } from "./manager.js";
+export type { MetricsOptions } from "./metrics.js";
 export type { LockLike, LockSpec, MultiLease, MultiLockCallback } from "./multi-lock.js";
 export type {
   AbortOptions,
@@ -63,13 +69,18 @@ export type {
   WaitOptions,
 } from "./options.js";
 export { Owner } from "./owner.js";
+export { type MetricsRegistry, registerMetrics } from "./prom-client.js";
 export type {
   ClientInfo,
   DeadlockStats,
+  Distribution,
   HolderInfo,
   Leader,
+  LockEvent,
+  LockEventKind,
   LockInfo,
   LockMode,
+  LockStats,
   LockUsage,
   LogEvent,
   LogLevel,
@@ -78,6 +89,7 @@ export type {
   ReleaseStatus,
   RequestReleaseResult,
   RequestReleaseStatus,
+  Stats,
   StoreHealth,
   StoreLockInfo,
   TtlEstimate,

@@ -10,6 +10,15 @@ import type { Acquisition, Request, Spec, Topic } from "./protocol.js";
 /** The handle for messages that need no client. */
 export const ROOT: Handle = new native.Handle();
 
+/** Returns the handle of the caller's current span, if there is one. */
+type TraceHook = () => Handle | undefined;
+let traceHook: TraceHook | undefined;
+
+/** Makes each later acquisition a child of the span that `hook` returns. */
+export function setTraceHook(hook: TraceHook | undefined): void {
+  traceHook = hook;
+}
+
 /** Opens an object, such as a client or a latch. */
 export function open(handle: Handle, spec: Spec, lock?: string): Handle {
   try {
@@ -65,7 +74,11 @@ export async function tryAcquire(
   signal: AbortSignal | undefined,
 ): Promise<LeaseHandle | null> {
   throwIfAborted(signal);
-  const operation = handle.acquire(acquisition.name, acquisition.json);
+  const parent = traceHook?.();
+  const operation = (parent ? handle.join(parent) : handle).acquire(
+    acquisition.name,
+    acquisition.json,
+  );
   const pending = awaitDone(operation, signal && [signal]);
   if (pending !== undefined) {
     await pending;

@@ -33,6 +33,7 @@ from leasehold.errors import (
     StoreUnavailable,
     Unsupported,
 )
+from leasehold.events import LockEventStream
 from leasehold.lease import Lease
 from leasehold.lock import DetachedLease, Lock
 from leasehold.lost_event import LostEvent
@@ -44,16 +45,21 @@ from leasehold.records import (
     AuditOutcome,
     ClientInfo,
     DeadlockStats,
+    Distribution,
     HolderInfo,
     Leader,
+    LockEvent,
+    LockEventKind,
     LockInfo,
     LockMode,
+    LockStats,
     LockUsage,
     LostReason,
     ReleaseRequest,
     ReleaseStatus,
     RequestReleaseResult,
     RequestReleaseStatus,
+    Stats,
     StoreHealth,
     StoreLockInfo,
     TtlEstimate,
@@ -62,7 +68,7 @@ from leasehold.records import (
 from leasehold.release_request import ReleaseRequestStream
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, Owner, RetryPolicy
+from leasehold.types import Duration, LockOptions, MetricsOptions, Owner, RetryPolicy
 
 __version__: str = _native.VERSION
 
@@ -83,6 +89,7 @@ __all__ = [
     "Deadlock",
     "DeadlockStats",
     "DetachedLease",
+    "Distribution",
     "DoubleBarrier",
     "Duration",
     "Election",
@@ -96,15 +103,20 @@ __all__ = [
     "Lease",
     "Lock",
     "LockError",
+    "LockEvent",
+    "LockEventKind",
+    "LockEventStream",
     "LockInfo",
     "LockLost",
     "LockMode",
     "LockOptions",
+    "LockStats",
     "LockTimeout",
     "LockUsage",
     "LostEvent",
     "LostReason",
     "Manager",
+    "MetricsOptions",
     "MultiLease",
     "MultiLock",
     "Owner",
@@ -119,6 +131,7 @@ __all__ = [
     "Semaphore",
     "ShutDown",
     "StateLost",
+    "Stats",
     "StoreFailed",
     "StoreHealth",
     "StoreLockInfo",

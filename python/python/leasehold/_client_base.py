@@ -9,11 +9,19 @@ from typing import Self, TypeAlias
 from leasehold import _lifecycle, _logging, _protocol
 from leasehold._event_pump import EventPump
 from leasehold._native import Handle
-from leasehold._operation import call, call_async, open_handle, reject_in_loop
-from leasehold._options import duration, optional_int, require_bool, require_name, require_str
+from leasehold._operation import call, call_async, call_local, open_handle, reject_in_loop
+from leasehold._options import (
+    duration,
+    metrics_spec,
+    optional_int,
+    require_bool,
+    require_name,
+    require_str,
+)
 from leasehold._source import Source
-from leasehold.records import AuditEvent, LockInfo, RequestReleaseResult
-from leasehold.types import Duration, Name
+from leasehold.events import LockEventStream
+from leasehold.records import AuditEvent, LockInfo, RequestReleaseResult, Stats
+from leasehold.types import Duration, MetricsOptions, Name
 
 #: The destination of the audit log: the path of a file, or a function.
 AuditSink: TypeAlias = str | os.PathLike[str] | Callable[[AuditEvent], object]
@@ -31,12 +39,14 @@ class _ClientBase(Source):
         deadlock_search_depth: int | None,
         audit: AuditSink | None,
         retry: _protocol.RetrySpec | None = None,
+        metrics: MetricsOptions | None = None,
     ) -> None:
         options: _protocol.ClientSpec = {
             "language": "python",
             "deadlock_search_depth": optional_int("deadlock_search_depth", deadlock_search_depth),
             "audit_events": callable(audit),
             "retry": retry,
+            "metrics": None if metrics is None else metrics_spec(metrics),
         }
         if isinstance(audit, str | os.PathLike):
             options["audit_file"] = require_str("the path of the audit file", os.fspath(audit))
@@ -110,6 +120,22 @@ class _ClientBase(Source):
         """Like ``request_release``, for asyncio."""
         spec = self._release_request(name, reason, grace_period, fencing_token)
         return await call_async(self._handle, _protocol.request_release(request=spec), spec["name"])
+
+    def events(self) -> LockEventStream:
+        """Subscribes to the events from now on, for ``for`` or ``async for``.
+
+        A subscriber never delays a lock. If it is more than 1,024 events behind, it misses the
+        oldest, and ``dropped`` of its next event has their number.
+        """
+        return LockEventStream(self._handle)
+
+    def metrics_text(self) -> str:
+        """Returns this process's metrics in the Prometheus text format. See docs/metrics.md."""
+        return call_local(self._handle, _protocol.metrics_text())
+
+    def stats(self) -> Stats:
+        """Returns this process's counts and percentiles, in total and for its hottest locks."""
+        return call_local(self._handle, _protocol.get_stats())
 
     def close(self, timeout: Duration = 1.0) -> bool:
         """Reports a loss to this object's holders, fails its waiters, and releases its leases.

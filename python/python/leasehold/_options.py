@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
-from typing import Any
+from typing import Any, cast
 
-from leasehold._protocol import LockSpec, RetrySpec
+from leasehold._protocol import LabelSpec, LockSpec, MetricsSpec, RetrySpec
 from leasehold.errors import InvalidInput
 from leasehold.types import Duration, Name, Owner
 
@@ -105,6 +105,29 @@ _RETRY_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
 }
 
 
+def _groups(what: str, value: Iterable[str]) -> list[str]:
+    if isinstance(value, str) or not isinstance(value, Iterable):
+        raise TypeError(f"{what} is {value!r}: expected a list of prefixes or patterns")
+    return [require_str(f"a group of {what}", group) for group in value]
+
+
+def _labels(what: str, value: Mapping[str, str]) -> list[LabelSpec]:
+    if not isinstance(value, Mapping):
+        raise TypeError(f"{what} is {value!r}: expected a dict")
+    return [
+        {"name": require_str(f"a key of {what}", name), "value": require_str(f"{what}.{name}", it)}
+        for name, it in value.items()
+    ]
+
+
+_METRICS_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
+    "enabled": require_bool,
+    "groups": _groups,
+    "labels": _labels,
+    "report_interval": duration,
+}
+
+
 def lock_spec(name: Name, options: Mapping[str, object]) -> LockSpec:
     """Converts a name and ``LockOptions``. An option that was not given stays absent."""
     spec: LockSpec = {"name": require_name(name)}
@@ -117,15 +140,22 @@ def lock_spec(name: Name, options: Mapping[str, object]) -> LockSpec:
 
 def retry_spec(policy: Mapping[str, object]) -> RetrySpec:
     """Converts a ``RetryPolicy``."""
-    if not isinstance(policy, Mapping):
-        raise TypeError(f"retry is {policy!r}: expected a dict")
-    spec: RetrySpec = {}
-    for key, value in policy.items():
-        if (convert := _RETRY_CONVERTERS.get(key)) is None:
-            expected = ", ".join(_RETRY_CONVERTERS)
-            raise TypeError(f"unknown retry option {key!r}: expected one of {expected}")
-        spec[key] = convert(f"retry.{key}", value)  # type: ignore[literal-required]
-    return spec
+    return cast(RetrySpec, _convert_dict("retry", policy, _RETRY_CONVERTERS))
+
+
+def metrics_spec(options: Mapping[str, object]) -> MetricsSpec:
+    """Converts ``MetricsOptions``."""
+    return cast(MetricsSpec, _convert_dict("metrics", options, _METRICS_CONVERTERS))
+
+
+def _convert_dict(
+    what: str, options: Mapping[str, object], converters: dict[str, Callable[[str, Any], object]]
+) -> dict[str, object]:
+    if not isinstance(options, Mapping):
+        raise TypeError(f"{what} is {options!r}: expected a dict")
+    for key in options.keys() - converters.keys():
+        raise TypeError(f"unknown {what} option {key!r}: expected one of {', '.join(converters)}")
+    return {key: converters[key](f"{what}.{key}", value) for key, value in options.items()}
 
 
 def with_wait(spec: LockSpec, wait: str | None) -> LockSpec:

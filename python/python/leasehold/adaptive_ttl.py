@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from leasehold import _protocol
+from leasehold import _protocol, _tracing
 from leasehold._acquirable import _Acquirable
 from leasehold._native import Handle, LeaseHandle, Operation
 from leasehold._operation import ROOT, call_local, open_handle
@@ -70,7 +70,7 @@ class AdaptiveLock(_Acquirable[Lease]):
                 f"adaptive lock {self._name!r} estimates its wait: omit blocking and timeout"
             )
         message = _protocol.acquire_adaptive(lock=self._specs[0])
-        return self._handle.acquire(message.name, message.json)
+        return _tracing.acquire(self._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> Lease:
         return Lease(native, operation)

@@ -29,7 +29,7 @@ from leasehold.multi_lock import MultiLock, TryAcquireEach
 from leasehold.records import DeadlockStats, LockInfo
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, Name, Owner, RetryPolicy
+from leasehold.types import Duration, LockOptions, MetricsOptions, Name, Owner, RetryPolicy
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -45,6 +45,7 @@ def connect(
     deadlock_search_depth: int | None = None,
     audit: AuditSink | None = None,
     retry: RetryPolicy | None = None,
+    metrics: MetricsOptions | None = None,
 ) -> Client:
     """Returns a client of the store at ``url``. It connects on first use; ``ping()`` tests it.
 
@@ -64,11 +65,14 @@ def connect(
       function is called with each ``AuditEvent`` in a daemon thread.
     - ``retry``: the delays between retries and the settings of the circuit breaker, as a dict. See
       ``RetryPolicy``.
+    - ``metrics``: the groups and labels of the metrics, as a dict. See ``MetricsOptions``.
 
     Raises ``InvalidInput`` for an invalid URL, and ``Unsupported`` for a store that this build
     lacks.
     """
-    return Client(url, deadlock_search_depth=deadlock_search_depth, audit=audit, retry=retry)
+    return Client(
+        url, deadlock_search_depth=deadlock_search_depth, audit=audit, retry=retry, metrics=metrics
+    )
 
 
 class Client(_ClientBase):
@@ -87,6 +91,7 @@ class Client(_ClientBase):
         deadlock_search_depth: int | None = None,
         audit: AuditSink | None = None,
         retry: RetryPolicy | None = None,
+        metrics: MetricsOptions | None = None,
     ) -> None:
         if url is None:
             raise TypeError("the store URL is None: pass a URL, or no argument for the default")
@@ -102,6 +107,7 @@ class Client(_ClientBase):
             deadlock_search_depth,
             audit,
             None if retry is None else retry_spec(retry),
+            metrics,
         )
         public_url = self.url
         if public_url != "memory://":
@@ -114,6 +120,7 @@ class Client(_ClientBase):
             deadlock_search_depth=deadlock_search_depth,
             audit=audit,
             retry=retry,
+            metrics=metrics,
         )
 
     @property

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from leasehold import _protocol
+from leasehold import _protocol, _tracing
 from leasehold._acquirable import _Acquirable
 from leasehold._entry import Entry
 from leasehold._native import LeaseHandle, Operation
@@ -47,7 +47,7 @@ class Lock(_Acquirable[Lease]):
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         message = _protocol.acquire_lock(lock=with_wait(self._specs[0], wait), try_only=try_only)
-        return self._source._handle.acquire(message.name, message.json)
+        return _tracing.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> Lease:
         return Lease(native, operation)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeVar, overload
 
-from leasehold import _protocol
+from leasehold import _protocol, _tracing
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
 from leasehold._source import Source
@@ -99,7 +99,7 @@ class MultiLock(_Acquirable[MultiLease]):
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         wait = self._wait_limit if wait is None else wait
         message = _protocol.acquire_all(locks=self._specs, try_only=try_only, wait=wait)
-        return self._source._handle.acquire(message.name, message.json)
+        return _tracing.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> MultiLease:
         return MultiLease(native, operation)
@@ -119,7 +119,7 @@ class TryAcquireEach(_Acquirable[AcquireResults]):
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         message = _protocol.try_acquire_each(locks=self._specs)
-        return self._source._handle.acquire(message.name, message.json)
+        return _tracing.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> AcquireResults:
         return AcquireResults(native, operation, [spec["name"] for spec in self._specs])

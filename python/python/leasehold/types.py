@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Literal, TypeAlias, TypedDict
@@ -61,3 +62,17 @@ class RetryPolicy(TypedDict, total=False):
     breaker_threshold: int
     #: How often a store that has stopped responding is pinged. The default is 1 s.
     probe_interval: Duration
+
+
+class MetricsOptions(TypedDict, total=False):
+    """The options of a client's metrics and statistics."""
+
+    #: Whether metrics and statistics are collected. The default is true.
+    enabled: bool
+    #: Up to 50 prefixes, or patterns with ``*``. The first that matches a lock's name is its label
+    #: ``group``. By default, that is the part of the name up to its first colon.
+    groups: Sequence[str]
+    #: Labels that are added to every series.
+    labels: Mapping[str, str]
+    #: How often the statistics are logged at the level ``INFO``. The default is never.
+    report_interval: Duration

@@ -22,13 +22,15 @@ public final class Client: Sendable {
     ///   - auditFile: The path of a file to which each force release and release request is appended as
     ///     JSON, before and after it runs. If the entry cannot be written, the action fails.
     ///   - retry: The delays between retries, and the settings of the circuit breaker.
+    ///   - metrics: The groups and labels of the metrics, and the periodic report.
     /// - Throws: ``LockError/Code/invalidInput`` if the URL is invalid, or ``LockError/Code/unsupported``
     ///   if this build does not include the store.
     public init(
-        url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil
+        url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil,
+        metrics: MetricsOptions? = nil
     ) throws {
         let url = try url ?? Handle.root.callLocal(Messages.defaultURL(ignoreEnvironment: false))
-        let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile, retry: retry)
+        let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile, retry: retry, metrics: metrics)
         handle = try Handle.root.open(Messages.connect(url: url, client: spec))
     }
 
@@ -121,6 +123,20 @@ public final class Client: Sendable {
         DoubleBarrier(lock: lock(name, ttl: ttl, options: LockOptions(note: note)), parties: parties)
     }
 
+    // MARK: Monitoring
+
+    /// Subscribes to the events from this call on. The stream ends when the client is closed. Call it once per consumer.
+    ///
+    /// A subscriber never delays a lock. If it is more than 1,024 events behind, it misses the oldest, and
+    /// ``LockEvent/dropped`` of its next event has their number.
+    public func events() throws -> EventStream<LockEvent> { try handle.lockEvents() }
+
+    /// Returns the metrics in the Prometheus text format. `docs/metrics.md` lists them.
+    public func metricsText() throws -> String { try handle.callLocal(Messages.metricsText()) }
+
+    /// Returns the counts and percentiles of all locks together, and of the hottest ones.
+    public func stats() throws -> Stats { try handle.callLocal(Messages.getStats()) }
+
     // MARK: Administration
 
     /// The counters of this client's deadlock detection.
@@ -189,7 +205,11 @@ public final class Client: Sendable {
 }
 
 extension ClientSpec {
-    static func swift(deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil) -> ClientSpec {
-        ClientSpec(language: "swift", auditFile: auditFile, deadlockSearchDepth: deadlockSearchDepth, retry: retry?.spec)
+    static func swift(
+        deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil, metrics: MetricsOptions? = nil
+    ) -> ClientSpec {
+        ClientSpec(
+            language: "swift", auditFile: auditFile, deadlockSearchDepth: deadlockSearchDepth, metrics: metrics?.spec,
+            retry: retry?.spec)
     }
 }

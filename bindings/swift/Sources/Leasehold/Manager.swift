@@ -11,7 +11,7 @@ internal import LeaseholdNative
 public final class Manager: Sendable {
     private let handle: Handle
 
-    /// Creates a manager from TOML text. See ``Client/init(url:deadlockSearchDepth:auditFile:retry:)`` for the other parameters.
+    /// Creates a manager from TOML text. See ``Client/init(url:deadlockSearchDepth:auditFile:retry:metrics:)`` for the other parameters.
     ///
     /// - Throws: ``LockError/Code/invalidInput`` if the configuration is invalid.
     public init(toml: String, deadlockSearchDepth: Int? = nil, auditFile: String? = nil) throws {
@@ -119,6 +119,15 @@ public final class Manager: Sendable {
     public func listUsage() -> [LockUsage] {
         handle.callInfallible(Messages.listUsage())
     }
+
+    /// Subscribes to the events of all stores. See ``Client/events()``.
+    public func events() throws -> EventStream<LockEvent> { try handle.lockEvents() }
+
+    /// Returns the metrics of all stores together, in the Prometheus text format.
+    public func metricsText() throws -> String { try handle.callLocal(Messages.metricsText()) }
+
+    /// Returns the statistics of all stores together.
+    public func stats() throws -> Stats { try handle.callLocal(Messages.getStats()) }
 
     /// Closes the clients of all stores. See ``Client/close(timeout:)``.
     @discardableResult

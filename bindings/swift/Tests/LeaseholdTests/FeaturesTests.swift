@@ -12,6 +12,18 @@ final class FeaturesTests: XCTestCase {
         XCTAssertEqual(Set(codes), Set(LockError.Code.allCases.map(\.rawValue)))
     }
 
+    func testEventsMetricsAndStatistics() async throws {
+        let client = try Client(url: "memory://", metrics: .init(groups: ["jo"], labels: ["service": "billing"]))
+        let events = try client.events()
+        try await client.withLock("job", ttl: oneHour) { _ in }
+        try await client.close(timeout: oneHour)
+        var kinds: [LockEventKind] = []
+        for try await event in events { kinds.append(event.kind) }
+        XCTAssertEqual(kinds, [.acquired, .released])
+        XCTAssertTrue(try client.metricsText().contains(#"leasehold_acquires_total{group="jo",service="billing"} 1"#))
+        XCTAssertEqual(try client.stats().locks.map(\.holdTime.count), [1])
+    }
+
     func testAnErrorHasItsDetails() async throws {
         let client = try Client(url: "memory://")
         let error = try await client.withLock("job", ttl: oneHour) { _ in

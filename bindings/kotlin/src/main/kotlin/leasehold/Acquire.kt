@@ -14,6 +14,10 @@ import leasehold.internal.Handle
 import leasehold.internal.LeaseHandle
 import leasehold.internal.Operation
 
+/** Returns the handle of the caller's current span, if there is one. */
+@Volatile
+internal var traceHook: (() -> Handle?)? = null
+
 /** An acquisition that has not started. [wrap] creates the result from the native lease. */
 internal class Attempt<L : Any>(
     private val handle: Handle,
@@ -37,7 +41,9 @@ internal class Attempt<L : Any>(
     fun block(): L = checkNotNull(blockOrNull())
 
     private inline fun execute(waitFor: (Operation) -> Unit): L? {
-        val operation = handle.acquire(message.name, requireUnicode(message.json))
+        val json = requireUnicode(message.json)
+        val traced = traceHook?.invoke()?.use(handle::join)
+        val operation = traced?.use { it.acquire(message.name, json) } ?: handle.acquire(message.name, json)
         try {
             waitFor(operation)
             return mapFailure(lock) { operation.takeLease() }?.let(wrap)

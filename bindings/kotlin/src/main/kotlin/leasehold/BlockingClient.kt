@@ -181,6 +181,15 @@ public class BlockingClient internal constructor(
     public fun list(prefix: String = "", after: String? = null, limit: Int = 100): List<LockInfo> =
         handle.callBlocking(Protocol.listLocks(prefix, limit, after))
 
+    /** Subscribes to the events from this call on. See [Client.events]. */
+    public fun events(): BlockingLockEvents = BlockingLockEvents(EventStream(handle, Protocol.lockEvents()))
+
+    /** Returns the metrics in the Prometheus text format. */
+    public fun metricsText(): String = client.metricsText()
+
+    /** Returns the counts and percentiles of all locks together, and of the hottest ones. */
+    public fun stats(): Stats = client.stats()
+
     /** Closes the client, and returns whether its leases were released within [timeout]. See [Client.close]. */
     @Throws(InterruptedException::class)
     public fun close(timeout: Duration): Boolean = handle.callBlocking(Protocol.close(timeout.toText()))

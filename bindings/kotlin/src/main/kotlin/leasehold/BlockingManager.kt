@@ -93,6 +93,15 @@ public class BlockingManager internal constructor(
     /** Returns the use of every lock that is in use, in name order. */
     public fun listUsage(): List<LockUsage> = manager.listUsage()
 
+    /** Subscribes to the events from this call on. See [Client.events]. */
+    public fun events(): BlockingLockEvents = BlockingLockEvents(EventStream(handle, Protocol.lockEvents()))
+
+    /** Returns the metrics in the Prometheus text format. */
+    public fun metricsText(): String = manager.metricsText()
+
+    /** Returns the counts and percentiles of all locks together, and of the hottest ones. */
+    public fun stats(): Stats = manager.stats()
+
     /** Closes the clients of all stores, and returns whether their leases were released within [timeout]. */
     @Throws(InterruptedException::class)
     public fun close(timeout: Duration): Boolean = handle.callBlocking(Protocol.close(timeout.toText()))

@@ -3,6 +3,7 @@ package leasehold
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
 import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.flow.Flow
 import leasehold.internal.Handle
 
 /** A connection to one store, from [Leasehold.connect]. It is safe to share between threads. */
@@ -205,6 +206,20 @@ public class Client internal constructor(internal val handle: Handle) {
 
     /** Returns the counters of this client's deadlock detection. */
     public fun deadlockStats(): DeadlockStats = handle.callLocal(Protocol.getDeadlockStats())
+
+    /**
+     * Subscribes to the events from this call on. The flow ends when the client is closed. Call it once per collector.
+     *
+     * A subscriber never delays a lock. If it is more than 1,024 events behind, it misses the oldest, and
+     * [LockEvent.dropped] of its next event has their number.
+     */
+    public fun events(): Flow<LockEvent> = EventStream(handle, Protocol.lockEvents()).asFlow()
+
+    /** Returns the metrics in the Prometheus text format. `docs/metrics.md` lists them. */
+    public fun metricsText(): String = handle.callLocal(Protocol.metricsText())
+
+    /** Returns the counts and percentiles of all locks together, and of the hottest ones. */
+    public fun stats(): Stats = handle.callLocal(Protocol.getStats())
 
     /** Checks that the store responds. */
     public suspend fun ping(): Unit = handle.call(Protocol.ping())

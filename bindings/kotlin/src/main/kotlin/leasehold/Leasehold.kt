@@ -24,6 +24,7 @@ public object Leasehold {
      * @param audit a file to which each force release and release request is appended as JSON, before and after it runs.
      *   If the entry cannot be written, the action fails.
      * @param retry the delays between retries, and the settings of the circuit breaker.
+     * @param metrics the groups and labels of the metrics, and the periodic report.
      * @throws InvalidInputException if the URL is invalid.
      * @throws UnsupportedException if this build does not include the store.
      */
@@ -34,8 +35,9 @@ public object Leasehold {
         deadlockSearchDepth: Int? = null,
         audit: Path? = null,
         retry: RetryPolicy? = null,
+        metrics: MetricsOptions? = null,
     ): Client {
-        val spec = clientSpec(deadlockSearchDepth, audit, retry)
+        val spec = clientSpec(deadlockSearchDepth, audit, retry).copy(metrics = metrics?.toSpec())
         val storeUrl = url ?: rootHandle.callLocal(Protocol.defaultUrl(ignoreEnvironment = false))
         return Client(rootHandle.open(Protocol.connect(storeUrl, spec)))
     }

@@ -2,6 +2,7 @@ package leasehold
 
 import java.nio.file.Path
 import kotlin.time.Duration
+import kotlinx.coroutines.flow.Flow
 import leasehold.internal.Handle
 
 /**
@@ -107,6 +108,15 @@ public class Manager private constructor(internal val handle: Handle) {
 
     /** Returns the use of every lock that is in use, in name order. */
     public fun listUsage(): List<LockUsage> = handle.callLocal(Protocol.listUsage())
+
+    /** Subscribes to the events of all stores. See [Client.events]. */
+    public fun events(): Flow<LockEvent> = EventStream(handle, Protocol.lockEvents()).asFlow()
+
+    /** Returns the metrics of all stores together, in the Prometheus text format. */
+    public fun metricsText(): String = handle.callLocal(Protocol.metricsText())
+
+    /** Returns the statistics of all stores together. */
+    public fun stats(): Stats = handle.callLocal(Protocol.getStats())
 
     /** Closes the clients of all stores. See [Client.close]. */
     public suspend fun close(timeout: Duration = DEFAULT_CLOSE_TIMEOUT): Boolean =

@@ -1,0 +1,3 @@
+/** The ES module entry point of `leasehold/opentelemetry`. See index.mts. */
+
+export * from "./opentelemetry.js";
