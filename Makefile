@@ -98,6 +98,13 @@ test: preflight ## Build, test every store and language, run the demo, and print
 	@code=0; $(MAKE) --no-print-directory -k servers peers test-build test-rust test-simulate test-porcupine test-bindings test-scenarios test-demo || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
+.PHONY: test-integration
+test-integration: export SUITE_SUMMARY := test-integration
+test-integration: preflight ## Test with other systems: Prometheus and Alertmanager
+	@$(SUITE) begin
+	@code=0; $(MAKE) --no-print-directory -k test-ops || code=$$?; \
+	  $(SUITE) end $$code || code=$$?; exit $$code
+
 .PHONY: soak
 soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Run the long tests: full matrices, simulations and mutants (each part is also a target)
 
@@ -348,6 +355,12 @@ scenarios: servers test-build ## Run the scenarios in all languages, and update 
 	$(MAVEN) surefire:test -Dtest=ScenariosTest
 	$(PYTHON) scripts/scenarios write $(SCENARIO_RESULTS)
 
+.PHONY: test-ops
+test-ops: test-build
+	@if reason=$$({ $(NODE_BUILT); } && scripts/servers $(LEASEHOLD_SERVERS) prometheus alertmanager 2>&1); then \
+	  $(SUITE) run ops -- $(VENV)/bin/python -m pytest -p no:cacheprovider ops/tests; \
+	else $(SUITE) absent ops "$${reason##*$$'\n'}"; fi
+
 .PHONY: test-demo
 test-demo: test-build
 	@$(SUITE) run demo -- $(CARGO_TARGET_DIR)/debug/demo
@@ -370,7 +383,7 @@ check-lints: preflight-check $(VENV)/ready
 
 .PHONY: check-features
 check-features: preflight-check $(VENV)/ready
-	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd zookeeper postgres mysql manager; do (set -x; \
+	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd zookeeper postgres mysql manager opentelemetry; do (set -x; \
 	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done'
 
 .PHONY: check-docs
@@ -393,8 +406,8 @@ check-types: preflight-check python
 	@$(SUITE) run types -- bash -c 'cd python && $(VENV)/bin/python -m mypy --strict . && \
 	  $(VENV)/bin/ruff check . && $(VENV)/bin/ruff format --check . && \
 	  $(VENV)/bin/python -m mypy.stubtest leasehold && cd .. && $(VENV)/bin/python -m mypy --strict examples && \
-	  $(VENV)/bin/python -m mypy --strict scripts/scenarios && \
-	  $(VENV)/bin/ruff check --config python/pyproject.toml scripts/scenarios'
+	  $(VENV)/bin/python -m mypy --strict scripts/scenarios && $(VENV)/bin/python -m mypy --strict ops/tests && \
+	  $(VENV)/bin/ruff check --config python/pyproject.toml scripts/scenarios ops/tests'
 
 .PHONY: check-node
 check-node: preflight-check build-node
