@@ -19,7 +19,7 @@ from leasehold._client_base import AuditSink
 from leasehold._operation import ROOT, call_local, open_handle
 from leasehold._options import require_bool, require_name, retry_spec
 from leasehold.client import Client
-from leasehold.types import Duration, Name, RetryPolicy
+from leasehold.types import Duration, MetricsOptions, Name, RetryPolicy
 
 
 class TestStore:
@@ -41,6 +41,7 @@ class TestStore:
         deadlock_search_depth: int | None = None,
         audit: AuditSink | None = None,
         retry: RetryPolicy | None = None,
+        metrics: MetricsOptions | None = None,
     ) -> Client:
         """Returns a new client of this store. The arguments are those of ``connect``."""
         client = Client.__new__(Client)
@@ -50,6 +51,7 @@ class TestStore:
             deadlock_search_depth,
             audit,
             None if retry is None else retry_spec(retry),
+            metrics,
         )
         client._store_id = self._handle
         self._clients.append(client)
