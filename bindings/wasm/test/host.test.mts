@@ -82,3 +82,16 @@ test("the testing kit skips time, and a loss is logged", async () => {
   await eventually(() => events.some(({ message }) => message.includes("logged")), "the log event");
   stop();
 });
+
+test("events, metrics and the periodic report work without threads", async () => {
+  const messages: string[] = [];
+  const stop = onLog(({ message }) => messages.push(message));
+  await using client = connect("memory://", { metrics: { reportInterval: 100 } });
+  const events = client.events();
+  await client.withLock("job:1", () => {});
+  assert.equal((await events.next()).value?.kind, "acquired");
+  assert.match(client.metricsText(), /^leasehold_acquires_total\{group="job:"\} 1$/m);
+  assert.equal(client.stats().locks[0]?.holdTime.count, 1);
+  await eventually(() => messages.some((it) => it.includes('"job:1": acquires=1')), "the report");
+  stop();
+});

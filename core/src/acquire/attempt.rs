@@ -1,7 +1,6 @@
 //! One call to acquire a lock, from the first request to the lease. If the future is dropped at any
 //! point, whatever it obtained is released.
 
-use std::convert::Infallible;
 use std::ops::Deref;
 use std::slice::from_ref;
 use std::sync::{Arc, OnceLock};
@@ -239,18 +238,13 @@ impl Attempt {
         wait: &Wait,
     ) -> Result<Grant> {
         let detect_deadlock = async {
-            let Some(owner) = request.owner else { return std::future::pending().await };
             wait.queued.wait().await;
-            deadlock::detect(&self.acquirer, owner, request.attempt_id).await
-        };
-        let observe = async {
             if let Some(call) = call {
-                wait.queued.wait().await;
                 self.observe_wait(call, &request.name).await;
             }
-            std::future::pending::<Infallible>().await
+            let Some(owner) = request.owner else { return std::future::pending().await };
+            deadlock::detect(&self.acquirer, owner, request.attempt_id).await
         };
-        let detect_deadlock = run_unless(observe, detect_deadlock);
         // The grant wins if both are ready: a wait that was granted is not part of a deadlock.
         let race = run_unless(self.store.acquire(request, wait), detect_deadlock);
         let outcome = timeout_at(&self.runtime.env, wait.deadline, race).await;
@@ -261,7 +255,7 @@ impl Attempt {
         }
         match outcome {
             Some(Err(result)) => result,
-            Some(Ok(Ok(cycle))) => Err(Error::deadlock(&request.name, cycle)),
+            Some(Ok(cycle)) => Err(Error::deadlock(&request.name, cycle)),
             None => Err(self.wait_expired(&request.name)),
         }
     }

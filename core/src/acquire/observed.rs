@@ -4,12 +4,15 @@
 //! the duration and outcome of the whole.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{Attempt, LockSpec};
 use crate::observability::{Call, TraceParent};
 use crate::options::WaitTimeout;
-use crate::store::InspectQuery;
 use crate::{Lease, Name, Result};
+
+/// How long a traced wait may spend looking up the holder. It delays only deadlock detection.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Attempt {
     /// See [`acquire`](Self::acquire).
@@ -53,13 +56,12 @@ impl Attempt {
     }
 
     /// Records that `call` has joined the queue. If it is traced, one more request finds the holder's
-    /// span, unless many such requests are in flight already.
+    /// span.
     pub(super) async fn observe_wait(&self, call: &Call, name: &Name) {
         call.set_queued();
         if call.wants_blocker()
-            && let Ok(_permit) = self.acquirer.lookups.try_acquire()
-            && let Ok(locks) = self.store.inspect(&InspectQuery::Name(name.clone())).await
-            && let Some(holder) = locks.first().and_then(|lock| lock.holder.as_ref())
+            && let Some(lock) = self.look_up(name, self.runtime.env.now() + LOOKUP_TIMEOUT).await
+            && let Some(holder) = lock.holder
             && let Some(span) = holder.client_info.traceparent.as_deref()
             && let Some(span) = TraceParent::parse(span)
         {

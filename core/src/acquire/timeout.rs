@@ -6,6 +6,7 @@ use super::Attempt;
 use crate::options::WaitTimeout;
 use crate::runtime::timeout_at;
 use crate::store::{InspectQuery, LockInfo};
+use crate::sys::BootTime;
 use crate::{Error, ErrorKind, Name};
 
 /// How long a timed-out call may spend removing its queue entry and looking up the holder.
@@ -20,11 +21,7 @@ impl Attempt {
         let deadline = self.runtime.env.now() + CLEANUP_TIMEOUT;
         // Other clients should not see the waiter once its caller has seen the timeout.
         self.await_cleanup(name, deadline).await;
-        let lookup = async {
-            let _permit = self.acquirer.lookups.acquire().await;
-            self.store.inspect(&InspectQuery::Name(name.clone())).await.ok()?.pop()
-        };
-        let lock = timeout_at(&self.runtime.env, deadline, lookup).await.flatten();
+        let lock = self.look_up(name, deadline).await;
         let details = lock.as_ref().map(describe).unwrap_or_default();
         let message = match wait {
             WaitTimeout::After(wait) => {
@@ -35,6 +32,15 @@ impl Attempt {
             _ => format!("lock {name} is busy{details}"),
         };
         Error::new(ErrorKind::Timeout, message)
+    }
+
+    /// Inspects a lock for diagnostics. Returns `None` if that fails or is not done at `deadline`.
+    pub(super) async fn look_up(&self, name: &Name, deadline: BootTime) -> Option<LockInfo> {
+        let lookup = async {
+            let _permit = self.acquirer.lookups.acquire().await;
+            self.store.inspect(&InspectQuery::Name(name.clone())).await.ok()?.pop()
+        };
+        timeout_at(&self.runtime.env, deadline, lookup).await.flatten()
     }
 }
 
