@@ -10,14 +10,8 @@ use prometheus_client::registry::Registry;
 use super::{MetricFamily, MetricKind, Metrics, Series};
 
 /// Not implemented for [`Metrics`], which would make the crate's version part of the public API.
+#[derive(Debug)]
 struct Families(Vec<MetricFamily>);
-
-/// Not derived, because formatting the numbers would add 8 kB to the WebAssembly module.
-impl fmt::Debug for Families {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Families")
-    }
-}
 
 impl Collector for Families {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
