@@ -1,5 +1,6 @@
 /** The options and operations that clients and managers share. */
 
+import { type CredentialsProvider, openWithCredentials } from "./credentials.js";
 import { EventStream } from "./event-stream.js";
 import { forwardLogs } from "./logs.js";
 import { call, callSync, open, subscribe } from "./messages.js";
@@ -38,6 +39,13 @@ export interface ClientOptions extends PlatformOptions {
   readonly retry?: RetryPolicy | undefined;
   /** The groups and labels of the metrics, and the periodic report. */
   readonly metrics?: MetricsOptions | undefined;
+  /**
+   * Supplies the credentials of each new connection to Redis or a SQL database, such as the tokens of
+   * a cloud identity. If it fails or takes more than 4 s, the store counts as unavailable. A manager
+   * uses it for all of its stores. Other stores and WebAssembly throw `UnsupportedError`. See
+   * docs/credentials.md.
+   */
+  readonly credentials?: CredentialsProvider | undefined;
 }
 
 /** The events of a client or a manager, from `events()`. */
@@ -87,9 +95,10 @@ export function openClient(
     "audit",
     "retry",
     "metrics",
+    "credentials",
     ...PLATFORM_KEYS,
   ]);
-  const { deadlockSearchDepth, audit, retry } = checked;
+  const { deadlockSearchDepth, audit, retry, credentials } = checked;
   forwardLogs();
   const client = {
     language: LANGUAGE,
@@ -98,7 +107,10 @@ export function openClient(
     retry: encodeRetry(retry),
     metrics: encodeMetrics(checked.metrics),
   };
-  return open(applyPlatformOptions(parent, checked), createSpec(client));
+  const [handle, spec] = [applyPlatformOptions(parent, checked), createSpec(client)];
+  return credentials === undefined
+    ? open(handle, spec)
+    : openWithCredentials(handle, spec, credentials);
 }
 
 /** The base class of `Client` and `Manager`. */

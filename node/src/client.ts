@@ -22,7 +22,7 @@ import { Semaphore } from "./semaphore.js";
 import { requireOptions, requireString } from "./validate.js";
 
 /**
- * Creates a client of the store at `url`, such as `redis://host`, `rediss://host`, `etcd://host`,
+ * Creates a client of the store at `url`, such as `redis://host`, `postgres://user@host/db`,
  * `sqlite:///path`, `memory://name` (shared within the process) or `memory://` (private).
  *
  * The default is `LEASEHOLD_URL`, or else the SQLite file `~/.local/state/leasehold/locks.db`, which

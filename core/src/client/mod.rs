@@ -81,8 +81,9 @@ pub struct ClientOptions {
     /// Reaches the servers of Redis URLs through another client library. Default: leasehold's own
     /// connections.
     pub redis_transport: Option<Arc<dyn TransportFactory>>,
-    /// Supplies the user and password of each new connection to Redis, instead of the URL. Other
-    /// stores reject it, and it cannot be combined with `redis_transport`. Default: none.
+    /// Supplies the user and password of each new connection to Redis or a SQL database, instead of
+    /// the URL. Other stores, including Redlock, reject it with [`Unsupported`](ErrorKind::Unsupported).
+    /// It cannot be combined with `redis_transport`. Default: none.
     pub credentials: Option<Arc<dyn CredentialsProvider>>,
     /// The maximum number of owners that deadlock detection follows, from 1 to 10,000. Default 64.
     ///
@@ -106,8 +107,8 @@ impl ClientOptions {
 
 impl Client {
     /// Creates a client for the store at `url`, such as `memory://`, `memory://name`,
-    /// `sqlite:///path`, `redis://[user:password@]host[:port][/database]`, `rediss://…` or
-    /// `etcd://host[:port]`.
+    /// `sqlite:///path`, `redis://[user:password@]host[:port][/database]`, `postgres://user@host/database`
+    /// or `etcd://host[:port]`. `docs/stores.md` lists all stores.
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if `url` is not a valid store URL, or
@@ -180,6 +181,13 @@ impl Client {
         if options.credentials.is_some() && options.redis_transport.is_some() {
             let message = "a credentials provider cannot be combined with a Redis transport";
             return Err(Error::invalid_input(message));
+        }
+        if options.credentials.is_some()
+            && !matches!(source, Source::Url(StoreUrl::Redis(_) | StoreUrl::Sql(_)))
+        {
+            let message = "this store cannot use a credentials provider: \
+                only Redis (except Redlock), PostgreSQL, MySQL and MariaDB can";
+            return Err(Error::new(ErrorKind::Unsupported, message));
         }
         let deadlock_search_depth =
             validate_depth(options.deadlock_search_depth.unwrap_or(DEFAULT_DEADLOCK_SEARCH_DEPTH))?;

@@ -68,7 +68,15 @@ from leasehold.records import (
 from leasehold.release_request import ReleaseRequestStream
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, MetricsOptions, Owner, RetryPolicy
+from leasehold.types import (
+    Credentials,
+    CredentialsProvider,
+    Duration,
+    LockOptions,
+    MetricsOptions,
+    Owner,
+    RetryPolicy,
+)
 
 __version__: str = _native.VERSION
 
@@ -86,6 +94,8 @@ __all__ = [
     "Client",
     "ClientInfo",
     "CountDownLatch",
+    "Credentials",
+    "CredentialsProvider",
     "Deadlock",
     "DeadlockStats",
     "DetachedLease",

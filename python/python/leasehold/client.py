@@ -8,7 +8,7 @@ import functools
 from collections.abc import Callable, Iterable
 from typing import Any, Literal, ParamSpec, TypeVar, Unpack, overload
 
-from leasehold import _decorator, _lifecycle, _protocol
+from leasehold import _credentials, _decorator, _lifecycle, _protocol
 from leasehold._client_base import AuditSink, _ClientBase
 from leasehold._operation import ROOT, call, call_async, call_local
 from leasehold._options import (
@@ -29,7 +29,15 @@ from leasehold.multi_lock import MultiLock, TryAcquireEach
 from leasehold.records import DeadlockStats, LockInfo
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import Duration, LockOptions, MetricsOptions, Name, Owner, RetryPolicy
+from leasehold.types import (
+    CredentialsProvider,
+    Duration,
+    LockOptions,
+    MetricsOptions,
+    Name,
+    Owner,
+    RetryPolicy,
+)
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -46,6 +54,7 @@ def connect(
     audit: AuditSink | None = None,
     retry: RetryPolicy | None = None,
     metrics: MetricsOptions | None = None,
+    credentials: CredentialsProvider | None = None,
 ) -> Client:
     """Returns a client of the store at ``url``. It connects on first use; ``ping()`` tests it.
 
@@ -53,7 +62,7 @@ def connect(
             with client.lock("invoice:42", wait=5):
                 ...
 
-    - ``url``: ``redis://[user:password@]host[:port][/database]`` (``rediss`` for TLS),
+    - ``url``: a URL such as ``redis://host``, ``postgres://user@host/database``,
       ``etcd://host``, ``sqlite:///path``, ``memory://`` (private to the client) or
       ``memory://name`` (shared within the process). Without the argument, it is ``LEASEHOLD_URL``
       or else the user's SQLite file, ``~/.local/state/leasehold/locks.db``. ``None`` is an error,
@@ -66,12 +75,21 @@ def connect(
     - ``retry``: the delays between retries and the settings of the circuit breaker, as a dict. See
       ``RetryPolicy``.
     - ``metrics``: the groups and labels of the metrics, as a dict. See ``MetricsOptions``.
+    - ``credentials``: a function or an async function that returns the password, or ``(username,
+      password)``, for each new connection to Redis or a SQL database. It runs in a daemon thread
+      with its own event loop. If it raises or takes more than 4 s, the store counts as unavailable.
+      See docs/credentials.md.
 
     Raises ``InvalidInput`` for an invalid URL, and ``Unsupported`` for a store that this build
-    lacks.
+    lacks or that cannot use ``credentials``.
     """
     return Client(
-        url, deadlock_search_depth=deadlock_search_depth, audit=audit, retry=retry, metrics=metrics
+        url,
+        deadlock_search_depth=deadlock_search_depth,
+        audit=audit,
+        retry=retry,
+        metrics=metrics,
+        credentials=credentials,
     )
 
 
@@ -92,6 +110,7 @@ class Client(_ClientBase):
         audit: AuditSink | None = None,
         retry: RetryPolicy | None = None,
         metrics: MetricsOptions | None = None,
+        credentials: CredentialsProvider | None = None,
     ) -> None:
         if url is None:
             raise TypeError("the store URL is None: pass a URL, or no argument for the default")
@@ -101,14 +120,17 @@ class Client(_ClientBase):
             resolved = call_local(ROOT, _protocol.default_url(ignore_environment=False))
         else:
             resolved = require_secret("the store URL", url)
+        parent = ROOT if credentials is None else _credentials.open_channel(credentials)
         self._open(
-            ROOT,
+            parent,
             lambda options: _protocol.connect(url=resolved, client=options),
             deadlock_search_depth,
             audit,
             None if retry is None else retry_spec(retry),
             metrics,
         )
+        if credentials is not None:
+            _credentials.serve(parent, credentials)
         public_url = self.url
         if public_url != "memory://":
             self._store_id = public_url
@@ -121,6 +143,7 @@ class Client(_ClientBase):
             audit=audit,
             retry=retry,
             metrics=metrics,
+            credentials=credentials,
         )
 
     @property

@@ -19,6 +19,7 @@ mod adaptive_ttl;
 mod audit;
 mod client;
 mod count_down_latch;
+mod credentials;
 mod double_barrier;
 mod election;
 mod events;
@@ -39,6 +40,7 @@ features!(
     audit,
     client,
     count_down_latch,
+    credentials,
     double_barrier,
     election,
     events,

@@ -14,7 +14,7 @@ public final class Client: Sendable {
     /// Creates a client. It connects on the first request; use ``ping()`` to check the store earlier.
     ///
     /// - Parameters:
-    ///   - url: `redis://[user:password@]host[:port][/database]`, `rediss://…`, `etcd://host:port`,
+    ///   - url: A URL such as `redis://host`, `postgres://user@host/database`, `etcd://host`,
     ///     `sqlite:///path`, `memory://` (private to the client) or `memory://name` (shared within the
     ///     process). The default is `LEASEHOLD_URL`, or else the user's SQLite file.
     ///   - deadlockSearchDepth: The longest chain of waits that deadlock detection follows, from 1 to
@@ -23,15 +23,18 @@ public final class Client: Sendable {
     ///     JSON, before and after it runs. If the entry cannot be written, the action fails.
     ///   - retry: The delays between retries, and the settings of the circuit breaker.
     ///   - metrics: The groups and labels of the metrics, and the periodic report.
+    ///   - credentials: Supplies the user and password of each new connection to Redis or a SQL database.
     /// - Throws: ``LockError/Code/invalidInput`` if the URL is invalid, or ``LockError/Code/unsupported``
-    ///   if this build does not include the store.
+    ///   if this build does not include the store, or the store cannot use `credentials`.
     public init(
         url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil,
-        metrics: MetricsOptions? = nil
+        metrics: MetricsOptions? = nil,
+        credentials: CredentialsProvider? = nil
     ) throws {
         let url = try url ?? Handle.root.callLocal(Messages.defaultURL(ignoreEnvironment: false))
         let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile, retry: retry, metrics: metrics)
-        handle = try Handle.root.open(Messages.connect(url: url, client: spec))
+        let connect = Messages.connect(url: url, client: spec)
+        handle = try credentials.map { try Handle.root.open(connect, credentials: $0) } ?? Handle.root.open(connect)
     }
 
     init(handle: Handle) {
