@@ -81,6 +81,11 @@ help: ## Show this list
 demo: build-demo ## Run the demo: all built languages contend for one lock; one holder is killed and one is paused
 	@$(CARGO_TARGET_DIR)/debug/demo
 
+.PHONY: demo-dashboard
+demo-dashboard: preflight ## Run a small contended workload, and serve its dashboard (ARGS="--listen 127.0.0.1:8080")
+	cargo build -p leasehold-cli -p leasehold-examples --bin leasehold --bin demo-dashboard
+	@$(CARGO_TARGET_DIR)/debug/demo-dashboard $(ARGS)
+
 .PHONY: test-quick
 test-quick: preflight $(VENV)/ready ## Run the unit, model and contract tests on the memory, SQLite and Redis stores
 	@scripts/servers $(LEASEHOLD_SERVERS) redis || [ $$? = 2 ]
@@ -97,6 +102,9 @@ test: preflight ## Build, test every store and language, run the demo, and print
 	@$(SUITE) begin
 	@code=0; $(MAKE) --no-print-directory -k servers peers test-build test-rust test-simulate test-porcupine test-bindings test-scenarios test-demo || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
+
+.PHONY: test-integration
+test-integration: test-dashboard ## Run the tests that need a browser or a monitoring stack
 
 .PHONY: soak
 soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Run the long tests: full matrices, simulations and mutants (each part is also a target)
@@ -159,7 +167,7 @@ clean: ## Remove build output, downloads and the virtual environment
 	find . -name __pycache__ -prune -exec rm -rf {} +
 	rm -rf node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
 	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
-	git clean -dfqX bindings/wasm bindings/swift
+	git clean -dfqX bindings/wasm bindings/swift cli/tests/dashboard
 	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so
 
 ##@ Individual steps
@@ -316,6 +324,14 @@ test-wasm: servers test-build ## Test the WebAssembly package in Node, workerd a
 	  PATH=$$PATH:$(TOOLS)/chromium/bin $(SUITE) run wasm -- npm test --silent --prefix bindings/wasm; \
 	fi
 
+.PHONY: test-dashboard
+test-dashboard: build cli/tests/dashboard/node_modules/ready ## Test the dashboard in Chromium
+	@if [ ! -e cli/tests/dashboard/node_modules/ready ]; then $(SUITE) absent dashboard "Node or the npm dependencies are missing"; else \
+	  for server in redis prometheus; do $(SUITE) run $$server --absent 2 -- scripts/servers $(LEASEHOLD_SERVERS) $$server; done; \
+	  command -v chromium >/dev/null || $(SUITE) run chromium --absent 2 -- scripts/servers $(TOOLS) chromium; \
+	  PATH=$$PATH:$(TOOLS)/chromium/bin $(SUITE) run dashboard --absent 2 -- npm test --silent --prefix cli/tests/dashboard; \
+	fi
+
 .PHONY: test-swift
 test-swift: servers test-build ## Test the Swift package
 	@if [ -e $(SKIPPED)/swift ]; then $(SUITE) absent swift "$$(cat $(SKIPPED)/swift)"; else \
@@ -371,7 +387,9 @@ check-lints: preflight-check $(VENV)/ready
 .PHONY: check-features
 check-features: preflight-check $(VENV)/ready
 	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd zookeeper postgres mysql manager; do (set -x; \
-	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done'
+	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done; \
+	  for feature in "" serve top; do (set -x; \
+	  cargo clippy -p leasehold-cli --no-default-features --features "$$feature" -- -D warnings) || exit; done'
 
 .PHONY: check-docs
 check-docs: preflight-check $(VENV)/ready

@@ -48,6 +48,10 @@ pub(crate) enum Command {
     Elect(elect::ElectArgs),
     Ls(ls::LsArgs),
     Show(show::ShowArgs),
+    #[cfg(feature = "top")]
+    Top(crate::commands::top::TopArgs),
+    #[cfg(feature = "serve")]
+    Serve(crate::commands::serve::ServeArgs),
     RequestRelease(request_release::RequestReleaseArgs),
     ForceRelease(force_release::ForceReleaseArgs),
     Doctor(doctor::DoctorArgs),

@@ -77,7 +77,7 @@ struct Waiter<'a> {
 }
 
 #[derive(Serialize)]
-struct ClientJson<'a> {
+pub(crate) struct ClientJson<'a> {
     host: &'a str,
     pid: u32,
     language: &'a str,
@@ -149,7 +149,7 @@ impl<'a> Waiter<'a> {
 }
 
 impl<'a> ClientJson<'a> {
-    fn new(client: &'a ClientInfo) -> Self {
+    pub(crate) fn new(client: &'a ClientInfo) -> Self {
         let ClientInfo { host, pid, language, note, .. } = client;
         let since = crate::table::has_details(client)
             .then(|| crate::table::format_timestamp(client.since_us));
@@ -157,7 +157,7 @@ impl<'a> ClientJson<'a> {
     }
 }
 
-fn millis(duration: std::time::Duration) -> u64 {
+pub(crate) fn millis(duration: std::time::Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -6,10 +6,17 @@ mod duration;
 mod exit;
 mod json;
 mod logging;
+#[cfg(any(feature = "serve", feature = "top"))]
+#[cfg_attr(not(all(feature = "serve", feature = "top")), allow(dead_code))]
+mod monitor;
 mod output;
+#[cfg(feature = "serve")]
+mod serve;
 mod store;
 mod supervise;
 mod table;
+#[cfg(feature = "top")]
+mod top;
 
 use std::process::ExitCode;
 use std::time::Duration;

@@ -20,18 +20,22 @@ pub(crate) fn client(store: Option<&OsStr>) -> Result<Client, Failure> {
 /// Creates a client that appends administrative actions to the file `audit`, which defaults to
 /// `LEASEHOLD_AUDIT`.
 ///
-/// The variable is read here because clap rejects an empty value, which service files often set.
-///
 /// # Errors
 /// Fails as [`client`] does, or if the audit file is not writable.
 pub(crate) fn client_with_audit(
     store: Option<&OsStr>,
     audit: Option<PathBuf>,
 ) -> Result<Client, Failure> {
-    let audit = audit.or_else(|| {
+    connect(store, audit_path(audit).as_deref())
+}
+
+/// Returns `audit`, or else `LEASEHOLD_AUDIT`.
+///
+/// The variable is read here because clap rejects an empty value, which service files often set.
+pub(crate) fn audit_path(audit: Option<PathBuf>) -> Option<PathBuf> {
+    audit.or_else(|| {
         std::env::var_os("LEASEHOLD_AUDIT").filter(|name| !name.is_empty()).map(PathBuf::from)
-    });
-    connect(store, audit.as_deref())
+    })
 }
 
 /// Returns the error message for a lock with no matching holder. It includes the store URL, because
@@ -42,6 +46,11 @@ pub(crate) fn not_held_message(client: &Client, name: &str) -> String {
 }
 
 fn connect(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failure> {
+    Ok(Client::with_options(&url(store)?, client_options(audit)?)?)
+}
+
+/// Returns the `--store` URL, or the default URL if `store` is `None`.
+pub(crate) fn url(store: Option<&OsStr>) -> Result<String, Failure> {
     let url = match store {
         Some(url) => url
             .to_str()
@@ -55,18 +64,26 @@ fn connect(store: Option<&OsStr>, audit: Option<&Path>) -> Result<Client, Failur
             .to_owned(),
         None => leasehold::default_url()?,
     };
-    let audit = audit.map(AuditFile::open).transpose()?.map(|file| Arc::new(file) as _);
-    let options =
-        ClientOptions { language: Some("cli".to_owned()), audit, ..ClientOptions::default() };
-    let client = Client::with_options(&url, options)?;
-    if let Some(memory @ StoreUrl::Memory { .. }) = client.url() {
-        return Err(Failure::new(
+    parse_shared(&url)?;
+    Ok(url)
+}
+
+/// Parses the URL of a store that other processes can use too.
+pub(crate) fn parse_shared(url: &str) -> Result<StoreUrl, Failure> {
+    match StoreUrl::parse(url)? {
+        memory @ StoreUrl::Memory { .. } => Err(Failure::new(
             code::USAGE,
             format!(
                 "the store {memory} is private to this process and cannot exclude others: use \
                  sqlite:///path or redis://host"
             ),
-        ));
+        )),
+        url => Ok(url),
     }
-    Ok(client)
+}
+
+/// Returns the options of this command's clients.
+pub(crate) fn client_options(audit: Option<&Path>) -> Result<ClientOptions, Failure> {
+    let audit = audit.map(AuditFile::open).transpose()?.map(|file| Arc::new(file) as _);
+    Ok(ClientOptions { language: Some("cli".to_owned()), audit, ..ClientOptions::default() })
 }

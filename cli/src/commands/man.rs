@@ -12,7 +12,7 @@ use crate::exit::{Exit, Failure, code};
 #[derive(Debug, Args)]
 pub(crate) struct ManArgs {
     /// The command. Default: the main page
-    #[arg(value_parser = ["run", "elect", "ls", "show", "request-release", "force-release", "doctor", "migrate", "completions", "man"])]
+    #[arg(value_parser = ["run", "elect", "ls", "show", "top", "serve", "request-release", "force-release", "doctor", "migrate", "completions", "man"])]
     command: Option<String>,
 }
 

@@ -9,7 +9,11 @@ pub(crate) mod man;
 pub(crate) mod migrate;
 pub(crate) mod request_release;
 pub(crate) mod run;
+#[cfg(feature = "serve")]
+pub(crate) mod serve;
 pub(crate) mod show;
+#[cfg(feature = "top")]
+pub(crate) mod top;
 
 use crate::cli::{Cli, Command};
 use crate::exit::{Exit, Failure};
@@ -23,6 +27,10 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Elect(args) => elect::execute(args, store),
         Command::Ls(args) => ls::execute(&args, store),
         Command::Show(args) => show::execute(&args, store),
+        #[cfg(feature = "top")]
+        Command::Top(args) => top::execute(args, store),
+        #[cfg(feature = "serve")]
+        Command::Serve(args) => serve::execute(args, store),
         Command::RequestRelease(args) => request_release::execute(args, store),
         Command::ForceRelease(args) => force_release::execute(args, store),
         Command::Doctor(args) => doctor::execute(&args, store),

@@ -12,6 +12,8 @@ mod min_hold;
 mod on_unavailable;
 mod request_release;
 mod run;
+#[cfg(feature = "serve")]
+mod serve;
 mod signals;
 mod support;
 #[cfg(target_os = "linux")]

@@ -133,7 +133,7 @@ fn reset_ignored_signals() {
 }
 
 #[allow(clippy::disallowed_methods, reason = "the interval of a bounded poll")]
-fn pause(duration: Duration) {
+pub(crate) fn pause(duration: Duration) {
     std::thread::sleep(duration);
 }
 

@@ -305,3 +305,19 @@ fn program_in_pipeline_gets_terminal_on_first_read() {
     tty.expect("got:hello");
     tty.expect("after:0");
 }
+
+#[cfg(feature = "top")]
+#[test]
+fn top_shows_new_locks_and_restores_the_terminal() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.run(["top"]).code(), Some(64), "stdout is not a terminal");
+    let script = r#"stty rows 24 cols 80; before=$(stty -g); "$LEASEHOLD" top --interval 100ms &&
+        test "$(stty -g)" = "$before" && echo restored"#;
+    let mut tty = PtySession::start(&fixture, script);
+    tty.expect("WAITERS");
+    let _lease = fixture.client().lock("nightly").acquire_blocking().unwrap();
+    tty.expect("nightly");
+    tty.send_keys(b"q");
+    tty.expect("restored");
+    assert!(tty.finish().1.success());
+}

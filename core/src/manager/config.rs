@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 use serde::Deserialize;
 
-use super::{LockConfig, LockType, RetryConfig};
+use super::{LockConfig, LockType, OperationsConfig, RetryConfig};
 use crate::name::quote_truncated;
 use crate::options::LockOptions;
 use crate::store::redacted;
@@ -71,6 +71,8 @@ pub struct Config {
     pub permissions: Permissions,
     /// The delays between retries, and the settings of each store's circuit breaker.
     pub retry: RetryConfig,
+    /// The policies that `leasehold serve` runs.
+    pub operations: OperationsConfig,
 }
 
 /// The configuration of one store.
@@ -183,7 +185,7 @@ impl Config {
             Name::new(prefix).map_err(|error| with_location(&location, &error))?;
             self.check_settings(&location, settings, base, true)?;
         }
-        Ok(())
+        self.operations.validate(self.permissions)
     }
 
     fn check_settings(

@@ -6,6 +6,7 @@ mod health;
 mod lock_config;
 #[allow(clippy::module_inception, reason = "one type per file")]
 mod manager;
+mod operations_config;
 mod parse;
 mod retry_config;
 
@@ -13,6 +14,7 @@ pub use config::{Config, Permissions, StoreConfig};
 pub use health::StoreHealth;
 pub use lock_config::{LockConfig, LockType};
 pub use manager::{Manager, RevokeResult, StoreLockInfo};
+pub use operations_config::{OperationsConfig, Policy};
 pub use retry_config::RetryConfig;
 
 pub use crate::lease::LockUsage;

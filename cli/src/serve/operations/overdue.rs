@@ -1,0 +1,147 @@
+//! Ends leases that are held for longer than their policy allows.
+
+use std::collections::HashSet;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use leasehold::manager::Policy;
+use leasehold::store::LockMode;
+use leasehold::{
+    AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink, ClientInfo, Name,
+    RequestReleaseOptions,
+};
+
+use super::next_snapshot;
+use crate::duration::format_duration;
+use crate::monitor::{self, Snapshot};
+use crate::output;
+use crate::serve::App;
+
+/// Limits the load on the store, and the rate at which a mistaken policy can end leases.
+const MAX_CONCURRENT: usize = 16;
+/// The delay before a failed action is tried again.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
+
+/// A lease that has been held for too long.
+struct Overdue {
+    store: String,
+    name: Name,
+    fencing_token: u64,
+    holder: ClientInfo,
+    policy: Policy,
+    reason: String,
+}
+
+/// Acts once on each overdue lease.
+pub(super) async fn run(app: &App, audit: &AuditFile) -> Infallible {
+    let mut scans = app.latest.subscribe();
+    let mut handled: HashSet<(Name, u64)> = HashSet::new();
+    let mut actions = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            snapshot = next_snapshot(&mut scans) => {
+                handled.retain(|(name, token)| is_held(&snapshot, name, *token));
+                let new = find(app, &snapshot)
+                    .filter(|lease| handled.insert((lease.name.clone(), lease.fencing_token)));
+                let new = new.take(MAX_CONCURRENT - actions.len());
+                actions.extend(new.map(|lease| lease.handle(app, audit)));
+            }
+            Some(retry) = actions.next() => if let Some(lease) = retry {
+                handled.remove(&lease);
+            },
+        }
+    }
+}
+
+fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdue> + 'a {
+    let config = &app.manager.config().operations;
+    let holders = snapshot.locks.iter().flat_map(|it| it.holders.iter().map(move |one| (it, one)));
+    holders.filter_map(|(lock, holder)| {
+        let (_, policy) = config.policy(lock.name.as_str())?;
+        let (limit, info) = (policy.release_after?, &holder.info);
+        // An action must name exactly one lease. Readers share their fencing token with readers
+        // that have just arrived, and other libraries' locks have none.
+        let is_addressable = info.mode != LockMode::Shared && info.fencing_token != 0;
+        (is_addressable && holder.observed_for >= limit).then(|| Overdue {
+            store: app.stores.get(&lock.store).cloned().unwrap_or_default(),
+            name: lock.name.clone(),
+            fencing_token: info.fencing_token,
+            holder: ClientInfo::clone(&info.client_info),
+            policy: *policy,
+            reason: format!("policy: held for more than {}", format_duration(limit)),
+        })
+    })
+}
+
+fn is_held(snapshot: &Snapshot, name: &Name, fencing_token: u64) -> bool {
+    let holders = snapshot.get(name.as_str()).map_or(&[][..], |lock| &lock.holders);
+    holders.iter().any(|holder| holder.info.fencing_token == fencing_token)
+}
+
+impl Overdue {
+    /// Applies the policy. Returns the lease if that should be tried again.
+    async fn handle(self, app: &App, audit: &AuditFile) -> Option<(Name, u64)> {
+        let result = match app.manager.config().operations.dry_run {
+            true => self.dry_run(app, audit).await,
+            false => self.release(app).await,
+        };
+        let error = result.err()?;
+        let message = monitor::describe(&error);
+        output::print_error(&format!("the policy for lock {} failed: {message}", self.name));
+        if error.kind() == leasehold::ErrorKind::Unsupported {
+            return None;
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+        Some((self.name, self.fencing_token))
+    }
+
+    async fn release(&self, app: &App) -> leasehold::Result<()> {
+        let request = RequestReleaseOptions {
+            reason: self.reason.clone(),
+            grace_period: self.policy.grace_period,
+            fencing_token: Some(self.fencing_token),
+        };
+        match self.policy.force_release {
+            true => app.manager.revoke(self.name.as_str(), &request).await.map(drop),
+            false => app.manager.request_release(self.name.as_str(), &request).await.map(drop),
+        }
+    }
+
+    /// Audits what [`release`](Self::release) would do if the holder ignored the request.
+    async fn dry_run(&self, app: &App, audit: &AuditFile) -> leasehold::Result<()> {
+        audit.record(&self.denied(app, AuditAction::RequestRelease))?;
+        if self.policy.force_release {
+            tokio::time::sleep(self.policy.grace_period).await;
+            let lock = app.manager.inspect(self.name.as_str()).await?;
+            if lock.holders().any(|holder| holder.fencing_token == self.fencing_token) {
+                audit.record(&self.denied(app, AuditAction::ForceRelease))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn denied(&self, app: &App, action: AuditAction) -> AuditEvent {
+        let at_us = app.env.timestamp().wall_us;
+        let actor = ClientInfo {
+            host: rustix::system::uname().nodename().to_string_lossy().into_owned(),
+            pid: std::process::id(),
+            language: "cli".to_owned(),
+            since_us: at_us,
+            ..ClientInfo::default()
+        };
+        AuditEvent {
+            at_us,
+            actor,
+            action,
+            store: self.store.clone(),
+            lock: self.name.as_str().to_owned(),
+            fencing_token: Some(self.fencing_token),
+            reason: self.reason.clone(),
+            holder: Some(self.holder.clone()),
+            outcome: AuditOutcome::Denied,
+            error: Some("dry run".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The terminal interface of `leasehold top`.
+
+mod render;
+#[cfg(test)]
+mod tests;
+mod view;
+
+use std::cell::RefCell;
+use std::io;
+use std::time::Duration;
+
+use ratatui::DefaultTerminal;
+use ratatui::crossterm::event::{self, Event};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::exit::{Exit, Failure};
+use crate::monitor::{Monitor, Snapshot};
+use view::View;
+
+/// How often the terminal is checked for input.
+const INPUT_INTERVAL: Duration = Duration::from_millis(25);
+
+/// Runs the interface until the user quits, and restores the terminal.
+pub(crate) async fn run(mut monitor: Monitor, snapshot: Snapshot) -> Result<Exit, Failure> {
+    let failure = |cause| Failure::system("failed to use the terminal", cause);
+    // SIGHUP keeps its default action, because crossterm reads a closed terminal forever.
+    let mut terminate = signal(SignalKind::terminate()).map_err(failure)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(failure)?;
+    let stores = monitor.stores.values().cloned().collect::<Vec<_>>().join(", ");
+    let view = RefCell::new(View::new(stores, snapshot));
+    let refresh = async {
+        loop {
+            monitor.pause().await;
+            let result = monitor.scan().await;
+            view.borrow_mut().update(result);
+        }
+    };
+    let mut terminal = ratatui::try_init().map_err(failure)?;
+    let result = tokio::select! {
+        result = interact(&mut terminal, &view) => result,
+        () = refresh => Ok(()),
+        _ = terminate.recv() => Ok(()),
+        _ = interrupt.recv() => Ok(()),
+    };
+    ratatui::restore();
+    result.map(|()| Exit::Code(0)).map_err(failure)
+}
+
+async fn interact(terminal: &mut DefaultTerminal, view: &RefCell<View>) -> io::Result<()> {
+    loop {
+        while event::poll(Duration::ZERO)? {
+            let mut view = view.borrow_mut();
+            view.needs_redraw = true;
+            if let Event::Key(key) = event::read()?
+                && view.handle_key(key).is_break()
+            {
+                return Ok(());
+            }
+        }
+        if std::mem::take(&mut view.borrow_mut().needs_redraw) {
+            terminal.draw(|frame| render::draw(frame, &mut view.borrow_mut()))?;
+        }
+        tokio::time::sleep(INPUT_INTERVAL).await;
+    }
+}

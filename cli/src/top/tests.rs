@@ -1,0 +1,114 @@
+//! Presses keys and reads the screen.
+
+use std::time::Duration;
+
+use leasehold::store::{HolderInfo, LockMode, WaiterInfo};
+use leasehold::{ClientInfo, Error, ErrorKind, Name};
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use ratatui::crossterm::event::KeyCode;
+
+use super::render;
+use super::view::View;
+use crate::monitor::{Holder, LockState, Snapshot, Waiter};
+
+fn lock(name: &str, held_secs: u64, waiter_count: u64) -> LockState {
+    let client = |note: String| ClientInfo { since_us: 1, note, ..ClientInfo::default() }.into();
+    let (mode, time) = (LockMode::Exclusive, Duration::from_secs(held_secs));
+    let info = HolderInfo {
+        mode,
+        fencing_token: 7,
+        remaining_ttl: time,
+        store_ttl: time,
+        provisional: false,
+        owner: None,
+        client_info: client(format!("Job{held_secs}")),
+    };
+    let waiter = |_| Waiter {
+        info: WaiterInfo { mode, waiter_ttl: time, client_info: client(format!("wants-{name}")) },
+        waiting_for: time,
+    };
+    LockState {
+        store: String::new(),
+        name: Name::new(name).unwrap(),
+        holders: vec![Holder { info, held_for: time, observed_for: time, ttl: time }],
+        holder_count: 1,
+        waiters: (0..waiter_count).map(waiter).collect(),
+        waiter_count,
+    }
+}
+
+fn view(locks: Vec<LockState>) -> View {
+    View::new("redis://host".to_owned(), Snapshot { at_us: 0, locks })
+}
+
+fn screen(view: &mut View, width: u16, height: u16) -> Vec<String> {
+    let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
+    terminal.draw(|frame| render::draw(frame, view)).unwrap();
+    let lines = terminal.backend().buffer().content.chunks(usize::from(width));
+    lines.map(|cells| cells.iter().map(|cell| cell.symbol()).collect()).collect()
+}
+
+/// Types `keys`, and returns the names in the table.
+fn press(view: &mut View, keys: &str) -> String {
+    for key in keys.chars() {
+        let key = if key == '\u{1b}' { KeyCode::Esc } else { KeyCode::Char(key) };
+        assert!(view.handle_key(key.into()).is_continue());
+    }
+    screen(view, 120, 30)[4..10].iter().filter_map(|line| line.split_whitespace().next()).collect()
+}
+
+#[test]
+fn keys_sort_and_filter() {
+    let mut view = view(vec![lock("a", 2, 0), lock("b", 3, 1), lock("c", 1, 2)]);
+    assert_eq!(press(&mut view, ""), "cba");
+    assert_eq!(press(&mut view, "n"), "abc");
+    assert_eq!(press(&mut view, "h"), "bac");
+    assert_eq!(press(&mut view, "t"), "cab");
+    assert_eq!(press(&mut view, "ww"), "abc");
+    assert_eq!(press(&mut view, "/jOB3"), "b");
+    assert_eq!(press(&mut view, "\u{1b}/wants"), "bc");
+    assert_eq!(press(&mut view, "q"), "no", "q is part of the filter, so no locks match");
+    assert_eq!(press(&mut view, "\u{1b}"), "abc");
+}
+
+#[test]
+fn selection_follows_its_lock_and_shows_its_queue() {
+    let mut view = view(vec![lock("a", 1, 2), lock("b", 1, 1)]);
+    press(&mut view, "j");
+    view.update(Ok(Snapshot { at_us: 0, locks: vec![lock("a", 1, 2), lock("b", 1, 3)] }));
+    let text = screen(&mut view, 120, 30).concat();
+    assert_eq!(
+        (text.matches("wants-b").count(), text.matches("wants-a").count()),
+        (3, 0),
+        "{text}"
+    );
+}
+
+#[test]
+fn failed_scan_is_reported_and_frozen_view_does_not_change() {
+    let mut view = view(vec![lock("a", 1, 0)]);
+    view.update(Err(Error::new(ErrorKind::StoreUnavailable, "connection refused")));
+    let text = screen(&mut view, 80, 24).concat();
+    assert!(text.contains("out of date") && text.contains("connection refused"), "{text}");
+    press(&mut view, " ");
+    view.update(Ok(Snapshot::default()));
+    assert_eq!(press(&mut view, " "), "a");
+}
+
+#[test]
+fn scrolls_through_10_000_locks_at_any_size() {
+    let mut view = view((0..10_000).map(|index| lock(&format!("lock-{index:04}"), 1, 0)).collect());
+    assert!(view.handle_key(KeyCode::End.into()).is_continue());
+    for (width, height) in [(1, 1), (10, 4), (30, 20), (300, 100)] {
+        screen(&mut view, width, height);
+    }
+    let lines = screen(&mut view, 80, 10);
+    assert!(lines[8].contains("lock-9999") && lines[9].contains("10000/10000"), "{lines:#?}");
+}
+
+#[test]
+fn control_characters_are_escaped() {
+    let text = screen(&mut view(vec![lock("\u{1b}[2J\u{202e}", 1, 1)]), 200, 30).concat();
+    assert_eq!(text.matches(r"\u{1b}[2J\u{202e}").count(), 3, "{text}");
+}
