@@ -33,22 +33,24 @@ async function refresh() {
   showNavigation(view, current);
   const [overview, content] = await Promise.all([
     get("overview").catch((failure) => ({ failure })),
-    load(current).catch((error) => empty(sentence(error.message))),
+    load(current).catch((error) => error),
   ]);
   const lock = current.lock && !overview.failure && (await lockDetails(current.lock, overview));
   if (id !== latest) return;
   if (overview.failure?.code === "UNAUTHENTICATED") return askForToken();
   signInDialog.close();
   showOverview(overview);
-  const isRepeated = $("#problem").textContent.endsWith(content.textContent);
-  render(
-    $("#view"),
-    isRepeated ? empty("Nothing can be shown until the connection is restored.") : content,
-  );
+  render($("#view"), content instanceof Error ? explain(content, overview) : content);
   if (lock) render(details, lock);
   if (lock && !details.open) details.showModal();
   if (!lock) details.close();
   timer = setTimeout(refresh, interval);
+}
+
+/** An outage is already described at the top of the page. */
+function explain({ code, message }, overview) {
+  const isOutage = overview.failure || code === "STORE_UNAVAILABLE";
+  return empty(isOutage ? "Waiting for the connection to be restored." : sentence(message));
 }
 
 const sentence = (message) =>

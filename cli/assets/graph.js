@@ -5,9 +5,12 @@ import { badge, empty, h, muted, svg } from "./dom.js";
 import { clientName, count, duration, plural, visible } from "./format.js";
 import { link } from "./route.js";
 
-const [WIDTH, NODE_WIDTH, NODE_HEIGHT, ROW_HEIGHT, TOP] = [1080, 250, 46, 58, 32];
-const COLUMNS = [1, (WIDTH - NODE_WIDTH) / 2, WIDTH - NODE_WIDTH - 1];
-const MAX_LABEL_LENGTH = 28;
+const [NODE_HEIGHT, ROW_HEIGHT, TOP] = [46, 58, 32];
+const WIDE = { width: 1080, nodeWidth: 250, padding: 12, titleLength: 28, detailLength: 34 };
+const NARROW = { width: 390, nodeWidth: 110, padding: 7, titleLength: 15, detailLength: 18 };
+
+const size = () => (matchMedia("(width < 760px)").matches ? NARROW : WIDE);
+const columnX = (index) => 1 + (index * (size().width - size().nodeWidth - 2)) / 2;
 
 export async function graphView() {
   const { total, locks } = await get("graph");
@@ -17,7 +20,7 @@ export async function graphView() {
   const { columns, edges } = build(locks);
   const height = place(columns);
   const headings = ["Waiter", "Lock", "Holder"].map((text, index) =>
-    svg("text", { class: "heading", x: COLUMNS[index] + 12, y: 14 }, text),
+    svg("text", { class: "heading", x: columnX(index) + size().padding, y: 14 }, text),
   );
   const arrow = (id) =>
     svg(
@@ -39,7 +42,7 @@ export async function graphView() {
       { class: "graph" },
       svg(
         "svg",
-        { viewBox: `0 0 ${WIDTH} ${height}` },
+        { viewBox: `0 0 ${size().width} ${height}` },
         arrow("arrow"),
         arrow("cycle-arrow"),
         headings,
@@ -67,8 +70,8 @@ function build(locks) {
     return nodes.get(title);
   };
   const lockNodes = locks.map((lock) => {
-    const held = lock.holders[0] ? `held for ${duration(lock.holders[0].held_ms)}` : "free";
-    const detail = `${count(lock.waiter_count)} waiting, ${held}`;
+    const held = lock.holders[0] ? duration(lock.holders[0].held_ms) : "free";
+    const detail = `${count(lock.waiter_count)} waiting, ${size() === WIDE && lock.holders[0] ? "held for " : ""}${held}`;
     const node = { title: visible(lock.name), detail, lock };
     for (const { client } of lock.waiters)
       edges.push([process(waiters, client), node, lock.in_cycle]);
@@ -84,7 +87,7 @@ function place(columns) {
   const height = Math.max(...columns.map((nodes) => nodes.length)) * ROW_HEIGHT;
   columns.forEach((nodes, column) =>
     nodes.forEach((node, row) => {
-      node.x = COLUMNS[column];
+      node.x = columnX(column);
       node.y = TOP + ((row + 0.5) * height) / nodes.length - ROW_HEIGHT / 2;
     }),
   );
@@ -93,7 +96,7 @@ function place(columns) {
 
 function drawEdge([from, to, inCycle]) {
   const [x1, y1, x2, y2] = [
-    from.x + NODE_WIDTH,
+    from.x + size().nodeWidth,
     from.y + NODE_HEIGHT / 2,
     to.x,
     to.y + NODE_HEIGHT / 2,
@@ -107,8 +110,7 @@ function drawEdge([from, to, inCycle]) {
 }
 
 function drawNode({ x, y, title, detail, lock }) {
-  const shorten = (text, max) =>
-    [...text].length > max ? `${[...text].slice(0, max - 1).join("")}…` : text;
+  const { nodeWidth, padding, titleLength, detailLength } = size();
   return svg(
     lock ? "a" : "g",
     {
@@ -117,8 +119,16 @@ function drawNode({ x, y, title, detail, lock }) {
       transform: `translate(${x} ${y})`,
     },
     svg("title", {}, `${title}\n${detail}`),
-    svg("rect", { width: NODE_WIDTH, height: NODE_HEIGHT, rx: 8 }),
-    svg("text", { class: "title", x: 12, y: detail ? 19 : 27 }, shorten(title, MAX_LABEL_LENGTH)),
-    svg("text", { class: "detail", x: 12, y: 36 }, shorten(detail, MAX_LABEL_LENGTH + 6)),
+    svg("rect", { width: nodeWidth, height: NODE_HEIGHT, rx: 8 }),
+    svg("text", { class: "title", x: padding, y: detail ? 19 : 27 }, shorten(title, titleLength)),
+    svg("text", { class: "detail", x: padding, y: 36 }, shorten(detail, detailLength)),
   );
+}
+
+/** Removes the middle of a long text, because names often differ only at the end. */
+function shorten(text, length) {
+  const [chars, half] = [[...text], Math.floor((length - 1) / 2)];
+  return chars.length > length
+    ? [...chars.slice(0, half), "…", ...chars.slice(-half)].join("")
+    : text;
 }

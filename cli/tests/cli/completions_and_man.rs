@@ -41,6 +41,10 @@ fn every_command_has_a_man_page() {
         ("elect", ".TH leasehold-elect 1", "value_hex"),
         ("ls", ".TH leasehold-ls 1", "prefix"),
         ("show", ".TH leasehold-show 1", "remaining_ttl_ms"),
+        #[cfg(feature = "top")]
+        ("top", ".TH leasehold-top 1", "filter"),
+        #[cfg(feature = "serve")]
+        ("serve", ".TH leasehold-serve 1", "LEASEHOLD_WRITE_TOKEN"),
         ("request-release", ".TH leasehold-request-release 1", "grace"),
         ("force-release", ".TH leasehold-force-release 1", "fencing"),
         ("doctor", ".TH leasehold-doctor 1", "severity"),

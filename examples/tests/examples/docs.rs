@@ -16,6 +16,7 @@ const PAGES: &[&str] = &[
     "docs/guarantees.md",
     "docs/errors.md",
     "docs/cli.md",
+    "docs/dashboard.md",
     "docs/redis.md",
     "docs/etcd.md",
     "docs/redlock.md",

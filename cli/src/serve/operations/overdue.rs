@@ -14,7 +14,6 @@ use leasehold::{
 };
 
 use super::next_snapshot;
-use crate::duration::format_duration;
 use crate::monitor::{self, Snapshot};
 use crate::output;
 use crate::serve::App;
@@ -70,7 +69,7 @@ fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdu
             fencing_token: info.fencing_token,
             holder: ClientInfo::clone(&info.client_info),
             policy: *policy,
-            reason: format!("policy: held for more than {}", format_duration(limit)),
+            reason: format!("policy: held for more than {}", humantime::format_duration(limit)),
         })
     })
 }

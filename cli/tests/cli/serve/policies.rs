@@ -68,7 +68,7 @@ fn next_holder_gets_its_own_time_limit() {
     let server = start(&fixture, ENFORCED, &[("job", policy)]);
 
     let request = block_on(first.release_requests()).unwrap().unwrap();
-    assert_eq!(request.reason, "policy: held for more than 1.0s");
+    assert_eq!(request.reason, "policy: held for more than 1s");
     // By now, the waiter's request is older than the limit too.
     let released_us = leasehold::runtime::default_env().unwrap().timestamp().wall_us;
     block_on(first.release());
@@ -130,6 +130,14 @@ fn longer_ttl_is_recommended_for_leases_that_expire_but_not_for_released_ones() 
     assert!(status["policies"][0]["recommendation"].is_null(), "{status}");
     let number = |key: &str| status["policies"][1]["recommendation"][key].as_u64().unwrap();
     assert!(number("expiries") >= 2 && number("recommended_ttl_ms") >= 2000, "{status}");
+}
+
+#[test]
+fn documented_configuration_is_valid() {
+    let page = include_str!("../../../../docs/dashboard.md");
+    let example = page.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
+    let manager = leasehold::manager::Manager::from_toml(example).unwrap();
+    assert!(manager.config().operations.policy("report:daily").unwrap().1.force_release);
 }
 
 #[test]
