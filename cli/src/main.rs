@@ -7,7 +7,7 @@ mod exit;
 mod json;
 mod logging;
 #[cfg(any(feature = "serve", feature = "top"))]
-#[cfg_attr(not(all(feature = "serve", feature = "top")), allow(dead_code))]
+#[cfg_attr(not(all(feature = "serve", feature = "top")), allow(dead_code, unused_imports))]
 mod monitor;
 mod output;
 #[cfg(feature = "serve")]

@@ -66,15 +66,14 @@ fn metrics_have_one_series_per_group_whatever_the_names() {
     let arguments = ["--config", &config, "--group", "order:10", "--group", "a\"b"];
     let server = Server::start(serve(&fixture, &arguments));
 
-    server.wait_for("/api/lock?name=job", |lock| lock["waiter_count"] == 2);
-    let series = series(&server);
+    let both_wait = r#"waiters{group="other"} 2.0"#.to_owned();
+    let series = eventually(|| Some(series(&server)).filter(|all| all.contains(&both_wait)));
     for expected in [
         "reachable 1",
         r#"held_locks{group="order:"} 989.0"#,
         r#"held_locks{group="order:10"} 111.0"#,
         r#"held_locks{group="a\"b"} 0.0"#,
         r#"held_locks{group="other"} 1.0"#,
-        r#"waiters{group="other"} 2.0"#,
         r#"longest_queue{group="other"} 2.0"#,
         r#"longest_queue{group="order:"} 0.0"#,
     ] {
