@@ -81,6 +81,11 @@ help: ## Show this list
 demo: build-demo ## Run the demo: all built languages contend for one lock; one holder is killed and one is paused
 	@$(CARGO_TARGET_DIR)/debug/demo
 
+.PHONY: demo-dashboard
+demo-dashboard: preflight ## Run a small contended workload, and serve its dashboard (ARGS="--listen 127.0.0.1:8080")
+	cargo build -p leasehold-cli -p leasehold-examples --bin leasehold --bin demo-dashboard
+	@$(CARGO_TARGET_DIR)/debug/demo-dashboard $(ARGS)
+
 .PHONY: test-quick
 test-quick: preflight $(VENV)/ready ## Run the unit, model and contract tests on the memory, SQLite and Redis stores
 	@scripts/servers $(LEASEHOLD_SERVERS) redis || [ $$? = 2 ]
@@ -100,9 +105,9 @@ test: preflight ## Build, test every store and language, run the demo, and print
 
 .PHONY: test-integration
 test-integration: export SUITE_SUMMARY := test-integration
-test-integration: preflight ## Test with other systems: Prometheus and Alertmanager
+test-integration: preflight ## Test with other systems: Prometheus, Alertmanager and a browser
 	@$(SUITE) begin
-	@code=0; $(MAKE) --no-print-directory -k test-ops || code=$$?; \
+	@code=0; $(MAKE) --no-print-directory -k test-ops test-dashboard || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: soak
@@ -166,7 +171,7 @@ clean: ## Remove build output, downloads and the virtual environment
 	find . -name __pycache__ -prune -exec rm -rf {} +
 	rm -rf node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
 	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
-	git clean -dfqX bindings/wasm bindings/swift
+	git clean -dfqX bindings/wasm bindings/swift cli/tests/dashboard
 	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so
 
 ##@ Individual steps
@@ -323,6 +328,14 @@ test-wasm: servers test-build ## Test the WebAssembly package in Node, workerd a
 	  PATH=$$PATH:$(TOOLS)/chromium/bin $(SUITE) run wasm -- npm test --silent --prefix bindings/wasm; \
 	fi
 
+.PHONY: test-dashboard
+test-dashboard: build cli/tests/dashboard/node_modules/ready ## Test the dashboard in Chromium
+	@if [ ! -e cli/tests/dashboard/node_modules/ready ]; then $(SUITE) absent dashboard "Node or the npm dependencies are missing"; else \
+	  for server in redis prometheus; do $(SUITE) run $$server --absent 2 -- scripts/servers $(LEASEHOLD_SERVERS) $$server; done; \
+	  command -v chromium >/dev/null || $(SUITE) run chromium --absent 2 -- scripts/servers $(TOOLS) chromium; \
+	  PATH=$$PATH:$(TOOLS)/chromium/bin $(SUITE) run dashboard --absent 2 -- npm test --silent --prefix cli/tests/dashboard; \
+	fi
+
 .PHONY: test-swift
 test-swift: servers test-build ## Test the Swift package
 	@if [ -e $(SKIPPED)/swift ]; then $(SUITE) absent swift "$$(cat $(SKIPPED)/swift)"; else \
@@ -384,7 +397,9 @@ check-lints: preflight-check $(VENV)/ready
 .PHONY: check-features
 check-features: preflight-check $(VENV)/ready
 	@$(SUITE) run features -- bash -c 'for feature in native sqlite redis etcd zookeeper postgres mysql manager opentelemetry; do (set -x; \
-	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done'
+	  cargo clippy -p leasehold --lib --no-default-features --features $$feature -- -D warnings) || exit; done; \
+	  for feature in "" serve top; do (set -x; \
+	  cargo clippy -p leasehold-cli --no-default-features --features "$$feature" -- -D warnings) || exit; done'
 
 .PHONY: check-docs
 check-docs: preflight-check $(VENV)/ready

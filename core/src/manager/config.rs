@@ -9,7 +9,7 @@ use std::ops::Bound;
 
 use serde::Deserialize;
 
-use super::{LockConfig, LockType, MetricsConfig, RetryConfig};
+use super::{LockConfig, LockType, MetricsConfig, OperationsConfig, RetryConfig};
 use crate::name::quote_truncated;
 use crate::options::LockOptions;
 use crate::store::redacted;
@@ -73,6 +73,8 @@ pub struct Config {
     pub retry: RetryConfig,
     /// The groups and labels of the manager's metrics, and its periodic report.
     pub metrics: MetricsConfig,
+    /// The policies that `leasehold serve` runs.
+    pub operations: OperationsConfig,
 }
 
 /// The configuration of one store.
@@ -185,7 +187,7 @@ impl Config {
             Name::new(prefix).map_err(|error| with_location(&location, &error))?;
             self.check_settings(&location, settings, base, true)?;
         }
-        Ok(())
+        self.operations.validate(self.permissions)
     }
 
     fn check_settings(

@@ -7,6 +7,7 @@ mod lock_config;
 #[allow(clippy::module_inception, reason = "one type per file")]
 mod manager;
 mod metrics_config;
+mod operations_config;
 mod parse;
 mod retry_config;
 
@@ -15,6 +16,7 @@ pub use health::StoreHealth;
 pub use lock_config::{LockConfig, LockType};
 pub use manager::{Manager, RevokeResult, StoreLockInfo};
 pub use metrics_config::MetricsConfig;
+pub use operations_config::{OperationsConfig, Policy};
 pub use retry_config::RetryConfig;
 
 pub use crate::lease::LockUsage;
