@@ -29,7 +29,15 @@ from leasehold.multi_lock import MultiLock, TryAcquireEach
 from leasehold.records import DeadlockStats, LockInfo
 from leasehold.rwlock import RwLock
 from leasehold.semaphore import Semaphore
-from leasehold.types import CredentialsProvider, Duration, LockOptions, Name, Owner, RetryPolicy
+from leasehold.types import (
+    CredentialsProvider,
+    Duration,
+    LockOptions,
+    MetricsOptions,
+    Name,
+    Owner,
+    RetryPolicy,
+)
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -45,6 +53,7 @@ def connect(
     deadlock_search_depth: int | None = None,
     audit: AuditSink | None = None,
     retry: RetryPolicy | None = None,
+    metrics: MetricsOptions | None = None,
     credentials: CredentialsProvider | None = None,
 ) -> Client:
     """Returns a client of the store at ``url``. It connects on first use; ``ping()`` tests it.
@@ -65,6 +74,7 @@ def connect(
       function is called with each ``AuditEvent`` in a daemon thread.
     - ``retry``: the delays between retries and the settings of the circuit breaker, as a dict. See
       ``RetryPolicy``.
+    - ``metrics``: the groups and labels of the metrics, as a dict. See ``MetricsOptions``.
     - ``credentials``: a function or an async function that returns the password, or ``(username,
       password)``, for each new connection to Redis or a SQL database. It runs in a daemon thread
       with its own event loop. If it raises or takes more than 4 s, the store counts as unavailable.
@@ -78,6 +88,7 @@ def connect(
         deadlock_search_depth=deadlock_search_depth,
         audit=audit,
         retry=retry,
+        metrics=metrics,
         credentials=credentials,
     )
 
@@ -98,6 +109,7 @@ class Client(_ClientBase):
         deadlock_search_depth: int | None = None,
         audit: AuditSink | None = None,
         retry: RetryPolicy | None = None,
+        metrics: MetricsOptions | None = None,
         credentials: CredentialsProvider | None = None,
     ) -> None:
         if url is None:
@@ -115,6 +127,7 @@ class Client(_ClientBase):
             deadlock_search_depth,
             audit,
             None if retry is None else retry_spec(retry),
+            metrics,
         )
         if credentials is not None:
             _credentials.serve(parent, credentials)
@@ -129,6 +142,7 @@ class Client(_ClientBase):
             deadlock_search_depth=deadlock_search_depth,
             audit=audit,
             retry=retry,
+            metrics=metrics,
             credentials=credentials,
         )
 

@@ -9,6 +9,7 @@ use macro_rules_attribute::apply;
 
 use super::audit::AuditBuffer;
 use super::credentials::CredentialsChannel;
+use super::metrics::MetricsSpec;
 use crate::Handle;
 use crate::message::{Request, Spec, Visitor, input, record};
 use crate::subscription::EventBuffer;
@@ -36,6 +37,7 @@ pub(super) struct ClientSpec {
     /// Buffers audit events for the topic `AuditEvents`.
     audit_events: Option<bool>,
     retry: Option<RetrySpec>,
+    metrics: Option<MetricsSpec>,
 }
 
 /// A retry policy. A field that is absent has its default.
@@ -66,6 +68,9 @@ impl ClientSpec {
         options.deadlock_search_depth = self.deadlock_search_depth;
         if let Some(retry) = &self.retry {
             options.retry = retry.parse()?.policy(&options.retry);
+        }
+        if let Some(metrics) = self.metrics {
+            options.metrics = metrics.parse()?;
         }
         options.redis_transport = parent.find::<Arc<dyn TransportFactory>>().cloned();
         options.credentials =

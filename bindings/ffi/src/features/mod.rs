@@ -22,14 +22,17 @@ mod count_down_latch;
 mod credentials;
 mod double_barrier;
 mod election;
+mod events;
 mod fencing;
 mod inspect;
 mod lease;
 mod lock;
 mod logs;
 mod manager;
+mod metrics;
 mod multi_lock;
 mod release_request;
+mod spans;
 mod testing;
 
 features!(
@@ -40,13 +43,16 @@ features!(
     credentials,
     double_barrier,
     election,
+    events,
     fencing,
     inspect,
     lease,
     lock,
     logs,
     manager,
+    metrics,
     multi_lock,
     release_request,
+    spans,
     testing
 );
