@@ -47,7 +47,7 @@ public object Leasehold {
 
     /** Creates a client with [credentials] and no other options, for Java. */
     @JvmStatic
-    public fun connect(url: String, credentials: CredentialsProvider): Client = connect(url, null, null, null, credentials)
+    public fun connect(url: String, credentials: CredentialsProvider): Client = connect(url, retry = null, credentials = credentials)
 }
 
 /** Returns the options for a new client or manager, and makes sure that its log events are forwarded. */
