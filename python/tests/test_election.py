@@ -1,4 +1,4 @@
-"""The Python API of elections. The behaviour is tested in core/tests/system/recipes."""
+"""The Python API of elections. The behaviour is tested in core/tests/recipes."""
 
 from __future__ import annotations
 

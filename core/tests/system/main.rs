@@ -17,7 +17,6 @@ mod fencing_sql;
 mod interop;
 mod lock_modes_real;
 mod manager;
-mod recipes;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -40,7 +39,6 @@ fn main() -> ExitCode {
         ("faults", faults::trials()),
         ("interop", interop::trials(interop_report)),
         ("manager", manager::trials()),
-        ("recipes", recipes::trials()),
         ("fencing_sql", fencing_sql::trials(&databases)),
         ("disk", disk::trials()),
         ("clock", clock::trials()),

@@ -1,5 +1,5 @@
-//! Elections, latches and barriers on each store in real time, with multiple clients and with
-//! processes that are killed.
+//! The recipes on each store in real time, with multiple clients and with processes that are killed.
+#![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
 mod barrier;
 mod election;
@@ -7,13 +7,16 @@ mod fixture;
 mod latch;
 
 use std::pin::Pin;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use fixture::Fixture;
 use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use leasehold_testkit::tempdir;
-use libtest_mimic::{Completion, Failed, Trial};
+use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
+/// The cases mostly wait, so more of them run at once than there are cores.
+const THREADS: usize = 6;
 /// A case that runs for longer than this is considered hung.
 const CASE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -45,12 +48,18 @@ macro_rules! cases {
 }
 use cases;
 
-pub(crate) fn trials() -> Vec<Trial> {
+fn main() -> ExitCode {
+    let mut arguments = Arguments::from_args();
+    arguments.test_threads.get_or_insert(THREADS);
+    libtest_mimic::run(&arguments, trials()).exit_code()
+}
+
+fn trials() -> Vec<Trial> {
     let cases: Vec<&Case> =
         [election::CASES, latch::CASES, barrier::CASES].into_iter().flatten().collect();
     let mut trials = Vec::new();
     for case in cases {
-        let name = case.name.trim_start_matches("system::recipes::");
+        let name = case.name.trim_start_matches("recipes::");
         let case = *case;
         if !case.multi_process {
             trials.push(Trial::test(format!("memory::{name}"), move || {
