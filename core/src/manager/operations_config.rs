@@ -67,7 +67,9 @@ impl OperationsConfig {
 
     pub(super) fn validate(&self, permissions: Permissions) -> Result<()> {
         for (prefix, policy) in &self.prefix {
-            let problem = if policy.release_after == Some(Duration::ZERO) {
+            let problem = if prefix.contains('*') {
+                "a prefix is not a pattern; remove the *"
+            } else if policy.release_after == Some(Duration::ZERO) {
                 "release_after must be greater than 0; omit it to never request a release"
             } else if !(MIN_TTL..=MAX_WAIT).contains(&policy.grace_period) {
                 "grace_period must be between 10 ms and 365 days"

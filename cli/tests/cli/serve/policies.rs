@@ -143,14 +143,15 @@ fn documented_configuration_is_valid() {
 #[test]
 fn invalid_policies_are_rejected() {
     let fixture = Fixture::new();
-    for (policy, problem) in [
-        ("release_after = 0", "greater than 0"),
-        ("grace_period = 0", "between 10 ms"),
-        ("force_release = true", "requires release_after"),
-        (FORCE_QUICKLY, "requires permissions.force_release"),
-        ("release_afetr = 1", "release_afetr"),
+    for (prefix, policy, problem) in [
+        ("job", "release_after = 0", "greater than 0"),
+        ("job", "grace_period = 0", "between 10 ms"),
+        ("job", "force_release = true", "requires release_after"),
+        ("job", FORCE_QUICKLY, "requires permissions.force_release"),
+        ("job", "release_afetr = 1", "release_afetr"),
+        ("job:*", "release_after = 1", "not a pattern"),
     ] {
-        let config = config(&fixture, &format!("operations.prefix.job = {{ {policy} }}"));
+        let config = config(&fixture, &format!("operations.prefix.{prefix:?} = {{ {policy} }}"));
         let output = TestProcess::start(serve(&fixture, &["--config", &config])).finish();
         assert!(output.code() == Some(64) && output.stderr.contains(problem), "{output:?}");
     }
