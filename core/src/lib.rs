@@ -60,12 +60,12 @@ pub use outage_policy::{OnUnavailable, RetryPolicy};
 pub use owner::{ClientInfo, Owner};
 pub use recipes::{
     AdaptiveTtl, BarrierGuard, Batcher, Campaign, CountDownLatch, DoubleBarrier, Election, Leader,
-    LeaderObserver, Leadership, ReleaseRequest, RequestReleaseOptions, RequestReleaseResult,
-    TtlEstimate,
+    LeaderObserver, Leadership, RateLimiter, ReleaseRequest, RequestReleaseOptions,
+    RequestReleaseResult, TtlEstimate,
 };
 #[cfg(feature = "native")]
 pub use runtime::block_on;
-pub use store::{Credentials, CredentialsProvider, StoreUrl};
+pub use store::{Credentials, CredentialsProvider, RateAlgorithm, RateDecision, StoreUrl};
 pub use watchdog::Runtime;
 #[cfg(feature = "native")]
 pub use watchdog::{release_all, shutdown, stop_renewing};

@@ -86,9 +86,35 @@ impl KvClient {
 
     /// Returns the entry, if it exists.
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<KvEntry>> {
+        let kv = self.kv()?;
+        self.call(name, || kv.get(name)).await
+    }
+
+    /// Reads the store's clock. See [`KvStore::time`].
+    pub(crate) async fn store_time(&self, name: &Name) -> Result<Option<Duration>> {
+        let kv = self.kv()?;
         let mut retry = self.retry();
         loop {
-            match self.response(self.deadline(), self.kv()?.get(name)).await {
+            // Not observed, because a store may answer locally, which does not show that it is up.
+            let (env, request) = (&self.runtime.env, kv.time(name));
+            let limit = self.deadline().min(env.now() + REQUEST_TIMEOUT);
+            match timeout_at(env, limit, request).await.unwrap_or_else(|| Err(Error::no_response()))
+            {
+                Err(error) => self.backoff(name, &mut retry, error).await?,
+                Ok(time) => return Ok(time),
+            }
+        }
+    }
+
+    /// Sends a request that is safe to repeat, until the store responds.
+    pub(crate) async fn call<'a, T>(
+        &self,
+        name: &Name,
+        request: impl Fn() -> BoxFuture<'a, Result<T>>,
+    ) -> Result<T> {
+        let mut retry = self.retry();
+        loop {
+            match self.response(self.deadline(), request()).await {
                 Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(found) => return Ok(found),
             }

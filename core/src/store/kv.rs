@@ -57,6 +57,12 @@ pub trait KvStore: Send + Sync {
     /// Returns the entry, if it exists.
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>>;
 
+    /// Reads the clock of the server that stores `name`, as the time since a fixed point. Returns
+    /// `None` if the store reveals no clock, or runs on the caller's host.
+    fn time<'a>(&'a self, _name: &'a Name) -> BoxFuture<'a, Result<Option<Duration>>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
     /// Writes `value` if the entry is at `version`, and returns whether it did, with the current
     /// entry. The entry expires after `ttl`; a ttl of zero deletes it.
     fn compare_and_set<'a>(

@@ -18,6 +18,7 @@ mod open;
 #[cfg(any(feature = "redis", feature = "sql"))]
 mod provider_cache;
 pub mod queue;
+mod rate_limit;
 pub mod redis;
 pub mod redlock;
 #[cfg(any(feature = "etcd", feature = "zookeeper"))]
@@ -49,6 +50,7 @@ pub use kv::{KvEntry, KvStore, WatchResponse};
 pub use net::{TlsOptions, TlsVerify};
 pub use open::open;
 pub(crate) use open::open_with_credentials;
+pub use rate_limit::{RateAlgorithm, RateDecision, RateLimitStore, RateRequest};
 pub use types::{
     AcquireRequest, BatchMode, CurrentHolder, Grant, LeaseRef, LockMode, QueueOptions,
     ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, TryAcquire,
@@ -142,6 +144,11 @@ pub trait Store: Send + Sync {
 
     /// Returns the key-value API, which the recipes need.
     fn kv(&self) -> Option<&dyn KvStore>;
+
+    /// Returns the store's own implementation of rate limiters, if it has one.
+    fn rate_limits(&self) -> Option<&dyn RateLimitStore> {
+        None
+    }
 
     /// Sets the receiver of notifications. Called once, before the first request.
     fn subscribe(&self, listener: Weak<dyn StoreListener>);

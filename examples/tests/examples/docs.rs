@@ -20,6 +20,7 @@ const PAGES: &[&str] = &[
     "docs/redis.md",
     "docs/credentials.md",
     "docs/etcd.md",
+    "docs/rate-limiter.md",
     "docs/redlock.md",
     "docs/sql.md",
     "docs/doctor.md",

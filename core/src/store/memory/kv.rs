@@ -155,6 +155,10 @@ impl KvStore for MemoryStore {
         resolved(self.shared.ensure_available().map(|()| self.shared.kv(at).get(name, at)))
     }
 
+    fn time<'a>(&'a self, _: &'a Name) -> BoxFuture<'a, Result<Option<Duration>>> {
+        Box::pin(std::future::ready(Ok(Some(self.clock.now().since(BootTime::default())))))
+    }
+
     fn compare_and_set<'a>(
         &'a self,
         name: &'a Name,

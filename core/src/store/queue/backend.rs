@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::rules::HandOff;
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, CurrentHolder, Finding, ForceReleaseOptions,
-    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
-    RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, RateLimitStore,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
 use crate::sys::{AttemptId, BootTime, BoxFuture};
 use crate::{Name, Result};
@@ -72,6 +72,11 @@ pub trait QueueBackend: Send + Sync {
 
     /// Returns the key-value API.
     fn kv(&self) -> Option<&dyn KvStore> {
+        None
+    }
+
+    /// Returns the store's own implementation of rate limiters, if it has one.
+    fn rate_limits(&self) -> Option<&dyn RateLimitStore> {
         None
     }
 

@@ -11,9 +11,9 @@ use super::{AcquireResponse, BackendListener, QueueBackend};
 use crate::options::{REQUEST_TIMEOUT, TOMBSTONE_TTL};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, Finding, ForceReleaseOptions,
-    ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse,
-    RenewResponse, ResizeRequest, ResizeResponse, Store, StoreListener, TransferRequest,
-    TryAcquire, Wait, WaitForGraph, lease_deadline,
+    ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, RateLimitStore,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, Store, StoreListener,
+    TransferRequest, TryAcquire, Wait, WaitForGraph, lease_deadline,
 };
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, Name, Result};
@@ -162,6 +162,10 @@ impl Store for QueueStore {
 
     fn kv(&self) -> Option<&dyn KvStore> {
         self.backend.kv()
+    }
+
+    fn rate_limits(&self) -> Option<&dyn RateLimitStore> {
+        self.backend.rate_limits()
     }
 
     fn subscribe(&self, listener: Weak<dyn StoreListener>) {

@@ -109,6 +109,11 @@ impl KeyLayout {
         self.clustered.then(|| self.internal(tag_of(&self.lock_key(name)), "absent", ""))
     }
 
+    /// Returns the key of a rate limiter.
+    pub(super) fn rate_key(&self, name: &Name) -> String {
+        self.internal(tag_of(&self.lock_key(name)), "rate", name.as_str())
+    }
+
     /// Returns the key of an owner's waits, which refer to locks in any slot.
     pub(super) fn waits_key(&self, owner: Owner) -> String {
         self.internal(&format!("{:032x}", owner.id()), "waits", "")

@@ -25,6 +25,7 @@ mod kv;
 #[cfg(feature = "redis")]
 mod liveness;
 mod notify;
+mod rate_limit;
 mod replication;
 mod scriptless;
 pub(super) mod scripts;

@@ -29,6 +29,7 @@ pub(super) struct Scripts {
     pub(super) resize: Script,
     pub(super) inspect: Script,
     pub(super) record_wait: Script,
+    pub(super) rate_limit: Script,
     pub(super) kv_cas: Script,
     pub(super) kv_watch: Script,
 }
@@ -68,6 +69,7 @@ impl Scripts {
             resize: script!("resize", &capacity, resend: false),
             inspect: script!("inspect", &queue, resend: true),
             record_wait: script!("record_wait", "", resend: true),
+            rate_limit: script!("rate_limit", "", resend: false),
             kv_cas: script!("kv_cas", kv, resend: false),
             kv_watch: script!("kv_watch", kv, resend: true),
         }

@@ -18,8 +18,8 @@ use crate::store::client_record::ClientRecord;
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
-    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
-    ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, RateLimitStore, ReleaseResponse,
+    RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
 };
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, LostReason, Name, Result};
@@ -341,6 +341,10 @@ impl QueueBackend for RedisStore {
     }
 
     fn kv(&self) -> Option<&dyn KvStore> {
+        Some(self)
+    }
+
+    fn rate_limits(&self) -> Option<&dyn RateLimitStore> {
         Some(self)
     }
 

@@ -111,6 +111,10 @@ impl KvStore for SqlStore {
         Box::pin(async move { Ok(self.read_entry(name).await?.entry()) })
     }
 
+    fn time<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<Duration>>> {
+        Box::pin(async { Ok(Some(Duration::from_micros(self.read_entry(name).await?.at.wall_us))) })
+    }
+
     fn compare_and_set<'a>(
         &'a self,
         name: &'a Name,

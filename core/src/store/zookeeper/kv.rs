@@ -66,8 +66,13 @@ impl ZooKeeperStore {
         if let Some((time, age)) = reading.filter(|(_, age)| *age < CLOCK_MAX_AGE) {
             return Ok(time + age);
         }
-        let stat =
-            connection.call(connection.client.set_data(&self.url.kv_path(), &[], None)).await?;
+        let path = self.url.kv_path();
+        let stat = loop {
+            match connection.if_exists(connection.client.set_data(&path, &[], None)).await? {
+                Some(stat) => break stat,
+                None => connection.create_all(&path, zk::CreateMode::Persistent).await?,
+            }
+        };
         *lock(&self.kv.clock) = Some((modified_at(&stat), self.env.now()));
         Ok(modified_at(&stat))
     }
@@ -190,6 +195,10 @@ impl KvStore for ZooKeeperStore {
         Box::pin(async {
             self.read_entry(&self.synced_connection().await?, &self.entry_path(name)).await
         })
+    }
+
+    fn time<'a>(&'a self, _: &'a Name) -> BoxFuture<'a, Result<Option<Duration>>> {
+        Box::pin(async { self.leader_time(&self.synced_connection().await?).await.map(Some) })
     }
 
     fn compare_and_set<'a>(

@@ -1,0 +1,100 @@
+//! The rate limiter.
+
+use leasehold::{Client, Error, RateLimiter, Result};
+use macro_rules_attribute::apply;
+
+use crate::Handle;
+use crate::message::{Request, Spec, Visitor, input, record};
+use crate::values::{DurationText, Seconds, optional};
+
+pub(super) fn visit(visitor: &mut impl Visitor) {
+    visitor.spec::<OpenRateLimiter>();
+    visitor.request::<RateLimiterTryAcquire>();
+    visitor.request::<RateLimiterAcquire>();
+}
+
+/// Counts are signed in messages, so that the error for a negative one can name it.
+fn permits(what: &str, count: i64) -> Result<u64> {
+    let negative = |_| Error::invalid_input(format!("{what} is {count}: expected at least 1"));
+    u64::try_from(count).map_err(negative)
+}
+
+/// Opens a rate limiter on a client. It admits `limit` permits per `window`.
+#[apply(input)]
+struct OpenRateLimiter {
+    name: String,
+    limit: i64,
+    window: DurationText,
+    /// Either `sliding_window`, which is the default, or `token_bucket`.
+    algorithm: Option<String>,
+    /// How many permits a token bucket holds. The default is the limit.
+    burst: Option<i64>,
+}
+
+impl Spec for OpenRateLimiter {
+    fn open(self, parent: &Handle) -> Result<Handle> {
+        let (limit, window) = (permits("limit", self.limit)?, self.window.parse("window")?);
+        let mut limiter = parent.get::<Client>()?.rate_limiter(self.name, limit, window);
+        if let Some(algorithm) = self.algorithm {
+            limiter = limiter.algorithm(algorithm.parse()?);
+        }
+        if let Some(burst) = self.burst {
+            limiter = limiter.burst(permits("burst", burst)?);
+        }
+        Ok(parent.with(limiter))
+    }
+}
+
+/// A rate limiter's response to a request for permits.
+#[apply(record)]
+struct RateDecision {
+    /// Whether the permits were taken. A denied request takes none.
+    allowed: bool,
+    /// How many permits are available after this request.
+    remaining: u64,
+    /// How long until the same request is allowed, unless others take permits first. Zero if it was
+    /// allowed.
+    retry_after: Seconds,
+}
+
+impl From<leasehold::RateDecision> for RateDecision {
+    fn from(decision: leasehold::RateDecision) -> Self {
+        let leasehold::RateDecision { allowed, remaining, retry_after } = decision;
+        Self { allowed, remaining, retry_after: retry_after.into() }
+    }
+}
+
+/// Takes `weight` permits if they are all available, without waiting for them.
+#[apply(input)]
+struct RateLimiterTryAcquire {
+    weight: i64,
+}
+
+impl Request for RateLimiterTryAcquire {
+    type Response = RateDecision;
+    const CANCELLABLE: bool = true;
+
+    async fn run(self, handle: Handle) -> Result<RateDecision> {
+        let weight = permits("weight", self.weight)?;
+        Ok(handle.get::<RateLimiter>()?.try_acquire(weight).await?.into())
+    }
+}
+
+/// Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
+/// available within `wait`. Without `wait`, it waits forever.
+#[apply(input)]
+struct RateLimiterAcquire {
+    weight: i64,
+    wait: Option<DurationText>,
+}
+
+impl Request for RateLimiterAcquire {
+    type Response = RateDecision;
+    const CANCELLABLE: bool = true;
+
+    async fn run(self, handle: Handle) -> Result<RateDecision> {
+        let (weight, wait) =
+            (permits("weight", self.weight)?, optional("wait", self.wait.as_ref())?);
+        Ok(handle.get::<RateLimiter>()?.acquire(weight, wait).await?.into())
+    }
+}

@@ -1,0 +1,145 @@
+//! The two algorithms, as pure functions. `rate_limit.lua` has the same rules for Redis, and a test
+//! checks that both agree. Times are microseconds.
+//!
+//! The sliding window keeps a log of admissions. Admissions in the same slot share one entry, which
+//! has the time of the latest. A permit can therefore return up to one slot late, but never early.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Result;
+use crate::options::MAX_WAIT;
+use crate::store::{RateAlgorithm, RateDecision, RateRequest};
+
+/// A limiter's state after its latest admission.
+#[derive(Serialize, Deserialize)]
+pub(super) struct State {
+    algorithm: String,
+    window: u64,
+    /// The time of the latest admission. It never decreases, even if the clock steps back.
+    at: u64,
+    /// The permits in use. Only a token bucket has fractions.
+    used: f64,
+    /// The concatenated ids of the latest admissions, newest first.
+    ids: String,
+    /// A sliding window's times and weights, oldest first.
+    log: VecDeque<(u64, u64)>,
+}
+
+impl State {
+    pub(super) fn new(request: &RateRequest) -> Self {
+        let (algorithm, window) = (request.algorithm.code().to_owned(), request.window_us);
+        Self { algorithm, window, at: 0, used: 0.0, ids: String::new(), log: VecDeque::new() }
+    }
+
+    /// Decides `request` at the time `now`. If it took permits, also returns the ttl with which the
+    /// state must be written.
+    pub(super) fn take(
+        &mut self,
+        request: &RateRequest,
+        now: u64,
+    ) -> Result<(RateDecision, Option<Duration>)> {
+        if self.algorithm != request.algorithm.code() || self.window != request.window_us {
+            return Err(request.conflict(&self.algorithm, self.window));
+        }
+        self.advance(request, now);
+        let excess = self.used + request.weight as f64 - request.capacity as f64;
+        let (wait, ttl) = if self.ids.contains(&request.id) {
+            (None, None)
+        } else if excess > 0.0 {
+            // A clock that is behind must catch up first. The bound lets a waiter notice when state
+            // from a clock that was far ahead has expired.
+            let lag = (self.at - now).min(self.window);
+            (Some(self.time_to_return(request, excess) + lag), None)
+        } else {
+            self.admit(request);
+            let idle_after = Duration::from_micros(self.time_to_return(request, self.used));
+            (None, Some(idle_after + RateRequest::RETENTION))
+        };
+        let decision = RateDecision {
+            allowed: wait.is_none(),
+            // The cast rounds down, and saturates at zero if the limit was lowered.
+            remaining: (request.capacity as f64 - self.used) as u64,
+            retry_after: Duration::from_micros(wait.unwrap_or(0)),
+        };
+        Ok((decision, ttl))
+    }
+
+    /// Frees the permits whose time has passed.
+    fn advance(&mut self, request: &RateRequest, now: u64) {
+        let elapsed = now.saturating_sub(self.at);
+        self.at += elapsed;
+        let returned = match request.algorithm {
+            RateAlgorithm::SlidingWindow => {
+                let expired = self.log.partition_point(|(at, _)| at + self.window <= self.at);
+                self.log.drain(..expired).map(|(_, weight)| weight as f64).sum()
+            }
+            RateAlgorithm::TokenBucket => {
+                elapsed as f64 * request.limit as f64 / self.window as f64
+            }
+        };
+        self.used = (self.used - returned).max(0.0);
+    }
+
+    /// Returns how long it takes until `permits` of those in use are free.
+    fn time_to_return(&self, request: &RateRequest, mut permits: f64) -> u64 {
+        match request.algorithm {
+            RateAlgorithm::SlidingWindow => {
+                let last_needed = self.log.iter().find(|(_, weight)| {
+                    permits -= *weight as f64;
+                    permits <= 0.0
+                });
+                last_needed.map_or(self.window, |(at, _)| at + self.window - self.at)
+            }
+            RateAlgorithm::TokenBucket => {
+                // Only a lowered limit can need longer than the bound.
+                let time = (permits * self.window as f64 / request.limit as f64).ceil() as u64;
+                time.min(MAX_WAIT.as_micros() as u64)
+            }
+        }
+    }
+
+    fn admit(&mut self, request: &RateRequest) {
+        self.used += request.weight as f64;
+        let ids = request.id.chars().chain(self.ids.chars());
+        self.ids = ids.take(RateRequest::ID_LEN * RateRequest::REMEMBERED_IDS).collect();
+        if request.algorithm == RateAlgorithm::SlidingWindow {
+            let slot = self.window.div_ceil(RateRequest::SLOTS);
+            match self.log.back_mut() {
+                Some(last) if last.0 / slot == self.at / slot => {
+                    *last = (self.at, last.1 + request.weight);
+                }
+                _ => self.log.push_back((self.at, request.weight)),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Name;
+
+    #[test]
+    fn state_is_bounded_and_recognises_recent_requests() {
+        let request = |id: u64| RateRequest {
+            name: Name::new("n").unwrap(),
+            algorithm: RateAlgorithm::SlidingWindow,
+            window_us: 1_000_000,
+            limit: 1_000_000,
+            capacity: 1_000_000,
+            weight: 1,
+            id: format!("{id:016x},"),
+        };
+        let mut state = State::new(&request(0));
+        for id in 0..5000 {
+            assert!(state.take(&request(id), id * 777).unwrap().1.is_some());
+            assert!(state.log.len() <= 101, "{}", state.log.len());
+        }
+        let (retry, ttl) = state.take(&request(4984), 0).unwrap();
+        assert!(retry.allowed && ttl.is_none(), "the 16th latest request is not counted again");
+        assert!(state.take(&request(4983), 0).unwrap().1.is_some(), "the 17th is forgotten");
+    }
+}

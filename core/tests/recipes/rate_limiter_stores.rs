@@ -1,0 +1,253 @@
+//! What rate limiters need from particular stores: their clocks, and the script on Redis.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::Duration;
+
+use leasehold::RateAlgorithm::{SlidingWindow, TokenBucket};
+use leasehold::runtime::default_env;
+use leasehold::store::memory::MemoryStore;
+use leasehold::store::queue::{QueueBackend, QueueStore};
+use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Timestamp};
+use leasehold::{Client, ClientOptions, RateDecision, RateLimiter, StoreUrl, block_on};
+use leasehold_testkit::SeededRandom;
+use leasehold_testkit::backend::redis_at;
+use leasehold_testkit::contract::MINIMAL_ACL;
+use leasehold_testkit::proxy::{Action, Direction, Proxy};
+use leasehold_testkit::server::{
+    RedisCluster, RedisServer, RedisSetup, ServerKind, SharedSqlServer, SqlKind, completion,
+    on_redis, on_zookeeper,
+};
+use libtest_mimic::Trial;
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+const START_US: u64 = 1_800_000_000_000_000;
+/// Replaces `TIME` in the scripts.
+const LUA_CLOCK: &str = "{ 0, tonumber(redis.call('GET', 'clock')) }";
+
+pub(crate) fn trials() -> Vec<Trial> {
+    let setup = || RedisSetup::new(ServerKind::Redis);
+    let redis = |name: &str, test: fn(&RedisServer)| {
+        Trial::ignorable_test(format!("redis::rate_limiter::{name}"), move || {
+            on_redis(&setup(), test)
+        })
+    };
+    vec![
+        redis("both_implementations_follow_the_rules", both_implementations_follow_the_rules),
+        redis("both_implementations_agree", both_implementations_agree),
+        redis("a_request_is_one_call_within_the_acl", a_request_is_one_call_within_the_acl),
+        redis("a_lost_reply_is_counted_once", a_lost_reply_is_counted_once),
+        Trial::ignorable_test("redis::rate_limiter::works_on_a_cluster", move || {
+            completion("redis", RedisCluster::start(&setup()).map(|it| works_on_a_cluster(&it)))
+        }),
+        Trial::ignorable_test("postgres::rate_limiter::uses_the_store_clock", || {
+            SharedSqlServer::new(SqlKind::Postgres).run(uses_the_store_clock)
+        }),
+        Trial::ignorable_test("zookeeper::rate_limiter::uses_the_store_clock", || {
+            on_zookeeper(uses_the_store_clock)
+        }),
+    ]
+}
+
+fn take(limiter: &RateLimiter, weight: u64) -> RateDecision {
+    block_on(limiter.try_acquire(weight)).expect("decide")
+}
+
+/// A clock in microseconds that moves only when it is set.
+struct ManualClock(AtomicU64);
+
+impl Clock for ManualClock {
+    fn timestamp(&self) -> Timestamp {
+        let wall_us = self.0.load(SeqCst);
+        Timestamp { now: BootTime::from_nanos(wall_us * 1000), wall_us }
+    }
+}
+
+/// Runs tasks on the default executor. Timers never fire, because the clock is not the real one.
+struct Untimed(Env);
+
+impl Executor for Untimed {
+    fn spawn(&self, task: BoxFuture<'static, ()>) {
+        self.0.spawn(task);
+    }
+
+    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
+        self.0.spawn_watchdog(task);
+    }
+
+    fn sleep_until(&self, _: BootTime) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+}
+
+/// Returns options for a client whose own clock stands still at `micros`.
+fn stopped_at(micros: u64) -> ClientOptions {
+    let executor = Arc::new(Untimed(default_env().expect("start the runtime")));
+    let clock = Arc::new(ManualClock(micros.into()));
+    let env = Env::new(clock, Arc::new(SeededRandom::new(micros)), executor);
+    ClientOptions { runtime: Some(Arc::new(leasehold::Runtime::new(env))), ..Default::default() }
+}
+
+/// A client of the memory store and one of Redis. The two stores have the same manual clock.
+struct Pair<'a> {
+    server: &'a RedisServer,
+    clock: Arc<ManualClock>,
+    clients: [Client; 2],
+}
+
+impl<'a> Pair<'a> {
+    fn new(server: &'a RedisServer) -> Self {
+        let (clock, env) = (Arc::new(ManualClock(0.into())), default_env().expect("start"));
+        let backends: [Arc<dyn QueueBackend>; 2] = [
+            Arc::new(MemoryStore::new(Arc::default(), clock.clone())),
+            redis_at(&server.url(), |config| config.clock = Some(LUA_CLOCK)),
+        ];
+        let clients = backends.map(|backend| {
+            let store = Arc::new(QueueStore::new(backend, &env));
+            Client::from_store(store, stopped_at(0)).expect("create a client")
+        });
+        Self { server, clock, clients }
+    }
+
+    /// Makes a request on both stores at the time `micros`, and returns their common decision.
+    fn take(
+        &self,
+        micros: u64,
+        limiter: impl Fn(&Client) -> RateLimiter,
+        weight: u64,
+    ) -> RateDecision {
+        self.clock.0.store(START_US + micros, SeqCst);
+        self.server.admin(&["SET", "clock", &(START_US + micros).to_string()]);
+        let [memory, redis] = self.clients.each_ref().map(|client| take(&limiter(client), weight));
+        assert_eq!(memory, redis, "weight {weight} at {micros}: {:?}", limiter(&self.clients[0]));
+        memory
+    }
+}
+
+fn both_implementations_follow_the_rules(server: &RedisServer) {
+    // The time in ms, the limit, the weight, the remaining permits, and `retry_after` in ms.
+    let sliding: &[[u64; 5]] = &[
+        [0, 10, 4, 6, 0],
+        [300, 10, 3, 3, 0],
+        [305, 10, 3, 0, 0],
+        [400, 10, 4, 0, 600],
+        [400, 10, 5, 0, 905], // The two admissions in one slot return together.
+        [999, 10, 1, 0, 1],
+        [1000, 10, 5, 4, 305],
+        [1000, 10, 4, 0, 0],
+        [900, 10, 1, 0, 405], // The clock has stepped back.
+        [1305, 3, 1, 0, 695], // The limit was lowered.
+        [1305, 20, 1, 15, 0],
+        [9000, 10, 10, 0, 0],
+    ];
+    let bucket: &[[u64; 5]] = &[
+        [0, 10, 20, 0, 0],
+        [0, 10, 1, 0, 100],
+        [250, 10, 3, 2, 50],
+        [250, 10, 2, 0, 0],
+        [300, 10, 1, 0, 0],   // The half permit was kept.
+        [200, 10, 1, 0, 200], // The clock has stepped back.
+        [9000, 10, 1, 19, 0],
+    ];
+    let pair = Pair::new(server);
+    for (algorithm, steps) in [(SlidingWindow, sliding), (TokenBucket, bucket)] {
+        for &[at, limit, weight, remaining, retry_after] in steps {
+            let limiter = |client: &Client| {
+                let limiter = client.rate_limiter(algorithm.code(), limit, Duration::from_secs(1));
+                if algorithm == TokenBucket {
+                    limiter.algorithm(algorithm).burst(20)
+                } else {
+                    limiter
+                }
+            };
+            let retry_after = Duration::from_millis(retry_after);
+            let expected = RateDecision { allowed: retry_after.is_zero(), remaining, retry_after };
+            assert_eq!(pair.take(at * 1000, limiter, weight), expected, "{algorithm} at {at} ms");
+        }
+    }
+}
+
+fn both_implementations_agree(server: &RedisServer) {
+    let (pair, random, mut now) = (Pair::new(server), SeededRandom::new(1), 0);
+    // With a window of 2^20 µs the bucket's fractions are exact, so rounding cannot differ.
+    let window = Duration::from_micros(1 << 20);
+    for algorithm in [SlidingWindow, TokenBucket] {
+        for limit in [7, 1000, 1_000_000_000] {
+            let name = format!("{algorithm} {limit}");
+            let limiter =
+                |client: &Client| client.rate_limiter(&name, limit, window).algorithm(algorithm);
+            let mut denied = 0;
+            for _ in 0..150 {
+                now += random.below(40_000);
+                let weight = 1 + random.below(limit / 3);
+                let decision = pair.take(now, limiter, weight);
+                if !decision.allowed && random.below(4) == 0 {
+                    now += decision.retry_after.as_micros() as u64;
+                    assert!(!pair.take(now - 1, limiter, weight).allowed, "{name}: too late");
+                    assert!(pair.take(now, limiter, weight).allowed, "{name}: too early");
+                    denied += 1;
+                }
+            }
+            assert!(denied > 3, "{name}: only {denied} retries were checked");
+        }
+    }
+}
+
+fn a_request_is_one_call_within_the_acl(server: &RedisServer) {
+    let rules = MINIMAL_ACL.replace("~*", "~app:*");
+    let command = ["ACL", "SETUSER", "locks", "on", ">secret"].into_iter().chain(rules.split(' '));
+    server.admin(&command.collect::<Vec<_>>());
+    let url = format!("redis://locks:secret@{}?prefix=app:", server.address());
+    let client = Client::connect(&url).expect("create a client");
+    let limiter = client.rate_limiter("api", 1, Duration::from_millis(1));
+    take(&limiter, 1);
+    server.reset_stats();
+    for _ in 0..5 {
+        std::thread::sleep(Duration::from_millis(2));
+        assert!(take(&limiter, 1).allowed);
+    }
+    let stats = server.commandstats();
+    assert_eq!((stats["evalsha"].0, stats.get("eval")), (5, None), "{stats:?}");
+    let keys = server.admin(&["KEYS", "*"]);
+    let [key] = keys.list() else { panic!("expected one key: {keys:?}") };
+    assert!((1..=60_001).contains(&server.admin(&["PTTL", &key.text()]).integer()));
+    assert_eq!(server.admin(&["HLEN", &key.text()]).integer(), 8, "the log has one entry");
+}
+
+fn a_lost_reply_is_counted_once(server: &RedisServer) {
+    let proxy = Proxy::start(server.address());
+    let client = Client::connect(&proxy.url(&server.url())).expect("create a client");
+    let limiter = client.rate_limiter("api", 3, DAY);
+    take(&limiter, 1);
+    for remaining in [1, 0] {
+        let trigger = proxy.add_trigger(Direction::ToServer, "}:rate:api", Action::DropReply, 1);
+        let decision = take(&limiter, 1);
+        assert_eq!(proxy.stats().fired(trigger), 1);
+        assert_eq!((decision.allowed, decision.remaining), (true, remaining));
+    }
+}
+
+fn works_on_a_cluster(cluster: &RedisCluster) {
+    let client = Client::connect(&cluster.url()).expect("create a client");
+    for name in (0..20).map(|it| it.to_string()).chain(["{", "{}", "a{b}c"].map(str::to_owned)) {
+        let limiter = client.rate_limiter(&name, 1, DAY);
+        assert_eq!([(); 2].map(|()| take(&limiter, 1).allowed), [true, false], "{name}");
+    }
+    assert!(cluster.nodes.iter().all(|node| node.admin(&["DBSIZE"]).integer() > 0));
+}
+
+/// The clients' clocks stand still and are decades apart, so only the store's can return a permit.
+fn uses_the_store_clock(url: &str) {
+    let (url, env) = (StoreUrl::parse(url).expect("parse the URL"), default_env().expect("start"));
+    let clients = [1, 2 * START_US].map(|micros| {
+        let store = leasehold::store::open(&url, &env, None).expect("open the store");
+        Client::from_store(store, stopped_at(micros)).expect("create a client")
+    });
+    let allowed =
+        |client: &Client, name, window| take(&client.rate_limiter(name, 1, window), 1).allowed;
+    assert_eq!(clients.each_ref().map(|client| allowed(client, "daily", DAY)), [true, false]);
+    let window = Duration::from_millis(10);
+    assert!(allowed(&clients[0], "short", window));
+    std::thread::sleep(window * 5);
+    assert!(allowed(&clients[0], "short", window));
+}
