@@ -58,7 +58,8 @@ async fn acquire_waits_for_permits(fixture: Fixture) {
 
 async fn acquire_ends_by_timeout_cancellation_or_close(fixture: Fixture) {
     let limiter = fixture.clients[0].rate_limiter("slow", 3, DAY);
-    limiter.acquire(2, Some(Duration::ZERO)).await.expect("the permits are available");
+    assert!(limiter.try_acquire(1).await.expect("decide").allowed);
+    limiter.acquire(1, Some(Duration::ZERO)).await.expect("the permits are available");
     let error = limiter.acquire(2, Some(LONG)).await.expect_err("it fails without waiting");
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error}");
     let pause = Duration::from_millis(100);

@@ -32,7 +32,7 @@ pub(crate) fn trials() -> Vec<Trial> {
             on_redis(&setup(), test)
         })
     };
-    vec![
+    let mut trials = vec![
         redis("both_implementations_follow_the_rules", both_implementations_follow_the_rules),
         redis("both_implementations_agree", both_implementations_agree),
         redis("a_request_is_one_call_within_the_acl", a_request_is_one_call_within_the_acl),
@@ -43,10 +43,14 @@ pub(crate) fn trials() -> Vec<Trial> {
         Trial::ignorable_test("postgres::rate_limiter::uses_the_store_clock", || {
             SharedSqlServer::new(SqlKind::Postgres).run(uses_the_store_clock)
         }),
-        Trial::ignorable_test("zookeeper::rate_limiter::uses_the_store_clock", || {
+    ];
+    // Starting an ensemble takes longer than all other tests together.
+    if leasehold_testkit::soak() {
+        trials.push(Trial::ignorable_test("zookeeper::rate_limiter::uses_the_store_clock", || {
             on_zookeeper(uses_the_store_clock)
-        }),
-    ]
+        }));
+    }
+    trials
 }
 
 fn take(limiter: &RateLimiter, weight: u64) -> RateDecision {
@@ -169,7 +173,7 @@ fn both_implementations_follow_the_rules(server: &RedisServer) {
 
 fn both_implementations_agree(server: &RedisServer) {
     let (pair, random, mut now) = (Pair::new(server), SeededRandom::new(1), 0);
-    // With a window of 2^20 µs the bucket's fractions are exact, so rounding cannot differ.
+    // With a window of 2^20 µs the bucket's fractions are exact, and so is `retry_after`.
     let window = Duration::from_micros(1 << 20);
     for algorithm in [SlidingWindow, TokenBucket] {
         for limit in [7, 1000, 1_000_000_000] {

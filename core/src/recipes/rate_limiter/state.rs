@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::Result;
 use crate::options::MAX_WAIT;
@@ -21,11 +21,21 @@ pub(super) struct State {
     /// The time of the latest admission. It never decreases, even if the clock steps back.
     at: u64,
     /// The permits in use. Only a token bucket has fractions.
+    #[serde(serialize_with = "to_text", deserialize_with = "from_text")]
     used: f64,
     /// The concatenated ids of the latest admissions, newest first.
     ids: String,
     /// A sliding window's times and weights, oldest first.
     log: VecDeque<(u64, u64)>,
+}
+
+/// By default, `serde_json` can change the last bit of a number that it parses.
+fn to_text<S: Serializer>(number: &f64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(number)
+}
+
+fn from_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+    String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
 }
 
 impl State {
