@@ -2,6 +2,7 @@
 
 mod adaptive_ttl;
 mod batcher;
+mod cache;
 mod count_down_latch;
 mod double_barrier;
 mod election;
@@ -16,13 +17,15 @@ use crate::{Client, Error, Name, Result};
 
 pub use adaptive_ttl::{AdaptiveTtl, TtlEstimate};
 pub use batcher::Batcher;
+pub use cache::{Cache, CacheEntry, CacheGuard, CacheOptions};
 pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 
 /// The type tags of the recipes that keep state in the KV store.
-const RECORD_TAGS: [&str; 4] = [
+const RECORD_TAGS: [&str; 5] = [
+    cache::RECORD_TAG,
     release_request::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,

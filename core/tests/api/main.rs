@@ -5,6 +5,7 @@ mod common;
 
 mod adaptive;
 mod batch;
+mod cache;
 mod cancellation;
 mod cohort;
 mod deadlock;

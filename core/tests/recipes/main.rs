@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
 mod barrier;
+mod cache;
 mod election;
 mod fixture;
 mod latch;
@@ -55,8 +56,10 @@ fn main() -> ExitCode {
 }
 
 fn trials() -> Vec<Trial> {
-    let cases: Vec<&Case> =
-        [election::CASES, latch::CASES, barrier::CASES].into_iter().flatten().collect();
+    let cases: Vec<&Case> = [election::CASES, latch::CASES, barrier::CASES, cache::CASES]
+        .into_iter()
+        .flatten()
+        .collect();
     let mut trials = Vec::new();
     for case in cases {
         let name = case.name.trim_start_matches("recipes::");

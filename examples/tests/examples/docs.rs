@@ -15,6 +15,7 @@ const PAGES: &[&str] = &[
     "docs/concepts.md",
     "docs/guarantees.md",
     "docs/errors.md",
+    "docs/cache.md",
     "docs/cli.md",
     "docs/dashboard.md",
     "docs/redis.md",

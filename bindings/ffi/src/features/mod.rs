@@ -17,6 +17,7 @@ macro_rules! features {
 
 mod adaptive_ttl;
 mod audit;
+mod cache;
 mod client;
 mod count_down_latch;
 mod credentials;
@@ -38,6 +39,7 @@ mod testing;
 features!(
     adaptive_ttl,
     audit,
+    cache,
     client,
     count_down_latch,
     credentials,
