@@ -127,7 +127,7 @@ async fn killed_loader_is_replaced(fixture: Fixture) {
 
 async fn paused_loader_cannot_overwrite_its_successor(fixture: Fixture) {
     let mut loader = spawn_loader(&fixture).await;
-    loader.pause();
+    fixture.pause(&loader);
     let cache = cache(&fixture, 0, CacheOptions::new(LONG));
     let guard = cache.begin_load("key").await.expect("begin").expect("the key is missing");
     assert!(guard.store(Some(b"new")).await.expect("store"));

@@ -375,7 +375,7 @@ async fn paused_leader_is_deposed(fixture: Fixture) {
     let ttl = SHORT_TTL.as_millis().to_string();
     let (process, _) =
         wait_for_line(fixture.spawn_participant(&["lead", NAME, &ttl, "theirs"]), "leading ").await;
-    process.pause();
+    fixture.pause(&process);
     let campaign = election(&fixture.clients[0]).campaign().value("mine").acquire();
     let leadership =
         timeout(EXPIRY_TIMEOUT, campaign).await.expect("elected in time").expect("campaign");
