@@ -2,6 +2,7 @@
 
 mod adaptive_ttl;
 mod batcher;
+mod cache;
 mod count_down_latch;
 mod double_barrier;
 mod election;
@@ -17,6 +18,7 @@ use crate::{Client, Error, Name, Result};
 
 pub use adaptive_ttl::{AdaptiveTtl, TtlEstimate};
 pub use batcher::Batcher;
+pub use cache::{Cache, CacheEntry, CacheGuard, CacheOptions};
 pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
@@ -24,8 +26,9 @@ pub use rate_limiter::RateLimiter;
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 
 /// The type tags of the recipes that keep state in the KV store.
-const RECORD_TAGS: [&str; 5] = [
+const RECORD_TAGS: &[&str] = &[
     rate_limiter::RECORD_TAG,
+    cache::RECORD_TAG,
     release_request::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,

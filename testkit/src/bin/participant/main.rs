@@ -14,6 +14,7 @@
 //!
 //! When stdin is closed, it exits without resigning or leaving explicitly.
 
+mod cache;
 mod rate_limiter;
 
 use std::io::BufRead;
@@ -22,7 +23,7 @@ use std::time::Duration;
 
 use leasehold::{Client, Result, block_on};
 
-const USAGE: &str = "usage: participant URL lead|count|enter NAME ARGUMENT ARGUMENT";
+const USAGE: &str = "usage: participant URL lead|count|enter|cache NAME ARGUMENT ARGUMENT";
 
 fn main() -> ExitCode {
     match run() {
@@ -46,6 +47,7 @@ fn run() -> RunResult {
         ["count", name, count, times] => count_down(&client, name, count.parse()?, times.parse()?),
         ["enter", name, parties, ttl] => enter(&client, name, parties.parse()?, ttl.parse()?),
         ["limit", rest @ ..] => rate_limiter::run(&client, rest),
+        ["cache", name, ttl, callers] => cache::get(&client, name, ttl.parse()?, callers.parse()?),
         _ => Err(USAGE.into()),
     }
 }
