@@ -11,9 +11,9 @@ use std::sync::Arc;
 use leasehold::store::redis::Dialect;
 use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
 use leasehold_testkit::contract::{
-    ClientId, HarnessFactory, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness,
-    SqlHarness, SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase, all_cases,
-    basic_cases, results_tsv, trials,
+    ClientId, HarnessFactory, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant,
+    SimRedisHarness, SqlHarness, SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase,
+    all_cases, basic_cases, results_tsv, trials,
 };
 use leasehold_testkit::server::{RedisCluster, RedisSentinels, Shared, Twemproxy};
 use leasehold_testkit::server::{
@@ -107,6 +107,7 @@ fn main() {
     #[cfg(feature = "zookeeper")]
     all.extend(UNIVERSAL_CASES.iter().filter_map(on_zookeeper));
     all.extend(redis_deployments());
+    all.push(with_minimal_acl("kv_lists_live_entries_by_prefix"));
     all.push(Trial::test("stores_declare_expected_capabilities", check_capabilities));
     let conclusion = libtest_mimic::run(&Arguments::from_args(), all);
     if conclusion.num_filtered_out == 0 {
@@ -165,6 +166,14 @@ fn universal(&(name, case): &UniversalCase) -> Vec<Trial> {
     ]
 }
 
+fn with_minimal_acl(name: &'static str) -> Trial {
+    let (_, case) = UNIVERSAL_CASES.iter().find(|(other, _)| *other == name).expect("a case");
+    Trial::ignorable_test(format!("redis-acl::universal::{name}"), move || {
+        let setup = RedisSetup::new(ServerKind::Redis).user("locks", "canary", MINIMAL_ACL);
+        on_redis(&setup, |server| case(&server.user_url("locks")))
+    })
+}
+
 fn redlock(name: &'static str) -> Trial {
     let (_, case) = UNIVERSAL_CASES.iter().find(|(other, _)| *other == name).expect("a case");
     let run = move |servers: Vec<RedisServer>| {
@@ -194,9 +203,9 @@ fn redis_deployments() -> impl Iterator<Item = Trial> {
     static CLUSTER: Shared<RedisCluster> = Shared::new();
     // Sharded deployments have no atomic batches, and twemproxy neither notifies nor lists.
     let (batch, watch) = ("atomic_batch_grants_all_or_none", "kv_watch_reports_changes_and_expiry");
-    let list = "similar_names_are_separate_locks";
+    let (list, kv_list) = ("similar_names_are_separate_locks", "kv_lists_live_entries_by_prefix");
     let suites = [
-        prefixed("redis-twemproxy", "twemproxy", &[batch, watch, list], |case| {
+        prefixed("redis-twemproxy", "twemproxy", &[batch, watch, list, kv_list], |case| {
             PROXY.get(Twemproxy::start).map(|it| case(it.url() + "?"))
         }),
         prefixed("redis-sentinel", "redis", &[], |case| {

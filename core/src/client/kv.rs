@@ -24,6 +24,8 @@ use crate::{Error, ErrorKind, Name, Result};
 
 /// The minimum time allowed for an operation, so that a zero wait can still send its requests.
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time allowed for a listing, which can take many requests.
+const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many compare-and-set conflicts a writer retries immediately before it backs off.
 const IMMEDIATE_RETRIES: u32 = 4;
 /// The maximum delay after a compare-and-set conflict.
@@ -91,6 +93,20 @@ impl KvClient {
             match self.response(self.deadline(), self.kv()?.get(name)).await {
                 Err(error) => self.backoff(name, &mut retry, error).await?,
                 Ok(found) => return Ok(found),
+            }
+        }
+    }
+
+    /// Returns the entries whose names start with `prefix`, sorted by name. This is not a snapshot,
+    /// and is expensive on Redis: see [`KvStore::list`].
+    pub(crate) async fn list(&self, prefix: &str) -> Result<Vec<(Name, KvEntry)>> {
+        let (name, mut retry) =
+            (Name::new(if prefix.is_empty() { "*" } else { prefix })?, self.retry());
+        loop {
+            let request = self.kv()?.list(prefix);
+            match self.response_within(LIST_TIMEOUT, self.deadline(), request).await {
+                Err(error) => self.backoff(&name, &mut retry, error).await?,
+                Ok(entries) => return Ok(entries),
             }
         }
     }
@@ -276,8 +292,17 @@ impl KvClient {
     }
 
     async fn response<T>(&self, until: BootTime, request: BoxFuture<'_, Result<T>>) -> Result<T> {
+        self.response_within(REQUEST_TIMEOUT, until, request).await
+    }
+
+    async fn response_within<T>(
+        &self,
+        timeout: Duration,
+        until: BootTime,
+        request: BoxFuture<'_, Result<T>>,
+    ) -> Result<T> {
         let env = &self.runtime.env;
-        let limit = until.min(env.now() + REQUEST_TIMEOUT);
+        let limit = until.min(env.now() + timeout);
         timeout_at(env, limit, self.store.availability().observe(request)).await.unwrap_or_else(
             || Err(Error::new(ErrorKind::StoreUnavailable, "the store did not respond in time")),
         )

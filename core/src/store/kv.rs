@@ -57,6 +57,12 @@ pub trait KvStore: Send + Sync {
     /// Returns the entry, if it exists.
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>>;
 
+    /// Returns the entries whose names start with `prefix`, sorted by name.
+    ///
+    /// The result is not a snapshot: an entry that is created or deleted during the call may or may
+    /// not be included. Redis scans its whole database, and ZooKeeper reads the names of all entries.
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>>;
+
     /// Writes `value` if the entry is at `version`, and returns whether it did, with the current
     /// entry. The entry expires after `ttl`; a ttl of zero deletes it.
     fn compare_and_set<'a>(

@@ -88,6 +88,9 @@ impl KvStore for InstrumentedStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         self.respond(KV_LATENCY, self.inner_kv().get(name))
     }
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        self.respond(KV_LATENCY, self.inner_kv().list(prefix))
+    }
     fn compare_and_set<'a>(
         &'a self,
         name: &'a Name,

@@ -51,6 +51,11 @@ impl KeyLayout {
         self.internal("kv", name.as_str())
     }
 
+    /// Returns the prefix of all key-value entries.
+    pub(super) fn kv_prefix(&self) -> String {
+        self.internal("kv", "")
+    }
+
     fn internal(&self, kind: &str, rest: &str) -> String {
         format!("{}{}{kind}/{rest}", self.prefix, Name::RESERVED_PREFIX)
     }

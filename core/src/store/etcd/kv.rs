@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use etcd_client::{Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp, WatchOptions};
+use etcd_client::{Compare, CompareOp, GetOptions, KeyValue, PutOptions, Txn, TxnOp, WatchOptions};
+use futures_util::future::try_join_all;
 
 use super::connection::{Pool, send_txn};
 use super::keys::{reads, revision};
@@ -16,6 +17,10 @@ use crate::runtime::timeout_at;
 use crate::store::{KvEntry, KvStore, StoreListener, WatchResponse};
 use crate::sys::{BootTime, BoxFuture, lock};
 use crate::{Name, Result};
+
+/// How many entries one request of a listing reads. Even the largest then fit in gRPC's default limit
+/// of 4 MiB for a response.
+const LIST_PAGE: usize = 50;
 
 /// The entries that a task is watching, with the time until which it does.
 pub(super) type KvWatches = Mutex<HashMap<Name, BootTime>>;
@@ -35,6 +40,26 @@ impl EtcdStore {
         let (version, remaining_ttl) =
             (key.mod_revision().cast_unsigned(), self.time_to_live(key.lease()).await?);
         Ok(Some(KvEntry { value: key.into_key_value().1, version, remaining_ttl }))
+    }
+
+    async fn list_entries(&self, prefix: &str) -> Result<Vec<(Name, KvEntry)>> {
+        let root = self.keys.kv_prefix();
+        let (mut from, mut entries) = (format!("{root}{prefix}").into_bytes(), Vec::new());
+        // UTF-8 has no byte 0xFF, so this is above every name with the prefix.
+        let end = [&from[..], &[0xFF]].concat();
+        let name_of = |key: &KeyValue| Name::new(key.key_str().ok()?.strip_prefix(&root)?).ok();
+        loop {
+            let options = GetOptions::new().with_range(end.clone()).with_limit(LIST_PAGE as i64);
+            let txn = Txn::new().and_then([TxnOp::get(from, Some(options))]);
+            let keys = reads(&self.requests.txn(&txn).await?).next().unwrap_or_default();
+            let next = keys.get(LIST_PAGE - 1).map(|last| [last.key(), &[0]].concat());
+            let names: Vec<_> = keys.iter().map(name_of).collect();
+            let found: Vec<_> = keys.into_iter().map(|key| self.to_entry(Some(key))).collect();
+            let found = try_join_all(found).await?;
+            entries.extend(names.into_iter().zip(found).filter_map(|(name, it)| name.zip(it)));
+            let Some(next) = next else { return Ok(entries) };
+            from = next;
+        }
     }
 
     async fn write_entry(
@@ -78,6 +103,10 @@ impl EtcdStore {
 impl KvStore for EtcdStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         Box::pin(async { self.to_entry(read(&self.requests, self.keys.kv(name)).await?).await })
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        Box::pin(self.list_entries(prefix))
     }
 
     fn compare_and_set<'a>(

@@ -59,6 +59,14 @@ impl MemoryKv {
         self.entries.get(name).map(|entry| entry.snapshot(now))
     }
 
+    fn list(&self, prefix: &str, now: BootTime) -> Vec<(Name, KvEntry)> {
+        let matching = self.entries.iter().filter(|(name, _)| name.as_str().starts_with(prefix));
+        let mut entries: Vec<_> =
+            matching.map(|(name, entry)| (name.clone(), entry.snapshot(now))).collect();
+        entries.sort_by(|(a, _), (b, _)| a.cmp(b));
+        entries
+    }
+
     fn version(&self, name: &Name) -> u64 {
         self.entries.get(name).map_or(0, |entry| entry.version)
     }
@@ -153,6 +161,11 @@ impl KvStore for MemoryStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         let at = self.clock.now();
         resolved(self.shared.ensure_available().map(|()| self.shared.kv(at).get(name, at)))
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        let at = self.clock.now();
+        resolved(self.shared.ensure_available().map(|()| self.shared.kv(at).list(prefix, at)))
     }
 
     fn compare_and_set<'a>(

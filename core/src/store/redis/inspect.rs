@@ -28,19 +28,16 @@ impl RedisStore {
             .collect()
     }
 
-    /// Returns the names that have state, in order. This scans the whole database.
-    async fn scan_names(&self, prefix: &str) -> Result<BTreeSet<Name>> {
-        self.negotiate(Some("listing locks")).await?;
-        let pattern = self.keys.state_pattern(prefix);
+    /// Returns the names in the keys that match `pattern`, in order. This scans the whole database.
+    pub(super) async fn scan_names(&self, pattern: &str) -> Result<BTreeSet<Name>> {
         let (mut cursor, mut names) = ("0".to_owned(), BTreeSet::new());
         loop {
             let mut scan = cmd("SCAN");
-            scan.arg((&cursor, "MATCH", &pattern, "COUNT", SCAN_COUNT));
+            scan.arg((&cursor, "MATCH", pattern, "COUNT", SCAN_COUNT));
             cursor = decode("SCAN", query(&*self.transport, scan).await?, |page| {
                 let [cursor, keys] = list(page)? else { return None };
-                names.extend(
-                    list(keys)?.iter().filter_map(|key| self.keys.name_of_state_key(text(key)?)),
-                );
+                names
+                    .extend(list(keys)?.iter().filter_map(|key| self.keys.name_of_key(text(key)?)));
                 text(cursor).map(str::to_owned)
             })?;
             if cursor == "0" {
@@ -55,7 +52,8 @@ impl RedisStore {
         after: Option<&Name>,
         limit: usize,
     ) -> Result<Vec<LockInfo>> {
-        let names = self.scan_names(prefix).await?.into_iter();
+        self.negotiate(Some("listing locks")).await?;
+        let names = self.scan_names(&self.keys.state_pattern(prefix)).await?.into_iter();
         let names: Vec<_> = names.filter(|name| after.is_none_or(|after| name > after)).collect();
         let mut locks = Vec::new();
         for names in names.chunks(INSPECT_BATCH) {

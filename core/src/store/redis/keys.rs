@@ -120,16 +120,25 @@ impl KeyLayout {
 
     /// Returns the `SCAN` pattern for the state keys of names that start with `name_prefix`.
     pub(crate) fn state_pattern(&self, name_prefix: &str) -> String {
+        self.pattern("state", name_prefix)
+    }
+
+    /// Returns the `SCAN` pattern for the entries whose names start with `name_prefix`.
+    pub(super) fn kv_pattern(&self, name_prefix: &str) -> String {
+        self.pattern("kv", name_prefix)
+    }
+
+    fn pattern(&self, kind: &str, name_prefix: &str) -> String {
         let escape = |text: &str| -> String {
             let escaped = |c| "*?[]\\^-".contains(c).then_some('\\').into_iter().chain([c]);
             text.chars().flat_map(escaped).collect()
         };
-        let kind = escape(&self.kind("state"));
+        let kind = escape(&self.kind(kind));
         format!("{}{INTERNAL}????}}:{kind}:{}*", escape(&self.prefix), escape(name_prefix))
     }
 
-    /// Returns the name in a key that matched [`state_pattern`](Self::state_pattern).
-    pub(crate) fn name_of_state_key(&self, key: &str) -> Option<Name> {
+    /// Returns the name in a key that matched one of these patterns.
+    pub(crate) fn name_of_key(&self, key: &str) -> Option<Name> {
         let (_, rest) = key.strip_prefix(&self.prefix)?.split_once("}:")?;
         Name::new(rest.split_once(':')?.1).ok()
     }
@@ -208,7 +217,7 @@ mod tests {
                     assert!(key.starts_with(prefix), "{key}");
                     assert_eq!(slot(&key), slot(&layout.lock_key(&name)), "{key}");
                 }
-                assert_eq!(layout.name_of_state_key(&layout.lock_keys(&name).state), Some(name));
+                assert_eq!(layout.name_of_key(&layout.lock_keys(&name).state), Some(name));
             }
         }
     }

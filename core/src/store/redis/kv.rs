@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use redis::Value;
 
+use super::ConnectionRole;
 use super::codec::{decode, duration, int, list, millis};
 use super::scripts::{Invocation, Script};
 use super::store::RedisStore;
@@ -14,18 +15,27 @@ use crate::store::{KvEntry, KvStore, WatchResponse};
 use crate::sys::BoxFuture;
 use crate::{Name, Result};
 
+/// How many entries one pipeline of a listing reads.
+const LIST_PAGE: usize = 100;
+
+/// Decodes the reply of a script of `kv.lua` into its flag and the entry.
+fn decode_entry(reply: Value) -> Result<(bool, Option<KvEntry>)> {
+    decode("a key-value operation", reply, |reply| {
+        let [flag, version, ttl, Value::BulkString(value)] = list(reply)? else { return None };
+        let entry =
+            KvEntry { value: value.clone(), version: int(version)?, remaining_ttl: duration(ttl) };
+        Some((*flag == Value::Int(1), (entry.version > 0).then_some(entry)))
+    })
+}
+
 impl RedisStore {
-    /// Calls a script of `kv.lua`, and returns its flag and the entry.
     async fn call_kv(&self, script: &Script, call: Invocation) -> Result<(bool, Option<KvEntry>)> {
-        decode("a key-value operation", script.call(&*self.transport, call).await?, |reply| {
-            let [flag, version, ttl, Value::BulkString(value)] = list(reply)? else { return None };
-            let entry = KvEntry {
-                value: value.clone(),
-                version: int(version)?,
-                remaining_ttl: duration(ttl),
-            };
-            Some((*flag == Value::Int(1), (entry.version > 0).then_some(entry)))
-        })
+        decode_entry(script.call(&*self.transport, call).await?)
+    }
+
+    /// Returns the call of `kv_watch.lua` that only reads.
+    fn read_invocation(&self, name: &Name) -> Invocation {
+        self.kv_invocation(name).arg(("", "", 0))
     }
 
     fn kv_invocation(&self, name: &Name) -> Invocation {
@@ -35,8 +45,25 @@ impl RedisStore {
 
 impl KvStore for RedisStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
-        let call = self.kv_invocation(name).arg(("", "", 0));
+        let call = self.read_invocation(name);
         Box::pin(async move { Ok(self.call_kv(&self.scripts.kv_watch, call).await?.1) })
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        Box::pin(async move {
+            self.negotiate(Some("listing key-value entries")).await?;
+            let names = Vec::from_iter(self.scan_names(&self.keys.kv_pattern(prefix)).await?);
+            let (script, mut entries) = (&self.scripts.kv_watch, Vec::new());
+            for names in names.chunks(LIST_PAGE) {
+                let calls: Vec<_> = names.iter().map(|name| self.read_invocation(name)).collect();
+                let replies =
+                    script.call_each(&*self.transport, ConnectionRole::Requests, &calls).await?;
+                for (name, reply) in names.iter().zip(replies.values) {
+                    entries.extend(decode_entry(reply)?.1.map(|entry| (name.clone(), entry)));
+                }
+            }
+            Ok(entries)
+        })
     }
 
     fn compare_and_set<'a>(

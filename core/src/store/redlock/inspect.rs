@@ -39,7 +39,7 @@ impl RedlockStore {
             scan(nodes, index, pattern.clone())
         });
         let keys = ballot.majority().await?.into_iter().flatten();
-        let names: BTreeSet<_> = keys.filter_map(|key| self.keys.name_of_state_key(key)).collect();
+        let names: BTreeSet<_> = keys.filter_map(|key| self.keys.name_of_key(key)).collect();
         let names: Vec<_> =
             names.iter().filter(|name| after.is_none_or(|after| *name > after)).collect();
         let mut locks = Vec::new();

@@ -14,6 +14,9 @@ use crate::store::{KvEntry, KvStore, WatchResponse};
 use crate::sys::{BoxFuture, Timestamp};
 use crate::{Name, Result};
 
+/// How many rows one query of a listing reads.
+const LIST_PAGE: usize = 100;
+
 /// The JSON in the `state` column. Times are microseconds since the Unix epoch.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -109,6 +112,25 @@ impl SqlStore {
 impl KvStore for SqlStore {
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
         Box::pin(async move { Ok(self.read_entry(name).await?.entry()) })
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        Box::pin(async move {
+            let (mut entries, mut after) = (Vec::new(), None);
+            loop {
+                let query =
+                    self.connector.sql.list_rows(Table::Kv, prefix, after.as_ref(), LIST_PAGE);
+                let (rows, at) = self.read(query).await?;
+                for row in &rows {
+                    let entry = KvRow::load(Some(row), at)?.entry();
+                    entries.extend(entry.map(|entry| (row.name.clone(), entry)));
+                }
+                match rows.get(LIST_PAGE - 1) {
+                    Some(last) => after = Some(last.name.clone()),
+                    None => return Ok(entries),
+                }
+            }
+        })
     }
 
     fn compare_and_set<'a>(

@@ -156,17 +156,20 @@ impl Statements {
         self.select(table, &self.name_in(names))
     }
 
-    /// Reads, in order, up to `limit` locks that may be in use.
-    pub(super) fn list_locks(&self, prefix: &str, after: Option<&Name>, limit: usize) -> String {
+    /// Reads, in order, up to `limit` rows that may be in use.
+    pub(super) fn list_rows(
+        &self,
+        table: Table,
+        prefix: &str,
+        after: Option<&Name>,
+        limit: usize,
+    ) -> String {
         let (start, after) =
             (self.bytes(prefix.as_bytes()), self.bytes(after.map_or("", Name::as_str).as_bytes()));
         // UTF-8 never contains the byte 0xFF.
         let (end, now) = (self.bytes(&[prefix.as_bytes(), &[0xFF]].concat()), self.statement_time);
         let range = format!("name >= {start} AND name > {after} AND name < {end}");
-        self.select(
-            Table::Locks,
-            &format!("{range} AND expires_at > {now} ORDER BY name LIMIT {limit}"),
-        )
+        self.select(table, &format!("{range} AND expires_at > {now} ORDER BY name LIMIT {limit}"))
     }
 
     /// Reads the locks for which `owner` may be waiting.

@@ -276,8 +276,9 @@ impl SqlStore {
     ) -> Result<Vec<LockInfo>> {
         let mut locks = Vec::new();
         while locks.len() < limit {
-            let (rows, at) =
-                self.read(self.connector.sql.list_locks(prefix, after.as_ref(), LIST_PAGE)).await?;
+            let (rows, at) = self
+                .read(self.connector.sql.list_rows(Table::Locks, prefix, after.as_ref(), LIST_PAGE))
+                .await?;
             after = rows.get(LIST_PAGE - 1).map(|row| row.name.clone());
             for row in rows {
                 locks.extend(

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use rusqlite::{Connection, OptionalExtension, params};
+use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use super::db::Blocking;
 use super::store::{Inner, SqliteStore};
@@ -30,15 +30,24 @@ impl KvTransaction<'_> {
             "SELECT value, version, until FROM kv
               WHERE name = ?1 AND (until IS NULL OR until > ?2)",
         )?;
-        let found = statement.query_row(params![bytes(name), to_sql_time(now)], |row| {
-            let until: Option<i64> = row.get(2)?;
-            Ok(KvEntry {
-                value: row.get(0)?,
-                version: row.get::<_, i64>(1)?.unsigned_abs(),
-                remaining_ttl: until.map(|until| from_sql_time(until).since(now)),
-            })
-        });
+        let found =
+            statement.query_row(params![bytes(name), to_sql_time(now)], |row| entry(row, now));
         Ok(found.optional()?)
+    }
+
+    fn list(&self, prefix: &str, now: BootTime) -> Sql<Vec<(Name, KvEntry)>> {
+        let mut statement = self.0.prepare_cached(
+            "SELECT value, version, until, CAST(name AS TEXT) FROM kv
+              WHERE name >= ?1 AND name < ?2 AND (until IS NULL OR until > ?3) ORDER BY name",
+        )?;
+        // UTF-8 never contains the byte 0xFF.
+        let end = [prefix.as_bytes(), &[0xFF]].concat();
+        let rows =
+            statement.query_map(params![prefix.as_bytes(), end, to_sql_time(now)], |row| {
+                // The row of the last version has an empty name, and is skipped.
+                Ok(Name::new(row.get::<_, String>(3)?).ok().zip(Some(entry(row, now)?)))
+            })?;
+        Ok(rows.filter_map(rusqlite::Result::transpose).collect::<rusqlite::Result<_>>()?)
     }
 
     /// Removes the expired entries and watches of all names.
@@ -89,6 +98,16 @@ impl KvTransaction<'_> {
             .execute(params![bytes(name), channel as i64, to_sql_time(until)])?;
         Ok(())
     }
+}
+
+/// Parses a row that starts with the columns `value, version, until`.
+fn entry(row: &Row<'_>, now: BootTime) -> rusqlite::Result<KvEntry> {
+    let until: Option<i64> = row.get(2)?;
+    Ok(KvEntry {
+        value: row.get(0)?,
+        version: row.get::<_, i64>(1)?.unsigned_abs(),
+        remaining_ttl: until.map(|until| from_sql_time(until).since(now)),
+    })
 }
 
 fn bytes(name: &Name) -> &[u8] {
@@ -147,6 +166,16 @@ impl KvStore for SqliteStore {
         let name = name.clone();
         Box::pin(self.request(move |inner: &Arc<Inner>, wait| {
             inner.transact_kv(wait, |txn, at| txn.get(&name, at.now))
+        }))
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        if self.inner.db.is_missing() {
+            return Box::pin(std::future::ready(Ok(Vec::new())));
+        }
+        let prefix = prefix.to_owned();
+        Box::pin(self.request(move |inner: &Arc<Inner>, wait| {
+            inner.transact_kv(wait, |txn, at| txn.list(&prefix, at.now))
         }))
     }
 

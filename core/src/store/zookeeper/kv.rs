@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use zookeeper_client as zk;
 
 use super::connection::Connection;
-use super::keys::escape;
+use super::keys::{escape, unescape};
 use super::store::ZooKeeperStore;
 use crate::runtime::timeout_at;
 use crate::store::{KvEntry, KvStore, WatchResponse};
@@ -22,6 +23,8 @@ use crate::{Error, ErrorKind, Name, Result};
 
 /// How long one reading of the leader's clock is used.
 const CLOCK_MAX_AGE: Duration = Duration::from_secs(60);
+/// How many entries a listing reads concurrently.
+const LIST_PAGE: usize = 64;
 
 /// What a client has learned about its servers.
 #[derive(Default)]
@@ -95,6 +98,22 @@ impl ZooKeeperStore {
 
     async fn read_entry(&self, connection: &Connection, path: &str) -> Result<Option<KvEntry>> {
         Ok(self.read_node(connection, path).await?.and_then(|stored| stored.entry))
+    }
+
+    async fn list_entries(&self, prefix: &str) -> Result<Vec<(Name, KvEntry)>> {
+        let connection = self.synced_connection().await?;
+        let nodes = connection.children(&self.url.kv_path()).await?;
+        let mut names: Vec<_> = nodes.iter().filter_map(|node| unescape(node)).collect();
+        names.retain(|name| name.as_str().starts_with(prefix));
+        names.sort();
+        let mut entries = Vec::new();
+        for names in names.chunks(LIST_PAGE) {
+            let paths: Vec<_> = names.iter().map(|name| self.entry_path(name)).collect();
+            let reads: Vec<_> = paths.iter().map(|it| self.read_entry(&connection, it)).collect();
+            let found = names.iter().zip(try_join_all(reads).await?);
+            entries.extend(found.filter_map(|(name, entry)| Some((name.clone(), entry?))));
+        }
+        Ok(entries)
     }
 
     async fn write_entry(
@@ -190,6 +209,10 @@ impl KvStore for ZooKeeperStore {
         Box::pin(async {
             self.read_entry(&self.synced_connection().await?, &self.entry_path(name)).await
         })
+    }
+
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        Box::pin(self.list_entries(prefix))
     }
 
     fn compare_and_set<'a>(

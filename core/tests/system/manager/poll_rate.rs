@@ -87,6 +87,9 @@ impl KvStore for CountingStore {
         self.polls.fetch_add(1, Ordering::Relaxed);
         self.store.get(name)
     }
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
+        self.store.list(prefix)
+    }
     fn compare_and_set<'a>(
         &'a self,
         name: &'a Name,

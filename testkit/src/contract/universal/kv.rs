@@ -37,6 +37,42 @@ pub(super) async fn kv_writes_are_conditional(fixture: &Fixture) {
     assert!(set(0, b"three", None).await.1.is_some_and(|third| third.version > second.version));
 }
 
+pub(super) async fn kv_lists_live_entries_by_prefix(fixture: &Fixture) {
+    let [writer, reader] = [&fixture.a, &fixture.b].map(|it| it.kv().expect("a key-value API"));
+    let set = async |key: &str, version, ttl| {
+        let name = name(key);
+        let response = writer.compare_and_set(&name, version, key.as_bytes(), ttl).await;
+        response.expect("a response").1.map_or(0, |entry| entry.version)
+    };
+    let list = async |prefix: &str| {
+        let entries = reader.list(prefix).await.expect("a response");
+        assert!(entries.iter().all(|(name, entry)| entry.value == name.as_str().as_bytes()));
+        entries.iter().map(|(name, _)| name.as_str().to_owned()).collect::<Vec<_>>()
+    };
+    assert_eq!(list("").await, [""; 0]);
+    set("a/expired", 0, Some(SHORT_TTL)).await;
+    set("a/deleted", set("a/deleted", 0, None).await, Some(Duration::ZERO)).await;
+    reader.watch(&name("a/watched"), 0, TTL).await.expect("a response");
+    fixture.hold("a/lock", Exclusive).await;
+    // In order, and more than any store reads in one request.
+    let unusual = ["A/", "a", "a%", "a*", "a/", "a/\0", "a/{x}:y", "a/🔒", "a0"].map(String::from);
+    let all: Vec<_> = unusual.into_iter().chain((100..210).map(|it| format!("b{it}"))).collect();
+    for key in all.iter().rev() {
+        set(key, 0, None).await;
+    }
+    // Poll, because not every store notifies an expiry.
+    while reader.get(&name("a/expired")).await.expect("a response").is_some() {
+        fixture.env.sleep_until(fixture.env.now() + SHORT_TTL / 5).await;
+    }
+    for prefix in ["", "a/", "a%", "a*", "a_", "a/{x}", "b", "c"] {
+        let expected: Vec<_> = all.iter().filter(|it| it.starts_with(prefix)).cloned().collect();
+        assert_eq!(list(prefix).await, expected, "prefix {prefix:?}");
+    }
+    let version = set("c", 0, Some(TTL)).await;
+    let (_, entry) = reader.list("c").await.expect("a response").remove(0);
+    assert!(entry.version == version && entry.remaining_ttl.is_some_and(|ttl| ttl <= TTL));
+}
+
 pub(super) async fn kv_watch_reports_changes_and_expiry(fixture: &Fixture) {
     // SQLite sends no notifications until a write has created its file.
     fixture.hold("first", Exclusive).await;

@@ -57,6 +57,7 @@ pub const UNIVERSAL_CASES: &[UniversalCase] = cases![
     inspect::inspect_shows_holders_and_waiters,
     inspect::wait_graph_shows_waits_of_owner,
     kv::kv_writes_are_conditional,
+    kv::kv_lists_live_entries_by_prefix,
     kv::kv_watch_reports_changes_and_expiry,
     lease::closed_store_rejects_requests,
 ];
