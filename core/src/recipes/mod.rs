@@ -6,6 +6,7 @@ mod count_down_latch;
 mod double_barrier;
 mod election;
 mod record;
+mod registry;
 mod release_request;
 
 use std::time::Duration;
@@ -19,14 +20,16 @@ pub use batcher::Batcher;
 pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
+pub use registry::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 
 /// The type tags of the recipes that keep state in the KV store.
-const RECORD_TAGS: [&str; 4] = [
+const RECORD_TAGS: [&str; 5] = [
     release_request::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,
     count_down_latch::RECORD_TAG,
+    registry::RECORD_TAG,
 ];
 
 /// Returns the deadline of a wait that starts now and lasts at most `limit`.

@@ -78,6 +78,13 @@ pub(super) fn ttl(lease_ttl: Duration, current: Option<&KvEntry>) -> Duration {
     remaining.max(3 * lease_ttl + MIN_RETENTION)
 }
 
+/// Returns whether `current` needs no refresh yet. Every write wakes the record's watchers, so it is
+/// refreshed only when a third of its ttl has elapsed.
+pub(super) fn is_fresh(lease_ttl: Duration, current: Option<&KvEntry>) -> bool {
+    let remaining = current.and_then(|entry| entry.remaining_ttl);
+    remaining.is_some_and(|remaining| remaining > ttl(lease_ttl, None) * 2 / 3)
+}
+
 /// Refreshes the record of `lease`'s name for as long as the lease is held. The records of crashed
 /// participants therefore expire.
 ///
@@ -86,6 +93,23 @@ pub(super) fn keep_alive(
     lease: &Lease,
     value: impl Fn(Option<&KvEntry>) -> Result<Option<Vec<u8>>> + Send + Sync + 'static,
 ) {
+    refresh_while_held(lease, lease.name().clone(), move |lease_ttl, current| {
+        if is_fresh(lease_ttl, current) {
+            return Ok(UpdateAction::Done(()));
+        }
+        let new_ttl = Some(ttl(lease_ttl, current));
+        Ok(value(current)?
+            .map_or(UpdateAction::Done(()), |value| UpdateAction::Write(value, new_ttl, ())))
+    });
+}
+
+/// Periodically updates the record `name` for as long as `lease` is held. `refresh` receives the
+/// lease's ttl and the current record.
+pub(super) fn refresh_while_held(
+    lease: &Lease,
+    name: Name,
+    refresh: impl Fn(Duration, Option<&KvEntry>) -> Result<UpdateAction<()>> + Send + Sync + 'static,
+) {
     let Some(ReleaseRequestWatcher { state, context, released, .. }) =
         lease.release_request_watcher()
     else {
@@ -93,23 +117,13 @@ pub(super) fn keep_alive(
     };
     let kv_client = crate::client::KvClient::new(context);
     lease.runtime().env.spawn(Box::pin(async move {
-        let (env, name) = (&kv_client.runtime.env, &state.lease_ref().name);
-        let refresh = |current: Option<&KvEntry>| {
-            // Every write wakes the record's watchers, so write only when a third has elapsed.
-            let threshold = ttl(state.ttl(), None) * 2 / 3;
-            if current.is_some_and(|entry| entry.remaining_ttl.is_some_and(|left| left > threshold))
-            {
-                return Ok(UpdateAction::Done(()));
-            }
-            let new_ttl = Some(ttl(state.ttl(), current));
-            Ok(value(current)?
-                .map_or(UpdateAction::Done(()), |value| UpdateAction::Write(value, new_ttl, ())))
-        };
+        let env = &kv_client.runtime.env;
+        let refresh = |current: Option<&KvEntry>| refresh(state.ttl(), current);
         let refresh_forever = async {
             loop {
                 let interval = (state.ttl() / 3).clamp(MIN_REFRESH_INTERVAL, MAX_REFRESH_INTERVAL);
                 env.sleep_until(env.now() + env.jitter(interval)).await;
-                if let Err(error) = kv_client.update(name, &refresh).await {
+                if let Err(error) = kv_client.update(&name, &refresh).await {
                     tracing::debug!(%name, %error, "could not refresh the record; retrying");
                 }
             }

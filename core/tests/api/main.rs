@@ -24,6 +24,7 @@ mod outage_policy;
 mod outages;
 mod processes;
 mod recipes_virtual;
+mod registry;
 mod scale;
 mod stalled;
 #[cfg(feature = "etcd")]

@@ -31,6 +31,14 @@ impl Fixture {
         Process::start(command.arg(&self.url).args(arguments))
     }
 
+    /// Pauses a participant. On SQLite it must not be in a transaction, which would block all clients.
+    pub(crate) fn pause(&self, process: &Process) {
+        match self.url.strip_prefix("sqlite://") {
+            Some(path) => leasehold_testkit::pause_between_transactions(process, path.as_ref()),
+            None => process.pause(),
+        }
+    }
+
     /// Waits until the lock has no holders.
     pub(crate) async fn await_free(&self, name: &str) {
         self.await_counts(name, 0, 0).await;

@@ -5,6 +5,7 @@ mod barrier;
 mod election;
 mod fixture;
 mod latch;
+mod registry;
 
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -55,8 +56,10 @@ fn main() -> ExitCode {
 }
 
 fn trials() -> Vec<Trial> {
-    let cases: Vec<&Case> =
-        [election::CASES, latch::CASES, barrier::CASES].into_iter().flatten().collect();
+    let cases: Vec<&Case> = [election::CASES, latch::CASES, barrier::CASES, registry::CASES]
+        .into_iter()
+        .flatten()
+        .collect();
     let mut trials = Vec::new();
     for case in cases {
         let name = case.name.trim_start_matches("recipes::");

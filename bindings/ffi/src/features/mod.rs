@@ -31,6 +31,7 @@ mod logs;
 mod manager;
 mod metrics;
 mod multi_lock;
+mod registry;
 mod release_request;
 mod spans;
 mod testing;
@@ -52,6 +53,7 @@ features!(
     manager,
     metrics,
     multi_lock,
+    registry,
     release_request,
     spans,
     testing

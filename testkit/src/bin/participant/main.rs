@@ -14,13 +14,15 @@
 //!
 //! When stdin is closed, it exits without resigning or leaving explicitly.
 
+mod registry;
+
 use std::io::BufRead;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use leasehold::{Client, Result, block_on};
 
-const USAGE: &str = "usage: participant URL lead|count|enter NAME ARGUMENT ARGUMENT";
+const USAGE: &str = "usage: participant URL lead|count|enter|register NAME ARGUMENT ARGUMENT";
 
 fn main() -> ExitCode {
     match run() {
@@ -43,6 +45,7 @@ fn run() -> RunResult {
         ["lead", name, ttl, value] => lead(&client, name, ttl.parse()?, value),
         ["count", name, count, times] => count_down(&client, name, count.parse()?, times.parse()?),
         ["enter", name, parties, ttl] => enter(&client, name, parties.parse()?, ttl.parse()?),
+        ["register", service, id, ttl] => registry::register(&client, service, id, ttl.parse()?),
         _ => Err(USAGE.into()),
     }
 }
