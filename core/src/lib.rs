@@ -64,6 +64,7 @@ pub use recipes::{
     RequestReleaseResult, TtlEstimate,
 };
 pub use recipes::{Cache, CacheEntry, CacheGuard, CacheOptions};
+pub use recipes::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 #[cfg(feature = "native")]
 pub use runtime::block_on;
 pub use store::{Credentials, CredentialsProvider, RateAlgorithm, RateDecision, StoreUrl};

@@ -8,6 +8,7 @@ mod double_barrier;
 mod election;
 mod rate_limiter;
 mod record;
+mod registry;
 mod release_request;
 
 use std::time::Duration;
@@ -23,16 +24,18 @@ pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
 pub use rate_limiter::RateLimiter;
+pub use registry::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 
 /// The type tags of the recipes that keep state in the KV store.
 const RECORD_TAGS: &[&str] = &[
-    rate_limiter::RECORD_TAG,
     cache::RECORD_TAG,
-    release_request::RECORD_TAG,
+    count_down_latch::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,
-    count_down_latch::RECORD_TAG,
+    rate_limiter::RECORD_TAG,
+    registry::RECORD_TAG,
+    release_request::RECORD_TAG,
 ];
 
 /// Returns the deadline of a wait that starts now and lasts at most `limit`.

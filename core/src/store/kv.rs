@@ -57,6 +57,12 @@ pub trait KvStore: Send + Sync {
     /// Returns the entry, if it exists.
     fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>>;
 
+    /// Returns the entries whose names start with `prefix`, sorted by name.
+    ///
+    /// The result is not a snapshot: an entry that is created or deleted during the call may or may
+    /// not be included. Redis scans its whole database, and ZooKeeper reads the names of all entries.
+    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>>;
+
     /// Reads the clock of the server that stores `name`, as the time since a fixed point. Returns
     /// `None` if the store reveals no clock, or runs on the caller's host.
     fn time<'a>(&'a self, _name: &'a Name) -> BoxFuture<'a, Result<Option<Duration>>> {

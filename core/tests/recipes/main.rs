@@ -8,6 +8,7 @@ mod fixture;
 mod latch;
 mod rate_limiter;
 mod rate_limiter_stores;
+mod registry;
 
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -58,11 +59,17 @@ fn main() -> ExitCode {
 }
 
 fn trials() -> Vec<Trial> {
-    let cases: Vec<&Case> =
-        [barrier::CASES, cache::CASES, election::CASES, latch::CASES, rate_limiter::CASES]
-            .into_iter()
-            .flatten()
-            .collect();
+    let cases: Vec<&Case> = [
+        barrier::CASES,
+        cache::CASES,
+        election::CASES,
+        latch::CASES,
+        rate_limiter::CASES,
+        registry::CASES,
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     let mut trials = Vec::new();
     for case in cases {
         let name = case.name.trim_start_matches("recipes::");

@@ -33,6 +33,7 @@ mod manager;
 mod metrics;
 mod multi_lock;
 mod rate_limiter;
+mod registry;
 mod release_request;
 mod spans;
 mod testing;
@@ -56,6 +57,7 @@ features!(
     metrics,
     multi_lock,
     rate_limiter,
+    registry,
     release_request,
     spans,
     testing

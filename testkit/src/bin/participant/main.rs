@@ -16,6 +16,7 @@
 
 mod cache;
 mod rate_limiter;
+mod registry;
 
 use std::io::BufRead;
 use std::process::ExitCode;
@@ -24,6 +25,7 @@ use std::time::Duration;
 use leasehold::{Client, Result, block_on};
 
 const USAGE: &str = "usage: participant URL lead|count|enter|cache NAME ARGUMENT ARGUMENT";
+const USAGE: &str = "usage: participant URL lead|count|enter|register NAME ARGUMENT ARGUMENT";
 
 fn main() -> ExitCode {
     match run() {
@@ -48,6 +50,7 @@ fn run() -> RunResult {
         ["enter", name, parties, ttl] => enter(&client, name, parties.parse()?, ttl.parse()?),
         ["limit", rest @ ..] => rate_limiter::run(&client, rest),
         ["cache", name, ttl, callers] => cache::get(&client, name, ttl.parse()?, callers.parse()?),
+        ["register", service, id, ttl] => registry::register(&client, service, id, ttl.parse()?),
         _ => Err(USAGE.into()),
     }
 }
