@@ -63,6 +63,9 @@ pub use recipes::{
     LeaderObserver, Leadership, ReleaseRequest, RequestReleaseOptions, RequestReleaseResult,
     TtlEstimate,
 };
+pub use recipes::{
+    Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask,
+};
 #[cfg(feature = "native")]
 pub use runtime::block_on;
 pub use store::{Credentials, CredentialsProvider, StoreUrl};

@@ -113,6 +113,13 @@ impl Lease {
         Self { inner: ForkLocal::new(inner), fencing_token: AtomicU64::new(fencing_token) }
     }
 
+    /// Returns another handle on this lease, or `None` if it has ended. The lock stays held until
+    /// both are released.
+    pub(crate) fn share(&self) -> Option<Self> {
+        let entered = self.is_held() && self.inner.state.enter();
+        entered.then(|| Self::new(Arc::clone(&self.inner.state), &self.inner.context))
+    }
+
     /// Counts the lease as held until it ends, and then as idle until it is dropped.
     #[inline]
     pub(crate) fn counted(self, usage: Option<UsageGuard>) -> Self {

@@ -7,6 +7,7 @@ mod double_barrier;
 mod election;
 mod record;
 mod release_request;
+mod saga;
 
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
+pub use saga::{Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask};
 
 /// The type tags of the recipes that keep state in the KV store.
 const RECORD_TAGS: [&str; 4] = [

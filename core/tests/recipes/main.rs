@@ -5,6 +5,8 @@ mod barrier;
 mod election;
 mod fixture;
 mod latch;
+mod saga;
+mod saga_virtual;
 
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -55,8 +57,10 @@ fn main() -> ExitCode {
 }
 
 fn trials() -> Vec<Trial> {
-    let cases: Vec<&Case> =
-        [election::CASES, latch::CASES, barrier::CASES].into_iter().flatten().collect();
+    let cases: Vec<&Case> = [election::CASES, latch::CASES, barrier::CASES, saga::CASES]
+        .into_iter()
+        .flatten()
+        .collect();
     let mut trials = Vec::new();
     for case in cases {
         let name = case.name.trim_start_matches("recipes::");
@@ -78,6 +82,7 @@ fn trials() -> Vec<Trial> {
             leasehold_testkit::server::on_etcd(|url| run_case(case, url))
         }));
     }
+    trials.extend(saga_virtual::trials());
     trials
 }
 

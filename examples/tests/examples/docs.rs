@@ -30,6 +30,7 @@ const PAGES: &[&str] = &[
     "docs/outages.md",
     "docs/hazards.md",
     "docs/metrics.md",
+    "docs/saga.md",
     "ops/README.md",
     "ops/runbook.md",
     "bench/README.md",

@@ -32,6 +32,7 @@ mod manager;
 mod metrics;
 mod multi_lock;
 mod release_request;
+mod saga;
 mod spans;
 mod testing;
 
@@ -53,6 +54,7 @@ features!(
     metrics,
     multi_lock,
     release_request,
+    saga,
     spans,
     testing
 );

@@ -1,0 +1,437 @@
+//! Sagas.
+//!
+//! `OpenSaga` returns the definition's handle. `StartSaga`, `ResumeSaga` and `RetrySaga` return the
+//! lease of a run, which a wrapper drives in one way:
+//!
+//! ```text
+//! try:
+//!     while task := run.acquire(NextSagaTask):             # a multi-lock lease
+//!         try:
+//!             details = task.request(DescribeSagaTask)
+//!             call the step's action or compensation; cancel it if `task` is lost
+//!             task.request(CompleteSagaTask or FailSagaTask)
+//!         finally: task.release()                          # a loss of `task` is not an error
+//!     return run.request(GetSagaRunStatus)
+//! finally: run.release()
+//! ```
+
+use futures_util::future::BoxFuture;
+use leasehold::{Client, ReleaseStatus, Result, Saga, SagaFailure, SagaRetry, SagaRun, SagaTask};
+use macro_rules_attribute::apply;
+
+use crate::lease::{Grant, Selection};
+use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
+use crate::values::{Bytes, DurationText, optional};
+use crate::{Handle, LeaseHandle};
+
+pub(super) fn visit(visitor: &mut impl Visitor) {
+    visitor.spec::<OpenSaga>();
+    visitor.acquisition::<StartSaga>();
+    visitor.acquisition::<ResumeSaga>();
+    visitor.acquisition::<RetrySaga>();
+    visitor.request::<GetSagaStatus>();
+    visitor.request::<ListSagas>();
+    visitor.request::<ListUnfinishedSagas>();
+    visitor.acquisition::<NextSagaTask>();
+    visitor.request::<GetSagaRunStatus>();
+    visitor.request::<DescribeSagaTask>();
+    visitor.request::<CompleteSagaTask>();
+    visitor.request::<FailSagaTask>();
+}
+
+/// The state of a saga.
+#[apply(record)]
+enum SagaState {
+    /// Actions remain to be run.
+    Running,
+    /// An action has failed, and compensations remain to be run.
+    Compensating,
+    /// Every action has succeeded.
+    Completed,
+    /// An action has failed, and every step that had started was compensated.
+    Compensated,
+    /// A compensation has failed. The saga stays in this state until it is retried.
+    Failed,
+}
+
+/// The result of a step whose action succeeded.
+#[apply(record)]
+struct SagaStepResult {
+    /// The step's name.
+    step: String,
+    /// What its action returned.
+    value: Bytes,
+}
+
+/// A snapshot of one saga.
+#[apply(record)]
+struct SagaStatus {
+    /// The id with which it was started.
+    id: String,
+    /// Its state.
+    state: SagaState,
+    /// The step that is due, or whose compensation failed. Absent if it is completed or compensated.
+    step: Option<String>,
+    /// The number of attempts of that action or compensation so far.
+    attempts: u32,
+    /// The input with which it was started.
+    input: Bytes,
+    /// The results of the actions that succeeded, in order.
+    results: Vec<SagaStepResult>,
+    /// The step whose action failed, which caused the compensation.
+    failed_step: Option<String>,
+    /// The error of that action's last attempt.
+    cause: Option<String>,
+    /// The error of the last failed attempt of `step`.
+    last_error: Option<String>,
+}
+
+impl From<leasehold::SagaStatus> for SagaStatus {
+    fn from(status: leasehold::SagaStatus) -> Self {
+        let result = |(step, value)| SagaStepResult { step, value: Bytes(value) };
+        Self {
+            id: status.id,
+            state: match status.state {
+                leasehold::SagaState::Running => SagaState::Running,
+                leasehold::SagaState::Compensating => SagaState::Compensating,
+                leasehold::SagaState::Completed => SagaState::Completed,
+                leasehold::SagaState::Compensated => SagaState::Compensated,
+                leasehold::SagaState::Failed => SagaState::Failed,
+            },
+            step: status.step,
+            attempts: status.attempts,
+            input: Bytes(status.input),
+            results: status.results.into_iter().map(result).collect(),
+            failed_step: status.failed_step,
+            cause: status.cause,
+            last_error: status.last_error,
+        }
+    }
+}
+
+/// A retry policy. By default, an action has 3 attempts and a compensation 10, with delays that
+/// double from 100 ms to 10 s.
+#[apply(input)]
+struct SagaRetrySpec {
+    max_attempts: Option<u32>,
+    initial_delay: Option<DurationText>,
+    max_delay: Option<DurationText>,
+}
+
+fn retry(spec: Option<SagaRetrySpec>, base: SagaRetry) -> Result<SagaRetry> {
+    let Some(spec) = spec else { return Ok(base) };
+    let initial_delay = optional("initial_delay", spec.initial_delay.as_ref())?;
+    Ok(SagaRetry {
+        max_attempts: spec.max_attempts.unwrap_or(base.max_attempts),
+        initial_delay: initial_delay.unwrap_or(base.initial_delay),
+        max_delay: optional("max_delay", spec.max_delay.as_ref())?.unwrap_or(base.max_delay),
+    })
+}
+
+/// One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input.
+#[apply(input)]
+struct SagaStepSpec {
+    name: String,
+    /// Whether the user supplied a compensation.
+    has_compensation: bool,
+    /// Releases the step's locks after its action, instead of at the end of the saga.
+    release_early: Option<bool>,
+    /// The time limit of one attempt. Default 60 s.
+    timeout: Option<DurationText>,
+    /// How long an attempt waits for its locks. Default 60 s.
+    lock_wait: Option<DurationText>,
+    retry: Option<SagaRetrySpec>,
+    compensation_retry: Option<SagaRetrySpec>,
+}
+
+impl SagaStepSpec {
+    fn resolve(self) -> Result<leasehold::SagaStep> {
+        let mut step = leasehold::SagaStep::new(self.name)
+            .retry(retry(self.retry, SagaRetry::ACTION)?)
+            .compensation_retry(retry(self.compensation_retry, SagaRetry::COMPENSATION)?);
+        if !self.has_compensation {
+            step = step.without_compensation();
+        }
+        if self.release_early == Some(true) {
+            step = step.release_early();
+        }
+        if let Some(timeout) = self.timeout {
+            step = step.timeout(timeout.parse("timeout")?);
+        }
+        if let Some(limit) = self.lock_wait {
+            step = step.lock_wait(limit.parse("lock_wait")?);
+        }
+        Ok(step)
+    }
+}
+
+/// Opens the definition of a saga on a client. Inspecting sagas requires no steps.
+#[apply(input)]
+struct OpenSaga {
+    name: String,
+    steps: Vec<SagaStepSpec>,
+    /// The ttl of all leases. Default: the client's.
+    ttl: Option<DurationText>,
+    /// How long a completed or compensated saga is kept. Default 24 hours.
+    retention: Option<DurationText>,
+}
+
+impl Spec for OpenSaga {
+    fn open(self, parent: &Handle) -> Result<Handle> {
+        let steps: Result<Vec<_>> = self.steps.into_iter().map(SagaStepSpec::resolve).collect();
+        let mut saga = parent.get::<Client>()?.saga(self.name, steps?);
+        if let Some(ttl) = self.ttl {
+            saga = saga.ttl(ttl.parse("ttl")?);
+        }
+        if let Some(retention) = self.retention {
+            saga = saga.retention(retention.parse("retention")?);
+        }
+        Ok(parent.with(saga))
+    }
+}
+
+impl Grant for SagaRun {
+    fn selection(&self) -> Selection<'_> {
+        Selection::One(self.lease())
+    }
+
+    fn release(&self) -> BoxFuture<'_, ReleaseStatus> {
+        Box::pin(SagaRun::release(self))
+    }
+}
+
+impl Grant for SagaTask {
+    fn selection(&self) -> Selection<'_> {
+        Selection::All(self.leases())
+    }
+}
+
+fn run_of(handle: &Handle) -> Result<&SagaRun> {
+    handle.get::<LeaseHandle>()?.downcast("the lease of a saga")
+}
+
+fn task_of(handle: &Handle) -> Result<&SagaTask> {
+    handle.get::<LeaseHandle>()?.downcast("the lease of a saga task")
+}
+
+/// The locks that one step requires.
+#[apply(input)]
+struct SagaStepLocks {
+    step: String,
+    names: Vec<String>,
+}
+
+/// Starts a saga through its definition, and always returns the lease of its run. If the id exists,
+/// it waits until no other process runs that saga, and continues it.
+#[apply(input)]
+struct StartSaga {
+    id: String,
+    input: Bytes,
+    locks: Vec<SagaStepLocks>,
+}
+
+impl Acquisition for StartSaga {
+    async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
+        let mut saga = handle.get::<Saga>()?.clone();
+        for SagaStepLocks { step, names } in self.locks {
+            saga = saga.with_locks(&step, names)?;
+        }
+        Ok(Some(LeaseHandle::new(saga.start(&self.id, self.input.0).await?)))
+    }
+}
+
+/// Takes over a saga through its definition. Returns the lease of its run, or no lease if another
+/// process runs it.
+#[apply(input)]
+struct ResumeSaga {
+    id: String,
+}
+
+impl Acquisition for ResumeSaga {
+    async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
+        Ok(handle.get::<Saga>()?.resume(&self.id).await?.map(LeaseHandle::new))
+    }
+}
+
+/// Continues a failed saga through its definition, and always returns the lease of its run.
+#[apply(input)]
+struct RetrySaga {
+    id: String,
+}
+
+impl Acquisition for RetrySaga {
+    async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
+        Ok(Some(LeaseHandle::new(handle.get::<Saga>()?.retry(&self.id).await?)))
+    }
+}
+
+/// Returns the status of a saga of a definition, if it exists.
+#[apply(input)]
+struct GetSagaStatus {
+    id: String,
+}
+
+impl Request for GetSagaStatus {
+    type Response = Option<SagaStatus>;
+    const CANCELLABLE: bool = true;
+
+    async fn run(self, handle: Handle) -> Result<Option<SagaStatus>> {
+        Ok(handle.get::<Saga>()?.status(&self.id).await?.map(SagaStatus::from))
+    }
+}
+
+/// Returns all sagas of a definition, sorted by id.
+#[apply(input)]
+struct ListSagas {}
+
+impl Request for ListSagas {
+    type Response = Vec<SagaStatus>;
+    const CANCELLABLE: bool = true;
+
+    async fn run(self, handle: Handle) -> Result<Vec<SagaStatus>> {
+        Ok(handle.get::<Saga>()?.list().await?.into_iter().map(SagaStatus::from).collect())
+    }
+}
+
+/// Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
+/// and drive each run that it returns.
+#[apply(input)]
+struct ListUnfinishedSagas {}
+
+impl Request for ListUnfinishedSagas {
+    type Response = Vec<String>;
+    const CANCELLABLE: bool = true;
+
+    async fn run(self, handle: Handle) -> Result<Vec<String>> {
+        handle.get::<Saga>()?.unfinished().await
+    }
+}
+
+/// Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
+/// previous task must have been released.
+///
+/// The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
+/// error: release it and request the next task, which fails if the run cannot continue.
+#[apply(input)]
+struct NextSagaTask {}
+
+impl Acquisition for NextSagaTask {
+    async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
+        Ok(run_of(&handle)?.next().await?.map(LeaseHandle::new))
+    }
+}
+
+/// Returns the status of a run's saga, without contacting the store.
+#[apply(input)]
+struct GetSagaRunStatus {}
+
+impl Request for GetSagaRunStatus {
+    type Response = SagaStatus;
+
+    async fn run(self, handle: Handle) -> Result<SagaStatus> {
+        Ok(run_of(&handle)?.status().into())
+    }
+}
+
+/// A lock that a saga holds.
+#[apply(record)]
+struct SagaLock {
+    /// The lock's name.
+    name: String,
+    /// The fencing token of its lease, unless the store issues none.
+    fencing_token: Option<u64>,
+}
+
+/// One attempt of a step's action or compensation.
+#[apply(record)]
+struct SagaContext {
+    /// The id with which the saga was started.
+    saga_id: String,
+    /// The step's name.
+    step: String,
+    /// Whether this is an attempt of the compensation instead of the action.
+    is_compensation: bool,
+    /// The number of this attempt, from 1.
+    attempt: u32,
+    /// The same for all attempts of this action or compensation, and different for every other.
+    idempotency_key: String,
+    /// The idempotency key of the step's action, with which a compensation can find its effects.
+    action_key: String,
+    /// Greater than the tokens of all earlier attempts in this saga, unless the store issues none.
+    fencing_token: Option<u64>,
+    /// The saga's input.
+    input: Bytes,
+    /// The results of the actions that succeeded, in order. The step that failed has none, but is
+    /// compensated too.
+    results: Vec<SagaStepResult>,
+    /// The locks that are held for this step and the earlier ones.
+    locks: Vec<SagaLock>,
+}
+
+/// Describes a task, without contacting the store.
+#[apply(input)]
+struct DescribeSagaTask {}
+
+impl Request for DescribeSagaTask {
+    type Response = SagaContext;
+
+    async fn run(self, handle: Handle) -> Result<SagaContext> {
+        let task = task_of(&handle)?;
+        let result = |(step, value): (&str, &[u8])| SagaStepResult {
+            step: step.to_owned(),
+            value: Bytes(value.to_vec()),
+        };
+        let lock = |lease: &leasehold::Lease| SagaLock {
+            name: lease.name().as_str().to_owned(),
+            fencing_token: lease.try_fencing_token().ok(),
+        };
+        Ok(SagaContext {
+            saga_id: task.saga_id().to_owned(),
+            step: task.step().to_owned(),
+            is_compensation: task.is_compensation(),
+            attempt: task.attempt(),
+            idempotency_key: task.idempotency_key(),
+            action_key: task.action_key(),
+            fencing_token: task.fencing_token().ok(),
+            input: Bytes(task.input().to_vec()),
+            results: task.results().map(result).collect(),
+            locks: task.locks().iter().map(lock).collect(),
+        })
+    }
+}
+
+/// Reports that a task succeeded. It is ignored if the task's lease was lost.
+#[apply(input)]
+struct CompleteSagaTask {
+    /// Default: empty. The result of a compensation is ignored.
+    result: Option<Bytes>,
+}
+
+impl Request for CompleteSagaTask {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        let result = self.result.map(|it| it.0).unwrap_or_default();
+        task_of(&handle)?.report(Ok(result)).await.map(drop)
+    }
+}
+
+/// Reports that a task failed. It is ignored if the task's lease was lost.
+#[apply(input)]
+struct FailSagaTask {
+    error: String,
+    /// Skips the remaining attempts.
+    permanent: Option<bool>,
+}
+
+impl Request for FailSagaTask {
+    type Response = ();
+
+    async fn run(self, handle: Handle) -> Result<()> {
+        let failure = match self.permanent {
+            Some(true) => SagaFailure::permanent(self.error),
+            _ => self.error.into(),
+        };
+        task_of(&handle)?.report(Err(failure)).await.map(drop)
+    }
+}
