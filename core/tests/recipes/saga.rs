@@ -57,6 +57,12 @@ async fn failed_saga_is_visible_and_can_be_retried(fixture: Fixture) {
     assert_eq!(status.state, SagaState::Compensated);
     assert_eq!(calls, ["-b", "-a"]);
     assert_eq!(saga.status("1/x").await.expect("read"), Some(status));
+
+    async fn unexpected(task: &SagaTask) -> Result<Vec<u8>, SagaFailure> {
+        panic!("{task:?} belongs to a finished saga")
+    }
+    let recovery = tokio::spawn(async move { saga.recover(unexpected).await });
+    assert_eq!(recovery.await.expect("join").expect("recover"), []);
 }
 
 async fn timed_out_attempt_is_followed_by_compensation(fixture: Fixture) {
@@ -71,11 +77,12 @@ async fn timed_out_attempt_is_followed_by_compensation(fixture: Fixture) {
 
     // The compensation has the default timeout, so that it succeeds on a busy machine.
     let run = fixture.clients[0].saga("slow", [step]).start("1", "").await.expect("continue");
-    let status = run.drive(async |task| {
+    let status = run.drive(async move |task| {
         assert!(task.is_compensation() && task.fencing_token()? > token);
         Ok(Vec::new())
     });
-    assert_eq!(status.await.expect("drive").state, SagaState::Compensated);
+    let status = tokio::spawn(status).await.expect("join").expect("drive");
+    assert_eq!(status.state, SagaState::Compensated);
 }
 
 /// One process per saga is killed, during or after each action and each compensation in turn.

@@ -14,7 +14,7 @@ use super::{RunResult, lines};
 
 pub(crate) fn run(client: &Client, id: &str, stop: &str, fail: &str, log: &str) -> RunResult {
     let steps = ["a", "b", "c"].map(|name| SagaStep::new(name).locks([format!("{id}:{name}")]));
-    let saga = client.saga("order", steps).ttl(Duration::from_secs(3));
+    let saga = client.saga("order", steps).ttl(Duration::from_secs(5));
     let mut log = OpenOptions::new().create(true).append(true).open(log)?;
     let stop_at = |point: String| {
         if point == stop {
