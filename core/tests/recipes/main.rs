@@ -1,6 +1,9 @@
 //! The recipes on each store in real time, with multiple clients and with processes that are killed.
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
+#[path = "../common/mod.rs"]
+mod common;
+
 mod barrier;
 mod election;
 mod fixture;

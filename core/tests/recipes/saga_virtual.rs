@@ -6,13 +6,16 @@ use std::time::Duration;
 
 use leasehold::store::ForceReleaseOptions;
 use leasehold::{
-    Client, ClientOptions, ErrorKind, Runtime, Saga, SagaFailure, SagaRetry, SagaRun, SagaState,
-    SagaStatus, SagaStep, SagaTask,
+    Client, ClientOptions, ErrorKind, Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus,
+    SagaStep, SagaTask,
 };
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::contract::sim_redis;
 use libtest_mimic::Trial;
 
+use super::common::instrumented::{InstrumentedStore, client_for};
+use super::common::{seconds, with_own_runtime};
+use super::fixture::poll_at_most;
 use super::saga::label;
 
 pub(crate) fn trials() -> Vec<Trial> {
@@ -22,8 +25,7 @@ pub(crate) fn trials() -> Vec<Trial> {
                 let runtime = VirtualRuntime::new(0);
                 let store = sim_redis(&runtime);
                 let clients = [(); 2].map(|()| {
-                    let runtime = Some(Arc::new(Runtime::new(runtime.env())));
-                    let options = ClientOptions { runtime, ..ClientOptions::default() };
+                    let options = with_own_runtime(&runtime, ClientOptions::default());
                     Client::from_queue_backend(store(), options).expect("create a client")
                 });
                 runtime.run($test(&runtime, clients));
@@ -43,10 +45,6 @@ pub(crate) fn trials() -> Vec<Trial> {
         largest_saga_can_still_record_its_failure,
         invalid_input_is_named
     ]
-}
-
-const fn seconds(seconds: u64) -> Duration {
-    Duration::from_secs(seconds)
 }
 
 async fn sleep(runtime: &VirtualRuntime, duration: Duration) {
@@ -174,7 +172,7 @@ async fn paused_run_cannot_write_after_a_takeover(runtime: &VirtualRuntime, clie
     assert!(other.resume("1").await.expect("resume").is_none(), "the saga is being run");
     // The report has passed its check of the leases, and is then delayed.
     let mut report = Box::pin(task.report(Ok(Vec::new())));
-    assert!(super::fixture::poll_at_most(report.as_mut(), 1).await.is_none());
+    assert!(poll_at_most(report.as_mut(), 1).await.is_none());
     runtime.pause(seconds(40));
     let run = other.resume("1").await.expect("resume").expect("the lease has expired");
     assert_eq!(report.await.expect_err("taken over").kind(), ErrorKind::Lost);
@@ -185,14 +183,16 @@ async fn paused_run_cannot_write_after_a_takeover(runtime: &VirtualRuntime, clie
 }
 
 /// A write can take effect although its caller never learns of it.
-async fn cancelled_report_is_not_overwritten(runtime: &VirtualRuntime, [client, _]: [Client; 2]) {
+async fn cancelled_report_is_not_overwritten(runtime: &VirtualRuntime, _: [Client; 2]) {
+    // This store applies a write before it delays the response.
+    let client = client_for(runtime, &Arc::new(InstrumentedStore::new(runtime)));
     let saga = client.saga("s", [SagaStep::new("a").retry(SagaRetry::attempts(1))]);
     let mut unnoticed = 0;
     for polls in 1..8 {
         let id = polls.to_string();
         let run = saga.start(&id, "").await.expect("start");
         let task = next(&run).await;
-        let noticed = super::fixture::poll_at_most(task.report(Ok(Vec::new())), polls).await;
+        let noticed = poll_at_most(task.report(Ok(Vec::new())), polls).await;
         drop(task);
         sleep(runtime, seconds(1)).await;
         let stored = saga.status(&id).await.expect("read").expect("the saga exists").state;

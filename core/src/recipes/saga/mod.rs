@@ -183,7 +183,7 @@ impl Saga {
         let mut statuses = Vec::new();
         for id in self.unfinished().await? {
             if let Some(run) = self.resume(&id).await? {
-                statuses.push(run.drive(&mut handler).await?);
+                statuses.push(run.drive_borrowed(&mut handler).await?);
             }
         }
         Ok(statuses)

@@ -56,8 +56,16 @@ impl SagaRun {
         self,
         mut handler: impl AsyncFnMut(&SagaTask) -> Result<Vec<u8>, SagaFailure>,
     ) -> Result<SagaStatus> {
+        self.drive_borrowed(&mut handler).await
+    }
+
+    /// Passing `&mut handler` to `drive` would keep the compiler from proving the future `Send`.
+    pub(super) async fn drive_borrowed(
+        &self,
+        handler: &mut impl AsyncFnMut(&SagaTask) -> Result<Vec<u8>, SagaFailure>,
+    ) -> Result<SagaStatus> {
         while let Some(task) = self.next().await? {
-            if let Ok(outcome) = run_unless(task.leases.lost(), handler(&task)).await {
+            if let Ok(outcome) = run_unless(task.leases.lost(), (*handler)(&task)).await {
                 task.report(outcome).await?;
             }
             task.leases.release().await;
