@@ -65,6 +65,9 @@ pub use recipes::{
 };
 pub use recipes::{Cache, CacheEntry, CacheGuard, CacheOptions};
 pub use recipes::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
+pub use recipes::{
+    Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask,
+};
 #[cfg(feature = "native")]
 pub use runtime::block_on;
 pub use store::{Credentials, CredentialsProvider, RateAlgorithm, RateDecision, StoreUrl};

@@ -10,6 +10,7 @@ mod rate_limiter;
 mod record;
 mod registry;
 mod release_request;
+mod saga;
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
 pub use rate_limiter::RateLimiter;
 pub use registry::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
+pub use saga::{Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask};
 
 /// The type tags of the recipes that keep state in the KV store.
 const RECORD_TAGS: &[&str] = &[

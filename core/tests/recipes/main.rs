@@ -1,6 +1,9 @@
 //! The recipes on each store in real time, with multiple clients and with processes that are killed.
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
+#[path = "../common/mod.rs"]
+mod common;
+
 mod barrier;
 mod cache;
 mod election;
@@ -9,6 +12,8 @@ mod latch;
 mod rate_limiter;
 mod rate_limiter_stores;
 mod registry;
+mod saga;
+mod saga_virtual;
 
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -66,6 +71,7 @@ fn trials() -> Vec<Trial> {
         latch::CASES,
         rate_limiter::CASES,
         registry::CASES,
+        saga::CASES,
     ]
     .into_iter()
     .flatten()
@@ -92,6 +98,7 @@ fn trials() -> Vec<Trial> {
         }));
     }
     trials.extend(rate_limiter_stores::trials());
+    trials.extend(saga_virtual::trials());
     trials
 }
 

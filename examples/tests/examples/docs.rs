@@ -33,6 +33,7 @@ const PAGES: &[&str] = &[
     "docs/hazards.md",
     "docs/metrics.md",
     "docs/registry.md",
+    "docs/saga.md",
     "ops/README.md",
     "ops/runbook.md",
     "bench/README.md",

@@ -35,6 +35,7 @@ mod multi_lock;
 mod rate_limiter;
 mod registry;
 mod release_request;
+mod saga;
 mod spans;
 mod testing;
 
@@ -59,6 +60,7 @@ features!(
     rate_limiter,
     registry,
     release_request,
+    saga,
     spans,
     testing
 );

@@ -17,6 +17,7 @@
 mod cache;
 mod rate_limiter;
 mod registry;
+mod saga;
 
 use std::io::BufRead;
 use std::process::ExitCode;
@@ -51,6 +52,7 @@ fn run() -> RunResult {
         ["limit", rest @ ..] => rate_limiter::run(&client, rest),
         ["cache", name, ttl, callers] => cache::get(&client, name, ttl.parse()?, callers.parse()?),
         ["register", service, id, ttl] => registry::register(&client, service, id, ttl.parse()?),
+        ["saga", id, stop, fail, log] => saga::run(&client, id, stop, fail, log),
         _ => Err(USAGE.into()),
     }
 }
