@@ -11,7 +11,8 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
 use crate::commands::{
-    completions, doctor, elect, force_release, ls, man, migrate, request_release, run, show,
+    advise, completions, doctor, elect, force_release, ls, man, migrate, request_release, reshard,
+    run, show,
 };
 use crate::exit::{Exit, code};
 use crate::output;
@@ -56,6 +57,8 @@ pub(crate) enum Command {
     ForceRelease(force_release::ForceReleaseArgs),
     Doctor(doctor::DoctorArgs),
     Migrate(migrate::MigrateArgs),
+    Reshard(reshard::ReshardArgs),
+    Advise(advise::AdviseArgs),
     Completions(completions::CompletionsArgs),
     Man(man::ManArgs),
 }

@@ -34,6 +34,8 @@ export interface LockConfig {
 export interface Config {
   /** The stores, by the names that the settings use. */
   readonly stores: Readonly<Record<string, { readonly url: string }>>;
+  /** Lists of stores over which names are spread. A list's name can be used like a store's. */
+  readonly shards?: Readonly<Record<string, readonly string[]>>;
   /** The settings that apply unless a name or prefix overrides them. */
   readonly defaults?: LockConfig;
   /** The settings for exact names. */

@@ -32,6 +32,7 @@ fn for_each_acquisition(test: impl Fn(&Handle, Operation)) {
     for (name, message) in [
         ("AcquireLock", json!({ "lock": lock("a") })),
         ("AcquireAdaptive", json!({ "lock": lock("a") })),
+        ("BatcherAcquire", json!({ "lock": { "name": "a", "ttl": "1h", "wait": "0" } })),
         ("AcquireAll", json!({ "locks": [lock("a"), lock("b")] })),
         ("TryAcquireEach", json!({ "locks": [lock("a"), lock("b")] })),
         ("Campaign", json!({ "lock": lock("a"), "value": [] })),
@@ -39,6 +40,7 @@ fn for_each_acquisition(test: impl Fn(&Handle, Operation)) {
     ] {
         println!("{name}");
         let client = open(&client(), "OpenAdaptiveTtl", json!({})).unwrap();
+        let client = open(&client, "OpenBatcher", json!({})).unwrap();
         let operation = client.acquire(name, &message.to_string());
         assert!(operation.wait_timeout(TIMEOUT));
         test(&client, operation);

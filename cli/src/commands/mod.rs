@@ -1,5 +1,6 @@
 //! One file per subcommand.
 
+pub(crate) mod advise;
 pub(crate) mod completions;
 pub(crate) mod doctor;
 pub(crate) mod elect;
@@ -8,6 +9,7 @@ pub(crate) mod ls;
 pub(crate) mod man;
 pub(crate) mod migrate;
 pub(crate) mod request_release;
+pub(crate) mod reshard;
 pub(crate) mod run;
 #[cfg(feature = "serve")]
 pub(crate) mod serve;
@@ -35,6 +37,8 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::ForceRelease(args) => force_release::execute(args, store),
         Command::Doctor(args) => doctor::execute(&args, store),
         Command::Migrate(args) => migrate::execute(&args, store),
+        Command::Reshard(args) => reshard::execute(&args),
+        Command::Advise(args) => advise::execute(args),
         Command::Completions(args) => completions::execute(&args),
         Command::Man(args) => man::execute(&args),
     }

@@ -49,6 +49,8 @@ fn every_command_has_a_man_page() {
         ("force-release", ".TH leasehold-force-release 1", "fencing"),
         ("doctor", ".TH leasehold-doctor 1", "severity"),
         ("migrate", ".TH leasehold-migrate 1", "print"),
+        ("reshard", ".TH leasehold-reshard 1", "force"),
+        ("advise", ".TH leasehold-advise 1", "consistency"),
         ("completions", ".TH leasehold-completions 1", "shell"),
         ("man", ".TH leasehold-man 1", "page"),
     ] {

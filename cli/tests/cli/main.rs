@@ -7,6 +7,7 @@ mod input;
 mod inspect;
 mod lock_modes;
 mod loss;
+mod manager_config;
 mod migrate;
 mod min_hold;
 mod on_unavailable;

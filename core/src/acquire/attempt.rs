@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
+use super::Precondition;
 use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
 use super::timeout::MAX_CONCURRENT_LOOKUPS;
@@ -33,6 +34,7 @@ pub(crate) struct LockSpec {
     pub(crate) mode: LockMode,
     pub(crate) options: Arc<LockOptions>,
     pub(crate) trace: Option<Trace>,
+    pub(crate) precondition: Option<Arc<dyn Precondition>>,
     /// Present once the call has begun.
     pub(crate) call: Option<Arc<Call>>,
 }
@@ -147,9 +149,8 @@ impl Attempt {
             let guard = self.track(from_ref(&request))?;
             let retry = self.retry(request.wait.map(|_| deadline));
             let retry = retry.subject_to(spec.options.on_unavailable);
-            let call = spec.call.as_deref();
             let mut grant =
-                match self.send_with_retry(&request, call, deadline, retry, &guard).await {
+                match self.send_with_retry(&request, spec, deadline, retry, &guard).await {
                     Ok(Some(grant)) => grant,
                     Ok(None) => return Ok(None),
                     Err(error) if error.kind() == ErrorKind::Cancelled => continue,
@@ -186,16 +187,20 @@ impl Attempt {
     async fn send_with_retry(
         &self,
         request: &AcquireRequest,
-        call: Option<&Call>,
+        spec: &LockSpec,
         deadline: BootTime,
         mut retry: Retry,
         guard: &AttemptGuard,
     ) -> Result<Option<Grant>> {
         let (wait, mut in_doubt) = (Wait::until(deadline), false);
         loop {
-            let result = match request.wait {
-                Some(_) => self.wait_for_grant(request, call, &wait).await.map(Some),
-                None => self.try_once(request, deadline).await,
+            let checked = self.check_precondition(spec, deadline).await;
+            let result = match checked.map(|()| request.wait.is_some()) {
+                Ok(true) => {
+                    self.wait_for_grant(request, spec.call.as_deref(), &wait).await.map(Some)
+                }
+                Ok(false) => self.try_once(request, deadline).await,
+                Err(error) => Err(error),
             };
             let left_nothing = match result {
                 Ok(Some(grant)) => {
@@ -216,6 +221,12 @@ impl Attempt {
             }
             return result;
         }
+    }
+
+    async fn check_precondition(&self, spec: &LockSpec, deadline: BootTime) -> Result<()> {
+        let Some(precondition) = &spec.precondition else { return Ok(()) };
+        let checked = timeout_at(&self.runtime.env, deadline, precondition.check()).await;
+        checked.unwrap_or_else(|| Err(self.wait_expired(&spec.name)))
     }
 
     async fn try_once(

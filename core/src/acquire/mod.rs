@@ -7,6 +7,7 @@ mod deadlock;
 mod multi;
 mod observed;
 mod outage;
+mod precondition;
 mod resume;
 mod timeout;
 
@@ -14,3 +15,4 @@ pub(crate) use attempt::{Acquirer, Attempt, LockSpec};
 pub(crate) use cohort::unsupported;
 pub use deadlock::DeadlockStats;
 pub(crate) use outage::local_unsupported;
+pub(crate) use precondition::Precondition;

@@ -120,7 +120,9 @@ impl Attempt {
             }
         }
         local.await_cleanup(name, deadline).await;
-        local.acquire_from_store(spec, deadline, 1).await
+        // The precondition concerns the store that is unavailable.
+        let spec = LockSpec { precondition: None, ..spec.clone() };
+        local.acquire_from_store(&spec, deadline, 1).await
     }
 
     fn open_local(&self) -> Arc<Acquirer> {

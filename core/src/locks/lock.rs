@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::acquire::{Attempt, LockSpec, local_unsupported};
+use crate::acquire::{Attempt, LockSpec, Precondition, local_unsupported};
 use crate::lease::UsageGuard;
 use crate::observability::Trace;
 use crate::options::WaitTimeout;
@@ -37,6 +37,7 @@ pub struct Lock {
     /// Shared with the client's defaults until an option is set, which keeps the handle small.
     options: Arc<LockOptions>,
     usage: Option<Arc<UsageGuard>>,
+    precondition: Option<Arc<dyn Precondition>>,
     /// Overrides the client's tracer.
     tracer: Option<Arc<dyn Tracer>>,
 }
@@ -45,7 +46,15 @@ impl Lock {
     pub(crate) fn new(client: Client, name: Result<Name>) -> Self {
         let options = client.shared_defaults();
         let name = name.map_err(|error| error.message().to_owned());
-        Self { client, name, mode: LockMode::Exclusive, options, usage: None, tracer: None }
+        Self {
+            client,
+            name,
+            mode: LockMode::Exclusive,
+            options,
+            usage: None,
+            precondition: None,
+            tracer: None,
+        }
     }
 
     pub(crate) fn mode(mut self, mode: LockMode) -> Self {
@@ -57,6 +66,13 @@ impl Lock {
     #[cfg(feature = "manager")]
     pub(crate) fn counted(mut self, usage: UsageGuard) -> Self {
         self.usage = Some(Arc::new(usage));
+        self
+    }
+
+    /// Sets a check that must pass before the store is asked for this lock.
+    #[cfg(feature = "manager")]
+    pub(crate) fn requiring(mut self, precondition: Arc<dyn Precondition>) -> Self {
+        self.precondition = Some(precondition);
         self
     }
 
@@ -247,6 +263,9 @@ impl Lock {
     /// Changes the capacity of the semaphore with this name.
     pub(crate) async fn resize(&self, from: u32, to: u32) -> Result<u64> {
         let name = self.name.clone().map_err(Error::invalid_input)?;
+        if let Some(precondition) = &self.precondition {
+            precondition.check().await?;
+        }
         self.client.kv_client()?.resize(&name, from, to).await
     }
 
@@ -312,7 +331,8 @@ impl Lock {
             return Err(local_unsupported(&name, "requires an exclusive lock with fair=true"));
         }
         let trace = self.tracer.as_ref().or(self.client.tracer()).and_then(Trace::current);
-        Ok(LockSpec { name, mode: self.mode, options: self.options, trace, call: None })
+        let Self { mode, options, precondition, .. } = self;
+        Ok(LockSpec { name, mode, options, trace, precondition, call: None })
     }
 }
 

@@ -3,12 +3,13 @@
 //! The whole configuration is validated before any store is opened. Errors name the offending
 //! section. Neither errors nor `Debug` output contain the credentials in a URL.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
 
 use serde::Deserialize;
 
+use super::sharding::shard_of;
 use super::{LockConfig, LockType, MetricsConfig, OperationsConfig, RetryConfig};
 use crate::name::quote_truncated;
 use crate::options::LockOptions;
@@ -60,6 +61,9 @@ use crate::{Error, Name, OnUnavailable, Result, StoreUrl};
 pub struct Config {
     /// The stores, keyed by the names that rules use to refer to them.
     pub stores: BTreeMap<String, StoreConfig>,
+    /// Groups of stores over which names are spread by consistent hashing. A rule refers to a group
+    /// as it does to a store. All clients must use the same lists: see `docs/sharding.md`.
+    pub shards: BTreeMap<String, Vec<String>>,
     /// The values for fields that a rule leaves unset. If there are multiple stores and no default
     /// store, every rule must specify a store, and names that match no rule are rejected.
     pub defaults: LockConfig,
@@ -118,6 +122,20 @@ impl Config {
         Ok(self)
     }
 
+    /// Adds a group of [shards](field@Self::shards).
+    ///
+    /// # Errors
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if a group with that name already exists.
+    pub fn shards(
+        mut self,
+        name: impl Into<String>,
+        stores: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Result<Self> {
+        let stores = stores.into_iter().map(Into::into).collect();
+        insert("shards", &mut self.shards, name.into(), stores)?;
+        Ok(self)
+    }
+
     /// Replaces the defaults.
     #[must_use]
     pub fn defaults(mut self, settings: LockConfig) -> Self {
@@ -170,6 +188,7 @@ impl Config {
                 )
             })?;
         }
+        self.check_shards()?;
         let default_policy = self.defaults.on_unavailable.unwrap_or(base.on_unavailable);
         default_policy.validate_as_default().map_err(|error| with_location("defaults", &error))?;
         self.check_settings("defaults", &LockConfig::default(), base, false)?;
@@ -190,6 +209,29 @@ impl Config {
         self.operations.validate(self.permissions)
     }
 
+    fn check_shards(&self) -> Result<()> {
+        let mut listed = BTreeSet::new();
+        for (group, stores) in &self.shards {
+            let problem = if self.stores.contains_key(group) {
+                "a store has the same name; rename one of them".to_owned()
+            } else if stores.is_empty() {
+                "the list is empty; add the names of stores".to_owned()
+            } else if let Some(store) = stores.iter().find(|it| !self.stores.contains_key(*it)) {
+                format!("no store {} is defined", quote_truncated(&redacted(store)))
+            } else if let Some(store) = stores.iter().find(|it| !listed.insert(*it)) {
+                format!(
+                    "store {} is listed twice; it can be only one shard",
+                    quote_truncated(store)
+                )
+            } else {
+                continue;
+            };
+            let group = quote_truncated(group);
+            return Err(Error::invalid_input(format!("shards {group}: {problem}")));
+        }
+        Ok(())
+    }
+
     fn check_settings(
         &self,
         location: &str,
@@ -200,11 +242,12 @@ impl Config {
         let invalid = |message: String| Err(Error::invalid_input(format!("{location}: {message}")));
         let merged = rule.or(&self.defaults);
         let store_names = || {
-            let names: Vec<String> = self.stores.keys().map(|name| quote_truncated(name)).collect();
+            let names = self.stores.keys().chain(self.shards.keys());
+            let names: Vec<String> = names.map(|name| quote_truncated(name)).collect();
             names.join(", ")
         };
         match &merged.store {
-            Some(store) if !self.stores.contains_key(store) => {
+            Some(store) if !self.stores.contains_key(store) && !self.shards.contains_key(store) => {
                 let store = quote_truncated(&redacted(store));
                 return invalid(format!(
                     "no store {store} is defined; available: {}",
@@ -262,6 +305,7 @@ impl Config {
                 "lock {name}: no rule matches this name, and there is no default store"
             )));
         };
+        let store = self.shards.get(store).and_then(|it| shard_of(it, name)).unwrap_or(store);
         let empty = LockConfig::default();
         let merged = rule.unwrap_or(&empty).or(&self.defaults);
         let (kind, mut options) = (merged.kind.unwrap_or_default(), merged.options(base));
@@ -292,6 +336,10 @@ impl Config {
             .map(Some)
             .chain([self.longest_prefix_rule(prefix)])
             .filter_map(|settings| self.store_of(settings))
+            .flat_map(|store| match self.shards.get(store) {
+                Some(shards) => shards.iter().map(String::as_str).collect(),
+                None => vec![store],
+            })
             .collect();
         stores.sort_unstable();
         stores.dedup();

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use super::sharding::Shard;
+use crate::options::REQUEST_TIMEOUT;
+use crate::runtime::timeout_at;
 use crate::store::Capabilities;
 use crate::{Client, Error, StoreUrl};
 
@@ -13,11 +16,11 @@ pub struct StoreHealth {
     pub store: String,
     /// The store's URL, with credentials redacted.
     pub url: String,
-    /// The duration of the ping, or `None` if it failed.
+    /// The duration of the ping, or `None` if the check failed.
     pub round_trip: Option<Duration>,
     /// The store's capabilities, or `None` if it cannot be opened.
     pub capabilities: Option<Capabilities>,
-    /// The error, if the ping failed.
+    /// The error, if the ping failed or a shard's fingerprint could not be verified.
     pub error: Option<Error>,
     /// The number of leases that this process holds in the store through the manager.
     pub held: usize,
@@ -26,19 +29,24 @@ pub struct StoreHealth {
 }
 
 impl StoreHealth {
-    /// Returns whether the ping succeeded.
+    /// Returns whether the check succeeded.
     #[must_use]
     pub fn is_reachable(&self) -> bool {
         self.round_trip.is_some()
     }
 }
 
-pub(super) async fn health_of(store: &str, client: &Client) -> StoreHealth {
+pub(super) async fn health_of(store: &str, client: &Client, shard: Option<&Shard>) -> StoreHealth {
     let ping = async {
         let env = client.env()?;
         let started = env.now();
         client.ping().await?;
-        Ok(env.now().since(started))
+        let elapsed = env.now().since(started);
+        if let Some(shard) = shard {
+            let verified = timeout_at(&env, started + REQUEST_TIMEOUT, shard.verify()).await;
+            verified.ok_or_else(Error::no_response)??;
+        }
+        Ok(elapsed)
     };
     let (round_trip, error) = match ping.await {
         Ok(elapsed) => (Some(elapsed), None),

@@ -29,7 +29,7 @@ pub enum LockType {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LockConfig {
-    /// The store's name in the configuration.
+    /// The name of a store or of a group of shards in the configuration.
     pub store: Option<String>,
     /// The lock type. In TOML, `exclusive`, `rwlock` or `semaphore`.
     pub kind: Option<LockType>,

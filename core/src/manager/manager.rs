@@ -14,7 +14,9 @@ use futures_util::future::{join_all, try_join_all};
 
 use super::config::Route;
 use super::health::health_of;
+use super::sharding::{self, Shard};
 use super::{Config, LockType, StoreHealth};
+use crate::acquire::Precondition;
 use crate::lease::LockUsage;
 use crate::lease::UsageRegistry;
 use crate::observability::{AuditAction, AuditTarget, LazyMonitor};
@@ -56,6 +58,8 @@ struct Shared {
     config: Config,
     base: LockOptions,
     clients: BTreeMap<String, Client>,
+    /// The stores that belong to a group, by name.
+    shards: BTreeMap<String, Arc<Shard>>,
     registry: ForkSafeOnce<Arc<UsageRegistry>>,
     monitor: Arc<LazyMonitor>,
 }
@@ -115,8 +119,9 @@ impl Manager {
             Ok((name.clone(), Client::with_monitor(&store.url, options.clone(), monitor)?))
         });
         let clients = clients.collect::<Result<_>>()?;
+        let shards = config.shards.values().flat_map(|it| Shard::group(it, &clients)).collect();
         let registry = ForkSafeOnce::new();
-        Ok(Self { shared: Arc::new(Shared { config, base, clients, registry, monitor }) })
+        Ok(Self { shared: Arc::new(Shared { config, base, clients, shards, registry, monitor }) })
     }
 
     /// Creates a manager from a TOML configuration.
@@ -140,6 +145,28 @@ impl Manager {
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.shared.config
+    }
+
+    /// Returns the name of the store that has lock `name`. For a group of shards, this is one of its
+    /// stores.
+    ///
+    /// # Errors
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the name is invalid or has no store.
+    pub fn store_of(&self, name: &str) -> Result<&str> {
+        Ok(self.shared.config.route(&Name::new(name)?, &self.shared.base)?.store)
+    }
+
+    /// Writes this configuration's shard lists to the stores, and returns the sorted names of the
+    /// stores that changed. Clients with another list are rejected afterwards.
+    ///
+    /// Stop all clients first, unless the lists are unchanged. A store that was removed from a list
+    /// must still be defined, so that it can be marked. After an error, it is safe to call again.
+    ///
+    /// # Errors
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if a lock is in use or a removed store is not
+    /// defined, unless `force` is set. Any error of one of the stores.
+    pub async fn reshard(&self, force: bool) -> Result<Vec<String>> {
+        sharding::reshard(&self.shared.config.shards, &self.shared.clients, force).await
     }
 
     /// Creates a handle on an exclusive lock, with the options configured for `name`.
@@ -190,7 +217,7 @@ impl Manager {
     /// [`InvalidInput`](ErrorKind::InvalidInput) if the name is invalid or has no store, or any
     /// store error.
     pub async fn inspect(&self, name: &str) -> Result<LockInfo> {
-        self.client_of(&Name::new(name)?)?.inspect(name).await
+        self.verified(self.store_of(name)?).await?.inspect(name).await
     }
 
     /// Lists the locks that have a holder or a waiter and whose names start with `prefix`. Returns
@@ -223,7 +250,7 @@ impl Manager {
         limit: u32,
     ) -> Result<Vec<StoreLockInfo>> {
         let Shared { config, base, .. } = &*self.shared;
-        let client = self.client(store)?;
+        let client = self.verified(store).await?;
         let (mut found, mut last) = (Vec::new(), after.cloned());
         while found.len() < limit as usize {
             let page = client.list(prefix, last.as_ref(), limit).await?;
@@ -251,7 +278,7 @@ impl Manager {
         name: &str,
         request: &RequestReleaseOptions,
     ) -> Result<RequestReleaseResult> {
-        self.client_of(&Name::new(name)?)?.request_release(name, request).await
+        self.verified(self.store_of(name)?).await?.request_release(name, request).await
     }
 
     /// Force-releases a lease, if the configuration permits it. See [`Client::force_release`].
@@ -265,9 +292,9 @@ impl Manager {
         options: &ForceReleaseOptions,
     ) -> Result<ForceReleaseResult> {
         let name = Name::new(name)?;
-        let client = self.client_of(&name)?;
-        self.check_force_release_allowed(client, &name, options)?;
-        client.force_release(name.as_str(), options).await
+        let store = self.store_of(name.as_str())?;
+        self.check_force_release_allowed(self.client(store)?, &name, options)?;
+        self.verified(store).await?.force_release(name.as_str(), options).await
     }
 
     /// Asks the lock's holders to release it, then force-releases the leases that remain after the
@@ -284,12 +311,13 @@ impl Manager {
         request: &RequestReleaseOptions,
     ) -> Result<RevokeResult> {
         let name = Name::new(name)?;
-        let client = self.client_of(&name)?;
+        let store = self.store_of(name.as_str())?;
         let reason = ForceReleaseOptions {
             fencing_token: request.fencing_token,
             ..ForceReleaseOptions::because(&request.reason)
         };
-        self.check_force_release_allowed(client, &name, &reason)?;
+        self.check_force_release_allowed(self.client(store)?, &name, &reason)?;
+        let client = self.verified(store).await?;
         let (fencing_token, client_info, others) =
             match client.request_release(name.as_str(), request).await? {
                 RequestReleaseResult::NotHeld => return Ok(RevokeResult::NotHeld),
@@ -350,9 +378,14 @@ impl Manager {
         )))
     }
 
-    /// Pings all stores concurrently. Returns within the request timeout of 5 s.
+    /// Pings all stores concurrently, and checks the fingerprints of shards. Returns within the request
+    /// timeout of 5 s.
     pub async fn health(&self) -> Vec<StoreHealth> {
-        join_all(self.shared.clients.iter().map(|(name, client)| health_of(name, client))).await
+        let Shared { clients, shards, .. } = &*self.shared;
+        let shard = |name: &str| shards.get(name).map(Arc::as_ref);
+        let checks: Vec<_> =
+            clients.iter().map(|(name, client)| health_of(name, client, shard(name))).collect();
+        join_all(checks).await
     }
 
     /// Returns this process's usage of `name` through this manager, or `None` if it is not in use.
@@ -418,12 +451,19 @@ impl Manager {
                 "lock {name} is configured as {configured} but was requested as {requested}"
             )));
         }
-        let lock = self.client(store)?.lock(&name).options(options);
+        let mut lock = self.client(store)?.lock(&name).options(options);
+        if let Some(shard) = self.shared.shards.get(store) {
+            lock = lock.requiring(Arc::clone(shard) as _);
+        }
         Ok((lock.counted(self.registry().describe(&name)), capacity))
     }
 
-    fn client_of(&self, name: &Name) -> Result<&Client> {
-        self.client(self.shared.config.route(name, &self.shared.base)?.store)
+    /// Returns the client of `store`. If that is a shard, its fingerprint is checked first.
+    async fn verified(&self, store: &str) -> Result<&Client> {
+        if let Some(shard) = self.shared.shards.get(store) {
+            shard.check().await?;
+        }
+        self.client(store)
     }
 
     fn client(&self, store: &str) -> Result<&Client> {

@@ -1,6 +1,7 @@
 //! Configuration-driven locks. One configuration maps each lock name to a store, a lock type and
 //! options.
 
+pub mod advisor;
 mod config;
 mod health;
 mod lock_config;
@@ -10,6 +11,7 @@ mod metrics_config;
 mod operations_config;
 mod parse;
 mod retry_config;
+mod sharding;
 
 pub use config::{Config, Permissions, StoreConfig};
 pub use health::StoreHealth;

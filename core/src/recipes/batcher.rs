@@ -65,6 +65,11 @@ struct Caller {
 }
 
 impl Batcher {
+    /// The batch size in the languages where it is optional.
+    pub const DEFAULT_SIZE: usize = 100;
+    /// The flush interval in the languages where it is optional.
+    pub const DEFAULT_FLUSH_INTERVAL: Duration = Duration::from_millis(2);
+
     /// Creates a batcher whose batches hold at most `size` requests. A batch is sent at most
     /// `flush_interval` after its first request. An interval of zero batches only the requests that
     /// arrive before the sending task runs.
@@ -105,7 +110,11 @@ impl Batcher {
     /// belongs to another client.
     pub async fn acquire(&self, lock: Lock) -> Result<Lease> {
         let (env, spec) = (lock.env()?, lock.clone().into_spec_for(&self.inner.client)?);
-        let (started, wait) = (env.now(), spec.options.wait);
+        let started = env.now();
+        let wait = match spec.options.wait {
+            WaitTimeout::After(timeout) if timeout.is_zero() => WaitTimeout::NoWait,
+            wait => wait,
+        };
         // The flush interval does not count against this deadline. A caller that does not wait is
         // bounded by the batch's request timeout.
         let deadline = match wait {

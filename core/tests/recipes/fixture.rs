@@ -16,7 +16,7 @@ pub(crate) const LONG: Duration = Duration::from_secs(300);
 
 pub(crate) struct Fixture {
     pub(crate) clients: [Client; 3],
-    url: String,
+    pub(crate) url: String,
 }
 
 impl Fixture {

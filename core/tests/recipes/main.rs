@@ -1,10 +1,12 @@
 //! The recipes on each store in real time, with multiple clients and with processes that are killed.
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
+mod advisor;
 mod barrier;
 mod election;
 mod fixture;
 mod latch;
+mod sharding;
 
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -48,6 +50,20 @@ macro_rules! cases {
 }
 use cases;
 
+/// Lists tests that need no store.
+macro_rules! plain_tests {
+    ($($test:ident),* $(,)?) => {
+        vec![$(libtest_mimic::Trial::test(
+            concat!(module_path!(), "::", stringify!($test)).trim_start_matches("recipes::"),
+            || {
+                $test();
+                Ok(())
+            },
+        )),*]
+    };
+}
+use plain_tests;
+
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);
@@ -55,8 +71,10 @@ fn main() -> ExitCode {
 }
 
 fn trials() -> Vec<Trial> {
-    let cases: Vec<&Case> =
-        [election::CASES, latch::CASES, barrier::CASES].into_iter().flatten().collect();
+    let cases: Vec<&Case> = [election::CASES, latch::CASES, barrier::CASES, sharding::CASES]
+        .into_iter()
+        .flatten()
+        .collect();
     let mut trials = Vec::new();
     for case in cases {
         let name = case.name.trim_start_matches("recipes::");
@@ -78,6 +96,8 @@ fn trials() -> Vec<Trial> {
             leasehold_testkit::server::on_etcd(|url| run_case(case, url))
         }));
     }
+    trials.extend(advisor::trials());
+    trials.extend(sharding::trials());
     trials
 }
 

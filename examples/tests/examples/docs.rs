@@ -27,6 +27,8 @@ const PAGES: &[&str] = &[
     "docs/stores.md",
     "docs/fencing.md",
     "docs/manager.md",
+    "docs/sharding.md",
+    "docs/advisor.md",
     "docs/outages.md",
     "docs/hazards.md",
     "docs/metrics.md",

@@ -16,7 +16,9 @@ macro_rules! features {
 }
 
 mod adaptive_ttl;
+mod advisor;
 mod audit;
+mod batcher;
 mod client;
 mod count_down_latch;
 mod credentials;
@@ -37,7 +39,9 @@ mod testing;
 
 features!(
     adaptive_ttl,
+    advisor,
     audit,
+    batcher,
     client,
     count_down_latch,
     credentials,

@@ -1,0 +1,139 @@
+//! Checks that a shard belongs to this client's list, before the client uses it.
+//!
+//! Comparing one shard's fingerprint is not enough: a client with an additional shard would find that
+//! one empty, claim it, and lock names that other clients lock elsewhere. A list is therefore
+//! established in two phases. The first writes its fingerprint to every shard, and the second marks
+//! each as confirmed. Two lists with a common store can never both be confirmed, so a confirmed
+//! fingerprint is sufficient, and a shard stays usable while others are down.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+
+use super::fingerprint::{Fingerprint, Record};
+use crate::acquire::Precondition;
+use crate::name::quote_truncated;
+use crate::sys::{BootTime, BoxFuture, ForkSafeOnce, lock};
+use crate::{Client, Error, ErrorKind, Result};
+
+/// How long a check is valid. Repeating it stops a client that was left running during a change of
+/// the list, and restores a fingerprint that the store has lost.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// One store of a group.
+pub(in crate::manager) struct Shard {
+    own: Member,
+    /// All members in name order, so that concurrent first clients compete for the same one first.
+    group: Arc<[Member]>,
+    /// When the last successful check began.
+    checked_at: ForkSafeOnce<Mutex<Option<BootTime>>>,
+}
+
+#[derive(Clone)]
+struct Member {
+    client: Client,
+    fingerprint: Fingerprint,
+}
+
+impl Shard {
+    /// Returns the shards of the group `names`, each with its name.
+    pub(in crate::manager) fn group(
+        names: &[String],
+        clients: &BTreeMap<String, Client>,
+    ) -> Vec<(String, Arc<Self>)> {
+        let members = clients.iter().filter(|(name, _)| names.contains(name));
+        let group: Arc<[Member]> = members
+            .map(|(name, client)| Member {
+                client: client.clone(),
+                fingerprint: Fingerprint::new(name, names),
+            })
+            .collect();
+        let shard = |own: &Member| {
+            let (group, checked_at) = (Arc::clone(&group), ForkSafeOnce::new());
+            (own.fingerprint.shard.clone(), Arc::new(Self { own: own.clone(), group, checked_at }))
+        };
+        group.iter().map(shard).collect()
+    }
+
+    /// Checks the shard's fingerprint, unless that was done recently.
+    pub(in crate::manager) async fn verify(&self) -> Result<()> {
+        let Ok(checked_at) =
+            self.checked_at.get_or_try_init(|| Ok::<_, Infallible>(Mutex::default()));
+        let (now, last) = (self.own.client.env()?.now(), *lock(&checked_at));
+        if last.is_some_and(|last| now.since(last) < CHECK_INTERVAL) {
+            return Ok(());
+        }
+        if !self.own.read().await?.is_some_and(|record| record.confirmed) {
+            Box::pin(self.establish(last.is_some())).await?;
+        }
+        *lock(&checked_at) = Some(now);
+        Ok(())
+    }
+
+    /// Gives this shard a confirmed fingerprint. All shards must be reachable.
+    async fn establish(&self, was_verified: bool) -> Result<()> {
+        // Read first, so that a client with the wrong list writes nothing.
+        let records = try_join_all(self.group.iter().map(Member::read)).await?;
+        if records.iter().flatten().any(|record| record.confirmed) {
+            // Read again, because another client may have completed both phases meanwhile.
+            let version = match self.own.read().await? {
+                Some(record) => record.version,
+                None if was_verified => 0,
+                // A wrong URL looks like lost data to a client that has never seen the fingerprint.
+                None => return Err(self.own.missing()),
+            };
+            return self.own.write(version, true).await.map(drop);
+        }
+        let mut versions = Vec::new();
+        for (member, record) in self.group.iter().zip(records) {
+            versions.push(match record {
+                Some(record) => record.version,
+                None => member.write(0, false).await?.version,
+            });
+        }
+        for (member, version) in self.group.iter().zip(versions) {
+            member.write(version, true).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Member {
+    async fn read(&self) -> Result<Option<Record>> {
+        let record = self.fingerprint.read(&self.client).await?;
+        record.map(|record| self.matching(record)).transpose()
+    }
+
+    async fn write(&self, version: u64, confirmed: bool) -> Result<Record> {
+        self.matching(self.fingerprint.write(&self.client, version, confirmed).await?)
+    }
+
+    fn matching(&self, record: Record) -> Result<Record> {
+        self.fingerprint.ensure_matches(&record.fingerprint).map(|()| record)
+    }
+
+    fn missing(&self) -> Error {
+        let message = format!(
+            "store {} has no shard list, but other shards of its group do: correct its URL, or run \
+             `leasehold reshard` if it was replaced or has lost its data",
+            quote_truncated(&self.fingerprint.shard)
+        );
+        Error::new(ErrorKind::StoreFailed, message)
+    }
+}
+
+impl Precondition for Shard {
+    fn check(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.verify())
+    }
+}
+
+impl fmt::Debug for Shard {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Shard({:?})", self.own.fingerprint.shard)
+    }
+}
