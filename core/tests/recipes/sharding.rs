@@ -13,13 +13,14 @@ use crate::fixture::Fixture;
 pub(crate) const CASES: &[super::Case] = super::cases![
     single_process:
         clients_with_one_list_exclude_each_other,
+        list_is_changed_offline,
+        running_client_restores_a_lost_fingerprint_and_notices_a_new_one;
+    // A memory store would lose its fingerprint with its last client.
+    multi_process:
         other_lists_are_rejected,
         one_of_two_racing_lists_wins,
         wrong_urls_are_rejected,
         unreachable_shard_is_not_routed_around,
-        list_is_changed_offline,
-        running_client_restores_a_lost_fingerprint_and_notices_a_new_one;
-    multi_process:
 ];
 
 /// Returns the tests that need no store.
@@ -137,8 +138,8 @@ async fn wrong_urls_are_rejected(fixture: Fixture) {
 
 async fn unreachable_shard_is_not_routed_around(fixture: Fixture) {
     let partitioned = || open(config([("a", url(&fixture, "a")), ("b", UNREACHABLE.to_owned())]));
-    let first_use = try_on(&partitioned(), "a").await;
-    assert_error(first_use, ErrorKind::StoreUnavailable, "");
+    let first_use = use_shard(&partitioned(), "a").await;
+    assert_error(first_use, ErrorKind::StoreFailed, r#""b" has never responded"#);
     use_shard(&manager(&fixture, &["a", "b"]), "a").await.expect("first use");
     let manager = partitioned();
     use_shard(&manager, "a").await.expect("use the reachable shard");

@@ -77,7 +77,7 @@ impl Shard {
     /// Gives this shard a confirmed fingerprint. All shards must be reachable.
     async fn establish(&self, was_verified: bool) -> Result<()> {
         // Read first, so that a client with the wrong list writes nothing.
-        let records = try_join_all(self.group.iter().map(Member::read)).await?;
+        let records = try_join_all(self.group.iter().map(Member::read_as_peer)).await?;
         if records.iter().flatten().any(|record| record.confirmed) {
             // Read again, because another client may have completed both phases meanwhile.
             let version = match self.own.read().await? {
@@ -106,6 +106,24 @@ impl Member {
     async fn read(&self) -> Result<Option<Record>> {
         let record = self.fingerprint.read(&self.client).await?;
         record.map(|record| self.matching(record)).transpose()
+    }
+
+    /// Like [`read`](Self::read), but a store that has never responded is not waited for, because its
+    /// URL may be wrong. The caller's retries consider only the lock's own shard.
+    async fn read_as_peer(&self) -> Result<Option<Record>> {
+        let context = self.client.kv_client()?;
+        self.read().await.map_err(|error| {
+            if error.kind() != ErrorKind::StoreUnavailable
+                || context.store.availability().was_reached()
+            {
+                return error;
+            }
+            let message = format!(
+                "cannot check the shard list, because store {} has never responded: check its URL",
+                quote_truncated(&self.fingerprint.shard)
+            );
+            Error::new(ErrorKind::StoreFailed, message).with_source(error)
+        })
     }
 
     async fn write(&self, version: u64, confirmed: bool) -> Result<Record> {
