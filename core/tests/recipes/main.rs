@@ -4,6 +4,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 
+mod advisor;
 mod barrier;
 mod cache;
 mod election;
@@ -14,6 +15,7 @@ mod rate_limiter_stores;
 mod registry;
 mod saga;
 mod saga_virtual;
+mod sharding;
 
 use std::pin::Pin;
 use std::process::ExitCode;
@@ -57,6 +59,20 @@ macro_rules! cases {
 }
 use cases;
 
+/// Lists tests that need no store.
+macro_rules! plain_tests {
+    ($($test:ident),* $(,)?) => {
+        vec![$(libtest_mimic::Trial::test(
+            concat!(module_path!(), "::", stringify!($test)).trim_start_matches("recipes::"),
+            || {
+                $test();
+                Ok(())
+            },
+        )),*]
+    };
+}
+use plain_tests;
+
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     arguments.test_threads.get_or_insert(THREADS);
@@ -72,6 +88,7 @@ fn trials() -> Vec<Trial> {
         rate_limiter::CASES,
         registry::CASES,
         saga::CASES,
+        sharding::CASES,
     ]
     .into_iter()
     .flatten()
@@ -99,6 +116,8 @@ fn trials() -> Vec<Trial> {
     }
     trials.extend(rate_limiter_stores::trials());
     trials.extend(saga_virtual::trials());
+    trials.extend(advisor::trials());
+    trials.extend(sharding::trials());
     trials
 }
 

@@ -16,7 +16,9 @@ macro_rules! features {
 }
 
 mod adaptive_ttl;
+mod advisor;
 mod audit;
+mod batcher;
 mod cache;
 mod client;
 mod count_down_latch;
@@ -41,8 +43,10 @@ mod testing;
 
 features!(
     adaptive_ttl,
+    advisor,
     audit,
     cache,
+    batcher,
     client,
     count_down_latch,
     credentials,
