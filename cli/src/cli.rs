@@ -11,7 +11,7 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
 use crate::commands::{
-    completions, doctor, elect, force_release, ls, man, migrate, request_release, run, show,
+    completions, cron, doctor, elect, force_release, ls, man, migrate, request_release, run, show,
 };
 use crate::exit::{Exit, code};
 use crate::output;
@@ -46,6 +46,7 @@ pub(crate) struct GlobalArgs {
 pub(crate) enum Command {
     Run(run::RunArgs),
     Elect(elect::ElectArgs),
+    Cron(cron::CronArgs),
     Ls(ls::LsArgs),
     Show(show::ShowArgs),
     #[cfg(feature = "top")]

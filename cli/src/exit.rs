@@ -89,6 +89,10 @@ impl Failure {
         Self { code: code::OS_ERROR, message: message.to_owned(), causes: vec![cause.to_string()] }
     }
 
+    pub(crate) fn message(&self) -> &str {
+        &self.message
+    }
+
     /// Prints the message and its causes to stderr, and returns the exit status.
     pub(crate) fn report(&self) -> Exit {
         output::print_error(&self.message);

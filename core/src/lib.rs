@@ -63,6 +63,7 @@ pub use recipes::{
     LeaderObserver, Leadership, ReleaseRequest, RequestReleaseOptions, RequestReleaseResult,
     TtlEstimate,
 };
+pub use recipes::{Job, JobRun, JobStatus, MissedTicks, Schedule, Tick};
 #[cfg(feature = "native")]
 pub use runtime::block_on;
 pub use store::{Credentials, CredentialsProvider, StoreUrl};

@@ -1,6 +1,7 @@
 //! One file per subcommand.
 
 pub(crate) mod completions;
+pub(crate) mod cron;
 pub(crate) mod doctor;
 pub(crate) mod elect;
 pub(crate) mod force_release;
@@ -25,6 +26,7 @@ pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
     match cli.command {
         Command::Run(args) => run::execute(args, store),
         Command::Elect(args) => elect::execute(args, store),
+        Command::Cron(args) => cron::execute(args, store),
         Command::Ls(args) => ls::execute(&args, store),
         Command::Show(args) => show::execute(&args, store),
         #[cfg(feature = "top")]

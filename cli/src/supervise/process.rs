@@ -6,13 +6,14 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus};
 
-use leasehold::Lease;
 use leasehold::sys::{BootClock, Clock, child};
+use leasehold::{Lease, Tick};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::killer::Killer;
 use super::terminal::Terminal;
 use crate::exit::{Exit, Failure, code};
+use crate::table::format_timestamp;
 
 /// A change in the program's state.
 pub(super) enum ChildEvent {
@@ -39,6 +40,7 @@ impl Process {
     pub(super) fn start(
         argv: &[OsString],
         lease: &Lease,
+        tick: Option<&Tick>,
         killer: &Killer,
         terminal: Option<&mut Terminal>,
     ) -> Result<Self, Failure> {
@@ -57,6 +59,9 @@ impl Process {
             0 => command.env_remove("LEASEHOLD_FENCING_TOKEN"),
             token => command.env("LEASEHOLD_FENCING_TOKEN", token.to_string()),
         };
+        if let Some(tick) = tick {
+            command.env("LEASEHOLD_TICK", format_timestamp(tick.scheduled_us()));
+        }
         child::bind_to_parent(&mut command);
         // Read the clock before the remaining time. The opposite order would overestimate the
         // deadline.

@@ -26,13 +26,14 @@ const JOB_CONTROL: [Signal; 3] = [Signal::CONT, Signal::TSTP, Signal::CHILD];
 pub(crate) struct Signals {
     streams: Vec<(Signal, unix::Signal)>,
     as_parent: bool,
+    stop_requested: bool,
 }
 
 impl Signals {
     /// Installs handlers for the signals that cancel a wait. Signals that were ignored at startup,
     /// as under `nohup`, stay ignored in this process and in the program.
     pub(crate) fn listen() -> Result<Self, Failure> {
-        let mut signals = Self { streams: Vec::new(), as_parent: false };
+        let mut signals = Self { streams: Vec::new(), as_parent: false, stop_requested: false };
         for signal in FORWARDED {
             signals.register(signal)?;
         }
@@ -73,11 +74,17 @@ impl Signals {
         }
     }
 
+    /// Returns whether a signal that requests shutdown has been received.
+    pub(super) fn stop_requested(&self) -> bool {
+        self.stop_requested
+    }
+
     /// Waits for the next signal. This method is cancel safe.
     pub(super) async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             for (signal, stream) in &mut self.streams {
                 if stream.poll_recv(context).is_ready() {
+                    self.stop_requested |= TERMINATING.contains(signal);
                     return Poll::Ready(*signal);
                 }
             }

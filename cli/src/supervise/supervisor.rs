@@ -5,12 +5,14 @@
 //! after it. Every renewal moves the deadline, so each check reads it again.
 
 use std::ffi::OsString;
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use leasehold::options::WaitTimeout;
 use leasehold::sys::{BootClock, BootTime, Clock, child};
 use leasehold::{
-    Campaign, Election, ErrorKind, Leadership, Lease, Lock, LockOptions, LostReason, ReleaseStatus,
+    Campaign, Election, ErrorKind, Job, Leadership, Lease, Lock, LockOptions, LostReason,
+    ReleaseStatus, Tick,
 };
 use rustix::process::Signal;
 use tokio::runtime::{Builder, Runtime};
@@ -43,16 +45,19 @@ pub(crate) struct RunConfig {
     pub(crate) startup_check: Option<Election>,
 }
 
-/// The lock or election that the program runs under.
+/// The lock, election or scheduled job that the program runs under.
 pub(crate) enum LockTarget {
     Lock(Lock),
     /// If leadership is lost, the supervisor campaigns again.
     Election(Box<Campaign>),
+    /// The program runs for each tick, until shutdown is requested.
+    Job(Box<Job>),
 }
 
 enum Acquired {
     Lock(Lease),
     Leadership(Leadership),
+    Tick(Tick),
 }
 
 /// Drop guard for a lease whose program has not started. Unless it is disarmed, it cancels `min_hold`,
@@ -92,7 +97,9 @@ pub(crate) fn run(config: RunConfig) -> Result<Exit, Failure> {
         let mut signals = Signals::listen()?;
         // A candidate with no wait timeout also waits through store outages.
         let is_election = matches!(config.target, LockTarget::Election(_));
-        let retry_forever = is_election && config.options.wait == WaitTimeout::Unbounded;
+        let is_job = matches!(config.target, LockTarget::Job(_));
+        let retry_forever =
+            (is_election || is_job) && config.options.wait == WaitTimeout::Unbounded;
         if let Some(election) = &config.startup_check {
             tokio::select! {
                 biased;
@@ -107,12 +114,17 @@ pub(crate) fn run(config: RunConfig) -> Result<Exit, Failure> {
                 signal = signals.next_cancellation() => return Ok(exit_for_cancelled_wait(signal)),
                 acquired = acquire(&config, retry_forever) => acquired?,
             };
-            let outcome = run_program(&config, acquired.lease(), acquired_at, &mut signals).await;
-            if outcome.is_err() {
+            let outcome = run_program(&config, &acquired, acquired_at, &mut signals).await;
+            if let Err(failure) = &outcome {
+                if let Some(tick) = acquired.tick() {
+                    tick.report(Some(failure.message())).await;
+                }
                 acquired.lease().release().await;
             }
             let was_leader = acquired.resign_if_leader().await;
             match outcome? {
+                RunOutcome::Exited(Exit::Code(_)) | RunOutcome::Lost { .. }
+                    if is_job && !signals.stop_requested() => {}
                 RunOutcome::Exited(exit) => return Ok(exit),
                 RunOutcome::Lost { is_final: false } if was_leader => {}
                 RunOutcome::Lost { .. } => return Ok(Exit::Code(code::LOST)),
@@ -133,13 +145,18 @@ impl Acquired {
         match self {
             Self::Lock(lease) => lease,
             Self::Leadership(leadership) => leadership.lease(),
+            Self::Tick(tick) => tick.lease(),
         }
+    }
+
+    fn tick(&self) -> Option<&Tick> {
+        if let Self::Tick(tick) = self { Some(tick) } else { None }
     }
 
     /// Resigns leadership, which notifies observers. Returns `false` for an ordinary lock.
     async fn resign_if_leader(self) -> bool {
         match self {
-            Self::Lock(_) => false,
+            Self::Lock(_) | Self::Tick(_) => false,
             Self::Leadership(leadership) => {
                 leadership.resign().await;
                 true
@@ -172,6 +189,10 @@ async fn acquire(
             LockTarget::Election(campaign) => {
                 Campaign::clone(campaign).options(options).acquire().await.map(Acquired::Leadership)
             }
+            LockTarget::Job(job) => job.next_tick().await.and_then(|tick| {
+                let closed = || leasehold::Error::new(ErrorKind::ShutDown, "the client is closed");
+                tick.map(Acquired::Tick).ok_or_else(closed)
+            }),
         };
         let error = match acquired {
             Ok(acquired) => {
@@ -219,10 +240,11 @@ pub(crate) fn exit_for_cancelled_wait(signal: Signal) -> Exit {
 
 async fn run_program(
     config: &RunConfig,
-    lease: &Lease,
+    acquired: &Acquired,
     acquired_at: BootTime,
     signals: &mut Signals,
 ) -> Result<RunOutcome, Failure> {
+    let (lease, tick) = (acquired.lease(), acquired.tick());
     let unstarted = Unstarted(lease);
     signals.listen_as_parent()?;
     child::adopt_orphans();
@@ -237,7 +259,7 @@ async fn run_program(
         ));
         return Ok(RunOutcome::Lost { is_final: false });
     }
-    let process = match Process::start(&config.command, lease, &killer, terminal.as_mut()) {
+    let process = match Process::start(&config.command, lease, tick, &killer, terminal.as_mut()) {
         Ok(process) => process,
         Err(failure) => {
             killer.stop();
@@ -252,6 +274,7 @@ async fn run_program(
     let supervisor = Supervisor {
         config,
         lease,
+        tick,
         process,
         killer,
         terminal,
@@ -272,6 +295,7 @@ async fn run_program(
 struct Supervisor<'a> {
     config: &'a RunConfig,
     lease: &'a Lease,
+    tick: Option<&'a Tick>,
     process: Process,
     killer: Killer,
     terminal: Option<Terminal>,
@@ -509,6 +533,9 @@ impl Supervisor<'_> {
             wait_for_group_exit(group, self.lease.remaining().min(GROUP_EXIT_TIMEOUT), || true)
                 .await;
         }
+        if let (Some(tick), Ok(status)) = (self.tick, &status) {
+            report(tick, *status, loss.as_deref()).await;
+        }
         let (mut detail, mut is_final) = ("the program was terminated", self.stop_requested);
         if let (ReleaseStatus::Lost(reason), None) = (self.lease.release().await, &loss) {
             loss = Some(describe_loss(reason).to_owned());
@@ -537,6 +564,19 @@ impl Supervisor<'_> {
         let Some(reason) = loss else { return Ok(RunOutcome::Exited(exit)) };
         output::print_error(&format!("lock {}: {reason}; {detail}", self.lease.name()));
         Ok(RunOutcome::Lost { is_final })
+    }
+}
+
+/// Records the outcome of a scheduled run. `loss` is the message of a lease that was ending.
+async fn report(tick: &Tick, status: ExitStatus, loss: Option<&str>) {
+    match loss {
+        Some(loss) if loss == describe_loss(LostReason::MaxHold) => tick.report_timeout().await,
+        Some(loss) => tick.report(Some(loss)).await,
+        None if status.success() => tick.report(None).await,
+        None => {
+            output::print_error(&format!("job {} failed with {status}", tick.lease().name()));
+            tick.report(Some(&status.to_string())).await;
+        }
     }
 }
 

@@ -39,6 +39,7 @@ fn every_command_has_a_man_page() {
         ("", ".TH leasehold 1", "leasehold\\-run(1)"),
         ("run", ".TH leasehold-run 1", "Exit status"),
         ("elect", ".TH leasehold-elect 1", "value_hex"),
+        ("cron", ".TH leasehold-cron 1", "LEASEHOLD_TICK"),
         ("ls", ".TH leasehold-ls 1", "prefix"),
         ("show", ".TH leasehold-show 1", "remaining_ttl_ms"),
         #[cfg(feature = "top")]

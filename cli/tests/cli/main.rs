@@ -1,6 +1,7 @@
 //! End-to-end tests of the `leasehold` command, with real processes and a real SQLite file.
 
 mod completions_and_man;
+mod cron;
 mod doctor;
 mod elect;
 mod input;

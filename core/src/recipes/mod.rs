@@ -5,6 +5,7 @@ mod batcher;
 mod count_down_latch;
 mod double_barrier;
 mod election;
+mod job;
 mod record;
 mod release_request;
 
@@ -19,10 +20,12 @@ pub use batcher::Batcher;
 pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
+pub use job::{Job, JobRun, JobStatus, MissedTicks, Schedule, Tick};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 
 /// The type tags of the recipes that keep state in the KV store.
-const RECORD_TAGS: [&str; 4] = [
+const RECORD_TAGS: [&str; 5] = [
+    job::RECORD_TAG,
     release_request::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,

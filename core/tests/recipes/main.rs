@@ -4,6 +4,8 @@
 mod barrier;
 mod election;
 mod fixture;
+mod job;
+mod job_virtual;
 mod latch;
 
 use std::pin::Pin;
@@ -56,8 +58,8 @@ fn main() -> ExitCode {
 
 fn trials() -> Vec<Trial> {
     let cases: Vec<&Case> =
-        [election::CASES, latch::CASES, barrier::CASES].into_iter().flatten().collect();
-    let mut trials = Vec::new();
+        [election::CASES, latch::CASES, barrier::CASES, job::CASES].into_iter().flatten().collect();
+    let mut trials = job_virtual::trials();
     for case in cases {
         let name = case.name.trim_start_matches("recipes::");
         let case = *case;

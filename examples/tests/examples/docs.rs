@@ -16,6 +16,7 @@ const PAGES: &[&str] = &[
     "docs/guarantees.md",
     "docs/errors.md",
     "docs/cli.md",
+    "docs/job.md",
     "docs/dashboard.md",
     "docs/redis.md",
     "docs/credentials.md",

@@ -25,6 +25,7 @@ mod election;
 mod events;
 mod fencing;
 mod inspect;
+mod job;
 mod lease;
 mod lock;
 mod logs;
@@ -46,6 +47,7 @@ features!(
     events,
     fencing,
     inspect,
+    job,
     lease,
     lock,
     logs,

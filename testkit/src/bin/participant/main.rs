@@ -14,6 +14,8 @@
 //!
 //! When stdin is closed, it exits without resigning or leaving explicitly.
 
+mod job;
+
 use std::io::BufRead;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -43,6 +45,9 @@ fn run() -> RunResult {
         ["lead", name, ttl, value] => lead(&client, name, ttl.parse()?, value),
         ["count", name, count, times] => count_down(&client, name, count.parse()?, times.parse()?),
         ["enter", name, parties, ttl] => enter(&client, name, parties.parse()?, ttl.parse()?),
+        ["job", name, skew, log, hang_at] => {
+            job::run(url, name, skew.parse()?, log, hang_at.parse()?)
+        }
         _ => Err(USAGE.into()),
     }
 }

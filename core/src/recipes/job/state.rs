@@ -1,0 +1,94 @@
+//! A job's state in the KV store, and the status of its last run.
+
+use serde::{Deserialize, Serialize};
+
+use crate::client::UpdateAction;
+use crate::recipes::record;
+use crate::store::KvEntry;
+use crate::{Client, ClientInfo, Name, Result};
+
+pub(in crate::recipes) const RECORD_TAG: &str = "job";
+
+/// The state of a run of a scheduled job.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JobStatus {
+    /// The run holds the job's lock.
+    Running,
+    /// The run reported success.
+    Succeeded,
+    /// The run reported an error.
+    Failed,
+    /// The run reached the maximum run time.
+    TimedOut,
+    /// The run's lease ended without a report, for example because its process crashed.
+    Abandoned,
+}
+
+/// A run of a scheduled job. Times are in microseconds since the Unix epoch, by the clock of the
+/// process that ran it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobRun {
+    /// The time of the tick.
+    pub scheduled_us: u64,
+    /// When the run started.
+    pub started_us: u64,
+    /// When the run ended, if that is known.
+    pub finished_us: Option<u64>,
+    /// Whether the run is in progress, or how it ended.
+    pub status: JobStatus,
+    /// The first 1,024 bytes of a failed run's error.
+    pub error: Option<String>,
+    /// The fencing token of the run's lease.
+    pub fencing_token: u64,
+    /// The process that ran it.
+    pub client_info: ClientInfo,
+}
+
+/// The record never expires, because a process with a slow clock could then repeat a tick.
+#[derive(Serialize, Deserialize)]
+pub(super) struct JobRecord {
+    /// Only later ticks can be claimed. This is the last claimed tick, or the job's creation time.
+    pub(super) after_us: u64,
+    pub(super) run: Option<JobRun>,
+}
+
+impl JobRecord {
+    pub(super) fn read(name: &Name, entry: Option<&KvEntry>) -> Result<Option<Self>> {
+        Ok(record::read(RECORD_TAG, name, entry)?.map(|(record, _)| record))
+    }
+
+    pub(super) fn write<T>(&self, result: T) -> Result<UpdateAction<T>> {
+        Ok(UpdateAction::Write(record::write(RECORD_TAG, self, b"")?, None, result))
+    }
+}
+
+impl Client {
+    /// Returns the most recent run of the scheduled job `name`, or `None` if it has never run.
+    ///
+    /// # Errors
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the name is invalid or another recipe
+    /// uses it, [`Unsupported`](crate::ErrorKind::Unsupported) if the store has no KV support, or
+    /// any store error.
+    pub async fn last_run(&self, name: &str) -> Result<Option<JobRun>> {
+        let (name, kv_client) = (Name::from_caller(name)?, self.kv_client()?);
+        let mut ended_token = None;
+        loop {
+            let record = JobRecord::read(&name, kv_client.get(&name).await?.as_ref())?;
+            let run = match record.and_then(|record| record.run) {
+                Some(run) if run.status == JobStatus::Running => run,
+                other => return Ok(other),
+            };
+            if ended_token == Some(run.fencing_token) {
+                return Ok(Some(JobRun { status: JobStatus::Abandoned, ..run }));
+            }
+            let holder = kv_client.inspect(&name).await?.holder;
+            if holder.is_some_and(|holder| holder.fencing_token == run.fencing_token) {
+                return Ok(Some(run));
+            }
+            // Read again, because the run may have reported and released since the first read.
+            ended_token = Some(run.fencing_token);
+        }
+    }
+}
