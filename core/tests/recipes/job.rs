@@ -3,8 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold::{JobStatus, Schedule};
+use leasehold::{Client, JobStatus, Schedule, block_on};
+use leasehold_testkit::proxy::{Action, Direction, Proxy};
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use leasehold_testkit::tempdir;
+use libtest_mimic::{Completion, Failed};
 
 use super::fixture::Fixture;
 use super::{Case, cases};
@@ -61,6 +64,20 @@ async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: Fixture) {
         .filter(|line| *line != format!("end {}", hung.scheduled_us))
         .collect();
     assert_eq!(lines[..expected.len()], expected);
+}
+
+/// A process must recognize its own claim, or no process would run the tick.
+pub(crate) fn lost_response() -> Result<Completion, Failed> {
+    on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
+        let proxy = Proxy::start(server.address());
+        let client = Client::connect(&proxy.url(&server.url())).unwrap();
+        let job = client.scheduled("job", Schedule::cron("@yearly").unwrap());
+        // Loads the script, so that the dropped response is that of a successful write.
+        block_on(client.count_down_latch("latch", 1).count_down(1)).unwrap();
+        let trigger = proxy.add_trigger(Direction::ToServer, "after_us", Action::DropReply, 1);
+        assert!(block_on(job.try_tick()).unwrap().is_some());
+        assert_eq!(proxy.stats().fired(trigger), 1);
+    })
 }
 
 /// Returns the log's lines once `count` runs have started. It polls, because any process may write.

@@ -60,6 +60,7 @@ fn trials() -> Vec<Trial> {
     let cases: Vec<&Case> =
         [election::CASES, latch::CASES, barrier::CASES, job::CASES].into_iter().flatten().collect();
     let mut trials = job_virtual::trials();
+    trials.push(Trial::ignorable_test("redis::job::lost_response", job::lost_response));
     for case in cases {
         let name = case.name.trim_start_matches("recipes::");
         let case = *case;

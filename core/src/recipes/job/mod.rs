@@ -27,7 +27,7 @@ pub use tick::Tick;
 const DEFAULT_GRACE: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The longest sleep between readings of the wall clock, which can jump.
-const MAX_SLEEP: Duration = Duration::from_secs(1);
+const MAX_SLEEP: Duration = Duration::from_secs(15);
 /// How early [`Job::try_tick`] may claim a tick, in microseconds.
 const MAX_EARLY_US: u64 = 1_000_000;
 
