@@ -11,8 +11,8 @@ use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand};
 
 use crate::commands::{
-    advise, completions, doctor, elect, force_release, ls, man, migrate, request_release, reshard,
-    run, show,
+    advise, completions, cron, doctor, elect, force_release, ls, man, migrate, request_release,
+    reshard, run, show,
 };
 use crate::exit::{Exit, code};
 use crate::output;
@@ -47,6 +47,7 @@ pub(crate) struct GlobalArgs {
 pub(crate) enum Command {
     Run(run::RunArgs),
     Elect(elect::ElectArgs),
+    Cron(cron::CronArgs),
     Ls(ls::LsArgs),
     Show(show::ShowArgs),
     #[cfg(feature = "top")]

@@ -64,6 +64,7 @@ pub use recipes::{
     RequestReleaseResult, TtlEstimate,
 };
 pub use recipes::{Cache, CacheEntry, CacheGuard, CacheOptions};
+pub use recipes::{Job, JobRun, JobStatus, MissedTicks, Schedule, Tick};
 pub use recipes::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use recipes::{
     Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask,

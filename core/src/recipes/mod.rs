@@ -6,6 +6,7 @@ mod cache;
 mod count_down_latch;
 mod double_barrier;
 mod election;
+mod job;
 mod rate_limiter;
 mod record;
 mod registry;
@@ -24,6 +25,7 @@ pub use cache::{Cache, CacheEntry, CacheGuard, CacheOptions};
 pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};
+pub use job::{Job, JobRun, JobStatus, MissedTicks, Schedule, Tick};
 pub use rate_limiter::RateLimiter;
 pub use registry::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
@@ -35,6 +37,7 @@ const RECORD_TAGS: &[&str] = &[
     count_down_latch::RECORD_TAG,
     double_barrier::RECORD_TAG,
     election::RECORD_TAG,
+    job::RECORD_TAG,
     rate_limiter::RECORD_TAG,
     registry::RECORD_TAG,
     release_request::RECORD_TAG,

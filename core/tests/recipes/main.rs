@@ -9,6 +9,8 @@ mod barrier;
 mod cache;
 mod election;
 mod fixture;
+mod job;
+mod job_virtual;
 mod latch;
 mod rate_limiter;
 mod rate_limiter_stores;
@@ -84,6 +86,7 @@ fn trials() -> Vec<Trial> {
         barrier::CASES,
         cache::CASES,
         election::CASES,
+        job::CASES,
         latch::CASES,
         rate_limiter::CASES,
         registry::CASES,

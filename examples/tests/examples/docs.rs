@@ -17,6 +17,7 @@ const PAGES: &[&str] = &[
     "docs/errors.md",
     "docs/cache.md",
     "docs/cli.md",
+    "docs/job.md",
     "docs/dashboard.md",
     "docs/redis.md",
     "docs/credentials.md",

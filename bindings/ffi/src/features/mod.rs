@@ -28,6 +28,7 @@ mod election;
 mod events;
 mod fencing;
 mod inspect;
+mod job;
 mod lease;
 mod lock;
 mod logs;
@@ -55,6 +56,7 @@ features!(
     events,
     fencing,
     inspect,
+    job,
     lease,
     lock,
     logs,

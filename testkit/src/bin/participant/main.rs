@@ -15,6 +15,7 @@
 //! When stdin is closed, it exits without resigning or leaving explicitly.
 
 mod cache;
+mod job;
 mod rate_limiter;
 mod registry;
 mod saga;
@@ -53,6 +54,9 @@ fn run() -> RunResult {
         ["cache", name, ttl, callers] => cache::get(&client, name, ttl.parse()?, callers.parse()?),
         ["register", service, id, ttl] => registry::register(&client, service, id, ttl.parse()?),
         ["saga", id, stop, fail, log] => saga::run(&client, id, stop, fail, log),
+        ["job", name, skew, log, hang_at] => {
+            job::run(url, name, skew.parse()?, log, hang_at.parse()?)
+        }
         _ => Err(USAGE.into()),
     }
 }
