@@ -99,6 +99,43 @@ export interface RetrySpec {
   readonly probe_interval?: string | undefined;
 }
 
+/**
+ * A retry policy. By default, an action has 3 attempts and a compensation 10, with delays that
+ * double from 100 ms to 10 s.
+ */
+export interface SagaRetrySpec {
+  readonly initial_delay?: string | undefined;
+  readonly max_attempts?: number | undefined;
+  readonly max_delay?: string | undefined;
+}
+
+/** The locks that one step requires. */
+export interface SagaStepLocks {
+  readonly step: string;
+  readonly names: readonly string[];
+}
+
+/** One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input. */
+export interface SagaStepSpec {
+  readonly name: string;
+  /** Whether the user supplied a compensation. */
+  readonly has_compensation: boolean;
+  readonly compensation_retry?: SagaRetrySpec | undefined;
+  /** How long an attempt waits for its locks. Default 60 s. */
+  readonly lock_wait?: string | undefined;
+  /** Releases the step's locks after its action, instead of at the end of the saga. */
+  readonly release_early?: boolean | undefined;
+  readonly retry?: SagaRetrySpec | undefined;
+  /** The time limit of one attempt. Default 60 s. */
+  readonly timeout?: string | undefined;
+}
+
+/** One entry of the metadata to publish. Of entries with the same key, the last one counts. */
+export interface ServiceMetadataInput {
+  readonly key: string;
+  readonly value: string;
+}
+
 /** Creates an empty history. */
 export function openAdaptiveTtl(): Spec {
   return { kind: "Spec", name: "OpenAdaptiveTtl", json: "{}" };
@@ -122,12 +159,87 @@ export function acquireAdaptive(fields: { lock: LockSpec }): Acquisition {
   return { kind: "Acquisition", name: "AcquireAdaptive", json: JSON.stringify(fields) };
 }
 
+/** Recommends a store and its settings. It needs no client, and does no I/O. */
+export function advise(fields: { compliance: readonly string[]; concurrency?: number | undefined; consistency?: string | undefined; cost?: string | undefined; criticality?: string | undefined; failure_tolerance?: string | undefined; geography?: string | undefined; holders?: number | undefined; latency?: string | undefined; read_mostly?: boolean | undefined }): Request<records.Advice> {
+  return { kind: "Request", name: "Advise", json: JSON.stringify(fields), convert: (v) => toAdvice(v) };
+}
+
 /**
  * The audit events of a client or manager that was opened with `audit_events`. It never ends. While
  * events are buffered, `ready` finishes immediately.
  */
 export function auditEvents(): Topic<records.AuditEvent> {
   return { kind: "Topic", name: "AuditEvents", json: "{}", convert: (v) => toAuditEvent(v) };
+}
+
+/** Opens a cache on a client. Keep the handle, because it owns the local tier. */
+export function cacheOpen(fields: { name: string; ttl: string; absent_ttl?: string | undefined; lease_ttl?: string | undefined; load_timeout?: string | undefined; local_capacity?: number | undefined; local_ttl?: string | undefined; stale_while_revalidate?: string | undefined; wait?: string | undefined }): Spec {
+  return { kind: "Spec", name: "CacheOpen", json: JSON.stringify(fields) };
+}
+
+/** Returns a key's entry, or nothing on a miss. It does not wait for a loader. */
+export function cacheGet(fields: { key: string }): Request<records.CacheEntry | null> {
+  return { kind: "Request", name: "CacheGet", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toCacheEntry(v)) };
+}
+
+/** Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it. */
+export function cacheSet(fields: { key: string; value?: Uint8Array | undefined }): Request<void> {
+  return { kind: "Request", name: "CacheSet", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Removes a key's value. The result of a load in progress is not cached. */
+export function cacheInvalidate(fields: { key: string }): Request<void> {
+  return { kind: "Request", name: "CacheInvalidate", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/**
+ * Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
+ * start again with `CacheGet`.
+ */
+export function cacheBeginLoad(fields: { key: string }): Acquisition {
+  return { kind: "Acquisition", name: "CacheBeginLoad", json: JSON.stringify(fields) };
+}
+
+/**
+ * Takes the right to reload a stale key, or returns no lease. It does not wait for the lock or
+ * report store errors, and contacts the store at most once per second for each key.
+ */
+export function cacheBeginRefresh(fields: { key: string }): Acquisition {
+  return { kind: "Acquisition", name: "CacheBeginRefresh", json: JSON.stringify(fields) };
+}
+
+/**
+ * Waits for the right to update a key's source, and removes the cached value. It always returns a
+ * lease. Release the lease even if it was lost, because that invalidates the key if necessary.
+ */
+export function cacheBeginWrite(fields: { key: string }): Acquisition {
+  return { kind: "Acquisition", name: "CacheBeginWrite", json: JSON.stringify(fields) };
+}
+
+/**
+ * Caches the value that was produced under a lease, or its absence. Returns false if the key was
+ * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
+ */
+export function cacheStore(fields: { value?: Uint8Array | undefined }): Request<boolean> {
+  return { kind: "Request", name: "CacheStore", json: JSON.stringify(fields), convert: (v) => v };
+}
+
+/** Reports that no value was produced under a lease. The error of a refresh is logged. */
+export function cacheFail(fields: { error: string }): Request<void> {
+  return { kind: "Request", name: "CacheFail", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing. */
+export function openBatcher(fields: { flush_interval?: string | undefined; size?: number | undefined }): Spec {
+  return { kind: "Spec", name: "OpenBatcher", json: JSON.stringify(fields) };
+}
+
+/**
+ * Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
+ * queue. A lock that has an owner or is not fair is acquired without batching.
+ */
+export function batcherAcquire(fields: { lock: LockSpec; try_only?: boolean | undefined }): Acquisition {
+  return { kind: "Acquisition", name: "BatcherAcquire", json: JSON.stringify(fields) };
 }
 
 /** Creates a client. */
@@ -303,6 +415,42 @@ export function forceRelease(fields: { name: string; reason: string; foreign: bo
   return { kind: "Request", name: "ForceRelease", json: JSON.stringify(fields), convert: (v) => v };
 }
 
+/** Opens a scheduled job on a client, and validates all options. Give either `cron` or `every`. */
+export function openJob(fields: { name: string; cron?: string | undefined; every?: string | undefined; grace?: string | undefined; max_run_time?: string | undefined; missed?: string | undefined; timezone?: string | undefined; ttl?: string | undefined }): Spec {
+  return { kind: "Spec", name: "OpenJob", json: JSON.stringify(fields) };
+}
+
+/**
+ * Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
+ * once the client is closed. An error is permanent.
+ */
+export function jobNextTick(): Acquisition {
+  return { kind: "Acquisition", name: "JobNextTick", json: "{}" };
+}
+
+/** Claims a job's most recent tick. Returns no lease if it has been claimed or a run is in progress. */
+export function jobTryTick(): Acquisition {
+  return { kind: "Acquisition", name: "JobTryTick", json: "{}" };
+}
+
+/** Returns the scheduled time of a tick, through its lease. It does not contact the store. */
+export function jobDescribeTick(): Request<Date> {
+  return { kind: "Request", name: "JobDescribeTick", json: "{}", convert: (v) => new Date(v * 1000) };
+}
+
+/**
+ * Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
+ * lease does not make it fail. A tick that is released without a report is abandoned.
+ */
+export function jobReport(fields: { error?: string | undefined }): Request<void> {
+  return { kind: "Request", name: "JobReport", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Returns the most recent run of a job, if it has run, through a client or a job. */
+export function jobLastRun(fields: { name: string }): Request<records.JobRun | null> {
+  return { kind: "Request", name: "JobLastRun", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toJobRun(v)) };
+}
+
 /** Describes a single lease. */
 export function describeLease(): Request<records.LeaseDetails> {
   return { kind: "Request", name: "DescribeLease", json: "{}", convert: (v) => toLeaseDetails(v) };
@@ -446,6 +594,52 @@ export function eachResults(): Request<readonly records.EachResult[]> {
   return { kind: "Request", name: "EachResults", json: "{}", convert: (v) => v.map((x: any) => toEachResult(x)) };
 }
 
+/** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
+export function openRateLimiter(fields: { name: string; limit: number; window: string; algorithm?: string | undefined; burst?: number | undefined }): Spec {
+  return { kind: "Spec", name: "OpenRateLimiter", json: JSON.stringify(fields) };
+}
+
+/** Takes `weight` permits if they are all available, without waiting for them. */
+export function rateLimiterTryAcquire(fields: { weight: number }): Request<records.RateDecision> {
+  return { kind: "Request", name: "RateLimiterTryAcquire", json: JSON.stringify(fields), convert: (v) => toRateDecision(v) };
+}
+
+/**
+ * Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
+ * available within `wait`. Without `wait`, it waits forever.
+ */
+export function rateLimiterAcquire(fields: { weight: number; wait?: string | undefined }): Request<records.RateDecision> {
+  return { kind: "Request", name: "RateLimiterAcquire", json: JSON.stringify(fields), convert: (v) => toRateDecision(v) };
+}
+
+/** Registers an instance of a service, and always returns a lease. Releasing it deregisters. */
+export function serviceRegister(fields: { name: string; metadata: readonly ServiceMetadataInput[]; id?: string | undefined; ttl?: string | undefined; wait?: string | undefined }): Acquisition {
+  return { kind: "Acquisition", name: "ServiceRegister", json: JSON.stringify(fields) };
+}
+
+/** Returns the id of the instance that a lease registers, without contacting the store. */
+export function serviceInstanceId(): Request<string> {
+  return { kind: "Request", name: "ServiceInstanceId", json: "{}", convert: (v) => v };
+}
+
+/** Replaces all metadata of the instance that a lease registers. */
+export function serviceSetMetadata(fields: { metadata: readonly ServiceMetadataInput[] }): Request<void> {
+  return { kind: "Request", name: "ServiceSetMetadata", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Returns a service's live instances, sorted by id. */
+export function serviceList(fields: { name: string }): Request<readonly records.ServiceInstance[]> {
+  return { kind: "Request", name: "ServiceList", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toServiceInstance(x)) };
+}
+
+/**
+ * A service's live instances, sorted by id, and then the whole list again after each change. It
+ * never ends.
+ */
+export function serviceChanges(fields: { name: string }): Topic<readonly records.ServiceInstance[]> {
+  return { kind: "Topic", name: "ServiceChanges", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toServiceInstance(x)) };
+}
+
 /** Asks a lock's holders to release it and waits for them, through a client or a manager. */
 export function requestRelease(fields: { request: ReleaseRequestSpec }): Request<records.RequestReleaseResult> {
   return { kind: "Request", name: "RequestRelease", json: JSON.stringify(fields), convert: (v) => toRequestReleaseResult(v) };
@@ -462,6 +656,81 @@ export function revoke(fields: { request: ReleaseRequestSpec }): Request<records
  */
 export function releaseRequests(): Topic<records.ReleaseRequest> {
   return { kind: "Topic", name: "ReleaseRequests", json: "{}", convert: (v) => toReleaseRequest(v) };
+}
+
+/** Opens the definition of a saga on a client. Inspecting sagas requires no steps. */
+export function openSaga(fields: { name: string; steps: readonly SagaStepSpec[]; retention?: string | undefined; ttl?: string | undefined }): Spec {
+  return { kind: "Spec", name: "OpenSaga", json: JSON.stringify(fields) };
+}
+
+/**
+ * Starts a saga through its definition, and always returns the lease of its run. If the id exists,
+ * it waits until no other process runs that saga, and continues it.
+ */
+export function startSaga(fields: { id: string; input: readonly number[]; locks: readonly SagaStepLocks[] }): Acquisition {
+  return { kind: "Acquisition", name: "StartSaga", json: JSON.stringify(fields) };
+}
+
+/**
+ * Takes over a saga through its definition. Returns the lease of its run, or no lease if another
+ * process runs it.
+ */
+export function resumeSaga(fields: { id: string }): Acquisition {
+  return { kind: "Acquisition", name: "ResumeSaga", json: JSON.stringify(fields) };
+}
+
+/** Continues a failed saga through its definition, and always returns the lease of its run. */
+export function retrySaga(fields: { id: string }): Acquisition {
+  return { kind: "Acquisition", name: "RetrySaga", json: JSON.stringify(fields) };
+}
+
+/** Returns the status of a saga of a definition, if it exists. */
+export function getSagaStatus(fields: { id: string }): Request<records.SagaStatus | null> {
+  return { kind: "Request", name: "GetSagaStatus", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toSagaStatus(v)) };
+}
+
+/** Returns all sagas of a definition, sorted by id. */
+export function listSagas(): Request<readonly records.SagaStatus[]> {
+  return { kind: "Request", name: "ListSagas", json: "{}", convert: (v) => v.map((x: any) => toSagaStatus(x)) };
+}
+
+/**
+ * Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
+ * and drive each run that it returns.
+ */
+export function listUnfinishedSagas(): Request<readonly string[]> {
+  return { kind: "Request", name: "ListUnfinishedSagas", json: "{}", convert: (v) => v.map((x: any) => x) };
+}
+
+/**
+ * Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
+ * previous task must have been released.
+ * 
+ * The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
+ * error: release it and request the next task, which fails if the run cannot continue.
+ */
+export function nextSagaTask(): Acquisition {
+  return { kind: "Acquisition", name: "NextSagaTask", json: "{}" };
+}
+
+/** Returns the status of a run's saga, without contacting the store. */
+export function getSagaRunStatus(): Request<records.SagaStatus> {
+  return { kind: "Request", name: "GetSagaRunStatus", json: "{}", convert: (v) => toSagaStatus(v) };
+}
+
+/** Describes a task, without contacting the store. */
+export function describeSagaTask(): Request<records.SagaContext> {
+  return { kind: "Request", name: "DescribeSagaTask", json: "{}", convert: (v) => toSagaContext(v) };
+}
+
+/** Reports that a task succeeded. It is ignored if the task's lease was lost. */
+export function completeSagaTask(fields: { result?: Uint8Array | undefined }): Request<void> {
+  return { kind: "Request", name: "CompleteSagaTask", json: JSON.stringify(fields), convert: (v) => void v };
+}
+
+/** Reports that a task failed. It is ignored if the task's lease was lost. */
+export function failSagaTask(fields: { error: string; permanent?: boolean | undefined }): Request<void> {
+  return { kind: "Request", name: "FailSagaTask", json: JSON.stringify(fields), convert: (v) => void v };
 }
 
 /** Creates a tracer. */
@@ -504,6 +773,34 @@ export function setOutage(fields: { outage: boolean }): Request<void> {
   return { kind: "Request", name: "SetOutage", json: JSON.stringify(fields), convert: (v) => void v };
 }
 
+export function toAdvice(v: any): records.Advice {
+  return {
+    store: toAdviceItem(v.store),
+    lockType: toAdviceItem(v.lock_type),
+    ttl: toAdviceItem(v.ttl),
+    deployment: v.deployment.map((x: any) => toAdviceItem(x)),
+    monitoring: v.monitoring.map((x: any) => toAdviceItem(x)),
+    security: v.security.map((x: any) => toAdviceItem(x)),
+    conflicts: v.conflicts.map((x: any) => toAdviceConflict(x)),
+    config: v.config,
+    text: v.text,
+  };
+}
+
+export function toAdviceConflict(v: any): records.AdviceConflict {
+  return {
+    requirements: v.requirements.map((x: any) => x),
+    explanation: v.explanation,
+  };
+}
+
+export function toAdviceItem(v: any): records.AdviceItem {
+  return {
+    choice: v.choice,
+    reason: v.reason,
+  };
+}
+
 export function toAuditAction(v: any): records.AuditAction {
   return v;
 }
@@ -525,6 +822,13 @@ export function toAuditEvent(v: any): records.AuditEvent {
 
 export function toAuditOutcome(v: any): records.AuditOutcome {
   return v;
+}
+
+export function toCacheEntry(v: any): records.CacheEntry {
+  return {
+    value: (v.value === null ? null : Uint8Array.from(v.value)),
+    stale: v.stale,
+  };
 }
 
 export function toClientInfo(v: any): records.ClientInfo {
@@ -620,6 +924,22 @@ export function toHolderInfo(v: any): records.HolderInfo {
     storeTtl: v.store_ttl * 1000,
     client: toClientInfo(v.client),
   };
+}
+
+export function toJobRun(v: any): records.JobRun {
+  return {
+    scheduledAt: new Date(v.scheduled_at * 1000),
+    startedAt: new Date(v.started_at * 1000),
+    finishedAt: (v.finished_at === null ? null : new Date(v.finished_at * 1000)),
+    status: toJobStatus(v.status),
+    error: v.error,
+    fencingToken: v.fencing_token,
+    client: toClientInfo(v.client),
+  };
+}
+
+export function toJobStatus(v: any): records.JobStatus {
+  return v;
 }
 
 export function toLeader(v: any): records.Leader {
@@ -736,6 +1056,14 @@ export function toMetricSeries(v: any): records.MetricSeries {
   };
 }
 
+export function toRateDecision(v: any): records.RateDecision {
+  return {
+    allowed: v.allowed,
+    remaining: v.remaining,
+    retryAfter: v.retry_after * 1000,
+  };
+}
+
 export function toReleaseRequest(v: any): records.ReleaseRequest {
   return {
     requester: toClientInfo(v.requester),
@@ -759,6 +1087,69 @@ export function toRequestReleaseResult(v: any): records.RequestReleaseResult {
 
 export function toRequestReleaseStatus(v: any): records.RequestReleaseStatus {
   return v;
+}
+
+export function toSagaContext(v: any): records.SagaContext {
+  return {
+    sagaId: v.saga_id,
+    step: v.step,
+    isCompensation: v.is_compensation,
+    attempt: v.attempt,
+    idempotencyKey: v.idempotency_key,
+    actionKey: v.action_key,
+    fencingToken: v.fencing_token,
+    input: Uint8Array.from(v.input),
+    results: v.results.map((x: any) => toSagaStepResult(x)),
+    locks: v.locks.map((x: any) => toSagaLock(x)),
+  };
+}
+
+export function toSagaLock(v: any): records.SagaLock {
+  return {
+    name: v.name,
+    fencingToken: v.fencing_token,
+  };
+}
+
+export function toSagaState(v: any): records.SagaState {
+  return v;
+}
+
+export function toSagaStatus(v: any): records.SagaStatus {
+  return {
+    id: v.id,
+    state: toSagaState(v.state),
+    step: v.step,
+    attempts: v.attempts,
+    input: Uint8Array.from(v.input),
+    results: v.results.map((x: any) => toSagaStepResult(x)),
+    failedStep: v.failed_step,
+    cause: v.cause,
+    lastError: v.last_error,
+  };
+}
+
+export function toSagaStepResult(v: any): records.SagaStepResult {
+  return {
+    step: v.step,
+    value: Uint8Array.from(v.value),
+  };
+}
+
+export function toServiceInstance(v: any): records.ServiceInstance {
+  return {
+    id: v.id,
+    metadata: v.metadata.map((x: any) => toServiceMetadataEntry(x)),
+    fencingToken: v.fencing_token,
+    client: toClientInfo(v.client),
+  };
+}
+
+export function toServiceMetadataEntry(v: any): records.ServiceMetadataEntry {
+  return {
+    key: v.key,
+    value: v.value,
+  };
 }
 
 export function toStats(v: any): records.Stats {

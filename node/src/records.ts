@@ -3,6 +3,44 @@
 
 import type { LockError } from "./errors.js";
 
+/** A recommended store and its settings. */
+export interface Advice {
+  /** The store: `sqlite`, `postgres`, `redis` or `etcd`. */
+  readonly store: AdviceItem;
+  /** The lock type: `exclusive`, `rwlock` or `semaphore`. */
+  readonly lockType: AdviceItem;
+  /** The ttl, such as `30s`. */
+  readonly ttl: AdviceItem;
+  /** The servers to run, and their settings. */
+  readonly deployment: readonly AdviceItem[];
+  /** What to monitor. */
+  readonly monitoring: readonly AdviceItem[];
+  /** How to secure the store. */
+  readonly security: readonly AdviceItem[];
+  /** The requirements that cannot be met together. */
+  readonly conflicts: readonly AdviceConflict[];
+  /** A manager configuration in TOML. Its host names and paths are placeholders. */
+  readonly config: string;
+  /** All of the advice, as `leasehold advise` prints it. */
+  readonly text: string;
+}
+
+/** Requirements that contradict each other. */
+export interface AdviceConflict {
+  /** The names of the requirements, such as `failure_tolerance`. */
+  readonly requirements: readonly string[];
+  /** Why they conflict, and what the advice does about it. */
+  readonly explanation: string;
+}
+
+/** One recommendation. */
+export interface AdviceItem {
+  /** What to use or do. */
+  readonly choice: string;
+  /** Why. */
+  readonly reason: string;
+}
+
 /** An administrative action on another holder's lease. */
 export type AuditAction =
   /** The lease is ended without its holder's cooperation. */
@@ -50,6 +88,14 @@ export type AuditOutcome =
   | "still_held"
   /** The action failed, and may or may not have taken effect. */
   | "failed";
+
+/** What a cache holds for a key. */
+export interface CacheEntry {
+  /** The value, unless the source has none. */
+  readonly value: Uint8Array | null;
+  /** Whether the entry is older than its ttl, and is served until it has been refreshed. */
+  readonly stale: boolean;
+}
 
 /** Identifies the process of a holder or waiter, for diagnostics. */
 export interface ClientInfo {
@@ -166,6 +212,37 @@ export interface HolderInfo {
   /** The holder's process. */
   readonly client: ClientInfo;
 }
+
+/** A run of a scheduled job. Times are by the clock of the process that ran it. */
+export interface JobRun {
+  /** The time of the tick. */
+  readonly scheduledAt: Date;
+  /** When the run started. */
+  readonly startedAt: Date;
+  /** When the run ended, if that is known. */
+  readonly finishedAt: Date | null;
+  /** Whether the run is in progress, or how it ended. */
+  readonly status: JobStatus;
+  /** The first 1,024 bytes of a failed run's error. */
+  readonly error: string | null;
+  /** The fencing token of the run's lease. */
+  readonly fencingToken: number;
+  /** The process that ran it. */
+  readonly client: ClientInfo;
+}
+
+/** The state of a run of a scheduled job. */
+export type JobStatus =
+  /** The run holds the job's lock. */
+  | "running"
+  /** The job's function returned. */
+  | "succeeded"
+  /** The job's function failed. */
+  | "failed"
+  /** The run reached the maximum run time. */
+  | "timed_out"
+  /** The run's lease ended without an outcome, for example because its process crashed. */
+  | "abandoned";
 
 /** The current leader of an election. */
 export interface Leader {
@@ -371,6 +448,19 @@ export interface MetricSeries {
   readonly buckets: readonly number[];
 }
 
+/** A rate limiter's response to a request for permits. */
+export interface RateDecision {
+  /** Whether the permits were taken. A denied request takes none. */
+  readonly allowed: boolean;
+  /** How many permits are available after this request. */
+  readonly remaining: number;
+  /**
+   * How long until the same request is allowed, unless others take permits first. Zero if it was
+   * allowed.
+   */
+  readonly retryAfter: number;
+}
+
 /** A request to release a lease, as its holder receives it. */
 export interface ReleaseRequest {
   /** The process that made the request. */
@@ -414,6 +504,107 @@ export type RequestReleaseStatus =
   | "still_held"
   /** The holder did not release the lock in time, so a manager's `revoke` force-released it. */
   | "force_released";
+
+/** One attempt of a step's action or compensation. */
+export interface SagaContext {
+  /** The id with which the saga was started. */
+  readonly sagaId: string;
+  /** The step's name. */
+  readonly step: string;
+  /** Whether this is an attempt of the compensation instead of the action. */
+  readonly isCompensation: boolean;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /** The same for all attempts of this action or compensation, and different for every other. */
+  readonly idempotencyKey: string;
+  /** The idempotency key of the step's action, with which a compensation can find its effects. */
+  readonly actionKey: string;
+  /** Greater than the tokens of all earlier attempts in this saga, unless the store issues none. */
+  readonly fencingToken: number | null;
+  /** The saga's input. */
+  readonly input: Uint8Array;
+  /**
+   * The results of the actions that succeeded, in order. The step that failed has none, but is
+   * compensated too.
+   */
+  readonly results: readonly SagaStepResult[];
+  /** The locks that are held for this step and the earlier ones. */
+  readonly locks: readonly SagaLock[];
+}
+
+/** A lock that a saga holds. */
+export interface SagaLock {
+  /** The lock's name. */
+  readonly name: string;
+  /** The fencing token of its lease, unless the store issues none. */
+  readonly fencingToken: number | null;
+}
+
+/** The state of a saga. */
+export type SagaState =
+  /** Actions remain to be run. */
+  | "running"
+  /** An action has failed, and compensations remain to be run. */
+  | "compensating"
+  /** Every action has succeeded. */
+  | "completed"
+  /** An action has failed, and every step that had started was compensated. */
+  | "compensated"
+  /** A compensation has failed. The saga stays in this state until it is retried. */
+  | "failed";
+
+/** A snapshot of one saga. */
+export interface SagaStatus {
+  /** The id with which it was started. */
+  readonly id: string;
+  /** Its state. */
+  readonly state: SagaState;
+  /** The step that is due, or whose compensation failed. Absent if it is completed or compensated. */
+  readonly step: string | null;
+  /** The number of attempts of that action or compensation so far. */
+  readonly attempts: number;
+  /** The input with which it was started. */
+  readonly input: Uint8Array;
+  /** The results of the actions that succeeded, in order. */
+  readonly results: readonly SagaStepResult[];
+  /** The step whose action failed, which caused the compensation. */
+  readonly failedStep: string | null;
+  /** The error of that action's last attempt. */
+  readonly cause: string | null;
+  /** The error of the last failed attempt of `step`. */
+  readonly lastError: string | null;
+}
+
+/** The result of a step whose action succeeded. */
+export interface SagaStepResult {
+  /** The step's name. */
+  readonly step: string;
+  /** What its action returned. */
+  readonly value: Uint8Array;
+}
+
+/** A live instance of a service. */
+export interface ServiceInstance {
+  /** The id, which is unique among the service's live instances. */
+  readonly id: string;
+  /** The metadata that it published last, sorted by key. */
+  readonly metadata: readonly ServiceMetadataEntry[];
+  /**
+   * The fencing token of its lease, which is greater than that of every earlier instance with
+   * this id.
+   */
+  readonly fencingToken: number;
+  /** The instance's process. */
+  readonly client: ClientInfo;
+}
+
+/** One entry of an instance's metadata. */
+export interface ServiceMetadataEntry {
+  /** The key. */
+  readonly key: string;
+  /** The value. */
+  readonly value: string;
+}
 
 /** A snapshot of a client's statistics. */
 export interface Stats {

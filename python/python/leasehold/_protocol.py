@@ -121,6 +121,41 @@ class RetrySpec(TypedDict):
     probe_interval: NotRequired[str | None]
 
 
+class SagaRetrySpec(TypedDict):
+    """A retry policy. By default, an action has 3 attempts and a compensation 10, with delays that
+    double from 100 ms to 10 s."""
+
+    initial_delay: NotRequired[str | None]
+    max_attempts: NotRequired[int | None]
+    max_delay: NotRequired[str | None]
+
+
+class SagaStepLocks(TypedDict):
+    """The locks that one step requires."""
+
+    step: str
+    names: Sequence[str]
+
+
+class SagaStepSpec(TypedDict):
+    """One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input."""
+
+    name: str
+    has_compensation: bool
+    compensation_retry: NotRequired[SagaRetrySpec | None]
+    lock_wait: NotRequired[str | None]
+    release_early: NotRequired[bool | None]
+    retry: NotRequired[SagaRetrySpec | None]
+    timeout: NotRequired[str | None]
+
+
+class ServiceMetadataInput(TypedDict):
+    """One entry of the metadata to publish. Of entries with the same key, the last one counts."""
+
+    key: str
+    value: str
+
+
 def open_adaptive_ttl() -> Spec:
     """Creates an empty history."""
     return Spec("OpenAdaptiveTtl", {})
@@ -142,10 +177,75 @@ def acquire_adaptive(*, lock: LockSpec) -> Acquisition:
     return Acquisition("AcquireAdaptive", {"lock": lock})
 
 
+def advise(*, compliance: Sequence[str], concurrency: int | None = None, consistency: str | None = None, cost: str | None = None, criticality: str | None = None, failure_tolerance: str | None = None, geography: str | None = None, holders: int | None = None, latency: str | None = None, read_mostly: bool | None = None) -> Request[records.Advice]:
+    """Recommends a store and its settings. It needs no client, and does no I/O."""
+    return Request("Advise", {"compliance": compliance, "concurrency": concurrency, "consistency": consistency, "cost": cost, "criticality": criticality, "failure_tolerance": failure_tolerance, "geography": geography, "holders": holders, "latency": latency, "read_mostly": read_mostly}, lambda v: _advice(v))
+
+
 def audit_events() -> Topic[records.AuditEvent]:
     """The audit events of a client or manager that was opened with `audit_events`. It never ends. While
     events are buffered, `ready` finishes immediately."""
     return Topic("AuditEvents", {}, lambda v: _audit_event(v))
+
+
+def cache_open(*, name: str, ttl: str, absent_ttl: str | None = None, lease_ttl: str | None = None, load_timeout: str | None = None, local_capacity: int | None = None, local_ttl: str | None = None, stale_while_revalidate: str | None = None, wait: str | None = None) -> Spec:
+    """Opens a cache on a client. Keep the handle, because it owns the local tier."""
+    return Spec("CacheOpen", {"name": name, "ttl": ttl, "absent_ttl": absent_ttl, "lease_ttl": lease_ttl, "load_timeout": load_timeout, "local_capacity": local_capacity, "local_ttl": local_ttl, "stale_while_revalidate": stale_while_revalidate, "wait": wait})
+
+
+def cache_get(*, key: str) -> Request[records.CacheEntry | None]:
+    """Returns a key's entry, or nothing on a miss. It does not wait for a loader."""
+    return Request("CacheGet", {"key": key}, lambda v: None if v is None else _cache_entry(v))
+
+
+def cache_set(*, key: str, value: bytes | None = None) -> Request[None]:
+    """Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it."""
+    return Request("CacheSet", {"key": key, "value": value}, lambda v: v)
+
+
+def cache_invalidate(*, key: str) -> Request[None]:
+    """Removes a key's value. The result of a load in progress is not cached."""
+    return Request("CacheInvalidate", {"key": key}, lambda v: v)
+
+
+def cache_begin_load(*, key: str) -> Acquisition:
+    """Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
+    start again with `CacheGet`."""
+    return Acquisition("CacheBeginLoad", {"key": key})
+
+
+def cache_begin_refresh(*, key: str) -> Acquisition:
+    """Takes the right to reload a stale key, or returns no lease. It does not wait for the lock or
+    report store errors, and contacts the store at most once per second for each key."""
+    return Acquisition("CacheBeginRefresh", {"key": key})
+
+
+def cache_begin_write(*, key: str) -> Acquisition:
+    """Waits for the right to update a key's source, and removes the cached value. It always returns a
+    lease. Release the lease even if it was lost, because that invalidates the key if necessary."""
+    return Acquisition("CacheBeginWrite", {"key": key})
+
+
+def cache_store(*, value: bytes | None = None) -> Request[bool]:
+    """Caches the value that was produced under a lease, or its absence. Returns false if the key was
+    invalidated, written or taken over meanwhile. The caller returns its own value in either case."""
+    return Request("CacheStore", {"value": value}, lambda v: v)
+
+
+def cache_fail(*, error: str) -> Request[None]:
+    """Reports that no value was produced under a lease. The error of a refresh is logged."""
+    return Request("CacheFail", {"error": error}, lambda v: v)
+
+
+def open_batcher(*, flush_interval: str | None = None, size: int | None = None) -> Spec:
+    """Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing."""
+    return Spec("OpenBatcher", {"flush_interval": flush_interval, "size": size})
+
+
+def batcher_acquire(*, lock: LockSpec, try_only: bool | None = None) -> Acquisition:
+    """Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
+    queue. A lock that has an owner or is not fair is acquired without batching."""
+    return Acquisition("BatcherAcquire", {"lock": lock, "try_only": try_only})
 
 
 def connect(*, url: str, client: ClientSpec) -> Spec:
@@ -319,6 +419,38 @@ def force_release(*, name: str, reason: str, foreign: bool, fencing_token: int |
     return Request("ForceRelease", {"name": name, "reason": reason, "foreign": foreign, "fencing_token": fencing_token}, lambda v: v)
 
 
+def open_job(*, name: str, cron: str | None = None, every: str | None = None, grace: str | None = None, max_run_time: str | None = None, missed: str | None = None, timezone: str | None = None, ttl: str | None = None) -> Spec:
+    """Opens a scheduled job on a client, and validates all options. Give either `cron` or `every`."""
+    return Spec("OpenJob", {"name": name, "cron": cron, "every": every, "grace": grace, "max_run_time": max_run_time, "missed": missed, "timezone": timezone, "ttl": ttl})
+
+
+def job_next_tick() -> Acquisition:
+    """Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
+    once the client is closed. An error is permanent."""
+    return Acquisition("JobNextTick", {})
+
+
+def job_try_tick() -> Acquisition:
+    """Claims a job's most recent tick. Returns no lease if it has been claimed or a run is in progress."""
+    return Acquisition("JobTryTick", {})
+
+
+def job_describe_tick() -> Request[float]:
+    """Returns the scheduled time of a tick, through its lease. It does not contact the store."""
+    return Request("JobDescribeTick", {}, lambda v: v)
+
+
+def job_report(*, error: str | None = None) -> Request[None]:
+    """Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
+    lease does not make it fail. A tick that is released without a report is abandoned."""
+    return Request("JobReport", {"error": error}, lambda v: v)
+
+
+def job_last_run(*, name: str) -> Request[records.JobRun | None]:
+    """Returns the most recent run of a job, if it has run, through a client or a job."""
+    return Request("JobLastRun", {"name": name}, lambda v: None if v is None else _job_run(v))
+
+
 def describe_lease() -> Request[records.LeaseDetails]:
     """Describes a single lease."""
     return Request("DescribeLease", {}, lambda v: _lease_details(v))
@@ -460,6 +592,48 @@ def each_results() -> Request[tuple[records.EachResult, ...]]:
     return Request("EachResults", {}, lambda v: tuple(_each_result(x) for x in v))
 
 
+def open_rate_limiter(*, name: str, limit: int, window: str, algorithm: str | None = None, burst: int | None = None) -> Spec:
+    """Opens a rate limiter on a client. It admits `limit` permits per `window`."""
+    return Spec("OpenRateLimiter", {"name": name, "limit": limit, "window": window, "algorithm": algorithm, "burst": burst})
+
+
+def rate_limiter_try_acquire(*, weight: int) -> Request[records.RateDecision]:
+    """Takes `weight` permits if they are all available, without waiting for them."""
+    return Request("RateLimiterTryAcquire", {"weight": weight}, lambda v: _rate_decision(v))
+
+
+def rate_limiter_acquire(*, weight: int, wait: str | None = None) -> Request[records.RateDecision]:
+    """Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
+    available within `wait`. Without `wait`, it waits forever."""
+    return Request("RateLimiterAcquire", {"weight": weight, "wait": wait}, lambda v: _rate_decision(v))
+
+
+def service_register(*, name: str, metadata: Sequence[ServiceMetadataInput], id: str | None = None, ttl: str | None = None, wait: str | None = None) -> Acquisition:
+    """Registers an instance of a service, and always returns a lease. Releasing it deregisters."""
+    return Acquisition("ServiceRegister", {"name": name, "metadata": metadata, "id": id, "ttl": ttl, "wait": wait})
+
+
+def service_instance_id() -> Request[str]:
+    """Returns the id of the instance that a lease registers, without contacting the store."""
+    return Request("ServiceInstanceId", {}, lambda v: v)
+
+
+def service_set_metadata(*, metadata: Sequence[ServiceMetadataInput]) -> Request[None]:
+    """Replaces all metadata of the instance that a lease registers."""
+    return Request("ServiceSetMetadata", {"metadata": metadata}, lambda v: v)
+
+
+def service_list(*, name: str) -> Request[tuple[records.ServiceInstance, ...]]:
+    """Returns a service's live instances, sorted by id."""
+    return Request("ServiceList", {"name": name}, lambda v: tuple(_service_instance(x) for x in v))
+
+
+def service_changes(*, name: str) -> Topic[tuple[records.ServiceInstance, ...]]:
+    """A service's live instances, sorted by id, and then the whole list again after each change. It
+    never ends."""
+    return Topic("ServiceChanges", {"name": name}, lambda v: tuple(_service_instance(x) for x in v))
+
+
 def request_release(*, request: ReleaseRequestSpec) -> Request[records.RequestReleaseResult]:
     """Asks a lock's holders to release it and waits for them, through a client or a manager."""
     return Request("RequestRelease", {"request": request}, lambda v: _request_release_result(v))
@@ -474,6 +648,73 @@ def release_requests() -> Topic[records.ReleaseRequest]:
     """The release requests for a single lease, until it ends. Each request goes to one subscription, so
     a lease's listeners should share one."""
     return Topic("ReleaseRequests", {}, lambda v: _release_request(v))
+
+
+def open_saga(*, name: str, steps: Sequence[SagaStepSpec], retention: str | None = None, ttl: str | None = None) -> Spec:
+    """Opens the definition of a saga on a client. Inspecting sagas requires no steps."""
+    return Spec("OpenSaga", {"name": name, "steps": steps, "retention": retention, "ttl": ttl})
+
+
+def start_saga(*, id: str, input: bytes, locks: Sequence[SagaStepLocks]) -> Acquisition:
+    """Starts a saga through its definition, and always returns the lease of its run. If the id exists,
+    it waits until no other process runs that saga, and continues it."""
+    return Acquisition("StartSaga", {"id": id, "input": list(input), "locks": locks})
+
+
+def resume_saga(*, id: str) -> Acquisition:
+    """Takes over a saga through its definition. Returns the lease of its run, or no lease if another
+    process runs it."""
+    return Acquisition("ResumeSaga", {"id": id})
+
+
+def retry_saga(*, id: str) -> Acquisition:
+    """Continues a failed saga through its definition, and always returns the lease of its run."""
+    return Acquisition("RetrySaga", {"id": id})
+
+
+def get_saga_status(*, id: str) -> Request[records.SagaStatus | None]:
+    """Returns the status of a saga of a definition, if it exists."""
+    return Request("GetSagaStatus", {"id": id}, lambda v: None if v is None else _saga_status(v))
+
+
+def list_sagas() -> Request[tuple[records.SagaStatus, ...]]:
+    """Returns all sagas of a definition, sorted by id."""
+    return Request("ListSagas", {}, lambda v: tuple(_saga_status(x) for x in v))
+
+
+def list_unfinished_sagas() -> Request[tuple[str, ...]]:
+    """Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
+    and drive each run that it returns."""
+    return Request("ListUnfinishedSagas", {}, lambda v: tuple(x for x in v))
+
+
+def next_saga_task() -> Acquisition:
+    """Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
+    previous task must have been released.
+    
+    The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
+    error: release it and request the next task, which fails if the run cannot continue."""
+    return Acquisition("NextSagaTask", {})
+
+
+def get_saga_run_status() -> Request[records.SagaStatus]:
+    """Returns the status of a run's saga, without contacting the store."""
+    return Request("GetSagaRunStatus", {}, lambda v: _saga_status(v))
+
+
+def describe_saga_task() -> Request[records.SagaContext]:
+    """Describes a task, without contacting the store."""
+    return Request("DescribeSagaTask", {}, lambda v: _saga_context(v))
+
+
+def complete_saga_task(*, result: bytes | None = None) -> Request[None]:
+    """Reports that a task succeeded. It is ignored if the task's lease was lost."""
+    return Request("CompleteSagaTask", {"result": result}, lambda v: v)
+
+
+def fail_saga_task(*, error: str, permanent: bool | None = None) -> Request[None]:
+    """Reports that a task failed. It is ignored if the task's lease was lost."""
+    return Request("FailSagaTask", {"error": error, "permanent": permanent}, lambda v: v)
 
 
 def open_tracer() -> Spec:
@@ -516,6 +757,18 @@ def set_outage(*, outage: bool) -> Request[None]:
     return Request("SetOutage", {"outage": outage}, lambda v: v)
 
 
+def _advice(v: Any) -> records.Advice:
+    return records.Advice(_advice_item(v["store"]), _advice_item(v["lock_type"]), _advice_item(v["ttl"]), tuple(_advice_item(x) for x in v["deployment"]), tuple(_advice_item(x) for x in v["monitoring"]), tuple(_advice_item(x) for x in v["security"]), tuple(_advice_conflict(x) for x in v["conflicts"]), v["config"], v["text"])
+
+
+def _advice_conflict(v: Any) -> records.AdviceConflict:
+    return records.AdviceConflict(tuple(x for x in v["requirements"]), v["explanation"])
+
+
+def _advice_item(v: Any) -> records.AdviceItem:
+    return records.AdviceItem(v["choice"], v["reason"])
+
+
 def _audit_action(v: Any) -> records.AuditAction:
     return records.AuditAction(v)
 
@@ -526,6 +779,10 @@ def _audit_event(v: Any) -> records.AuditEvent:
 
 def _audit_outcome(v: Any) -> records.AuditOutcome:
     return records.AuditOutcome(v)
+
+
+def _cache_entry(v: Any) -> records.CacheEntry:
+    return records.CacheEntry(None if v["value"] is None else bytes(v["value"]), v["stale"])
 
 
 def _client_info(v: Any) -> records.ClientInfo:
@@ -566,6 +823,14 @@ def _finished_span(v: Any) -> records.FinishedSpan:
 
 def _holder_info(v: Any) -> records.HolderInfo:
     return records.HolderInfo(_lock_mode(v["mode"]), v["permits"], v["fencing_token"], v["remaining_ttl"], v["store_ttl"], _client_info(v["client"]))
+
+
+def _job_run(v: Any) -> records.JobRun:
+    return records.JobRun(v["scheduled_at"], v["started_at"], v["finished_at"], _job_status(v["status"]), v["error"], v["fencing_token"], _client_info(v["client"]))
+
+
+def _job_status(v: Any) -> records.JobStatus:
+    return records.JobStatus(v)
 
 
 def _leader(v: Any) -> records.Leader:
@@ -624,6 +889,10 @@ def _metric_series(v: Any) -> records.MetricSeries:
     return records.MetricSeries(tuple(x for x in v["label_names"]), tuple(x for x in v["label_values"]), v["value"], tuple(x for x in v["buckets"]))
 
 
+def _rate_decision(v: Any) -> records.RateDecision:
+    return records.RateDecision(v["allowed"], v["remaining"], v["retry_after"])
+
+
 def _release_request(v: Any) -> records.ReleaseRequest:
     return records.ReleaseRequest(_client_info(v["requester"]), v["reason"], v["grace_period"])
 
@@ -638,6 +907,34 @@ def _request_release_result(v: Any) -> records.RequestReleaseResult:
 
 def _request_release_status(v: Any) -> records.RequestReleaseStatus:
     return records.RequestReleaseStatus(v)
+
+
+def _saga_context(v: Any) -> records.SagaContext:
+    return records.SagaContext(v["saga_id"], v["step"], v["is_compensation"], v["attempt"], v["idempotency_key"], v["action_key"], v["fencing_token"], bytes(v["input"]), tuple(_saga_step_result(x) for x in v["results"]), tuple(_saga_lock(x) for x in v["locks"]))
+
+
+def _saga_lock(v: Any) -> records.SagaLock:
+    return records.SagaLock(v["name"], v["fencing_token"])
+
+
+def _saga_state(v: Any) -> records.SagaState:
+    return records.SagaState(v)
+
+
+def _saga_status(v: Any) -> records.SagaStatus:
+    return records.SagaStatus(v["id"], _saga_state(v["state"]), v["step"], v["attempts"], bytes(v["input"]), tuple(_saga_step_result(x) for x in v["results"]), v["failed_step"], v["cause"], v["last_error"])
+
+
+def _saga_step_result(v: Any) -> records.SagaStepResult:
+    return records.SagaStepResult(v["step"], bytes(v["value"]))
+
+
+def _service_instance(v: Any) -> records.ServiceInstance:
+    return records.ServiceInstance(v["id"], tuple(_service_metadata_entry(x) for x in v["metadata"]), v["fencing_token"], _client_info(v["client"]))
+
+
+def _service_metadata_entry(v: Any) -> records.ServiceMetadataEntry:
+    return records.ServiceMetadataEntry(v["key"], v["value"])
 
 
 def _stats(v: Any) -> records.Stats:

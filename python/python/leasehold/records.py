@@ -11,6 +11,50 @@ if TYPE_CHECKING:
     from leasehold.errors import LockError
 
 
+@dataclass(frozen=True, slots=True)
+class Advice:
+    """A recommended store and its settings."""
+
+    #: The store: `sqlite`, `postgres`, `redis` or `etcd`.
+    store: AdviceItem
+    #: The lock type: `exclusive`, `rwlock` or `semaphore`.
+    lock_type: AdviceItem
+    #: The ttl, such as `30s`.
+    ttl: AdviceItem
+    #: The servers to run, and their settings.
+    deployment: tuple[AdviceItem, ...]
+    #: What to monitor.
+    monitoring: tuple[AdviceItem, ...]
+    #: How to secure the store.
+    security: tuple[AdviceItem, ...]
+    #: The requirements that cannot be met together.
+    conflicts: tuple[AdviceConflict, ...]
+    #: A manager configuration in TOML. Its host names and paths are placeholders.
+    config: str
+    #: All of the advice, as `leasehold advise` prints it.
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class AdviceConflict:
+    """Requirements that contradict each other."""
+
+    #: The names of the requirements, such as `failure_tolerance`.
+    requirements: tuple[str, ...]
+    #: Why they conflict, and what the advice does about it.
+    explanation: str
+
+
+@dataclass(frozen=True, slots=True)
+class AdviceItem:
+    """One recommendation."""
+
+    #: What to use or do.
+    choice: str
+    #: Why.
+    reason: str
+
+
 class AuditAction(StrEnum):
     """An administrative action on another holder's lease."""
 
@@ -63,6 +107,16 @@ class AuditOutcome(StrEnum):
     STILL_HELD = "still_held"
     #: The action failed, and may or may not have taken effect.
     FAILED = "failed"
+
+
+@dataclass(frozen=True, slots=True)
+class CacheEntry:
+    """What a cache holds for a key."""
+
+    #: The value, unless the source has none.
+    value: bytes | None
+    #: Whether the entry is older than its ttl, and is served until it has been refreshed.
+    stale: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +253,41 @@ class HolderInfo:
     store_ttl: float
     #: The holder's process.
     client: ClientInfo
+
+
+@dataclass(frozen=True, slots=True)
+class JobRun:
+    """A run of a scheduled job. Times are by the clock of the process that ran it."""
+
+    #: The time of the tick.
+    scheduled_at: float
+    #: When the run started.
+    started_at: float
+    #: When the run ended, if that is known.
+    finished_at: float | None
+    #: Whether the run is in progress, or how it ended.
+    status: JobStatus
+    #: The first 1,024 bytes of a failed run's error.
+    error: str | None
+    #: The fencing token of the run's lease.
+    fencing_token: int
+    #: The process that ran it.
+    client: ClientInfo
+
+
+class JobStatus(StrEnum):
+    """The state of a run of a scheduled job."""
+
+    #: The run holds the job's lock.
+    RUNNING = "running"
+    #: The job's function returned.
+    SUCCEEDED = "succeeded"
+    #: The job's function failed.
+    FAILED = "failed"
+    #: The run reached the maximum run time.
+    TIMED_OUT = "timed_out"
+    #: The run's lease ended without an outcome, for example because its process crashed.
+    ABANDONED = "abandoned"
 
 
 @dataclass(frozen=True, slots=True)
@@ -430,6 +519,19 @@ class MetricSeries:
 
 
 @dataclass(frozen=True, slots=True)
+class RateDecision:
+    """A rate limiter's response to a request for permits."""
+
+    #: Whether the permits were taken. A denied request takes none.
+    allowed: bool
+    #: How many permits are available after this request.
+    remaining: int
+    #: How long until the same request is allowed, unless others take permits first. Zero if it was
+    #: allowed.
+    retry_after: float
+
+
+@dataclass(frozen=True, slots=True)
 class ReleaseRequest:
     """A request to release a lease, as its holder receives it."""
 
@@ -479,6 +581,117 @@ class RequestReleaseStatus(StrEnum):
     STILL_HELD = "still_held"
     #: The holder did not release the lock in time, so a manager's `revoke` force-released it.
     FORCE_RELEASED = "force_released"
+
+
+@dataclass(frozen=True, slots=True)
+class SagaContext:
+    """One attempt of a step's action or compensation."""
+
+    #: The id with which the saga was started.
+    saga_id: str
+    #: The step's name.
+    step: str
+    #: Whether this is an attempt of the compensation instead of the action.
+    is_compensation: bool
+    #: The number of this attempt, from 1.
+    attempt: int
+    #: The same for all attempts of this action or compensation, and different for every other.
+    idempotency_key: str
+    #: The idempotency key of the step's action, with which a compensation can find its effects.
+    action_key: str
+    #: Greater than the tokens of all earlier attempts in this saga, unless the store issues none.
+    fencing_token: int | None
+    #: The saga's input.
+    input: bytes
+    #: The results of the actions that succeeded, in order. The step that failed has none, but is
+    #: compensated too.
+    results: tuple[SagaStepResult, ...]
+    #: The locks that are held for this step and the earlier ones.
+    locks: tuple[SagaLock, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class SagaLock:
+    """A lock that a saga holds."""
+
+    #: The lock's name.
+    name: str
+    #: The fencing token of its lease, unless the store issues none.
+    fencing_token: int | None
+
+
+class SagaState(StrEnum):
+    """The state of a saga."""
+
+    #: Actions remain to be run.
+    RUNNING = "running"
+    #: An action has failed, and compensations remain to be run.
+    COMPENSATING = "compensating"
+    #: Every action has succeeded.
+    COMPLETED = "completed"
+    #: An action has failed, and every step that had started was compensated.
+    COMPENSATED = "compensated"
+    #: A compensation has failed. The saga stays in this state until it is retried.
+    FAILED = "failed"
+
+
+@dataclass(frozen=True, slots=True)
+class SagaStatus:
+    """A snapshot of one saga."""
+
+    #: The id with which it was started.
+    id: str
+    #: Its state.
+    state: SagaState
+    #: The step that is due, or whose compensation failed. Absent if it is completed or compensated.
+    step: str | None
+    #: The number of attempts of that action or compensation so far.
+    attempts: int
+    #: The input with which it was started.
+    input: bytes
+    #: The results of the actions that succeeded, in order.
+    results: tuple[SagaStepResult, ...]
+    #: The step whose action failed, which caused the compensation.
+    failed_step: str | None
+    #: The error of that action's last attempt.
+    cause: str | None
+    #: The error of the last failed attempt of `step`.
+    last_error: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class SagaStepResult:
+    """The result of a step whose action succeeded."""
+
+    #: The step's name.
+    step: str
+    #: What its action returned.
+    value: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceInstance:
+    """A live instance of a service."""
+
+    #: The id, which is unique among the service's live instances.
+    id: str
+    #: The metadata that it published last, sorted by key.
+    metadata: tuple[ServiceMetadataEntry, ...]
+    #: The fencing token of its lease, which is greater than that of every earlier instance with
+    #: this id.
+    fencing_token: int
+    #: The instance's process.
+    client: ClientInfo
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceMetadataEntry:
+    """One entry of an instance's metadata."""
+
+    #: The key.
+    key: str
+    #: The value.
+    value: str
 
 
 @dataclass(frozen=True, slots=True)

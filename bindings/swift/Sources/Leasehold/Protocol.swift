@@ -101,6 +101,49 @@ struct RetrySpec: Argument {
     var json: String { object(["breaker_threshold": breakerThreshold?.json, "initial_delay": initialDelay?.json, "max_delay": maxDelay?.json, "probe_interval": probeInterval?.json]) }
 }
 
+/// A retry policy. By default, an action has 3 attempts and a compensation 10, with delays that
+/// double from 100 ms to 10 s.
+struct SagaRetrySpec: Argument {
+    var initialDelay: String?
+    var maxAttempts: Int?
+    var maxDelay: String?
+
+    var json: String { object(["initial_delay": initialDelay?.json, "max_attempts": maxAttempts?.json, "max_delay": maxDelay?.json]) }
+}
+
+/// The locks that one step requires.
+struct SagaStepLocks: Argument {
+    var step: String
+    var names: [String]
+
+    var json: String { object(["step": step.json, "names": names.json]) }
+}
+
+/// One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input.
+struct SagaStepSpec: Argument {
+    var name: String
+    /// Whether the user supplied a compensation.
+    var hasCompensation: Bool
+    var compensationRetry: SagaRetrySpec?
+    /// How long an attempt waits for its locks. Default 60 s.
+    var lockWait: String?
+    /// Releases the step's locks after its action, instead of at the end of the saga.
+    var releaseEarly: Bool?
+    var retry: SagaRetrySpec?
+    /// The time limit of one attempt. Default 60 s.
+    var timeout: String?
+
+    var json: String { object(["name": name.json, "has_compensation": hasCompensation.json, "compensation_retry": compensationRetry?.json, "lock_wait": lockWait?.json, "release_early": releaseEarly?.json, "retry": retry?.json, "timeout": timeout?.json]) }
+}
+
+/// One entry of the metadata to publish. Of entries with the same key, the last one counts.
+struct ServiceMetadataInput: Argument {
+    var key: String
+    var value: String
+
+    var json: String { object(["key": key.json, "value": value.json]) }
+}
+
 /// Encodes the messages to the native library.
 enum Messages {
     /// Creates an empty history.
@@ -124,10 +167,75 @@ enum Messages {
         Acquisition(name: "AcquireAdaptive", json: object(["lock": lock.json]))
     }
 
+    /// Recommends a store and its settings. It needs no client, and does no I/O.
+    static func advise(compliance: [String], concurrency: Int? = nil, consistency: String? = nil, cost: String? = nil, criticality: String? = nil, failureTolerance: String? = nil, geography: String? = nil, holders: Int? = nil, latency: String? = nil, readMostly: Bool? = nil) -> Request<Advice> {
+        Request(name: "Advise", json: object(["compliance": compliance.json, "concurrency": concurrency?.json, "consistency": consistency?.json, "cost": cost?.json, "criticality": criticality?.json, "failure_tolerance": failureTolerance?.json, "geography": geography?.json, "holders": holders?.json, "latency": latency?.json, "read_mostly": readMostly?.json]))
+    }
+
     /// The audit events of a client or manager that was opened with `audit_events`. It never ends. While
     /// events are buffered, `ready` finishes immediately.
     static func auditEvents() -> Topic<AuditEvent> {
         Topic(name: "AuditEvents", json: object([:]))
+    }
+
+    /// Opens a cache on a client. Keep the handle, because it owns the local tier.
+    static func cacheOpen(name: String, ttl: String, absentTTL: String? = nil, leaseTTL: String? = nil, loadTimeout: String? = nil, localCapacity: Int? = nil, localTTL: String? = nil, staleWhileRevalidate: String? = nil, wait: String? = nil) -> Spec {
+        Spec(name: "CacheOpen", json: object(["name": name.json, "ttl": ttl.json, "absent_ttl": absentTTL?.json, "lease_ttl": leaseTTL?.json, "load_timeout": loadTimeout?.json, "local_capacity": localCapacity?.json, "local_ttl": localTTL?.json, "stale_while_revalidate": staleWhileRevalidate?.json, "wait": wait?.json]))
+    }
+
+    /// Returns a key's entry, or nothing on a miss. It does not wait for a loader.
+    static func cacheGet(key: String) -> Request<CacheEntry?> {
+        Request(name: "CacheGet", json: object(["key": key.json]))
+    }
+
+    /// Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it.
+    static func cacheSet(key: String, value: Data? = nil) -> Request<Empty> {
+        Request(name: "CacheSet", json: object(["key": key.json, "value": value?.json]))
+    }
+
+    /// Removes a key's value. The result of a load in progress is not cached.
+    static func cacheInvalidate(key: String) -> Request<Empty> {
+        Request(name: "CacheInvalidate", json: object(["key": key.json]))
+    }
+
+    /// Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
+    /// start again with `CacheGet`.
+    static func cacheBeginLoad(key: String) -> Acquisition {
+        Acquisition(name: "CacheBeginLoad", json: object(["key": key.json]))
+    }
+
+    /// Takes the right to reload a stale key, or returns no lease. It does not wait for the lock or
+    /// report store errors, and contacts the store at most once per second for each key.
+    static func cacheBeginRefresh(key: String) -> Acquisition {
+        Acquisition(name: "CacheBeginRefresh", json: object(["key": key.json]))
+    }
+
+    /// Waits for the right to update a key's source, and removes the cached value. It always returns a
+    /// lease. Release the lease even if it was lost, because that invalidates the key if necessary.
+    static func cacheBeginWrite(key: String) -> Acquisition {
+        Acquisition(name: "CacheBeginWrite", json: object(["key": key.json]))
+    }
+
+    /// Caches the value that was produced under a lease, or its absence. Returns false if the key was
+    /// invalidated, written or taken over meanwhile. The caller returns its own value in either case.
+    static func cacheStore(value: Data? = nil) -> Request<Bool> {
+        Request(name: "CacheStore", json: object(["value": value?.json]))
+    }
+
+    /// Reports that no value was produced under a lease. The error of a refresh is logged.
+    static func cacheFail(error: String) -> Request<Empty> {
+        Request(name: "CacheFail", json: object(["error": error.json]))
+    }
+
+    /// Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing.
+    static func openBatcher(flushInterval: String? = nil, size: Int? = nil) -> Spec {
+        Spec(name: "OpenBatcher", json: object(["flush_interval": flushInterval?.json, "size": size?.json]))
+    }
+
+    /// Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
+    /// queue. A lock that has an owner or is not fair is acquired without batching.
+    static func batcherAcquire(lock: LockSpec, tryOnly: Bool? = nil) -> Acquisition {
+        Acquisition(name: "BatcherAcquire", json: object(["lock": lock.json, "try_only": tryOnly?.json]))
     }
 
     /// Creates a client.
@@ -301,6 +409,38 @@ enum Messages {
         Request(name: "ForceRelease", json: object(["name": name.json, "reason": reason.json, "foreign": foreign.json, "fencing_token": fencingToken?.json]))
     }
 
+    /// Opens a scheduled job on a client, and validates all options. Give either `cron` or `every`.
+    static func openJob(name: String, cron: String? = nil, every: String? = nil, grace: String? = nil, maxRunTime: String? = nil, missed: String? = nil, timezone: String? = nil, ttl: String? = nil) -> Spec {
+        Spec(name: "OpenJob", json: object(["name": name.json, "cron": cron?.json, "every": every?.json, "grace": grace?.json, "max_run_time": maxRunTime?.json, "missed": missed?.json, "timezone": timezone?.json, "ttl": ttl?.json]))
+    }
+
+    /// Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
+    /// once the client is closed. An error is permanent.
+    static func jobNextTick() -> Acquisition {
+        Acquisition(name: "JobNextTick", json: object([:]))
+    }
+
+    /// Claims a job's most recent tick. Returns no lease if it has been claimed or a run is in progress.
+    static func jobTryTick() -> Acquisition {
+        Acquisition(name: "JobTryTick", json: object([:]))
+    }
+
+    /// Returns the scheduled time of a tick, through its lease. It does not contact the store.
+    static func jobDescribeTick() -> Request<Date> {
+        Request(name: "JobDescribeTick", json: object([:]))
+    }
+
+    /// Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
+    /// lease does not make it fail. A tick that is released without a report is abandoned.
+    static func jobReport(error: String? = nil) -> Request<Empty> {
+        Request(name: "JobReport", json: object(["error": error?.json]))
+    }
+
+    /// Returns the most recent run of a job, if it has run, through a client or a job.
+    static func jobLastRun(name: String) -> Request<JobRun?> {
+        Request(name: "JobLastRun", json: object(["name": name.json]))
+    }
+
     /// Describes a single lease.
     static func describeLease() -> Request<LeaseDetails> {
         Request(name: "DescribeLease", json: object([:]))
@@ -442,6 +582,48 @@ enum Messages {
         Request(name: "EachResults", json: object([:]))
     }
 
+    /// Opens a rate limiter on a client. It admits `limit` permits per `window`.
+    static func openRateLimiter(name: String, limit: Int, window: String, algorithm: String? = nil, burst: Int? = nil) -> Spec {
+        Spec(name: "OpenRateLimiter", json: object(["name": name.json, "limit": limit.json, "window": window.json, "algorithm": algorithm?.json, "burst": burst?.json]))
+    }
+
+    /// Takes `weight` permits if they are all available, without waiting for them.
+    static func rateLimiterTryAcquire(weight: Int) -> Request<RateDecision> {
+        Request(name: "RateLimiterTryAcquire", json: object(["weight": weight.json]))
+    }
+
+    /// Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
+    /// available within `wait`. Without `wait`, it waits forever.
+    static func rateLimiterAcquire(weight: Int, wait: String? = nil) -> Request<RateDecision> {
+        Request(name: "RateLimiterAcquire", json: object(["weight": weight.json, "wait": wait?.json]))
+    }
+
+    /// Registers an instance of a service, and always returns a lease. Releasing it deregisters.
+    static func serviceRegister(name: String, metadata: [ServiceMetadataInput], id: String? = nil, ttl: String? = nil, wait: String? = nil) -> Acquisition {
+        Acquisition(name: "ServiceRegister", json: object(["name": name.json, "metadata": metadata.json, "id": id?.json, "ttl": ttl?.json, "wait": wait?.json]))
+    }
+
+    /// Returns the id of the instance that a lease registers, without contacting the store.
+    static func serviceInstanceId() -> Request<String> {
+        Request(name: "ServiceInstanceId", json: object([:]))
+    }
+
+    /// Replaces all metadata of the instance that a lease registers.
+    static func serviceSetMetadata(metadata: [ServiceMetadataInput]) -> Request<Empty> {
+        Request(name: "ServiceSetMetadata", json: object(["metadata": metadata.json]))
+    }
+
+    /// Returns a service's live instances, sorted by id.
+    static func serviceList(name: String) -> Request<[ServiceInstance]> {
+        Request(name: "ServiceList", json: object(["name": name.json]))
+    }
+
+    /// A service's live instances, sorted by id, and then the whole list again after each change. It
+    /// never ends.
+    static func serviceChanges(name: String) -> Topic<[ServiceInstance]> {
+        Topic(name: "ServiceChanges", json: object(["name": name.json]))
+    }
+
     /// Asks a lock's holders to release it and waits for them, through a client or a manager.
     static func requestRelease(request: ReleaseRequestSpec) -> Request<RequestReleaseResult> {
         Request(name: "RequestRelease", json: object(["request": request.json]))
@@ -456,6 +638,73 @@ enum Messages {
     /// a lease's listeners should share one.
     static func releaseRequests() -> Topic<ReleaseRequest> {
         Topic(name: "ReleaseRequests", json: object([:]))
+    }
+
+    /// Opens the definition of a saga on a client. Inspecting sagas requires no steps.
+    static func openSaga(name: String, steps: [SagaStepSpec], retention: String? = nil, ttl: String? = nil) -> Spec {
+        Spec(name: "OpenSaga", json: object(["name": name.json, "steps": steps.json, "retention": retention?.json, "ttl": ttl?.json]))
+    }
+
+    /// Starts a saga through its definition, and always returns the lease of its run. If the id exists,
+    /// it waits until no other process runs that saga, and continues it.
+    static func startSaga(id: String, input: Data, locks: [SagaStepLocks]) -> Acquisition {
+        Acquisition(name: "StartSaga", json: object(["id": id.json, "input": input.json, "locks": locks.json]))
+    }
+
+    /// Takes over a saga through its definition. Returns the lease of its run, or no lease if another
+    /// process runs it.
+    static func resumeSaga(id: String) -> Acquisition {
+        Acquisition(name: "ResumeSaga", json: object(["id": id.json]))
+    }
+
+    /// Continues a failed saga through its definition, and always returns the lease of its run.
+    static func retrySaga(id: String) -> Acquisition {
+        Acquisition(name: "RetrySaga", json: object(["id": id.json]))
+    }
+
+    /// Returns the status of a saga of a definition, if it exists.
+    static func getSagaStatus(id: String) -> Request<SagaStatus?> {
+        Request(name: "GetSagaStatus", json: object(["id": id.json]))
+    }
+
+    /// Returns all sagas of a definition, sorted by id.
+    static func listSagas() -> Request<[SagaStatus]> {
+        Request(name: "ListSagas", json: object([:]))
+    }
+
+    /// Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
+    /// and drive each run that it returns.
+    static func listUnfinishedSagas() -> Request<[String]> {
+        Request(name: "ListUnfinishedSagas", json: object([:]))
+    }
+
+    /// Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
+    /// previous task must have been released.
+    /// 
+    /// The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
+    /// error: release it and request the next task, which fails if the run cannot continue.
+    static func nextSagaTask() -> Acquisition {
+        Acquisition(name: "NextSagaTask", json: object([:]))
+    }
+
+    /// Returns the status of a run's saga, without contacting the store.
+    static func getSagaRunStatus() -> Request<SagaStatus> {
+        Request(name: "GetSagaRunStatus", json: object([:]))
+    }
+
+    /// Describes a task, without contacting the store.
+    static func describeSagaTask() -> Request<SagaContext> {
+        Request(name: "DescribeSagaTask", json: object([:]))
+    }
+
+    /// Reports that a task succeeded. It is ignored if the task's lease was lost.
+    static func completeSagaTask(result: Data? = nil) -> Request<Empty> {
+        Request(name: "CompleteSagaTask", json: object(["result": result?.json]))
+    }
+
+    /// Reports that a task failed. It is ignored if the task's lease was lost.
+    static func failSagaTask(error: String, permanent: Bool? = nil) -> Request<Empty> {
+        Request(name: "FailSagaTask", json: object(["error": error.json, "permanent": permanent?.json]))
     }
 
     /// Creates a tracer.
@@ -499,6 +748,37 @@ enum Messages {
     }
 }
 
+extension Advice: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        store = try fields.decode("store")
+        lockType = try fields.decode("lock_type")
+        ttl = try fields.decode("ttl")
+        deployment = try fields.decode("deployment")
+        monitoring = try fields.decode("monitoring")
+        security = try fields.decode("security")
+        conflicts = try fields.decode("conflicts")
+        config = try fields.decode("config")
+        text = try fields.decode("text")
+    }
+}
+
+extension AdviceConflict: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        requirements = try fields.decode("requirements")
+        explanation = try fields.decode("explanation")
+    }
+}
+
+extension AdviceItem: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        choice = try fields.decode("choice")
+        reason = try fields.decode("reason")
+    }
+}
+
 extension AuditAction: Response {}
 
 extension AuditEvent: Response {
@@ -518,6 +798,14 @@ extension AuditEvent: Response {
 }
 
 extension AuditOutcome: Response {}
+
+extension CacheEntry: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        value = try fields.decode("value")
+        stale = try fields.decode("stale")
+    }
+}
 
 extension ClientInfo: Response {
     init(response: any Decoder) throws {
@@ -623,6 +911,21 @@ extension HolderInfo: Response {
         client = try fields.decode("client")
     }
 }
+
+extension JobRun: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        scheduledAt = try fields.decode("scheduled_at")
+        startedAt = try fields.decode("started_at")
+        finishedAt = try fields.decode("finished_at")
+        status = try fields.decode("status")
+        error = try fields.decode("error")
+        fencingToken = try fields.decode("fencing_token")
+        client = try fields.decode("client")
+    }
+}
+
+extension JobStatus: Response {}
 
 extension Leader: Response {
     init(response: any Decoder) throws {
@@ -737,6 +1040,15 @@ extension MetricSeries: Response {
     }
 }
 
+extension RateDecision: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        allowed = try fields.decode("allowed")
+        remaining = try fields.decode("remaining")
+        retryAfter = try fields.decode("retry_after")
+    }
+}
+
 extension ReleaseRequest: Response {
     init(response: any Decoder) throws {
         let fields = try Fields(response)
@@ -759,6 +1071,73 @@ extension RequestReleaseResult: Response {
 }
 
 extension RequestReleaseStatus: Response {}
+
+extension SagaContext: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        sagaId = try fields.decode("saga_id")
+        step = try fields.decode("step")
+        isCompensation = try fields.decode("is_compensation")
+        attempt = try fields.decode("attempt")
+        idempotencyKey = try fields.decode("idempotency_key")
+        actionKey = try fields.decode("action_key")
+        fencingToken = try fields.decode("fencing_token")
+        input = try fields.decode("input")
+        results = try fields.decode("results")
+        locks = try fields.decode("locks")
+    }
+}
+
+extension SagaLock: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        name = try fields.decode("name")
+        fencingToken = try fields.decode("fencing_token")
+    }
+}
+
+extension SagaState: Response {}
+
+extension SagaStatus: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        id = try fields.decode("id")
+        state = try fields.decode("state")
+        step = try fields.decode("step")
+        attempts = try fields.decode("attempts")
+        input = try fields.decode("input")
+        results = try fields.decode("results")
+        failedStep = try fields.decode("failed_step")
+        cause = try fields.decode("cause")
+        lastError = try fields.decode("last_error")
+    }
+}
+
+extension SagaStepResult: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        step = try fields.decode("step")
+        value = try fields.decode("value")
+    }
+}
+
+extension ServiceInstance: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        id = try fields.decode("id")
+        metadata = try fields.decode("metadata")
+        fencingToken = try fields.decode("fencing_token")
+        client = try fields.decode("client")
+    }
+}
+
+extension ServiceMetadataEntry: Response {
+    init(response: any Decoder) throws {
+        let fields = try Fields(response)
+        key = try fields.decode("key")
+        value = try fields.decode("value")
+    }
+}
 
 extension Stats: Response {
     init(response: any Decoder) throws {

@@ -2,6 +2,44 @@
 
 import Foundation
 
+/// A recommended store and its settings.
+public struct Advice: Sendable, Hashable {
+    /// The store: `sqlite`, `postgres`, `redis` or `etcd`.
+    public let store: AdviceItem
+    /// The lock type: `exclusive`, `rwlock` or `semaphore`.
+    public let lockType: AdviceItem
+    /// The ttl, such as `30s`.
+    public let ttl: AdviceItem
+    /// The servers to run, and their settings.
+    public let deployment: [AdviceItem]
+    /// What to monitor.
+    public let monitoring: [AdviceItem]
+    /// How to secure the store.
+    public let security: [AdviceItem]
+    /// The requirements that cannot be met together.
+    public let conflicts: [AdviceConflict]
+    /// A manager configuration in TOML. Its host names and paths are placeholders.
+    public let config: String
+    /// All of the advice, as `leasehold advise` prints it.
+    public let text: String
+}
+
+/// Requirements that contradict each other.
+public struct AdviceConflict: Sendable, Hashable {
+    /// The names of the requirements, such as `failure_tolerance`.
+    public let requirements: [String]
+    /// Why they conflict, and what the advice does about it.
+    public let explanation: String
+}
+
+/// One recommendation.
+public struct AdviceItem: Sendable, Hashable {
+    /// What to use or do.
+    public let choice: String
+    /// Why.
+    public let reason: String
+}
+
 /// An administrative action on another holder's lease.
 public enum AuditAction: String, Sendable, CaseIterable {
     /// The lease is ended without its holder's cooperation.
@@ -50,6 +88,14 @@ public enum AuditOutcome: String, Sendable, CaseIterable {
     case stillHeld = "still_held"
     /// The action failed, and may or may not have taken effect.
     case failed = "failed"
+}
+
+/// What a cache holds for a key.
+struct CacheEntry: Sendable, Hashable {
+    /// The value, unless the source has none.
+    let value: Data?
+    /// Whether the entry is older than its ttl, and is served until it has been refreshed.
+    let stale: Bool
 }
 
 /// Identifies the process of a holder or waiter, for diagnostics.
@@ -166,6 +212,38 @@ public struct HolderInfo: Sendable, Hashable {
     public let storeTTL: Duration
     /// The holder's process.
     public let client: ClientInfo
+}
+
+/// A run of a scheduled job. Times are by the clock of the process that ran it.
+public struct JobRun: Sendable, Hashable {
+    /// The time of the tick.
+    public let scheduledAt: Date
+    /// When the run started.
+    public let startedAt: Date
+    /// When the run ended, if that is known.
+    public let finishedAt: Date?
+    /// Whether the run is in progress, or how it ended.
+    public let status: JobStatus
+    /// The first 1,024 bytes of a failed run's error.
+    public let error: String?
+    /// The fencing token of the run's lease.
+    public let fencingToken: Int
+    /// The process that ran it.
+    public let client: ClientInfo
+}
+
+/// The state of a run of a scheduled job.
+public enum JobStatus: String, Sendable, CaseIterable {
+    /// The run holds the job's lock.
+    case running = "running"
+    /// The job's function returned.
+    case succeeded = "succeeded"
+    /// The job's function failed.
+    case failed = "failed"
+    /// The run reached the maximum run time.
+    case timedOut = "timed_out"
+    /// The run's lease ended without an outcome, for example because its process crashed.
+    case abandoned = "abandoned"
 }
 
 /// The current leader of an election.
@@ -373,6 +451,17 @@ struct MetricSeries: Sendable, Hashable {
     let buckets: [Int]
 }
 
+/// A rate limiter's response to a request for permits.
+public struct RateDecision: Sendable, Hashable {
+    /// Whether the permits were taken. A denied request takes none.
+    public let allowed: Bool
+    /// How many permits are available after this request.
+    public let remaining: Int
+    /// How long until the same request is allowed, unless others take permits first. Zero if it was
+    /// allowed.
+    public let retryAfter: Duration
+}
+
 /// A request to release a lease, as its holder receives it.
 public struct ReleaseRequest: Sendable, Hashable {
     /// The process that made the request.
@@ -417,6 +506,104 @@ public enum RequestReleaseStatus: String, Sendable, CaseIterable {
     case stillHeld = "still_held"
     /// The holder did not release the lock in time, so a manager's `revoke` force-released it.
     case forceReleased = "force_released"
+}
+
+/// One attempt of a step's action or compensation.
+public struct SagaContext: Sendable, Hashable {
+    /// The id with which the saga was started.
+    public let sagaId: String
+    /// The step's name.
+    public let step: String
+    /// Whether this is an attempt of the compensation instead of the action.
+    public let isCompensation: Bool
+    /// The number of this attempt, from 1.
+    public let attempt: Int
+    /// The same for all attempts of this action or compensation, and different for every other.
+    public let idempotencyKey: String
+    /// The idempotency key of the step's action, with which a compensation can find its effects.
+    public let actionKey: String
+    /// Greater than the tokens of all earlier attempts in this saga, unless the store issues none.
+    public let fencingToken: Int?
+    /// The saga's input.
+    public let input: Data
+    /// The results of the actions that succeeded, in order. The step that failed has none, but is
+    /// compensated too.
+    public let results: [SagaStepResult]
+    /// The locks that are held for this step and the earlier ones.
+    public let locks: [SagaLock]
+}
+
+/// A lock that a saga holds.
+public struct SagaLock: Sendable, Hashable {
+    /// The lock's name.
+    public let name: String
+    /// The fencing token of its lease, unless the store issues none.
+    public let fencingToken: Int?
+}
+
+/// The state of a saga.
+public enum SagaState: String, Sendable, CaseIterable {
+    /// Actions remain to be run.
+    case running = "running"
+    /// An action has failed, and compensations remain to be run.
+    case compensating = "compensating"
+    /// Every action has succeeded.
+    case completed = "completed"
+    /// An action has failed, and every step that had started was compensated.
+    case compensated = "compensated"
+    /// A compensation has failed. The saga stays in this state until it is retried.
+    case failed = "failed"
+}
+
+/// A snapshot of one saga.
+public struct SagaStatus: Sendable, Hashable {
+    /// The id with which it was started.
+    public let id: String
+    /// Its state.
+    public let state: SagaState
+    /// The step that is due, or whose compensation failed. Absent if it is completed or compensated.
+    public let step: String?
+    /// The number of attempts of that action or compensation so far.
+    public let attempts: Int
+    /// The input with which it was started.
+    public let input: Data
+    /// The results of the actions that succeeded, in order.
+    public let results: [SagaStepResult]
+    /// The step whose action failed, which caused the compensation.
+    public let failedStep: String?
+    /// The error of that action's last attempt.
+    public let cause: String?
+    /// The error of the last failed attempt of `step`.
+    public let lastError: String?
+}
+
+/// The result of a step whose action succeeded.
+public struct SagaStepResult: Sendable, Hashable {
+    /// The step's name.
+    public let step: String
+    /// What its action returned.
+    public let value: Data
+}
+
+/// A live instance of a service.
+public struct ServiceInstance: Sendable, Hashable {
+    /// The id, which is unique among the service's live instances.
+    public let id: String
+    /// The metadata that it published last, sorted by key.
+    public let metadata: [ServiceMetadataEntry]
+    /// The fencing token of its lease, which is greater than that of every earlier instance with
+    /// this id.
+    public let fencingToken: Int
+    /// The instance's process.
+    public let client: ClientInfo
+}
+
+/// One entry of an instance's metadata.
+public struct ServiceMetadataEntry: Sendable, Hashable {
+    /// The key.
+    public let key: String
+    /// The value.
+    public let value: String
 }
 
 /// A snapshot of a client's statistics.

@@ -119,6 +119,51 @@ internal data class RetrySpec(
     fun toJson(): JsonElement = fields("breaker_threshold" to breakerThreshold?.let { JsonPrimitive(it) }, "initial_delay" to initialDelay?.let { JsonPrimitive(it) }, "max_delay" to maxDelay?.let { JsonPrimitive(it) }, "probe_interval" to probeInterval?.let { JsonPrimitive(it) })
 }
 
+/**
+ * A retry policy. By default, an action has 3 attempts and a compensation 10, with delays that
+ * double from 100 ms to 10 s.
+ */
+internal data class SagaRetrySpec(
+    val initialDelay: String? = null,
+    val maxAttempts: Int? = null,
+    val maxDelay: String? = null,
+) {
+    fun toJson(): JsonElement = fields("initial_delay" to initialDelay?.let { JsonPrimitive(it) }, "max_attempts" to maxAttempts?.let { JsonPrimitive(it) }, "max_delay" to maxDelay?.let { JsonPrimitive(it) })
+}
+
+/** The locks that one step requires. */
+internal data class SagaStepLocks(
+    val step: String,
+    val names: List<String>,
+) {
+    fun toJson(): JsonElement = fields("step" to JsonPrimitive(step), "names" to JsonArray(names.map { JsonPrimitive(it) }))
+}
+
+/** One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input. */
+internal data class SagaStepSpec(
+    val name: String,
+    /** Whether the user supplied a compensation. */
+    val hasCompensation: Boolean,
+    val compensationRetry: SagaRetrySpec? = null,
+    /** How long an attempt waits for its locks. Default 60 s. */
+    val lockWait: String? = null,
+    /** Releases the step's locks after its action, instead of at the end of the saga. */
+    val releaseEarly: Boolean? = null,
+    val retry: SagaRetrySpec? = null,
+    /** The time limit of one attempt. Default 60 s. */
+    val timeout: String? = null,
+) {
+    fun toJson(): JsonElement = fields("name" to JsonPrimitive(name), "has_compensation" to JsonPrimitive(hasCompensation), "compensation_retry" to compensationRetry?.let { it.toJson() }, "lock_wait" to lockWait?.let { JsonPrimitive(it) }, "release_early" to releaseEarly?.let { JsonPrimitive(it) }, "retry" to retry?.let { it.toJson() }, "timeout" to timeout?.let { JsonPrimitive(it) })
+}
+
+/** One entry of the metadata to publish. Of entries with the same key, the last one counts. */
+internal data class ServiceMetadataInput(
+    val key: String,
+    val value: String,
+) {
+    fun toJson(): JsonElement = fields("key" to JsonPrimitive(key), "value" to JsonPrimitive(value))
+}
+
 /** Encodes the messages to the native library. */
 internal object Protocol {
     /** Creates an empty history. */
@@ -140,12 +185,75 @@ internal object Protocol {
     fun acquireAdaptive(lock: LockSpec): Acquisition =
         Acquisition("AcquireAdaptive", fields("lock" to lock.toJson()).toString())
 
+    /** Recommends a store and its settings. It needs no client, and does no I/O. */
+    fun advise(compliance: List<String>, concurrency: Int? = null, consistency: String? = null, cost: String? = null, criticality: String? = null, failureTolerance: String? = null, geography: String? = null, holders: Int? = null, latency: String? = null, readMostly: Boolean? = null): Request<Advice> =
+        Request("Advise", fields("compliance" to JsonArray(compliance.map { JsonPrimitive(it) }), "concurrency" to concurrency?.let { JsonPrimitive(it) }, "consistency" to consistency?.let { JsonPrimitive(it) }, "cost" to cost?.let { JsonPrimitive(it) }, "criticality" to criticality?.let { JsonPrimitive(it) }, "failure_tolerance" to failureTolerance?.let { JsonPrimitive(it) }, "geography" to geography?.let { JsonPrimitive(it) }, "holders" to holders?.let { JsonPrimitive(it) }, "latency" to latency?.let { JsonPrimitive(it) }, "read_mostly" to readMostly?.let { JsonPrimitive(it) }).toString()) { v -> toAdvice(v) }
+
     /**
      * The audit events of a client or manager that was opened with `audit_events`. It never ends. While
      * events are buffered, `ready` finishes immediately.
      */
     fun auditEvents(): Topic<AuditEvent> =
         Topic("AuditEvents", fields().toString()) { v -> toAuditEvent(v) }
+
+    /** Opens a cache on a client. Keep the handle, because it owns the local tier. */
+    fun cacheOpen(name: String, ttl: String, absentTtl: String? = null, leaseTtl: String? = null, loadTimeout: String? = null, localCapacity: Int? = null, localTtl: String? = null, staleWhileRevalidate: String? = null, wait: String? = null): Spec =
+        Spec("CacheOpen", fields("name" to JsonPrimitive(name), "ttl" to JsonPrimitive(ttl), "absent_ttl" to absentTtl?.let { JsonPrimitive(it) }, "lease_ttl" to leaseTtl?.let { JsonPrimitive(it) }, "load_timeout" to loadTimeout?.let { JsonPrimitive(it) }, "local_capacity" to localCapacity?.let { JsonPrimitive(it) }, "local_ttl" to localTtl?.let { JsonPrimitive(it) }, "stale_while_revalidate" to staleWhileRevalidate?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
+
+    /** Returns a key's entry, or nothing on a miss. It does not wait for a loader. */
+    fun cacheGet(key: String): Request<CacheEntry?> =
+        Request("CacheGet", fields("key" to JsonPrimitive(key)).toString()) { v -> if (v is JsonNull) null else toCacheEntry(v) }
+
+    /** Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it. */
+    fun cacheSet(key: String, value: ByteArray? = null): Request<Unit> =
+        Request("CacheSet", fields("key" to JsonPrimitive(key), "value" to value?.let { JsonArray(it.map { JsonPrimitive(it.toInt() and 0xFF) }) }).toString()) {}
+
+    /** Removes a key's value. The result of a load in progress is not cached. */
+    fun cacheInvalidate(key: String): Request<Unit> =
+        Request("CacheInvalidate", fields("key" to JsonPrimitive(key)).toString()) {}
+
+    /**
+     * Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
+     * start again with `CacheGet`.
+     */
+    fun cacheBeginLoad(key: String): Acquisition =
+        Acquisition("CacheBeginLoad", fields("key" to JsonPrimitive(key)).toString())
+
+    /**
+     * Takes the right to reload a stale key, or returns no lease. It does not wait for the lock or
+     * report store errors, and contacts the store at most once per second for each key.
+     */
+    fun cacheBeginRefresh(key: String): Acquisition =
+        Acquisition("CacheBeginRefresh", fields("key" to JsonPrimitive(key)).toString())
+
+    /**
+     * Waits for the right to update a key's source, and removes the cached value. It always returns a
+     * lease. Release the lease even if it was lost, because that invalidates the key if necessary.
+     */
+    fun cacheBeginWrite(key: String): Acquisition =
+        Acquisition("CacheBeginWrite", fields("key" to JsonPrimitive(key)).toString())
+
+    /**
+     * Caches the value that was produced under a lease, or its absence. Returns false if the key was
+     * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
+     */
+    fun cacheStore(value: ByteArray? = null): Request<Boolean> =
+        Request("CacheStore", fields("value" to value?.let { JsonArray(it.map { JsonPrimitive(it.toInt() and 0xFF) }) }).toString()) { v -> v.jsonPrimitive.boolean }
+
+    /** Reports that no value was produced under a lease. The error of a refresh is logged. */
+    fun cacheFail(error: String): Request<Unit> =
+        Request("CacheFail", fields("error" to JsonPrimitive(error)).toString()) {}
+
+    /** Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing. */
+    fun openBatcher(flushInterval: String? = null, size: Int? = null): Spec =
+        Spec("OpenBatcher", fields("flush_interval" to flushInterval?.let { JsonPrimitive(it) }, "size" to size?.let { JsonPrimitive(it) }).toString())
+
+    /**
+     * Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
+     * queue. A lock that has an owner or is not fair is acquired without batching.
+     */
+    fun batcherAcquire(lock: LockSpec, tryOnly: Boolean? = null): Acquisition =
+        Acquisition("BatcherAcquire", fields("lock" to lock.toJson(), "try_only" to tryOnly?.let { JsonPrimitive(it) }).toString())
 
     /** Creates a client. */
     fun connect(url: String, client: ClientSpec): Spec =
@@ -286,6 +394,36 @@ internal object Protocol {
     fun forceRelease(name: String, reason: String, foreign: Boolean, fencingToken: Long? = null): Request<Long?> =
         Request("ForceRelease", fields("name" to JsonPrimitive(name), "reason" to JsonPrimitive(reason), "foreign" to JsonPrimitive(foreign), "fencing_token" to fencingToken?.let { JsonPrimitive(it) }).toString()) { v -> if (v is JsonNull) null else v.jsonPrimitive.long }
 
+    /** Opens a scheduled job on a client, and validates all options. Give either `cron` or `every`. */
+    fun openJob(name: String, cron: String? = null, every: String? = null, grace: String? = null, maxRunTime: String? = null, missed: String? = null, timezone: String? = null, ttl: String? = null): Spec =
+        Spec("OpenJob", fields("name" to JsonPrimitive(name), "cron" to cron?.let { JsonPrimitive(it) }, "every" to every?.let { JsonPrimitive(it) }, "grace" to grace?.let { JsonPrimitive(it) }, "max_run_time" to maxRunTime?.let { JsonPrimitive(it) }, "missed" to missed?.let { JsonPrimitive(it) }, "timezone" to timezone?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }).toString())
+
+    /**
+     * Waits until this process has claimed a tick of a job, also through store outages. Returns no lease
+     * once the client is closed. An error is permanent.
+     */
+    fun jobNextTick(): Acquisition =
+        Acquisition("JobNextTick", fields().toString())
+
+    /** Claims a job's most recent tick. Returns no lease if it has been claimed or a run is in progress. */
+    fun jobTryTick(): Acquisition =
+        Acquisition("JobTryTick", fields().toString())
+
+    /** Returns the scheduled time of a tick, through its lease. It does not contact the store. */
+    fun jobDescribeTick(): Request<Instant> =
+        Request("JobDescribeTick", fields().toString()) { v -> Instant.EPOCH + toDuration(v.jsonPrimitive.double) }
+
+    /**
+     * Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
+     * lease does not make it fail. A tick that is released without a report is abandoned.
+     */
+    fun jobReport(error: String? = null): Request<Unit> =
+        Request("JobReport", fields("error" to error?.let { JsonPrimitive(it) }).toString()) {}
+
+    /** Returns the most recent run of a job, if it has run, through a client or a job. */
+    fun jobLastRun(name: String): Request<JobRun?> =
+        Request("JobLastRun", fields("name" to JsonPrimitive(name)).toString()) { v -> if (v is JsonNull) null else toJobRun(v) }
+
     /** Describes a single lease. */
     fun describeLease(): Request<LeaseDetails> =
         Request("DescribeLease", fields().toString()) { v -> toLeaseDetails(v) }
@@ -401,6 +539,44 @@ internal object Protocol {
     fun eachResults(): Request<List<EachResult>> =
         Request("EachResults", fields().toString()) { v -> v.jsonArray.map { toEachResult(it) } }
 
+    /** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
+    fun openRateLimiter(name: String, limit: Long, window: String, algorithm: String? = null, burst: Long? = null): Spec =
+        Spec("OpenRateLimiter", fields("name" to JsonPrimitive(name), "limit" to JsonPrimitive(limit), "window" to JsonPrimitive(window), "algorithm" to algorithm?.let { JsonPrimitive(it) }, "burst" to burst?.let { JsonPrimitive(it) }).toString())
+
+    /** Takes `weight` permits if they are all available, without waiting for them. */
+    fun rateLimiterTryAcquire(weight: Long): Request<RateDecision> =
+        Request("RateLimiterTryAcquire", fields("weight" to JsonPrimitive(weight)).toString()) { v -> toRateDecision(v) }
+
+    /**
+     * Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
+     * available within `wait`. Without `wait`, it waits forever.
+     */
+    fun rateLimiterAcquire(weight: Long, wait: String? = null): Request<RateDecision> =
+        Request("RateLimiterAcquire", fields("weight" to JsonPrimitive(weight), "wait" to wait?.let { JsonPrimitive(it) }).toString()) { v -> toRateDecision(v) }
+
+    /** Registers an instance of a service, and always returns a lease. Releasing it deregisters. */
+    fun serviceRegister(name: String, metadata: List<ServiceMetadataInput>, id: String? = null, ttl: String? = null, wait: String? = null): Acquisition =
+        Acquisition("ServiceRegister", fields("name" to JsonPrimitive(name), "metadata" to JsonArray(metadata.map { it.toJson() }), "id" to id?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
+
+    /** Returns the id of the instance that a lease registers, without contacting the store. */
+    fun serviceInstanceId(): Request<String> =
+        Request("ServiceInstanceId", fields().toString()) { v -> v.jsonPrimitive.content }
+
+    /** Replaces all metadata of the instance that a lease registers. */
+    fun serviceSetMetadata(metadata: List<ServiceMetadataInput>): Request<Unit> =
+        Request("ServiceSetMetadata", fields("metadata" to JsonArray(metadata.map { it.toJson() })).toString()) {}
+
+    /** Returns a service's live instances, sorted by id. */
+    fun serviceList(name: String): Request<List<ServiceInstance>> =
+        Request("ServiceList", fields("name" to JsonPrimitive(name)).toString()) { v -> v.jsonArray.map { toServiceInstance(it) } }
+
+    /**
+     * A service's live instances, sorted by id, and then the whole list again after each change. It
+     * never ends.
+     */
+    fun serviceChanges(name: String): Topic<List<ServiceInstance>> =
+        Topic("ServiceChanges", fields("name" to JsonPrimitive(name)).toString()) { v -> v.jsonArray.map { toServiceInstance(it) } }
+
     /** Asks a lock's holders to release it and waits for them, through a client or a manager. */
     fun requestRelease(request: ReleaseRequestSpec): Request<RequestReleaseResult> =
         Request("RequestRelease", fields("request" to request.toJson()).toString()) { v -> toRequestReleaseResult(v) }
@@ -415,6 +591,69 @@ internal object Protocol {
      */
     fun releaseRequests(): Topic<ReleaseRequest> =
         Topic("ReleaseRequests", fields().toString()) { v -> toReleaseRequest(v) }
+
+    /** Opens the definition of a saga on a client. Inspecting sagas requires no steps. */
+    fun openSaga(name: String, steps: List<SagaStepSpec>, retention: String? = null, ttl: String? = null): Spec =
+        Spec("OpenSaga", fields("name" to JsonPrimitive(name), "steps" to JsonArray(steps.map { it.toJson() }), "retention" to retention?.let { JsonPrimitive(it) }, "ttl" to ttl?.let { JsonPrimitive(it) }).toString())
+
+    /**
+     * Starts a saga through its definition, and always returns the lease of its run. If the id exists,
+     * it waits until no other process runs that saga, and continues it.
+     */
+    fun startSaga(id: String, input: ByteArray, locks: List<SagaStepLocks>): Acquisition =
+        Acquisition("StartSaga", fields("id" to JsonPrimitive(id), "input" to JsonArray(input.map { JsonPrimitive(it.toInt() and 0xFF) }), "locks" to JsonArray(locks.map { it.toJson() })).toString())
+
+    /**
+     * Takes over a saga through its definition. Returns the lease of its run, or no lease if another
+     * process runs it.
+     */
+    fun resumeSaga(id: String): Acquisition =
+        Acquisition("ResumeSaga", fields("id" to JsonPrimitive(id)).toString())
+
+    /** Continues a failed saga through its definition, and always returns the lease of its run. */
+    fun retrySaga(id: String): Acquisition =
+        Acquisition("RetrySaga", fields("id" to JsonPrimitive(id)).toString())
+
+    /** Returns the status of a saga of a definition, if it exists. */
+    fun getSagaStatus(id: String): Request<SagaStatus?> =
+        Request("GetSagaStatus", fields("id" to JsonPrimitive(id)).toString()) { v -> if (v is JsonNull) null else toSagaStatus(v) }
+
+    /** Returns all sagas of a definition, sorted by id. */
+    fun listSagas(): Request<List<SagaStatus>> =
+        Request("ListSagas", fields().toString()) { v -> v.jsonArray.map { toSagaStatus(it) } }
+
+    /**
+     * Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
+     * and drive each run that it returns.
+     */
+    fun listUnfinishedSagas(): Request<List<String>> =
+        Request("ListUnfinishedSagas", fields().toString()) { v -> v.jsonArray.map { it.jsonPrimitive.content } }
+
+    /**
+     * Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
+     * previous task must have been released.
+     * 
+     * The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
+     * error: release it and request the next task, which fails if the run cannot continue.
+     */
+    fun nextSagaTask(): Acquisition =
+        Acquisition("NextSagaTask", fields().toString())
+
+    /** Returns the status of a run's saga, without contacting the store. */
+    fun getSagaRunStatus(): Request<SagaStatus> =
+        Request("GetSagaRunStatus", fields().toString()) { v -> toSagaStatus(v) }
+
+    /** Describes a task, without contacting the store. */
+    fun describeSagaTask(): Request<SagaContext> =
+        Request("DescribeSagaTask", fields().toString()) { v -> toSagaContext(v) }
+
+    /** Reports that a task succeeded. It is ignored if the task's lease was lost. */
+    fun completeSagaTask(result: ByteArray? = null): Request<Unit> =
+        Request("CompleteSagaTask", fields("result" to result?.let { JsonArray(it.map { JsonPrimitive(it.toInt() and 0xFF) }) }).toString()) {}
+
+    /** Reports that a task failed. It is ignored if the task's lease was lost. */
+    fun failSagaTask(error: String, permanent: Boolean? = null): Request<Unit> =
+        Request("FailSagaTask", fields("error" to JsonPrimitive(error), "permanent" to permanent?.let { JsonPrimitive(it) }).toString()) {}
 
     /** Creates a tracer. */
     fun openTracer(): Spec =
@@ -449,6 +688,28 @@ internal object Protocol {
         Request("SetOutage", fields("outage" to JsonPrimitive(outage)).toString()) {}
 }
 
+internal fun toAdvice(v: JsonElement): Advice = Advice(
+    toAdviceItem(v["store"]),
+    toAdviceItem(v["lock_type"]),
+    toAdviceItem(v["ttl"]),
+    v["deployment"].jsonArray.map { toAdviceItem(it) },
+    v["monitoring"].jsonArray.map { toAdviceItem(it) },
+    v["security"].jsonArray.map { toAdviceItem(it) },
+    v["conflicts"].jsonArray.map { toAdviceConflict(it) },
+    v["config"].jsonPrimitive.content,
+    v["text"].jsonPrimitive.content,
+)
+
+internal fun toAdviceConflict(v: JsonElement): AdviceConflict = AdviceConflict(
+    v["requirements"].jsonArray.map { it.jsonPrimitive.content },
+    v["explanation"].jsonPrimitive.content,
+)
+
+internal fun toAdviceItem(v: JsonElement): AdviceItem = AdviceItem(
+    v["choice"].jsonPrimitive.content,
+    v["reason"].jsonPrimitive.content,
+)
+
 internal fun toAuditAction(v: JsonElement): AuditAction = AuditAction.valueOf(v.jsonPrimitive.content.uppercase())
 
 internal fun toAuditEvent(v: JsonElement): AuditEvent = AuditEvent(
@@ -465,6 +726,11 @@ internal fun toAuditEvent(v: JsonElement): AuditEvent = AuditEvent(
 )
 
 internal fun toAuditOutcome(v: JsonElement): AuditOutcome = AuditOutcome.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toCacheEntry(v: JsonElement): CacheEntry = CacheEntry(
+    if (v["value"] is JsonNull) null else v["value"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    v["stale"].jsonPrimitive.boolean,
+)
 
 internal fun toClientInfo(v: JsonElement): ClientInfo = ClientInfo(
     v["host"].jsonPrimitive.content,
@@ -540,6 +806,18 @@ internal fun toHolderInfo(v: JsonElement): HolderInfo = HolderInfo(
     toDuration(v["store_ttl"].jsonPrimitive.double),
     toClientInfo(v["client"]),
 )
+
+internal fun toJobRun(v: JsonElement): JobRun = JobRun(
+    Instant.EPOCH + toDuration(v["scheduled_at"].jsonPrimitive.double),
+    Instant.EPOCH + toDuration(v["started_at"].jsonPrimitive.double),
+    if (v["finished_at"] is JsonNull) null else Instant.EPOCH + toDuration(v["finished_at"].jsonPrimitive.double),
+    toJobStatus(v["status"]),
+    if (v["error"] is JsonNull) null else v["error"].jsonPrimitive.content,
+    v["fencing_token"].jsonPrimitive.long,
+    toClientInfo(v["client"]),
+)
+
+internal fun toJobStatus(v: JsonElement): JobStatus = JobStatus.valueOf(v.jsonPrimitive.content.uppercase())
 
 internal fun toLeader(v: JsonElement): Leader = Leader(
     v["fencing_token"].jsonPrimitive.long,
@@ -627,6 +905,12 @@ internal fun toMetricSeries(v: JsonElement): MetricSeries = MetricSeries(
     v["buckets"].jsonArray.map { it.jsonPrimitive.long },
 )
 
+internal fun toRateDecision(v: JsonElement): RateDecision = RateDecision(
+    v["allowed"].jsonPrimitive.boolean,
+    v["remaining"].jsonPrimitive.long,
+    toDuration(v["retry_after"].jsonPrimitive.double),
+)
+
 internal fun toReleaseRequest(v: JsonElement): ReleaseRequest = ReleaseRequest(
     toClientInfo(v["requester"]),
     v["reason"].jsonPrimitive.content,
@@ -643,6 +927,55 @@ internal fun toRequestReleaseResult(v: JsonElement): RequestReleaseResult = Requ
 )
 
 internal fun toRequestReleaseStatus(v: JsonElement): RequestReleaseStatus = RequestReleaseStatus.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toSagaContext(v: JsonElement): SagaContext = SagaContext(
+    v["saga_id"].jsonPrimitive.content,
+    v["step"].jsonPrimitive.content,
+    v["is_compensation"].jsonPrimitive.boolean,
+    v["attempt"].jsonPrimitive.long.toInt(),
+    v["idempotency_key"].jsonPrimitive.content,
+    v["action_key"].jsonPrimitive.content,
+    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+    v["input"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    v["results"].jsonArray.map { toSagaStepResult(it) },
+    v["locks"].jsonArray.map { toSagaLock(it) },
+)
+
+internal fun toSagaLock(v: JsonElement): SagaLock = SagaLock(
+    v["name"].jsonPrimitive.content,
+    if (v["fencing_token"] is JsonNull) null else v["fencing_token"].jsonPrimitive.long,
+)
+
+internal fun toSagaState(v: JsonElement): SagaState = SagaState.valueOf(v.jsonPrimitive.content.uppercase())
+
+internal fun toSagaStatus(v: JsonElement): SagaStatus = SagaStatus(
+    v["id"].jsonPrimitive.content,
+    toSagaState(v["state"]),
+    if (v["step"] is JsonNull) null else v["step"].jsonPrimitive.content,
+    v["attempts"].jsonPrimitive.long.toInt(),
+    v["input"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+    v["results"].jsonArray.map { toSagaStepResult(it) },
+    if (v["failed_step"] is JsonNull) null else v["failed_step"].jsonPrimitive.content,
+    if (v["cause"] is JsonNull) null else v["cause"].jsonPrimitive.content,
+    if (v["last_error"] is JsonNull) null else v["last_error"].jsonPrimitive.content,
+)
+
+internal fun toSagaStepResult(v: JsonElement): SagaStepResult = SagaStepResult(
+    v["step"].jsonPrimitive.content,
+    v["value"].jsonArray.map { it.jsonPrimitive.int.toByte() }.toByteArray(),
+)
+
+internal fun toServiceInstance(v: JsonElement): ServiceInstance = ServiceInstance(
+    v["id"].jsonPrimitive.content,
+    v["metadata"].jsonArray.map { toServiceMetadataEntry(it) },
+    v["fencing_token"].jsonPrimitive.long,
+    toClientInfo(v["client"]),
+)
+
+internal fun toServiceMetadataEntry(v: JsonElement): ServiceMetadataEntry = ServiceMetadataEntry(
+    v["key"].jsonPrimitive.content,
+    v["value"].jsonPrimitive.content,
+)
 
 internal fun toStats(v: JsonElement): Stats = Stats(
     toLockStats(v["total"]),

@@ -4,6 +4,44 @@ package leasehold
 import java.time.Duration
 import java.time.Instant
 
+/** A recommended store and its settings. */
+public data class Advice(
+    /** The store: `sqlite`, `postgres`, `redis` or `etcd`. */
+    val store: AdviceItem,
+    /** The lock type: `exclusive`, `rwlock` or `semaphore`. */
+    val lockType: AdviceItem,
+    /** The ttl, such as `30s`. */
+    val ttl: AdviceItem,
+    /** The servers to run, and their settings. */
+    val deployment: List<AdviceItem>,
+    /** What to monitor. */
+    val monitoring: List<AdviceItem>,
+    /** How to secure the store. */
+    val security: List<AdviceItem>,
+    /** The requirements that cannot be met together. */
+    val conflicts: List<AdviceConflict>,
+    /** A manager configuration in TOML. Its host names and paths are placeholders. */
+    val config: String,
+    /** All of the advice, as `leasehold advise` prints it. */
+    val text: String,
+)
+
+/** Requirements that contradict each other. */
+public data class AdviceConflict(
+    /** The names of the requirements, such as `failure_tolerance`. */
+    val requirements: List<String>,
+    /** Why they conflict, and what the advice does about it. */
+    val explanation: String,
+)
+
+/** One recommendation. */
+public data class AdviceItem(
+    /** What to use or do. */
+    val choice: String,
+    /** Why. */
+    val reason: String,
+)
+
 /** An administrative action on another holder's lease. */
 public enum class AuditAction {
     /** The lease is ended without its holder's cooperation. */
@@ -53,6 +91,14 @@ public enum class AuditOutcome {
     /** The action failed, and may or may not have taken effect. */
     FAILED,
 }
+
+/** What a cache holds for a key. */
+internal data class CacheEntry(
+    /** The value, unless the source has none. */
+    val value: ByteArray?,
+    /** Whether the entry is older than its ttl, and is served until it has been refreshed. */
+    val stale: Boolean,
+)
 
 /** Identifies the process of a holder or waiter, for diagnostics. */
 public data class ClientInfo(
@@ -169,6 +215,38 @@ public data class HolderInfo(
     /** The holder's process. */
     val client: ClientInfo,
 )
+
+/** A run of a scheduled job. Times are by the clock of the process that ran it. */
+public data class JobRun(
+    /** The time of the tick. */
+    val scheduledAt: Instant,
+    /** When the run started. */
+    val startedAt: Instant,
+    /** When the run ended, if that is known. */
+    val finishedAt: Instant?,
+    /** Whether the run is in progress, or how it ended. */
+    val status: JobStatus,
+    /** The first 1,024 bytes of a failed run's error. */
+    val error: String?,
+    /** The fencing token of the run's lease. */
+    val fencingToken: Long,
+    /** The process that ran it. */
+    val client: ClientInfo,
+)
+
+/** The state of a run of a scheduled job. */
+public enum class JobStatus {
+    /** The run holds the job's lock. */
+    RUNNING,
+    /** The job's function returned. */
+    SUCCEEDED,
+    /** The job's function failed. */
+    FAILED,
+    /** The run reached the maximum run time. */
+    TIMED_OUT,
+    /** The run's lease ended without an outcome, for example because its process crashed. */
+    ABANDONED,
+}
 
 /** The current leader of an election. */
 public data class Leader(
@@ -385,6 +463,19 @@ internal data class MetricSeries(
     val buckets: List<Long>,
 )
 
+/** A rate limiter's response to a request for permits. */
+public data class RateDecision(
+    /** Whether the permits were taken. A denied request takes none. */
+    val allowed: Boolean,
+    /** How many permits are available after this request. */
+    val remaining: Long,
+    /**
+     * How long until the same request is allowed, unless others take permits first. Zero if it was
+     * allowed.
+     */
+    val retryAfter: Duration,
+)
+
 /** A request to release a lease, as its holder receives it. */
 public data class ReleaseRequest(
     /** The process that made the request. */
@@ -430,6 +521,126 @@ public enum class RequestReleaseStatus {
     /** The holder did not release the lock in time, so a manager's `revoke` force-released it. */
     FORCE_RELEASED,
 }
+
+/** One attempt of a step's action or compensation. */
+public data class SagaContext(
+    /** The id with which the saga was started. */
+    val sagaId: String,
+    /** The step's name. */
+    val step: String,
+    /** Whether this is an attempt of the compensation instead of the action. */
+    val isCompensation: Boolean,
+    /** The number of this attempt, from 1. */
+    val attempt: Int,
+    /** The same for all attempts of this action or compensation, and different for every other. */
+    val idempotencyKey: String,
+    /** The idempotency key of the step's action, with which a compensation can find its effects. */
+    val actionKey: String,
+    /** Greater than the tokens of all earlier attempts in this saga, unless the store issues none. */
+    val fencingToken: Long?,
+    /** The saga's input. */
+    val input: ByteArray,
+    /**
+     * The results of the actions that succeeded, in order. The step that failed has none, but is
+     * compensated too.
+     */
+    val results: List<SagaStepResult>,
+    /** The locks that are held for this step and the earlier ones. */
+    val locks: List<SagaLock>,
+) {
+    private fun values() = listOf(sagaId, step, isCompensation, attempt, idempotencyKey, actionKey, fencingToken, input.asList(), results, locks)
+
+    override fun equals(other: Any?): Boolean = other is SagaContext && values() == other.values()
+
+    override fun hashCode(): Int = values().hashCode()
+}
+
+/** A lock that a saga holds. */
+public data class SagaLock(
+    /** The lock's name. */
+    val name: String,
+    /** The fencing token of its lease, unless the store issues none. */
+    val fencingToken: Long?,
+)
+
+/** The state of a saga. */
+public enum class SagaState {
+    /** Actions remain to be run. */
+    RUNNING,
+    /** An action has failed, and compensations remain to be run. */
+    COMPENSATING,
+    /** Every action has succeeded. */
+    COMPLETED,
+    /** An action has failed, and every step that had started was compensated. */
+    COMPENSATED,
+    /** A compensation has failed. The saga stays in this state until it is retried. */
+    FAILED,
+}
+
+/** A snapshot of one saga. */
+public data class SagaStatus(
+    /** The id with which it was started. */
+    val id: String,
+    /** Its state. */
+    val state: SagaState,
+    /** The step that is due, or whose compensation failed. Absent if it is completed or compensated. */
+    val step: String?,
+    /** The number of attempts of that action or compensation so far. */
+    val attempts: Int,
+    /** The input with which it was started. */
+    val input: ByteArray,
+    /** The results of the actions that succeeded, in order. */
+    val results: List<SagaStepResult>,
+    /** The step whose action failed, which caused the compensation. */
+    val failedStep: String?,
+    /** The error of that action's last attempt. */
+    val cause: String?,
+    /** The error of the last failed attempt of `step`. */
+    val lastError: String?,
+) {
+    private fun values() = listOf(id, state, step, attempts, input.asList(), results, failedStep, cause, lastError)
+
+    override fun equals(other: Any?): Boolean = other is SagaStatus && values() == other.values()
+
+    override fun hashCode(): Int = values().hashCode()
+}
+
+/** The result of a step whose action succeeded. */
+public data class SagaStepResult(
+    /** The step's name. */
+    val step: String,
+    /** What its action returned. */
+    val value: ByteArray,
+) {
+    private fun values() = listOf(step, value.asList())
+
+    override fun equals(other: Any?): Boolean = other is SagaStepResult && values() == other.values()
+
+    override fun hashCode(): Int = values().hashCode()
+}
+
+/** A live instance of a service. */
+public data class ServiceInstance(
+    /** The id, which is unique among the service's live instances. */
+    val id: String,
+    /** The metadata that it published last, sorted by key. */
+    val metadata: List<ServiceMetadataEntry>,
+    /**
+     * The fencing token of its lease, which is greater than that of every earlier instance with
+     * this id.
+     */
+    val fencingToken: Long,
+    /** The instance's process. */
+    val client: ClientInfo,
+)
+
+/** One entry of an instance's metadata. */
+public data class ServiceMetadataEntry(
+    /** The key. */
+    val key: String,
+    /** The value. */
+    val value: String,
+)
 
 /** A snapshot of a client's statistics. */
 public data class Stats(

@@ -1,7 +1,9 @@
 //! Runs `testkit/scenarios/*.json` on every store, through the messages that every binding sends. An unknown
 //! key fails, which also checks the files' format.
 
+#[path = "../common/mod.rs"]
 mod common;
+mod recipes;
 
 use std::collections::HashMap;
 use std::fs;
@@ -48,6 +50,10 @@ struct Step {
     value: Option<String>,
     latch: Option<u64>,
     parties: Option<u32>,
+    period: Option<f64>,
+    algorithm: Option<String>,
+    cron: Option<String>,
+    batched: bool,
     ttl: Option<f64>,
     wait: Option<f64>,
     renew: Option<bool>,
@@ -239,7 +245,7 @@ impl Runner {
             "count_down" => call(&self.latch(step)?, "CountDown", json!({ "count": step.count })),
             "count" => call(&self.latch(step)?, "LatchCount", json!({})),
             "connect" => connect(&step.url).map(ok),
-            _ => self.act(step).map(|()| step.expect.clone()),
+            _ => self.run_recipe(step),
         }
     }
 
@@ -301,6 +307,9 @@ impl Runner {
             acquire("Campaign", json!({ "lock": lock, "value": value, "try_only": try_only }))
         } else if let Some(parties) = step.parties {
             acquire("EnterBarrier", json!({ "lock": lock, "parties": parties }))
+        } else if step.batched {
+            let request = json!({ "lock": lock, "try_only": try_only }).to_string();
+            open(&self.client(step), "OpenBatcher", json!({}))?.acquire("BatcherAcquire", &request)
         } else if !step.locks.is_empty() {
             acquire(
                 "AcquireAll",
