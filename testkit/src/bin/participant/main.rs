@@ -26,8 +26,7 @@ use std::time::Duration;
 
 use leasehold::{Client, Result, block_on};
 
-const USAGE: &str = "usage: participant URL lead|count|enter|cache NAME ARGUMENT ARGUMENT";
-const USAGE: &str = "usage: participant URL lead|count|enter|register NAME ARGUMENT ARGUMENT";
+const USAGE: &str = "usage: participant URL RECIPE ARGUMENTS (see the module documentation)";
 
 fn main() -> ExitCode {
     match run() {
