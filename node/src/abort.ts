@@ -25,6 +25,23 @@ export function addAbortCallback(signal: AbortSignal, callback: () => void): voi
   signal.addEventListener("abort", listener, { once: true });
 }
 
+/** Aborts `controller` with the reason of `signal`, until the returned function is called. */
+export function forwardAbort(
+  signal: AbortSignal | undefined,
+  controller: AbortController,
+): () => void {
+  if (signal === undefined) {
+    return () => {};
+  }
+  const abort = (): void => controller.abort(signal.reason);
+  if (signal.aborted) {
+    abort();
+  } else {
+    addAbortCallback(signal, abort);
+  }
+  return () => removeAbortCallback(signal, abort);
+}
+
 export function removeAbortCallback(signal: AbortSignal, callback: () => void): void {
   const registration = registrations.get(signal);
   if (registration?.callbacks.delete(callback) && registration.callbacks.size === 0) {

@@ -1,21 +1,29 @@
 /** The client of one store. */
 
+import { Batcher, type BatcherOptions } from "./batcher.js";
+import { Cache, type CacheOptions } from "./cache.js";
 import { ClientBase, encodePage, openClient } from "./client-base.js";
 import type { ClientOptions, ListOptions } from "./client-base.js";
 import { CountDownLatch, type CountDownLatchOptions } from "./count-down-latch.js";
 import { DoubleBarrier } from "./double-barrier.js";
 import { Election } from "./election.js";
+import { Job, runOnce } from "./job.js";
+import type { JobCallback, JobOptions, RunOnceOptions, Tick } from "./job.js";
 import { Lease } from "./lease.js";
 import { Lock, type LockCallback } from "./lock.js";
 import { ROOT, acquire, call, callSync } from "./messages.js";
 import { acquireAll, tryAcquireEach } from "./multi-lock.js";
 import type { LockLike, MultiLease, MultiLockCallback } from "./multi-lock.js";
-import { ABORT_KEYS, type AbortOptions, type LockOptions, type TryOptions } from "./options.js";
+import { ABORT_KEYS } from "./options.js";
+import type { AbortOptions, Duration, LockOptions, TryOptions } from "./options.js";
 import { type Owner, decodeOwner } from "./owner.js";
 import { INSPECT, environmentUrl } from "./platform.js";
 import * as protocol from "./protocol.js";
-import type { DeadlockStats, LockInfo } from "./records.js";
+import { RateLimiter, type RateLimiterOptions } from "./rate-limiter.js";
+import type { DeadlockStats, JobRun, LockInfo } from "./records.js";
+import { Service } from "./registry.js";
 import { RwLock } from "./rwlock.js";
+import { Saga, type SagaOptions, type SagaStep } from "./saga.js";
 import { forbidUsing, runWithLease, splitArguments } from "./scope.js";
 import type { ScopeArguments, TryResult } from "./scope.js";
 import { Semaphore } from "./semaphore.js";
@@ -207,6 +215,75 @@ export class Client extends ClientBase {
   /** Returns a handle on a double barrier for 1 to 100 `parties`. */
   doubleBarrier(name: string, parties: number): DoubleBarrier {
     return new DoubleBarrier(this.handle, name, parties);
+  }
+
+  /** Returns a handle on a rate limiter that admits `limit` permits per `window`. */
+  rateLimiter(
+    name: string,
+    limit: number,
+    window: Duration,
+    options?: RateLimiterOptions,
+  ): RateLimiter {
+    return new RateLimiter(this.handle, name, limit, window, options);
+  }
+
+  /**
+   * Starts a job, which runs until it is stopped or the client is closed. Each tick starts on at most
+   * one process, and runs do not overlap unless one continues after `tick.signal` has aborted.
+   *
+   *     const job = client.scheduled("report", { cron: "0 2 * * *" }, (tick) => report(tick));
+   *
+   * A failed run is recorded, causes a process warning, and is not repeated. Throws
+   * `InvalidInputError` for an invalid schedule.
+   */
+  scheduled(name: string, options: JobOptions, callback: JobCallback): Job {
+    return new Job(this.handle, name, options, callback);
+  }
+
+  /**
+   * Runs `callback`, unless the job is running or has started in the current `period`, which is
+   * counted from the Unix epoch. Use it inside a scheduler that fires on every host, and read
+   * `acquired` to see whether it ran. Rejects like `withLock`. A failed run uses up its period.
+   */
+  runOnce<T>(name: string, period: Duration, callback: JobCallback<T>): Promise<TryResult<T>>;
+  runOnce<T>(
+    name: string,
+    period: Duration,
+    options: RunOnceOptions | undefined,
+    callback: JobCallback<T>,
+  ): Promise<TryResult<T>>;
+  async runOnce<T>(
+    name: string,
+    period: Duration,
+    ...args: ScopeArguments<RunOnceOptions, Tick, T>
+  ): Promise<TryResult<T>> {
+    return runOnce(this.handle, name, period, ...splitArguments(args));
+  }
+
+  /** Returns the most recent run of a job, or null if it has not run. */
+  async lastRun(name: string, options?: AbortOptions): Promise<JobRun | null> {
+    const request = protocol.jobLastRun({ name: requireString("the job name", name) });
+    return call(this.handle, request, name, requireOptions(options, ABORT_KEYS).signal);
+  }
+
+  /** Returns a handle on a shared cache of values of type `T`. */
+  cache<T = unknown>(name: string, options: CacheOptions<T>): Cache<T> {
+    return new Cache(this.handle, name, options);
+  }
+
+  /** Defines a saga whose input has the type `I`. Inspecting sagas requires no steps. */
+  saga<I = unknown>(name: string, steps: readonly SagaStep<I>[], options?: SagaOptions): Saga<I> {
+    return new Saga(this.handle, name, steps, options);
+  }
+
+  /** Returns a handle on a service in the registry. */
+  service(name: string): Service {
+    return new Service(this.handle, name);
+  }
+
+  /** Creates a batcher, which sends the acquires of concurrent callers as one request. */
+  batcher(options?: BatcherOptions): Batcher {
+    return new Batcher(this.handle, options);
   }
 
   /** Returns the counters of this client's deadlock detection. */

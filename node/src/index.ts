@@ -15,6 +15,9 @@
 
 export { AdaptiveTtl } from "./adaptive-ttl.js";
 export type { AdaptiveLock, AdaptiveLockOptions } from "./adaptive-ttl.js";
+export { type Requirements, advise } from "./advisor.js";
+export { Batcher, type BatcherOptions } from "./batcher.js";
+export { Cache, type CacheLoader, type CacheOptions } from "./cache.js";
 export type {
   ClientOptions,
   ForceReleaseOptions,
@@ -22,6 +25,7 @@ export type {
   LockEventStream,
 } from "./client-base.js";
 export { Client, connect } from "./client.js";
+export type { Codec } from "./codec.js";
 export type { Config, LockConfig } from "./config.js";
 export { CountDownLatch } from "./count-down-latch.js";
 export type { CountDownLatchOptions } from "./count-down-latch.js";
@@ -55,6 +59,8 @@ export {
 } from "./errors.js";
 export type { LockErrorOptions } from "./errors.js";
 export * as fencing from "./fencing.js";
+export { Job } from "./job.js";
+export type { JobCallback, JobOptions, RunOnceOptions, Tick } from "./job.js";
 export type { Lease } from "./lease.js";
 export { Lock } from "./lock.js";
 export type { LockCallback } from "./lock.js";
@@ -71,11 +77,17 @@ export type {
 } from "./options.js";
 export { Owner } from "./owner.js";
 export { type MetricsRegistry, registerMetrics } from "./prom-client.js";
+export { RateLimiter, type RateLimiterOptions } from "./rate-limiter.js";
 export type {
+  Advice,
+  AdviceConflict,
+  AdviceItem,
   ClientInfo,
   DeadlockStats,
   Distribution,
   HolderInfo,
+  JobRun,
+  JobStatus,
   Leader,
   LockEvent,
   LockEventKind,
@@ -86,18 +98,31 @@ export type {
   LogEvent,
   LogLevel,
   LostReason,
+  RateDecision,
   ReleaseRequest,
   ReleaseStatus,
   RequestReleaseResult,
   RequestReleaseStatus,
+  SagaLock,
+  SagaState,
   Stats,
   StoreHealth,
   StoreLockInfo,
   TtlEstimate,
   WaiterInfo,
 } from "./records.js";
+export { Service } from "./registry.js";
+export type {
+  RegisterOptions,
+  Registration,
+  ServiceInstance,
+  ServiceMetadata,
+  ServiceWatcher,
+} from "./registry.js";
 export type { ReleaseRequestStream, RequestReleaseOptions } from "./release-request.js";
 export type { RetryPolicy } from "./retry.js";
 export { RwLock } from "./rwlock.js";
-export type { TryResult } from "./scope.js";
+export { PermanentFailure, Saga } from "./saga.js";
+export type { SagaContext, SagaOptions, SagaRetry, SagaStatus, SagaStep } from "./saga.js";
+export type { RunContext, TryResult } from "./scope.js";
 export { Semaphore } from "./semaphore.js";

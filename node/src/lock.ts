@@ -34,7 +34,7 @@ export class Lock {
 
   /** Waits for the lock and acquires it. See `client.acquire`. */
   async acquire(options?: LockOptions): Promise<Lease> {
-    const message = protocol.acquireLock({ lock: this.encode(requireOptions(options, LOCK_KEYS)) });
+    const message = this.acquisition(this.encode(requireOptions(options, LOCK_KEYS)));
     return new Lease(this.name, await acquire(this.handle, message, this.name, options?.signal));
   }
 
@@ -73,9 +73,14 @@ export class Lock {
     return `<Lock ${JSON.stringify(this.name)}>`;
   }
 
+  /** @internal */
+  protected acquisition(lock: protocol.LockSpec, tryOnly?: true): protocol.Acquisition {
+    return protocol.acquireLock({ lock, try_only: tryOnly });
+  }
+
   async #tryAcquire(options: TryOptions | undefined): Promise<Lease | null> {
     const lock = this.encode(requireOptions(options, TRY_KEYS));
-    const message = protocol.acquireLock({ lock, try_only: true });
+    const message = this.acquisition(lock, true);
     const lease = await tryAcquire(this.handle, message, this.name, options?.signal);
     return lease && new Lease(this.name, lease);
   }

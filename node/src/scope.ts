@@ -1,8 +1,10 @@
 /** Runs callbacks under leases. */
 
-import { throwIfAborted } from "./abort.js";
+import { forwardAbort, throwIfAborted } from "./abort.js";
 import type { LeaseBase } from "./lease-base.js";
+import type { Lease } from "./lease.js";
 import type { AbortOptions } from "./options.js";
+import { formatValue } from "./platform.js";
 import { requireCallback } from "./validate.js";
 
 /** A function that runs under a lease of type `L`. */
@@ -14,7 +16,15 @@ export type ScopeArguments<O, L, T> = [
   callback?: Callback<L, T>,
 ];
 
-/** The result of `tryWithLock`. */
+/** What a job, a cache's loader or a saga's step receives. */
+export interface RunContext<L = Lease> {
+  /** The lease under which the callback runs. It is released afterwards. */
+  readonly lease: L;
+  /** Aborts if the lease is lost, for example at a time limit, or if the caller aborts. */
+  readonly signal: AbortSignal;
+}
+
+/** The result of `tryWithLock` and `runOnce`. */
 export type TryResult<T> =
   | { readonly acquired: true; readonly value: T }
   | { readonly acquired: false; readonly value?: undefined };
@@ -50,6 +60,33 @@ export async function runWithLease<L extends LeaseBase, T>(
     throw lease.lostError();
   }
   return result;
+}
+
+/** Runs `callback` with a signal that follows both the lease's signal and the caller's. */
+export async function runWithContext<L extends LeaseBase, T>(
+  lease: L,
+  signal: AbortSignal | undefined,
+  callback: Callback<RunContext<L>, T>,
+): Promise<T> {
+  // `AbortSignal.any` rejects the signals of polyfills, and leaks with a long-lived one in Node 20.
+  const controller = new AbortController();
+  const links = [lease.signal, signal].map((source) => forwardAbort(source, controller));
+  try {
+    return await callback({ lease, signal: controller.signal });
+  } finally {
+    links.forEach((unlink) => unlink());
+  }
+}
+
+/** Waits for `work`, but not beyond the loss of `lease`, because a promise cannot be cancelled. */
+export function untilLost(lease: LeaseBase, work: Promise<unknown>): Promise<unknown> {
+  return Promise.race([work, new Promise((resolve) => lease.onLost(resolve))]);
+}
+
+/** Describes what a callback threw, for the store or a log. */
+export function errorText(error: unknown): string {
+  const isText = error instanceof Error || typeof error === "string";
+  return (isText ? String(error) : formatValue(error)).toWellFormed();
 }
 
 /**

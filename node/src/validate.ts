@@ -66,6 +66,13 @@ export function requireString(what: string, value: string): string {
   return value;
 }
 
+export function requireStrings(what: string, values: readonly string[]): string[] {
+  if (!Array.isArray(values)) {
+    throw typeError(what, values, "an array of strings");
+  }
+  return values.map((value, index) => requireString(`${what}[${index}]`, value));
+}
+
 export function requireName(name: string): string {
   return requireString("the lock name", name);
 }

@@ -22,6 +22,10 @@ import type {
   Lock,
   LockOptions,
   LeaderObserver,
+  RateLimiterOptions,
+  Registration,
+  ServiceInstance,
+  ServiceWatcher,
 } from "leasehold";
 
 import {
@@ -34,10 +38,11 @@ import {
   leaderValue,
 } from "./helpers.mjs";
 import type { Store } from "./helpers.mjs";
+import { runRecipeStep } from "./scenario-recipes.mjs";
 
 const SCENARIO_DIR = join(REPO_ROOT, "testkit", "scenarios");
 
-interface Step {
+export interface Step {
   readonly do: string;
   readonly who?: string;
   readonly client?: 1 | 2;
@@ -66,6 +71,10 @@ interface Step {
   readonly order?: readonly string[];
   readonly deadlock_priority?: number;
   readonly url?: string;
+  readonly batched?: boolean;
+  readonly period?: number;
+  readonly cron?: string;
+  readonly algorithm?: RateLimiterOptions["algorithm"];
   readonly expect?: string | boolean | number | readonly string[];
 }
 
@@ -73,6 +82,7 @@ class Runner {
   readonly #clients: readonly [Client, Client];
   readonly #leases = new Map<string, Lease | MultiLease>();
   readonly #observers = new Map<string, LeaderObserver>();
+  readonly #watchers = new Map<string, ServiceWatcher>();
   readonly #tickets = new Map<string, string>();
   readonly #releaseRequests = new Map<string, Promise<string>>();
   readonly #started = new Map<string, { abort: AbortController; outcome: Promise<string> }>();
@@ -93,6 +103,7 @@ class Runner {
     switch (step.do) {
       case "acquire":
       case "try":
+      case "register":
         return assert.equal(await this.#acquire(step), expect);
       case "start": {
         const abort = new AbortController();
@@ -229,6 +240,18 @@ class Runner {
         });
         return assert.equal(result === "ok" ? "held" : result, expect);
       }
+      case "set_metadata": {
+        const update = () => (this.#lease(who) as Registration).setMetadata(metadata(step));
+        return assert.equal(await resultCode(update), expect);
+      }
+      case "instances": {
+        const instances = await this.#client(step).service(lock).instances();
+        return assert.deepEqual(instances.map(describeInstance), expect);
+      }
+      case "watch":
+        return void this.#watchers.set(who, this.#client(step).service(lock).watch());
+      case "watched":
+        return this.#waitForInstances(step);
       case "shutdown":
         return void (await this.#client(step).close(5000));
       case "partition":
@@ -246,7 +269,7 @@ class Runner {
       case "connect":
         return assert.equal(await resultCode(() => connect(step.url ?? "")), expect);
       default:
-        assert.fail(`unknown step: ${step.do}`);
+        return assert.deepEqual(await runRecipeStep(this.#client(step), step), expect);
     }
   }
 
@@ -300,6 +323,14 @@ class Runner {
       maxQueue: step.max_queue,
     };
     const acquire = async (): Promise<Lease | MultiLease | null> => {
+      if (step.do === "register") {
+        return client.service(lock).register({ id: who, metadata: metadata(step), ttl, wait });
+      }
+      if (step.batched === true) {
+        return step.do === "try"
+          ? client.batcher().tryAcquire(lock, common)
+          : client.batcher().acquire(lock, waitOptions);
+      }
       if (step.value !== undefined) {
         const [election, { value }] = [client.election(lock), step];
         return step.do === "try"
@@ -366,6 +397,16 @@ class Runner {
     }
   }
 
+  async #waitForInstances({ who = "", order }: Step): Promise<void> {
+    const watcher = this.#watchers.get(who) ?? assert.fail(`${who} is not a watcher`);
+    for (;;) {
+      const instances = (await watcher.next()).value ?? assert.fail("the watcher has ended");
+      if (instances.map(describeInstance).join() === order?.join()) {
+        return;
+      }
+    }
+  }
+
   #matchesLeader({ holder, value }: Step, leader: Leader | null): boolean {
     const actual = leader === null ? [] : [leader.fencingToken, leaderValue(leader)];
     return actual.join() === (holder == null ? "" : [this.#fencingToken(holder), value].join());
@@ -396,6 +437,9 @@ class Runner {
     return who == null ? undefined : this.#singleLease(who).fencingToken;
   }
 }
+
+const metadata = ({ value = "" }: Step) => ({ value });
+const describeInstance = (it: ServiceInstance) => `${it.id}=${it.metadata["value"]}`;
 
 /** Adds the unit, because a numeric ttl below 100 is rejected. */
 function millis(ttl: number | undefined): string | undefined {

@@ -24,7 +24,7 @@ for (const directory of ["dist", "src/shared", "src/generated"]) {
 
 cpSync("../../node/src", "src/shared", { recursive: true, filter: (it) => !it.endsWith(".mts") });
 writeFileSync("src/shared/platform.ts", 'export * from "../platform.js";\n');
-for (const name of ["helpers.mts", "scenario-runner.mts"]) {
+for (const name of ["helpers.mts", "scenario-runner.mts", "scenario-recipes.mts"]) {
   const source = readFileSync(`../../node/test/${name}`, "utf8");
   writeFileSync(`test/${name}`, source.replaceAll('from "leasehold"', 'from "leasehold-wasm"'));
 }

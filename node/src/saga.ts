@@ -1,0 +1,276 @@
+/** Sagas. */
+
+import { throwIfAborted } from "./abort.js";
+import { type Codec, encodeValue, requireCodec } from "./codec.js";
+import { Lease } from "./lease.js";
+import { acquire, call, callSync, open, tryAcquire } from "./messages.js";
+import { MultiLease } from "./multi-lock.js";
+import type { Handle, LeaseHandle } from "./native.js";
+import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
+import { INSPECT } from "./platform.js";
+import * as protocol from "./protocol.js";
+import type * as records from "./records.js";
+import { type Callback, type RunContext, errorText, runWithContext, untilLost } from "./scope.js";
+import {
+  encodeDuration,
+  encodeTtl,
+  optional,
+  requireBoolean,
+  requireCallback,
+  requireOptions,
+  requireString,
+  requireStrings,
+  requireUint32,
+  typeError,
+} from "./validate.js";
+
+/** Throw this from an action or a compensation to skip its remaining attempts. */
+export class PermanentFailure extends Error {
+  override readonly name = "PermanentFailure";
+}
+
+/** How often an action or a compensation is attempted. The delay doubles after each attempt. */
+export interface SagaRetry {
+  /** Default 3 for an action, and 10 for a compensation. */
+  readonly maxAttempts?: number | undefined;
+  /** Default 100 ms. */
+  readonly initialDelay?: Duration | undefined;
+  /** Default 10 s. */
+  readonly maxDelay?: Duration | undefined;
+}
+
+/** One step of a saga whose input has the type `I`. */
+export interface SagaStep<I = unknown> {
+  /** Unique within the saga. */
+  readonly name: string;
+  /** Does the step's work, and returns its result. It may be repeated, so it must be idempotent. */
+  readonly action: Callback<SagaContext<I>, unknown>;
+  /** Undoes the action. It also runs if the action failed, so there may be nothing to undo. */
+  readonly compensate?: Callback<SagaContext<I>, unknown> | undefined;
+  /** The names of the locks that the step needs, or a function that derives them from the input. */
+  readonly locks?: readonly string[] | ((input: I) => readonly string[]) | undefined;
+  /** Releases the locks after the action, instead of at the end of the saga. Default false. */
+  readonly releaseEarly?: boolean | undefined;
+  /** When an attempt's `signal` aborts, and the saga stops waiting for it. Default 60 s. */
+  readonly timeout?: Duration | undefined;
+  /** How long an attempt waits for its locks. Default 60 s. */
+  readonly lockWait?: Duration | undefined;
+  /** The retry policy of the action. */
+  readonly retry?: SagaRetry | undefined;
+  /** The retry policy of the compensation. */
+  readonly compensationRetry?: SagaRetry | undefined;
+}
+
+/** The options of `client.saga`. */
+export interface SagaOptions {
+  /** The ttl of all leases. Default 30 s. */
+  readonly ttl?: Duration | undefined;
+  /** How long a completed or compensated saga is kept. Default 24 hours. */
+  readonly retention?: Duration | undefined;
+  /** Encodes the input and the results. An empty encoding means null. Default: JSON in UTF-8. */
+  readonly codec?: Codec<unknown> | undefined;
+}
+
+/** The decoded values of a saga. */
+export interface SagaValues<I> {
+  /** The input with which the saga was started. */
+  readonly input: I;
+  /** The results of the actions that succeeded, by the step's name. */
+  readonly results: Readonly<Record<string, unknown>>;
+}
+
+/** One attempt of a step's action or compensation. */
+export interface SagaContext<I = unknown>
+  extends Omit<records.SagaContext, "input" | "results">, SagaValues<I>, RunContext<MultiLease> {}
+
+/** A snapshot of one saga. */
+export interface SagaStatus<I = unknown>
+  extends Omit<records.SagaStatus, "input" | "results">, SagaValues<I> {}
+
+/**
+ * The definition of a saga, from `client.saga(name, steps)`. See docs/saga.md.
+ *
+ * A step's failure is reported in the returned status. A call that runs steps rejects with
+ * `InvalidInputError`, `LockLostError`, a store error or the reason of its `signal`. A saga that had
+ * started can then be resumed.
+ */
+export class Saga<I = unknown> {
+  /** The definition's name. */
+  readonly name: string;
+  readonly #handle: Handle;
+  readonly #steps: readonly SagaStep<I>[];
+  readonly #codec: Codec<unknown>;
+
+  /** @internal */
+  constructor(client: Handle, name: string, steps: readonly SagaStep<I>[], options?: SagaOptions) {
+    const { ttl, retention, codec } = requireOptions(options, ["ttl", "retention", "codec"]);
+    if (!Array.isArray(steps)) {
+      throw typeError("steps", steps, "an array");
+    }
+    const spec = protocol.openSaga({
+      name: requireString("the saga name", name),
+      steps: steps.map(encodeStep),
+      ttl: optional(encodeTtl, "ttl", ttl),
+      retention: optional(encodeDuration, "retention", retention),
+    });
+    this.#codec = requireCodec(codec);
+    this.#handle = open(client, spec, name);
+    this.#steps = [...steps];
+    this.name = name;
+  }
+
+  /**
+   * Runs a saga until it is completed, compensated or failed. If `id` exists, it continues that
+   * saga or returns its outcome, and ignores `input`.
+   */
+  async run(id: string, input: I, options?: AbortOptions): Promise<SagaStatus<I>> {
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    const message = protocol.startSaga({
+      ...encodeId(id),
+      input: encodeValue(this.#codec, input) ?? [],
+      locks: this.#steps.map(({ name, locks = [] }) => ({
+        step: name,
+        names: requireStrings("locks", typeof locks === "function" ? locks(input) : locks),
+      })),
+    });
+    return this.#drive(await acquire(this.#handle, message, this.name, signal), signal);
+  }
+
+  /** Continues a saga that was interrupted. Returns null if another caller is running it. */
+  async resume(id: string, options?: AbortOptions): Promise<SagaStatus<I> | null> {
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    const run = await tryAcquire(
+      this.#handle,
+      protocol.resumeSaga(encodeId(id)),
+      this.name,
+      signal,
+    );
+    return run && this.#drive(run, signal);
+  }
+
+  /** Continues a failed saga, starting with the compensation that failed. */
+  async retry(id: string, options?: AbortOptions): Promise<SagaStatus<I>> {
+    const { signal } = requireOptions(options, ABORT_KEYS);
+    const run = await acquire(this.#handle, protocol.retrySaga(encodeId(id)), this.name, signal);
+    return this.#drive(run, signal);
+  }
+
+  /** Resumes each unfinished saga that is not being run. Call it at startup and periodically. */
+  async recover(options?: AbortOptions): Promise<SagaStatus<I>[]> {
+    const statuses = [];
+    for (const id of await this.#call(protocol.listUnfinishedSagas(), options)) {
+      statuses.push(await this.resume(id, options));
+    }
+    return statuses.filter((status) => status !== null);
+  }
+
+  /** Returns the status of a saga, or null if it does not exist or has expired. */
+  async status(id: string, options?: AbortOptions): Promise<SagaStatus<I> | null> {
+    const status = await this.#call(protocol.getSagaStatus(encodeId(id)), options);
+    return status && this.#decode(status);
+  }
+
+  /** Returns all sagas of this name that are still kept, sorted by id. */
+  async list(options?: AbortOptions): Promise<SagaStatus<I>[]> {
+    return (await this.#call(protocol.listSagas(), options)).map((it) => this.#decode(it));
+  }
+
+  /** @internal */
+  [INSPECT](): string {
+    return `<Saga ${JSON.stringify(this.name)}>`;
+  }
+
+  async #drive(native: LeaseHandle, signal: AbortSignal | undefined): Promise<SagaStatus<I>> {
+    const [lease, run] = [new Lease(this.name, native), native.handle()];
+    try {
+      for (let task; (task = await tryAcquire(run, protocol.nextSagaTask(), this.name, signal));) {
+        const leases = new MultiLease(task);
+        try {
+          await this.#attempt(leases, task.handle(), signal);
+        } finally {
+          await leases.release().catch(() => undefined);
+        }
+      }
+      return this.#decode(callSync(run, protocol.getSagaRunStatus(), this.name));
+    } finally {
+      await lease.release().catch(() => undefined);
+    }
+  }
+
+  async #attempt(leases: MultiLease, task: Handle, signal: AbortSignal | undefined): Promise<void> {
+    const details = this.#decode(callSync(task, protocol.describeSagaTask(), this.name));
+    const step = this.#steps.find(({ name }) => name === details.step)!;
+    const callback = details.isCompensation ? step.compensate! : step.action;
+    let report: protocol.Request<void>;
+    let returned = false;
+    try {
+      const work = runWithContext(leases, signal, (it) => callback({ ...details, ...it }));
+      const value = await untilLost(leases, work);
+      if (!leases.isHeld) {
+        return;
+      }
+      returned = true;
+      const result = details.isCompensation ? undefined : encodeValue(this.#codec, value);
+      report = protocol.completeSagaTask({ result });
+    } catch (error) {
+      // The caller's abort is not a failure of the step.
+      throwIfAborted(signal);
+      // Repeating an action does not help if its result cannot be encoded.
+      const permanent = returned || error instanceof PermanentFailure;
+      report = protocol.failSagaTask({ error: errorText(error), permanent });
+    }
+    await call(task, report, this.name);
+  }
+
+  #call<T>(request: protocol.Request<T>, options: AbortOptions | undefined): Promise<T> {
+    return call(this.#handle, request, this.name, requireOptions(options, ABORT_KEYS).signal);
+  }
+
+  #decode<R extends records.SagaStatus | records.SagaContext>(
+    record: R,
+  ): Omit<R, "input" | "results"> & SagaValues<I> {
+    const decode = (bytes: Uint8Array) => (bytes.length === 0 ? null : this.#codec.decode(bytes));
+    const { input, results, ...rest } = record;
+    const entries = results.map(({ step, value }) => [step, decode(value)]);
+    return { ...rest, input: decode(input) as I, results: Object.fromEntries(entries) };
+  }
+}
+
+const STEP_KEYS = [
+  "name",
+  "action",
+  "compensate",
+  "locks",
+  "releaseEarly",
+  "timeout",
+  "lockWait",
+  "retry",
+  "compensationRetry",
+];
+
+function encodeStep<I>(step: SagaStep<I>): protocol.SagaStepSpec {
+  const { name, action, compensate } = requireOptions(step, STEP_KEYS);
+  requireCallback(action);
+  return {
+    name: requireString("the step name", name),
+    has_compensation: compensate !== undefined && Boolean(requireCallback(compensate)),
+    release_early: optional(requireBoolean, "releaseEarly", step.releaseEarly),
+    timeout: optional(encodeTtl, "timeout", step.timeout),
+    lock_wait: optional(encodeDuration, "lockWait", step.lockWait),
+    retry: encodeRetry(step.retry),
+    compensation_retry: encodeRetry(step.compensationRetry),
+  };
+}
+
+function encodeRetry(options: SagaRetry | undefined): protocol.SagaRetrySpec {
+  const retry = requireOptions(options, ["maxAttempts", "initialDelay", "maxDelay"]);
+  return {
+    max_attempts: optional(requireUint32, "maxAttempts", retry.maxAttempts),
+    initial_delay: optional(encodeDuration, "initialDelay", retry.initialDelay),
+    max_delay: optional(encodeDuration, "maxDelay", retry.maxDelay),
+  };
+}
+
+function encodeId(id: string): { id: string } {
+  return { id: requireString("the saga id", id) };
+}

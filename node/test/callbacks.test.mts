@@ -1,0 +1,161 @@
+/** What the scenarios cannot show of jobs, caches and sagas: signals, timeouts and codecs. */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+
+import { InvalidInputError, Manager, PermanentFailure, advise, connect } from "leasehold";
+import type { Codec, Tick } from "leasehold";
+
+import { eventually, waitForAbort } from "./helpers.mjs";
+
+const never = new Promise<never>(() => {});
+
+test("stopping a job aborts its run, and waits for it", async () => {
+  await using client = connect("memory://");
+  let tick: Tick | undefined;
+  const job = client.scheduled("j", { every: "1s" }, (it) => waitForAbort((tick = it).signal));
+  await eventually(() => tick !== undefined, "the job runs");
+  await job.stop();
+  const run = await client.lastRun("j");
+  assert.deepEqual([run?.status, run?.scheduledAt], ["succeeded", tick?.scheduledAt]);
+  assert.equal(await client.isLocked("j"), false);
+});
+
+test("a job ends with its signal or its client", async () => {
+  const [client, abort] = [connect("memory://"), new AbortController()];
+  const schedule = (signal?: AbortSignal) =>
+    client.scheduled("j", { cron: "@yearly", signal }, () => {});
+  const jobs = [schedule(AbortSignal.abort()), schedule(abort.signal), schedule()];
+  abort.abort();
+  await Promise.all([jobs[0]?.done, jobs[1]?.done]);
+  await client.close();
+  await jobs[2]?.done;
+});
+
+test("a schedule continues after a run that hangs, and warns of one that fails", async () => {
+  await using client = connect("memory://");
+  const warning = once(process, "warning");
+  let runs = 0;
+  await using _job = client.scheduled("j", { every: "1s", maxRunTime: "200ms" }, () =>
+    ++runs === 1 ? never : Promise.reject(new Error("disk full")),
+  );
+  assert.match((await warning)[0].message, /job "j" failed: Error: disk full/);
+});
+
+test("aborting a load aborts the loader, and lets the next caller load", async () => {
+  await using client = connect("memory://");
+  const [cache, abort] = [client.cache("c", { ttl: "1h", leaseTtl: "1h" }), new AbortController()];
+  const load = cache.getOrCompute(
+    "k",
+    ({ signal }) => {
+      abort.abort("stop");
+      signal.throwIfAborted();
+    },
+    { signal: abort.signal },
+  );
+  await assert.rejects(load, (reason) => reason === "stop");
+  assert.equal(await cache.getOrCompute("k", () => 2, { signal: AbortSignal.timeout(60_000) }), 2);
+});
+
+test("a stale value is served while it is refreshed in the background", async () => {
+  await using client = connect("memory://");
+  const cache = client.cache<string>("c", { ttl: "50ms", staleWhileRevalidate: "1h" });
+  await cache.set("k", "old");
+  let finish: ((value: string) => void) | undefined;
+  const loader = () => new Promise<string>((resolve) => (finish = resolve));
+  await eventually(async () => {
+    assert.equal(await cache.getOrCompute("k", loader), "old");
+    return finish !== undefined;
+  }, "the refresh starts");
+  finish?.("new");
+  await eventually(async () => (await cache.get("k")) === "new", "the value is refreshed");
+});
+
+test("a wrapped function is cached by key, as JSON unless there is a codec", async () => {
+  await using client = connect("memory://");
+  const json = client.cache("c", { ttl: "1h" });
+  let calls = 0;
+  const load = json.wrap((id: number) => ({ id, call: ++calls, at: new Date(0) }), String);
+  const first = { id: 7, call: 1, at: "1970-01-01T00:00:00.000Z" };
+  assert.deepEqual(await Promise.all([load(7), load(7)]), [first, first]);
+  assert.deepEqual(await load(8), { ...first, id: 8, call: 2 });
+
+  const codec: Codec<Uint8Array> = { encode: (it) => it, decode: (it) => it };
+  const bytes = client.cache("c", { ttl: "1h", codec });
+  await bytes.set("text", new TextEncoder().encode('"é"'));
+  await bytes.set("absent", null);
+  const values = await Promise.all(["text", "absent", "missing"].map((key) => json.get(key)));
+  assert.deepEqual(values, ["é", null, undefined]);
+});
+
+test("a step that times out is aborted and retried, even if it ignores its signal", async () => {
+  await using client = connect("memory://");
+  const signals: AbortSignal[] = [];
+  const status = await client
+    .saga("s", [
+      {
+        name: "a",
+        timeout: "200ms",
+        retry: { maxAttempts: 100, maxDelay: 100 },
+        action: ({ signal }) => (signals.push(signal) === 1 ? never : "done"),
+      },
+    ])
+    .run("x", null);
+  assert.deepEqual([status.results, signals[0]?.aborted], [{ a: "done" }, true]);
+});
+
+test("an aborted saga is recovered with its input and results", async () => {
+  await using client = connect("memory://");
+  const abort = new AbortController();
+  const saga = client.saga<{ id: number }>(
+    "s",
+    [
+      { name: "a", locks: ({ id }) => [`account:${id}`], action: ({ input }) => input.id + 1 },
+      {
+        name: "b",
+        action({ signal, results, locks }) {
+          abort.abort("stop");
+          signal.throwIfAborted();
+          return [results["a"], locks[0]?.name];
+        },
+      },
+    ],
+    { ttl: "1h" },
+  );
+  const run = saga.run("x", { id: 7 }, { signal: abort.signal });
+  await assert.rejects(run, (reason) => reason === "stop");
+  assert.equal((await saga.status("x"))?.state, "running");
+  const statuses = await saga.recover();
+  assert.deepEqual(statuses[0]?.results, { a: 8, b: [8, "account:7"] });
+  assert.deepEqual(await saga.list(), statuses);
+});
+
+test("a result that cannot be encoded fails its step, and a failed saga can be retried", async () => {
+  await using client = connect("memory://");
+  let [actions, compensations] = [0, 0];
+  const compensate = () => ++compensations > 1 || Promise.reject(new PermanentFailure("closed"));
+  const saga = client.saga("s", [{ name: "a", action: () => BigInt(++actions), compensate }]);
+  const { state, lastError } = await saga.run("x", null);
+  assert.deepEqual([state, lastError, actions], ["failed", "PermanentFailure: closed", 1]);
+  assert.equal((await saga.retry("x")).state, "compensated");
+});
+
+test("the advisor's configuration loads", async () => {
+  const advice = advise({ consistency: "strong", failureTolerance: "zero-downtime" });
+  assert.ok(advice.conflicts.some((it) => it.requirements.includes("failure_tolerance")));
+  await Manager.fromToml(advise({ concurrency: 50_000 }).config).close();
+  assert.throws(() => advise({ cost: "free" as "low" }), InvalidInputError);
+});
+
+test("a manager spreads names over shards", async () => {
+  await using manager = new Manager({
+    stores: { a: { url: "memory://" }, b: { url: "memory://" } },
+    shards: { both: ["a", "b"] },
+    defaults: { store: "both" },
+  });
+  const names = Array.from({ length: 16 }, (_, index) => `order:${index}`);
+  const leases = await Promise.all(names.map((name) => manager.lock(name).acquire()));
+  assert.deepEqual(new Set((await manager.list()).map((it) => it.store)), new Set(["a", "b"]));
+  await Promise.all(leases.map((lease) => lease.release()));
+});
