@@ -17,6 +17,7 @@ from conftest import TARGET, TIMEOUT, Redis, first_holder, wait_for_waiters, wai
 from leasehold import _protocol
 from leasehold._acquirable import _Acquirable
 from leasehold.lease import _LeaseBase, _NamedLease
+from recipe_steps import RECIPE_STEPS, describe_instances
 
 SCENARIO_DIR = Path(__file__).parents[2] / "testkit" / "scenarios"
 SCHEMA = json.loads((SCENARIO_DIR / "schema.json").read_text())["$defs"]["step"]["properties"]
@@ -57,7 +58,7 @@ def error_code(action: Callable[[], object]) -> str:
     return "ok"
 
 
-def value_or_error_code(action: Callable[[], int]) -> int | str:
+def value_or_error_code(action: Callable[[], _T]) -> _T | str:
     """Returns the result of `action`, or the code of the error that it raises."""
     try:
         return action()
@@ -76,6 +77,7 @@ class ScenarioRunner:
         self.leases: dict[str, _LeaseBase] = {}
         self.tickets: dict[str, str] = {}
         self.observers: dict[str, leasehold.LeaderObserver] = {}
+        self.watchers: dict[str, leasehold.ServiceWatcher] = {}
         self.started: dict[str, asyncio.Task[str]] = {}
         self.release_requests: dict[str, asyncio.Task[str]] = {}
         # `start` steps run on a background loop, where they can be cancelled.
@@ -97,6 +99,8 @@ class ScenarioRunner:
         if "owner" in step:
             options["owner"] = leasehold.Owner(step["owner"])
         client, name = self.client(step), step.get("lock", "")
+        if step.get("batched"):
+            return client.batcher().lock(name, **options)
         if "value" in step:
             return client.election(name).campaign(step["value"], **options)
         if "parties" in step:
@@ -330,6 +334,22 @@ class ScenarioRunner:
                 self.processes[who].wait()
             case "connect":
                 assert error_code(lambda: leasehold.connect(step["url"])) == expect
+            case "register":
+                service = self.client(step).service(lock)
+                instance = service.register(id=who, metadata={"value": step["value"]})
+                assert (self.record_lease(step, instance), instance.id) == (expect, who)
+            case "set_metadata":
+                registered = self.leases[who]
+                assert isinstance(registered, leasehold.Registration)
+                metadata = {"value": step["value"]}
+                assert error_code(lambda: registered.set_metadata(metadata)) == expect
+            case "watch":
+                self.watchers[who] = self.client(step).service(lock).watch()
+            case "watched":
+                assert any(describe_instances(it) == step["order"] for it in self.watchers[who])
+            case action if action in RECIPE_STEPS:
+                run = RECIPE_STEPS[action]
+                assert value_or_error_code(lambda: run(self.client(step), step)) == expect
             case other:
                 pytest.fail(f"unknown step: {other}")
 

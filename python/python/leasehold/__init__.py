@@ -13,7 +13,11 @@ A duration is a number of seconds, a ``datetime.timedelta``, or text such as ``"
 from leasehold import _native, fencing
 from leasehold._client_base import AuditSink
 from leasehold.adaptive_ttl import AdaptiveLock, AdaptiveTtl
+from leasehold.advisor import advise
+from leasehold.batcher import Batcher
+from leasehold.cache import Cache
 from leasehold.client import Client, connect
+from leasehold.codec import Codec, JsonCodec
 from leasehold.count_down_latch import CountDownLatch
 from leasehold.double_barrier import BarrierGuard, DoubleBarrier
 from leasehold.election import Campaign, Election, LeaderObserver, Leadership
@@ -34,12 +38,17 @@ from leasehold.errors import (
     Unsupported,
 )
 from leasehold.events import LockEventStream
+from leasehold.job import Job, Tick
 from leasehold.lease import Lease
 from leasehold.lock import DetachedLease, Lock
 from leasehold.lost_event import LostEvent
 from leasehold.manager import Manager
 from leasehold.multi_lock import AcquireResults, MultiLease, MultiLock, TryAcquireEach
+from leasehold.rate_limiter import RateLimiter
 from leasehold.records import (
+    Advice,
+    AdviceConflict,
+    AdviceItem,
     AuditAction,
     AuditEvent,
     AuditOutcome,
@@ -47,6 +56,8 @@ from leasehold.records import (
     DeadlockStats,
     Distribution,
     HolderInfo,
+    JobRun,
+    JobStatus,
     Leader,
     LockEvent,
     LockEventKind,
@@ -55,18 +66,28 @@ from leasehold.records import (
     LockStats,
     LockUsage,
     LostReason,
+    RateDecision,
     ReleaseRequest,
     ReleaseStatus,
     RequestReleaseResult,
     RequestReleaseStatus,
+    SagaState,
     Stats,
     StoreHealth,
     StoreLockInfo,
     TtlEstimate,
     WaiterInfo,
 )
+from leasehold.registry import (
+    PendingRegistration,
+    Registration,
+    Service,
+    ServiceInstance,
+    ServiceWatcher,
+)
 from leasehold.release_request import ReleaseRequestStream
 from leasehold.rwlock import RwLock
+from leasehold.saga import PermanentFailure, Saga, SagaContext, SagaStatus, SagaStep
 from leasehold.semaphore import Semaphore
 from leasehold.types import (
     Credentials,
@@ -76,6 +97,7 @@ from leasehold.types import (
     MetricsOptions,
     Owner,
     RetryPolicy,
+    SagaRetry,
 )
 
 __version__: str = _native.VERSION
@@ -84,15 +106,21 @@ __all__ = [
     "AcquireResults",
     "AdaptiveLock",
     "AdaptiveTtl",
+    "Advice",
+    "AdviceConflict",
+    "AdviceItem",
     "AuditAction",
     "AuditEvent",
     "AuditOutcome",
     "AuditSink",
     "BarrierGuard",
+    "Batcher",
+    "Cache",
     "Campaign",
     "Cancelled",
     "Client",
     "ClientInfo",
+    "Codec",
     "CountDownLatch",
     "Credentials",
     "CredentialsProvider",
@@ -107,6 +135,10 @@ __all__ = [
     "HolderInfo",
     "InternalError",
     "InvalidInput",
+    "Job",
+    "JobRun",
+    "JobStatus",
+    "JsonCodec",
     "Leader",
     "LeaderObserver",
     "Leadership",
@@ -130,7 +162,12 @@ __all__ = [
     "MultiLease",
     "MultiLock",
     "Owner",
+    "PendingRegistration",
+    "PermanentFailure",
     "QueueFull",
+    "RateDecision",
+    "RateLimiter",
+    "Registration",
     "ReleaseRequest",
     "ReleaseRequestStream",
     "ReleaseStatus",
@@ -138,7 +175,16 @@ __all__ = [
     "RequestReleaseStatus",
     "RetryPolicy",
     "RwLock",
+    "Saga",
+    "SagaContext",
+    "SagaRetry",
+    "SagaState",
+    "SagaStatus",
+    "SagaStep",
     "Semaphore",
+    "Service",
+    "ServiceInstance",
+    "ServiceWatcher",
     "ShutDown",
     "StateLost",
     "Stats",
@@ -146,10 +192,12 @@ __all__ = [
     "StoreHealth",
     "StoreLockInfo",
     "StoreUnavailable",
+    "Tick",
     "TryAcquireEach",
     "TtlEstimate",
     "Unsupported",
     "WaiterInfo",
+    "advise",
     "connect",
     "fencing",
 ]

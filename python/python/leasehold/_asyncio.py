@@ -86,6 +86,10 @@ class CancelScope:
         task = current_task()
         return task is not None and task is self._task()
 
+    def disarm(self) -> None:
+        """Keeps a later loss from cancelling the task."""
+        self._lease = None
+
     def close(self) -> bool:
         """Disarms the scope. Returns whether the loss, and nothing else, cancelled the task."""
         self._lease = None

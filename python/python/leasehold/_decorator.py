@@ -40,11 +40,8 @@ def decorate(
     skip: bool,
     function: Callable[..., Any],
 ) -> Callable[..., Any]:
-    if isinstance(function, type) or not callable(function):
-        raise TypeError(f"cannot lock {function!r}: expected a function")
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise _deferred_body(function, "is a generator", "acquire the lock inside it")
-    name_for = name if callable(name) else _compile_template(name, function)
+    require_function(function)
+    name_for = name if callable(name) else compile_template(name, function, "the lock name")
 
     @functools.wraps(function)
     async def run_async(*args: Any, **kwargs: Any) -> Any:
@@ -52,7 +49,7 @@ def decorate(
         try:
             async with lock:
                 entered = True
-                return _require_finished(function, await function(*args, **kwargs))
+                return require_finished(function, await function(*args, **kwargs))
         except LockTimeout:
             if entered or not skip:
                 raise
@@ -64,35 +61,49 @@ def decorate(
         try:
             with lock:
                 entered = True
-                result = function(*args, **kwargs)
-                if inspect.isawaitable(result):
-                    if inspect.iscoroutine(result):
-                        result.close()
-                    raise _deferred_body(function, "returned an awaitable", "use `async def`")
-                return _require_finished(function, result)
+                result = require_not_awaitable(function, function(*args, **kwargs))
+                return require_finished(function, result)
         except LockTimeout:
             if entered or not skip:
                 raise
             return None
 
-    is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
-    return run_async if is_async else run
+    return run_async if is_async(function) else run
 
 
-def _compile_template(template: Name, function: Callable[..., Any]) -> Callable[..., str]:
-    """Returns a function that formats the lock's name from the arguments of a call."""
-    text = require_name(template)
+def is_async(function: object) -> bool:
+    return any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
+
+
+def require_function(function: Callable[..., object]) -> None:
+    if isinstance(function, type) or not callable(function):
+        raise TypeError(f"cannot lock {function!r}: expected a function")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise _deferred_body(function, "is a generator", "acquire the lock inside it")
+
+
+def require_not_awaitable(function: Callable[..., object], result: _T) -> _T:
+    if inspect.isawaitable(result):
+        if inspect.iscoroutine(result):
+            result.close()
+        raise _deferred_body(function, "returned an awaitable", "use `async def`")
+    return result
+
+
+def compile_template(template: Name, function: Callable[..., Any], what: str) -> Callable[..., str]:
+    """Returns a function that formats a name from the arguments of a call."""
+    text = require_name(template, what)
     try:
         fields = set(_fields(text))
     except ValueError as error:
-        raise InvalidInput(f"the lock name {text!r} is not a valid template: {error}") from None
+        raise InvalidInput(f"{what} {text!r} is not a valid template: {error}") from None
     if not fields:
         constant = text.format()
         return lambda *_, **__: constant
     signature = inspect.signature(function)
     if unknown := fields - signature.parameters.keys():
         raise InvalidInput(
-            f"the lock name {text!r} refers to {{{min(unknown)}}}, which is not a parameter of "
+            f"{what} {text!r} refers to {{{min(unknown)}}}, which is not a parameter of "
             f"{function!r}: write a literal brace as {{{{ or }}}}"
         )
 
@@ -114,7 +125,7 @@ def _fields(template: str) -> Iterator[str]:
             yield from _fields(format_spec or "")
 
 
-def _require_finished(function: Callable[..., object], result: _T) -> _T:
+def require_finished(function: Callable[..., object], result: _T) -> _T:
     # `contextlib.contextmanager` hides its generator in one of these.
     managers = (_GeneratorContextManager, _AsyncGeneratorContextManager)
     if inspect.isgenerator(result) or inspect.isasyncgen(result) or isinstance(result, managers):

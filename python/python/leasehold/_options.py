@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, cast
 
-from leasehold._protocol import LabelSpec, LockSpec, MetricsSpec, RetrySpec
+from leasehold._protocol import LabelSpec, LockSpec, MetricsSpec, RetrySpec, SagaRetrySpec
 from leasehold.errors import InvalidInput
 from leasehold.types import Duration, Name, Owner
 
@@ -45,6 +45,16 @@ def require_str(what: str, value: str) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{what} is {value!r}: expected a str")
     return value if value.isascii() else require_secret(f"{what} {value[:_MAX_QUOTED]!a}", value)
+
+
+def optional_str(what: str, value: str | None) -> str | None:
+    return None if value is None else require_str(what, value)
+
+
+def require_strings(what: str, value: Iterable[str]) -> list[str]:
+    if isinstance(value, str) or not isinstance(value, Iterable):
+        raise TypeError(f"{what} is {value!r}: expected a list of strings")
+    return [require_str(f"an item of {what}", item) for item in value]
 
 
 def require_secret(what: str, value: str) -> str:
@@ -104,6 +114,12 @@ _RETRY_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
     "probe_interval": duration,
 }
 
+_SAGA_RETRY_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
+    "max_attempts": require_int,
+    "initial_delay": duration,
+    "max_delay": duration,
+}
+
 
 def _groups(what: str, value: Iterable[str]) -> list[str]:
     if isinstance(value, str) or not isinstance(value, Iterable):
@@ -141,6 +157,13 @@ def lock_spec(name: Name, options: Mapping[str, object]) -> LockSpec:
 def retry_spec(policy: Mapping[str, object]) -> RetrySpec:
     """Converts a ``RetryPolicy``."""
     return cast(RetrySpec, _convert_dict("retry", policy, _RETRY_CONVERTERS))
+
+
+def saga_retry_spec(what: str, policy: Mapping[str, object] | None) -> SagaRetrySpec | None:
+    """Converts a ``SagaRetry``."""
+    if policy is None:
+        return None
+    return cast(SagaRetrySpec, _convert_dict(what, policy, _SAGA_RETRY_CONVERTERS))
 
 
 def metrics_spec(options: Mapping[str, object]) -> MetricsSpec:

@@ -19,6 +19,7 @@ from leasehold._options import (
     require_secret,
     retry_spec,
 )
+from leasehold._recipes import _Recipes
 from leasehold.count_down_latch import CountDownLatch
 from leasehold.double_barrier import DoubleBarrier
 from leasehold.election import Election
@@ -93,7 +94,7 @@ def connect(
     )
 
 
-class Client(_ClientBase):
+class Client(_ClientBase, _Recipes):
     """A connection to one store; see ``connect``. Threads, tasks and greenlets may share it.
 
     A forked child opens its own connection on first use. A client can be pickled, except on

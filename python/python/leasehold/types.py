@@ -73,6 +73,17 @@ class RetryPolicy(TypedDict, total=False):
     probe_interval: Duration
 
 
+class SagaRetry(TypedDict, total=False):
+    """How a saga retries an action or a compensation."""
+
+    #: The number of attempts. The default is 3 for an action, and 10 for a compensation.
+    max_attempts: int
+    #: The delay before the first retry, which then doubles. The default is 100 ms.
+    initial_delay: Duration
+    #: The longest delay between attempts. The default is 10 s.
+    max_delay: Duration
+
+
 class MetricsOptions(TypedDict, total=False):
     """The options of a client's metrics and statistics."""
 

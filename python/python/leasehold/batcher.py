@@ -1,0 +1,43 @@
+"""Sends the acquires of concurrent callers as one request."""
+
+from __future__ import annotations
+
+from typing import Unpack
+
+from leasehold import _protocol, _tracing
+from leasehold._native import Operation
+from leasehold._operation import open_handle
+from leasehold._options import lock_spec, with_wait
+from leasehold._source import Source
+from leasehold.lock import Lock
+from leasehold.types import LockOptions, Name
+
+
+class Batcher:
+    """Batches the acquires of the threads and tasks that share it, from ``client.batcher()``."""
+
+    __slots__ = ("_handle", "_source")
+
+    def __init__(self, source: Source, spec: _protocol.Spec) -> None:
+        self._source = source
+        self._handle = open_handle(source._handle, spec)
+
+    def lock(self, name: Name, **options: Unpack[LockOptions]) -> Lock:
+        """Like ``Client.lock``, but each acquire is part of the next batch.
+
+        If the lock is busy, the caller then waits in its queue. A lock with an ``owner`` or with
+        ``fair=False`` is acquired without batching. The lock cannot be pickled.
+        """
+        return _BatchedLock(self, lock_spec(name, options))
+
+
+class _BatchedLock(Lock):
+    __slots__ = ("_handle",)
+
+    def __init__(self, batcher: Batcher, spec: _protocol.LockSpec) -> None:
+        super().__init__(batcher._source, spec)
+        self._handle = batcher._handle
+
+    def _send(self, try_only: bool, wait: str | None) -> Operation:
+        message = _protocol.batcher_acquire(lock=with_wait(self._specs[0], wait), try_only=try_only)
+        return _tracing.acquire(self._handle, message)

@@ -1,0 +1,201 @@
+"""A shared cache, in which one caller loads a missing key while the others wait."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import threading
+from collections.abc import Awaitable, Callable
+from typing import Any, ParamSpec, TypeVar, cast
+
+from leasehold import _protocol
+from leasehold._claim import Claim, NotGranted, describe, spawn
+from leasehold._decorator import compile_template, is_async, require_function
+from leasehold._operation import call, call_async, open_handle
+from leasehold._options import require_name
+from leasehold._source import Source
+from leasehold.codec import Codec, decode, encode
+from leasehold.lease import Lease
+from leasehold.types import Name
+
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+
+class Cache:
+    """A cache that all clients of a store share, from ``client.cache(name, ttl=...)``.
+
+    ``None`` means that the source has no value, and is cached too. An encoded value of more than
+    60 KiB raises ``InvalidInput``. Keep the object, because it owns the local tier.
+    """
+
+    __slots__ = ("_codec", "_handle", "_name")
+
+    def __init__(self, source: Source, name: str, spec: _protocol.Spec, codec: Codec) -> None:
+        self._name = name
+        self._codec = codec
+        self._handle = open_handle(source._handle, spec, name)
+
+    @property
+    def name(self) -> str:
+        """The cache's name."""
+        return self._name
+
+    def get_or_compute(self, key: Name, loader: Callable[[], _T]) -> _T:
+        """Returns the cached value. On a miss, one caller runs ``loader`` while the others wait.
+
+        A stale value is returned immediately, and ``loader`` refreshes it in a daemon thread.
+        Raises the error of ``loader``, which is not cached, ``LockLost`` if its lease was lost,
+        ``LockTimeout`` if the cache's ``wait`` expires, or a store error.
+        """
+        key = _key(key)
+        while (entry := call(self._handle, _protocol.cache_get(key=key), self._name)) is None:
+            with contextlib.suppress(NotGranted):
+                return self._produce(self._claim(_protocol.cache_begin_load(key=key)), loader)
+        if entry.stale:
+            self._refresh(key, loader)
+        return cast(_T, decode(self._codec, entry.value))
+
+    async def get_or_compute_async(self, key: Name, loader: Callable[[], Awaitable[_T]]) -> _T:
+        """Like ``get_or_compute``, for asyncio. A loss cancels ``loader``; a refresh is a task."""
+        key = _key(key)
+        request = _protocol.cache_get(key=key)
+        while (entry := await call_async(self._handle, request, self._name)) is None:
+            claim = self._claim(_protocol.cache_begin_load(key=key))
+            with contextlib.suppress(NotGranted):
+                return await self._produce_async(claim, loader)
+        if entry.stale:
+            await self._refresh_async(key, loader)
+        return cast(_T, decode(self._codec, entry.value))
+
+    def cached(
+        self, key: Name | Callable[..., Name]
+    ) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
+        """Returns a decorator that passes each call of a ``def`` or ``async def`` to
+        ``get_or_compute``.
+
+        ``key`` is a ``str.format`` template over the function's parameters, such as
+        ``"{user_id}"``, or a function of the call's arguments.
+        """
+
+        def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
+            require_function(function)
+            key_for = key if callable(key) else compile_template(key, function, "the key")
+
+            @functools.wraps(function)
+            def get(*args: Any, **kwargs: Any) -> Any:
+                loader = functools.partial(function, *args, **kwargs)
+                return self.get_or_compute(key_for(*args, **kwargs), loader)
+
+            @functools.wraps(function)
+            async def get_async(*args: Any, **kwargs: Any) -> Any:
+                loader = functools.partial(function, *args, **kwargs)
+                return await self.get_or_compute_async(key_for(*args, **kwargs), loader)
+
+            return get_async if is_async(function) else get
+
+        return decorate
+
+    def write_through(self, key: Name, writer: Callable[[], _T]) -> _T:
+        """Runs ``writer``, which updates the source, and caches and returns its result.
+
+        Readers and other writers of the key wait meanwhile. If ``writer`` fails, the key is left
+        invalidated. The errors are those of ``get_or_compute``.
+        """
+        return self._produce(self._claim(_protocol.cache_begin_write(key=_key(key))), writer)
+
+    async def write_through_async(self, key: Name, writer: Callable[[], Awaitable[_T]]) -> _T:
+        """Like ``write_through``, for asyncio."""
+        claim = self._claim(_protocol.cache_begin_write(key=_key(key)))
+        return await self._produce_async(claim, writer)
+
+    def get(self, key: Name, default: object = None) -> Any:
+        """Returns the cached value, even if it is stale, or ``default`` on a miss."""
+        entry = call(self._handle, _protocol.cache_get(key=_key(key)), self._name)
+        return default if entry is None else decode(self._codec, entry.value)
+
+    async def get_async(self, key: Name, default: object = None) -> Any:
+        """Like ``get``, for asyncio."""
+        entry = await call_async(self._handle, _protocol.cache_get(key=_key(key)), self._name)
+        return default if entry is None else decode(self._codec, entry.value)
+
+    def set(self, key: Name, value: object) -> None:
+        """Caches a value without waiting. A load in progress cannot overwrite it."""
+        request = _protocol.cache_set(key=_key(key), value=encode(self._codec, value))
+        call(self._handle, request, self._name)
+
+    async def set_async(self, key: Name, value: object) -> None:
+        """Like ``set``, for asyncio."""
+        request = _protocol.cache_set(key=_key(key), value=encode(self._codec, value))
+        await call_async(self._handle, request, self._name)
+
+    def invalidate(self, key: Name) -> None:
+        """Removes a key's value. The result of a load in progress is not cached."""
+        call(self._handle, _protocol.cache_invalidate(key=_key(key)), self._name)
+
+    async def invalidate_async(self, key: Name) -> None:
+        """Like ``invalidate``, for asyncio."""
+        await call_async(self._handle, _protocol.cache_invalidate(key=_key(key)), self._name)
+
+    def _claim(self, message: _protocol.Acquisition) -> Claim[Lease]:
+        return Claim(self._handle, self._name, message, Lease)
+
+    def _produce(self, claim: Claim[Lease], function: Callable[[], _T]) -> _T:
+        with claim as lease:
+            try:
+                value: _T = claim.call(function)
+                lease._call(_protocol.cache_store(value=encode(self._codec, value)))
+            except Exception as error:
+                lease._call_local(_protocol.cache_fail(error=describe(error)))
+                raise
+        return value
+
+    async def _produce_async(
+        self, claim: Claim[Lease], function: Callable[[], Awaitable[_T]]
+    ) -> _T:
+        async with claim as lease:
+            try:
+                value: _T = await claim.call_async(function)
+                await lease._call_async(_protocol.cache_store(value=encode(self._codec, value)))
+            except BaseException as error:
+                if isinstance(error, Exception) or lease.lost_reason is not None:
+                    lease._call_local(_protocol.cache_fail(error=describe(error)))
+                raise
+        return value
+
+    def _refresh(self, key: str, loader: Callable[[], object]) -> None:
+        claim = self._claim(_protocol.cache_begin_refresh(key=key))
+
+        def refresh() -> None:
+            # The core logs the error.
+            with contextlib.suppress(Exception):
+                self._produce(claim, loader)
+
+        try:
+            if claim.reserve():
+                threading.Thread(target=refresh, name="leasehold-refresh", daemon=True).start()
+        except BaseException:
+            claim.cancel()
+            raise
+
+    async def _refresh_async(self, key: str, loader: Callable[[], Awaitable[object]]) -> None:
+        claim = self._claim(_protocol.cache_begin_refresh(key=key))
+
+        async def refresh() -> None:
+            with contextlib.suppress(Exception):
+                await self._produce_async(claim, loader)
+
+        try:
+            if await claim.reserve_async():
+                # The task may be cancelled before it has entered the claim.
+                spawn(refresh()).add_done_callback(lambda _: claim.cancel())
+        except BaseException:
+            claim.cancel()
+            raise
+
+    def __repr__(self) -> str:
+        return f"<Cache {self._name!r}>"
+
+
+def _key(key: Name) -> str:
+    return require_name(key, "the key")

@@ -1,0 +1,46 @@
+"""The encoding of cached values, and of the inputs and results of sagas."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Protocol, cast
+
+
+class Codec(Protocol):
+    """Converts values to bytes and back. It never receives ``None``, which means absent."""
+
+    def encode(self, value: Any, /) -> bytes:
+        """Returns the bytes to store."""
+
+    def decode(self, data: bytes, /) -> Any:
+        """Returns the value that ``data`` encodes."""
+
+
+class JsonCodec:
+    """The default codec: JSON in UTF-8, which programs in other languages can share."""
+
+    def encode(self, value: Any, /) -> bytes:
+        """Raises ``TypeError`` or ``ValueError`` for a value that JSON cannot represent."""
+        text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+        return text.encode()
+
+    def decode(self, data: bytes, /) -> Any:
+        """Raises ``ValueError`` if ``data`` is not JSON."""
+        return json.loads(data)
+
+
+JSON = JsonCodec()
+
+
+def encode(codec: Codec, value: object) -> bytes | None:
+    if value is None:
+        return None
+    data: object = codec.encode(value)
+    if not isinstance(data, bytes):
+        raise TypeError(f"{codec!r} returned a {type(data).__name__} from encode: expected bytes")
+    # The generated encoders pass optional bytes to `json` unchanged, which needs a list.
+    return cast(bytes, list(data))
+
+
+def decode(codec: Codec, data: bytes | None) -> Any:
+    return None if data is None else codec.decode(data)

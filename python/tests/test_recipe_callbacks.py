@@ -1,0 +1,255 @@
+"""What the scenarios cannot show about jobs, caches and sagas: tasks, threads and codecs."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from decimal import Decimal
+from typing import Any
+
+import leasehold
+import pytest
+from conftest import TIMEOUT, collect_garbage, eventually, wait_until_free
+from leasehold import Client, SagaContext, SagaStep, Tick
+
+
+@pytest.fixture
+def client() -> Iterator[Client]:
+    with leasehold.connect("memory://") as client:
+        yield client
+
+
+class Hang:
+    """A function that runs until it is cancelled."""
+
+    def __init__(self) -> None:
+        self.started = asyncio.Event()
+
+    async def __call__(self, *_: object) -> None:
+        self.started.set()
+        await asyncio.Event().wait()
+
+    async def cancel(self, work: Any) -> None:
+        task = asyncio.create_task(work)
+        await asyncio.wait_for(self.started.wait(), TIMEOUT)
+        task.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await task
+
+
+async def constant(value: object) -> object:
+    return value
+
+
+def test_cancelling_a_job_abandons_its_run(client: Client) -> None:
+    hang = Hang()
+    asyncio.run(hang.cancel(client.scheduled("j", every=1)(hang).run_async()))
+    wait_until_free(client, "j")
+    run = client.last_run("j")
+    assert run is not None and run.status == "abandoned"
+
+
+def test_max_run_time_cancels_a_run_and_the_schedule_continues(client: Client) -> None:
+    async def main() -> None:
+        cancelled: asyncio.Queue[float] = asyncio.Queue()
+
+        @client.scheduled("j", every=1, max_run_time=0.2)
+        async def job(tick: Tick) -> None:
+            try:
+                await Hang()()
+            finally:
+                cancelled.put_nowait(tick.scheduled_at)
+
+        job.start()
+        async with asyncio.timeout(TIMEOUT):
+            assert await cancelled.get() < await cancelled.get()
+            await job.stop_async()
+
+    asyncio.run(main())
+
+
+def test_stop_and_close_end_a_waiting_job(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+    ran = threading.Event()
+    job = client.scheduled("j", every=1)(lambda _: ran.set()).start()
+    assert ran.wait(TIMEOUT)
+    wait_until_free(client, "j")
+    job.stop()
+    with pytest.raises(RuntimeError, match="was stopped"):
+        job.start()
+    assert "job 'j'" not in caplog.text
+
+    yearly = client.scheduled("yearly", cron="@yearly")(print)
+    threading.Timer(0.05, client.close).start()
+    yearly.run()
+
+
+def test_a_job_that_is_never_started_warns(client: Client) -> None:
+    with pytest.warns(RuntimeWarning, match="job 'j' was never started"):
+        client.scheduled("j", every=1)(print)
+        collect_garbage()
+
+
+def test_run_once_async_raises_and_records_the_error(client: Client) -> None:
+    async def fail(tick: Tick) -> None:
+        raise OSError("disk full")
+
+    with pytest.raises(TypeError, match="run_once_async"):
+        client.run_once("j", "30d", fail)
+    with pytest.raises(OSError, match="disk full"):
+        asyncio.run(client.run_once_async("j", "30d", fail))
+    run = client.last_run("j")
+    assert run is not None and run.error == "OSError: disk full"
+
+
+def test_a_cancelled_loader_is_replaced(client: Client) -> None:
+    async def main() -> None:
+        cache, hang = client.cache("c", ttl="1h", wait=20), Hang()
+        await hang.cancel(cache.get_or_compute_async("k", hang))
+        assert await cache.get_or_compute_async("k", lambda: constant(1)) == 1
+        with pytest.raises(leasehold.LockLost):
+            await client.cache("c", ttl="1h", load_timeout=0.05).write_through_async("k", hang)
+
+    asyncio.run(main())
+
+
+def test_a_stale_value_is_refreshed_in_a_thread(
+    client: Client, caplog: pytest.LogCaptureFixture
+) -> None:
+    cache = client.cache("c", ttl=0.05, stale_while_revalidate="1h")
+    started, finish = threading.Event(), threading.Event()
+
+    def load() -> str:
+        started.set()
+        assert finish.wait(TIMEOUT)
+        return "new"
+
+    cache.set("k", "old")
+    eventually(lambda: cache.get_or_compute("k", load) == "old" and started.is_set(), "a refresh")
+    finish.set()
+    eventually(lambda: cache.get("k") == "new", "the new value")
+
+    cache.set("bad", 1)
+    eventually(
+        lambda: cache.get_or_compute("bad", lambda: 1 // 0) == 1 and "ZeroDiv" in caplog.text,
+        "the error to be logged",
+    )
+
+
+def test_a_stale_value_is_refreshed_in_a_task(client: Client) -> None:
+    async def main() -> None:
+        cache = client.cache("c", ttl=0.05, stale_while_revalidate="1h")
+        hang = Hang()
+        await cache.set_async("k", "old")
+        async with asyncio.timeout(TIMEOUT):
+            while not hang.started.is_set():
+                value: object = await cache.get_or_compute_async("k", lambda: hang())
+                assert value == "old"
+                await asyncio.sleep(0.01)
+
+    asyncio.run(main())
+    # The end of the loop has cancelled the refresh, and released its lease.
+    assert client.cache("c", ttl="1h", wait=20).write_through("k", lambda: "new") == "new"
+
+
+def test_cached_decorates_both_kinds_of_function(client: Client) -> None:
+    cache, calls = client.cache("c", ttl="1h"), []
+
+    @cache.cached("{number}")
+    def square(number: int) -> int:
+        calls.append(number)
+        return number**2
+
+    @cache.cached(str)
+    async def negate(number: int) -> int:
+        return -number
+
+    assert [square(2), square(number=2), asyncio.run(negate(2))] == [4, 4, 4]
+    assert (asyncio.run(negate(3)), square(3), calls) == (-3, -3, [2])
+
+
+def test_codecs(client: Client) -> None:
+    class Decimals:
+        def encode(self, value: Decimal) -> bytes:
+            return str(value).encode()
+
+        def decode(self, data: bytes) -> Decimal:
+            return Decimal(data.decode())
+
+    as_json, decimals = client.cache("c", ttl="1h"), client.cache("c", ttl="1h", codec=Decimals())
+    decimals.set("k", Decimal("1.5"))
+    decimals.set("absent", None)
+    assert (repr(decimals.get("k")), repr(as_json.get("k"))) == ("Decimal('1.5')", "1.5")
+    assert (decimals.get("absent", "miss"), decimals.get("other", "miss")) == (None, "miss")
+    with pytest.raises(TypeError, match="JSON"):
+        as_json.get_or_compute("other", Decimal)
+
+
+def test_a_step_timeout_cancels_the_action(client: Client) -> None:
+    async def slow_at_first(context: SagaContext) -> object:
+        if context.attempt == 1:
+            await Hang()()
+        return [context.input, context.results["a"], *context.locks]
+
+    steps = [
+        SagaStep("a", lambda _: 1, locks=lambda order: [order["account"]]),
+        SagaStep("b", slow_at_first, timeout=0.3, retry={"max_attempts": 20}),
+    ]
+    saga = client.saga("s", steps)
+    with pytest.raises(TypeError, match="_async"):
+        saga.run("x", {"account": "l"})
+    status = asyncio.run(saga.run_async("x", {"account": "l"}))
+    assert (status.state, status.results["b"]) == ("completed", [{"account": "l"}, 1, "l"])
+
+
+def test_a_blocking_step_ignores_a_late_result(client: Client) -> None:
+    step = SagaStep("a", lambda it: it.leases.lost.wait(), timeout=0.05, retry={"max_attempts": 1})
+    status = client.saga("s", [step]).run("x")
+    assert (status.state, status.results) == ("compensated", {})
+
+
+def test_a_cancelled_saga_is_recovered(client: Client) -> None:
+    hang = Hang()
+    asyncio.run(hang.cancel(client.saga("s", [SagaStep("a", hang, locks=["l"])]).run_async("x", 7)))
+    saga = client.saga("s", [SagaStep("a", lambda context: context.input)])
+    (status,) = saga.recover()
+    assert (status.state, status.results) == ("completed", {"a": 7})
+    assert saga.list() == [status] == [saga.status("x")]
+    wait_until_free(client, "l")
+
+
+def test_a_failed_saga_is_retried(client: Client) -> None:
+    divisor = 0
+    step = SagaStep(
+        "a",
+        lambda _: object(),
+        compensate=lambda _: Decimal(1 // divisor),
+        compensation_retry={"max_attempts": 1},
+    )
+    saga = client.saga("s", [step])
+    status = saga.run("x")
+    assert status.state == "failed" and "JSON" in str(status.cause)
+    divisor = 1
+    assert saga.retry("x").state == "compensated"
+
+
+def test_registry_and_limiter_in_asyncio(client: Client) -> None:
+    async def main() -> None:
+        service = client.service("s")
+        async with service.registering(metadata={"a": "1"}) as instance:
+            (found,) = await anext(service.watch())
+            assert (found.id, found.metadata) == (instance.id, {"a": "1"})
+        assert await service.instances_async() == []
+
+        limiter = client.rate_limiter("r", 1, "1h")
+        assert (await limiter.acquire_async()).allowed
+        assert not (await limiter.try_acquire_async()).allowed
+
+    asyncio.run(main())
+
+
+def test_advise() -> None:
+    advice = leasehold.advise(geography="single-host", holders=3)
+    assert (advice.store.choice, advice.lock_type.choice) == ("sqlite", "semaphore")
+    with pytest.raises(leasehold.InvalidInput, match="cheap"):
+        leasehold.advise(cost="cheap")  # type: ignore[arg-type]
