@@ -9,7 +9,7 @@ mod worker;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use leasehold_testkit::proxy::{Fault, Proxy};
 use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
 
@@ -28,13 +28,35 @@ struct Arguments {
     /// The duration of one measurement, in milliseconds.
     #[arg(long, default_value_t = 500)]
     millis: u64,
-    /// Skips the tables of metrics and languages.
-    #[arg(long)]
-    stores_only: bool,
-    /// Measures only the overhead of metrics.
-    #[arg(long, conflicts_with = "stores_only")]
-    metrics_only: bool,
+    /// The tables to print. The default is all of them.
+    #[arg(value_enum)]
+    tables: Vec<Table>,
 }
+
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+enum Table {
+    Metrics,
+    Languages,
+    Limiters,
+    Stores,
+}
+
+/// A language, the function that starts its worker, and the implementations that it compares.
+type Group = (&'static str, fn() -> Result<Runner>, &'static [&'static str]);
+
+const LOCKS: &[Group] = &[
+    ("Rust", rust::runner, &["leasehold", "two raw scripts", "rslock"]),
+    ("Python threads", || Worker::python("threads"), &["leasehold", "redis-py"]),
+    ("Python asyncio", || Worker::python("asyncio"), &["leasehold", "redis-py"]),
+    ("Node", Worker::node, &["leasehold", "redis-semaphore"]),
+    ("JVM threads", Worker::jvm, &["leasehold", "Redisson"]),
+    ("Swift", Worker::swift, &["leasehold"]),
+    ("WebAssembly on ioredis", Worker::wasm, &["leasehold"]),
+];
+const LIMITERS: &[Group] = &[
+    ("Python threads", || Worker::python("threads"), &["leasehold-limiter", "limits"]),
+    ("Node", Worker::node, &["leasehold-limiter", "rate-limiter-flexible"]),
+];
 
 /// One measurement: `tasks` concurrent loops, each on a lock of its own.
 struct Job<'a> {
@@ -80,28 +102,18 @@ fn main() -> Result<()> {
         "Round trip through the proxy: {:.2?}\n",
         rust::round_trip(redis.proxies[0].address())?
     );
-    if !arguments.stores_only {
-        metrics::report(&redis.loopback, &arguments)?;
-        if arguments.metrics_only {
-            return Ok(());
-        }
-        compare_languages(&redis, &arguments)?;
-    }
-    stores::compare(delay, &arguments)
+    let selected = |table: &&Table| arguments.tables.is_empty() || arguments.tables.contains(table);
+    Table::value_variants().iter().filter(selected).try_for_each(|table| match table {
+        Table::Metrics => metrics::report(&redis.loopback, &arguments),
+        Table::Languages => compare("cycles", LOCKS, &redis, &arguments),
+        Table::Limiters => compare("decisions", LIMITERS, &redis, &arguments),
+        Table::Stores => stores::compare(delay, &arguments),
+    })
 }
 
-fn compare_languages(redis: &Target, arguments: &Arguments) -> Result<()> {
-    println!("| cycles per second | | {COLUMNS} |\n|---|---|--:|--:|--:|--:|");
-    let groups: [(_, fn() -> _, &[_]); 7] = [
-        ("Rust", rust::runner, &["leasehold", "two raw scripts", "rslock"]),
-        ("Python threads", || Worker::python("threads"), &["leasehold", "redis-py"]),
-        ("Python asyncio", || Worker::python("asyncio"), &["leasehold", "redis-py"]),
-        ("Node", Worker::node, &["leasehold", "redis-semaphore"]),
-        ("JVM threads", Worker::jvm, &["leasehold", "Redisson"]),
-        ("Swift", Worker::swift, &["leasehold"]),
-        ("WebAssembly on ioredis", Worker::wasm, &["leasehold"]),
-    ];
-    for (label, start, implementations) in groups {
+fn compare(unit: &str, groups: &[Group], redis: &Target, arguments: &Arguments) -> Result<()> {
+    println!("| {unit} per second | | {COLUMNS} |\n|---|---|--:|--:|--:|--:|");
+    for &(label, start, implementations) in groups {
         let Ok(mut run) = start().inspect_err(|error| eprintln!("skipped {label}: {error}")) else {
             continue;
         };

@@ -8,10 +8,13 @@ import { connect } from "../../examples/connect.mjs";
 const require = createRequire(new URL("../../.cache/peers/node/package.json", import.meta.url));
 const { Redis } = require("ioredis");
 const { Mutex } = require("redis-semaphore");
+const { RateLimiterRedis } = require("rate-limiter-flexible");
 
 const TTL = 30_000;
+/** Permits per second. No task reaches this limit. */
+const LIMIT = 100_000;
 
-/** Each function connects, and returns one acquire/release cycle. */
+/** Each function connects, and returns one cycle: an acquire and release, or a rate limiter's decision. */
 const IMPLEMENTATIONS = {
   async leasehold(url) {
     const client = await connect(url, process.argv[2] === "--wasm");
@@ -25,6 +28,15 @@ const IMPLEMENTATIONS = {
       await mutex.acquire();
       await mutex.release();
     };
+  },
+  async "leasehold-limiter"(url) {
+    const [client, limiters] = [await connect(url, false), {}];
+    return (name) => (limiters[name] ??= client.rateLimiter(name, LIMIT, "1s")).tryAcquire();
+  },
+  "rate-limiter-flexible"(url, tasks) {
+    const storeClient = new Redis(url, { enableAutoPipelining: tasks > 1 });
+    const limiter = new RateLimiterRedis({ storeClient, points: LIMIT, duration: 1 });
+    return (name) => limiter.consume(name);
   },
 };
 

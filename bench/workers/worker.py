@@ -6,12 +6,15 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import limits
 import redis
 import redis.asyncio
 
 import leasehold
 
 TTL = 30
+# Permits per second. No task reaches this limit.
+LIMIT = 100_000
 USES_ASYNCIO = sys.argv[1] == "asyncio"
 
 
@@ -23,12 +26,29 @@ def lock_factory(implementation, url):
     return functools.partial(module.from_url(url).lock, timeout=TTL)
 
 
-def run_threads(make_lock, names, deadline):
+@functools.cache
+def blocking_cycle(implementation, url):
+    if implementation == "leasehold-limiter":
+        limiter = functools.cache(leasehold.connect(url).rate_limiter)
+        return lambda name: limiter(name, LIMIT, 1).try_acquire()
+    if implementation == "limits":
+        window = limits.strategies.MovingWindowRateLimiter(limits.storage.RedisStorage(url))
+        return functools.partial(window.hit, limits.RateLimitItemPerSecond(LIMIT))
+    make_lock = lock_factory(implementation, url)
+
+    def acquire_and_release(name):
+        with make_lock(name):
+            pass
+
+    return acquire_and_release
+
+
+def run_threads(cycle, names, deadline):
     def loop(name):
         cycles = 0
         while time.perf_counter() < deadline:
-            with make_lock(name):
-                cycles += 1
+            cycle(name)
+            cycles += 1
         return cycles
 
     with ThreadPoolExecutor(len(names)) as pool:
@@ -53,11 +73,12 @@ def main():
         implementation, url, tasks, millis = line.split()
         names = [f"bench:{index}" for index in range(int(tasks))]
         start = time.perf_counter()
-        job = lock_factory(implementation, url), names, start + int(millis) / 1000
+        job = names, start + int(millis) / 1000
         if USES_ASYNCIO:
-            cycles = event_loop.run_until_complete(run_tasks(*job))
+            make_lock = lock_factory(implementation, url)
+            cycles = event_loop.run_until_complete(run_tasks(make_lock, *job))
         else:
-            cycles = run_threads(*job)
+            cycles = run_threads(blocking_cycle(implementation, url), *job)
         print(cycles / (time.perf_counter() - start), flush=True)
 
 
