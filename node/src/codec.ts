@@ -27,11 +27,8 @@ export function requireCodec<T>(codec: Codec<T> = JSON_CODEC as Codec<T>): Codec
   return codec;
 }
 
-/** Messages need an array, although protocol.ts declares optional bytes as `Uint8Array`. */
-type Encoded = number[] & Uint8Array;
-
-export function encodeValue<T>(codec: Codec<T>, value: T | null | undefined): Encoded | undefined {
+export function encodeValue<T>(codec: Codec<T>, value: T | null | undefined): number[] | undefined {
   return value === null || value === undefined
     ? undefined
-    : (encodeBytes("the encoded value", codec.encode(value)) as Encoded);
+    : encodeBytes("the encoded value", codec.encode(value));
 }

@@ -183,7 +183,7 @@ export function cacheGet(fields: { key: string }): Request<records.CacheEntry | 
 }
 
 /** Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it. */
-export function cacheSet(fields: { key: string; value?: Uint8Array | undefined }): Request<void> {
+export function cacheSet(fields: { key: string; value?: readonly number[] | undefined }): Request<void> {
   return { kind: "Request", name: "CacheSet", json: JSON.stringify(fields), convert: (v) => void v };
 }
 
@@ -220,7 +220,7 @@ export function cacheBeginWrite(fields: { key: string }): Acquisition {
  * Caches the value that was produced under a lease, or its absence. Returns false if the key was
  * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
  */
-export function cacheStore(fields: { value?: Uint8Array | undefined }): Request<boolean> {
+export function cacheStore(fields: { value?: readonly number[] | undefined }): Request<boolean> {
   return { kind: "Request", name: "CacheStore", json: JSON.stringify(fields), convert: (v) => v };
 }
 
@@ -724,7 +724,7 @@ export function describeSagaTask(): Request<records.SagaContext> {
 }
 
 /** Reports that a task succeeded. It is ignored if the task's lease was lost. */
-export function completeSagaTask(fields: { result?: Uint8Array | undefined }): Request<void> {
+export function completeSagaTask(fields: { result?: readonly number[] | undefined }): Request<void> {
   return { kind: "Request", name: "CompleteSagaTask", json: JSON.stringify(fields), convert: (v) => void v };
 }
 

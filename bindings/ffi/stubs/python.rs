@@ -115,6 +115,9 @@ fn message(Message { kind, input, output }: &Message) -> String {
     let parameters = if fields.is_empty() { parameters } else { format!("*{parameters}") };
     let values = join(fields, ", ", |Field { name, of, .. }| match of {
         Type::Bytes => format!("\"{name}\": list({name})"),
+        Type::Optional(of) if matches!(**of, Type::Bytes) => {
+            format!("\"{name}\": None if {name} is None else list({name})")
+        }
         _ => format!("\"{name}\": {name}"),
     });
     let (result, convert) = output.as_ref().map_or_else(Default::default, |of| {

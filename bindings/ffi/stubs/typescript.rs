@@ -59,10 +59,13 @@ fn definition(definition: &Definition, declare: impl Fn(&Field) -> String) -> St
 
 /// Inputs keep the names of the JSON, so that they need no conversion.
 fn input_field(Field { name, of, .. }: &Field) -> String {
+    let input_type = |of: &Type| match of {
+        Type::Bytes => "readonly number[]".into(),
+        of => type_name(of, ""),
+    };
     match of {
-        Type::Optional(of) => format!("{name}?: {} | undefined", type_name(of, "")),
-        Type::Bytes => format!("{name}: readonly number[]"),
-        of => format!("{name}: {}", type_name(of, "")),
+        Type::Optional(of) => format!("{name}?: {} | undefined", input_type(of)),
+        of => format!("{name}: {}", input_type(of)),
     }
 }
 

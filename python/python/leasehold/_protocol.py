@@ -200,7 +200,7 @@ def cache_get(*, key: str) -> Request[records.CacheEntry | None]:
 
 def cache_set(*, key: str, value: bytes | None = None) -> Request[None]:
     """Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it."""
-    return Request("CacheSet", {"key": key, "value": value}, lambda v: v)
+    return Request("CacheSet", {"key": key, "value": None if value is None else list(value)}, lambda v: v)
 
 
 def cache_invalidate(*, key: str) -> Request[None]:
@@ -229,7 +229,7 @@ def cache_begin_write(*, key: str) -> Acquisition:
 def cache_store(*, value: bytes | None = None) -> Request[bool]:
     """Caches the value that was produced under a lease, or its absence. Returns false if the key was
     invalidated, written or taken over meanwhile. The caller returns its own value in either case."""
-    return Request("CacheStore", {"value": value}, lambda v: v)
+    return Request("CacheStore", {"value": None if value is None else list(value)}, lambda v: v)
 
 
 def cache_fail(*, error: str) -> Request[None]:
@@ -709,7 +709,7 @@ def describe_saga_task() -> Request[records.SagaContext]:
 
 def complete_saga_task(*, result: bytes | None = None) -> Request[None]:
     """Reports that a task succeeded. It is ignored if the task's lease was lost."""
-    return Request("CompleteSagaTask", {"result": result}, lambda v: v)
+    return Request("CompleteSagaTask", {"result": None if result is None else list(result)}, lambda v: v)
 
 
 def fail_saga_task(*, error: str, permanent: bool | None = None) -> Request[None]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from typing import Any, Protocol, cast
+from typing import Any, Protocol
 
 
 class Codec(Protocol):
@@ -38,8 +38,7 @@ def encode(codec: Codec, value: object) -> bytes | None:
     data: object = codec.encode(value)
     if not isinstance(data, bytes):
         raise TypeError(f"{codec!r} returned a {type(data).__name__} from encode: expected bytes")
-    # The generated encoders pass optional bytes to `json` unchanged, which needs a list.
-    return cast(bytes, list(data))
+    return data
 
 
 def decode(codec: Codec, data: bytes | None) -> Any:
