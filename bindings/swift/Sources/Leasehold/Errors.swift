@@ -11,33 +11,44 @@ import Foundation
 /// ```
 public struct LockError: Error, Hashable {
     /// The kind of an error. Its raw value is stable, and is the same in every language.
-    public enum Code: String, Sendable, CaseIterable {
+    public struct Code: Sendable, Hashable, CaseIterable {
+        // It is not an enum, because a `catch` clause does not use `~=` for an enum's case.
+
+        /// The code, such as `LOCK_TIMEOUT`.
+        public let rawValue: String
+
         /// An argument is invalid.
-        case invalidInput = "INVALID_INPUT"
+        public static let invalidInput = Code(rawValue: "INVALID_INPUT")
         /// The store, platform or build does not support the operation.
-        case unsupported = "UNSUPPORTED"
+        public static let unsupported = Code(rawValue: "UNSUPPORTED")
         /// The wait expired while the lock was busy.
-        case lockTimeout = "LOCK_TIMEOUT"
+        public static let lockTimeout = Code(rawValue: "LOCK_TIMEOUT")
         /// The lock already has ``LockOptions/maxQueue`` waiters. Shed load, or retry later.
-        case queueFull = "QUEUE_FULL"
+        public static let queueFull = Code(rawValue: "QUEUE_FULL")
         /// The attempt was cancelled, but not by the caller's task.
-        case cancelled = "CANCELLED"
+        public static let cancelled = Code(rawValue: "CANCELLED")
         /// The wait is part of a deadlock. Release the owner's other leases before retrying.
-        case deadlock = "DEADLOCK"
+        public static let deadlock = Code(rawValue: "DEADLOCK")
         /// The lease ended before its release. Stop the work that it protected.
-        case lockLost = "LOCK_LOST"
+        public static let lockLost = Code(rawValue: "LOCK_LOST")
         /// The store did not respond in time.
-        case storeUnavailable = "STORE_UNAVAILABLE"
+        public static let storeUnavailable = Code(rawValue: "STORE_UNAVAILABLE")
         /// The store rejected the request, or is misconfigured or corrupt.
-        case storeFailed = "STORE_FAILED"
+        public static let storeFailed = Code(rawValue: "STORE_FAILED")
         /// The store no longer has the state of a latch, barrier or election, so its outcome is unknown.
-        case stateLost = "STATE_LOST"
+        public static let stateLost = Code(rawValue: "STATE_LOST")
         /// The lease or call was inherited from the parent process through `fork`.
-        case forked = "FORKED"
+        public static let forked = Code(rawValue: "FORKED")
         /// The client was closed.
-        case shutDown = "SHUT_DOWN"
+        public static let shutDown = Code(rawValue: "SHUT_DOWN")
         /// A bug in leasehold. Please report it with the message.
-        case internalError = "INTERNAL"
+        public static let internalError = Code(rawValue: "INTERNAL")
+
+        /// All codes.
+        public static let allCases: [Code] = [
+            .invalidInput, .unsupported, .lockTimeout, .queueFull, .cancelled, .deadlock, .lockLost,
+            .storeUnavailable, .storeFailed, .stateLost, .forked, .shutDown, .internalError,
+        ]
 
         /// Lets a `catch` clause match an error by its code.
         public static func ~= (code: Code, error: any Error) -> Bool {
@@ -84,7 +95,7 @@ extension LockError: CustomStringConvertible, LocalizedError {
 extension LockError: Response {
     init(response: any Decoder) throws {
         let fields = try Fields(response)
-        code = try Code(rawValue: fields.decode("code")) ?? .internalError
+        code = try Code(rawValue: fields.decode("code"))
         message = try fields.decode("message")
         isRetryable = try fields.decode("retryable")
         reason = try fields.decode("reason")

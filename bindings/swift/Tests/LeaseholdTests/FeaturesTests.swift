@@ -29,7 +29,7 @@ final class FeaturesTests: XCTestCase {
         let error = try await client.withLock("job", ttl: oneHour) { _ in
             try await failure { try await client.lock("job", wait: .zero).acquire() }
         }
-        XCTAssertTrue(LockError.Code.lockTimeout ~= error)
+        do { throw error } catch LockError.Code.lockTimeout {}
         XCTAssertFalse(LockError.Code.lockLost ~= error)
         XCTAssertTrue(error.isRetryable)
         XCTAssertEqual(error.lock, "job")
