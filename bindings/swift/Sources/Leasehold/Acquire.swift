@@ -53,6 +53,11 @@ extension LeaseState {
     }
 }
 
+extension Error {
+    /// Whether the error results from cancelling the current task, and is therefore not a failure of its work.
+    var isCancellationOfCurrentTask: Bool { self is CancellationError && Task.isCancelled }
+}
+
 /// Lends a closure that is not `Sendable` to a child task.
 ///
 /// This is safe, because the parent does nothing but wait while the child runs, and the child runs on

@@ -8,7 +8,7 @@ internal import LeaseholdNative
 /// ```
 ///
 /// Failed renewals, reconnects and lost leases are warnings. Without a handler they are discarded. The
-/// warning about an unreachable lease reports a bug in the application, so it then goes to stderr.
+/// warnings about an unreachable lease and a failed job concern the application's code, so they then go to stderr.
 public enum LeaseholdLog {
     private struct State {
         var handler: (@Sendable (LogEvent) -> Void)?

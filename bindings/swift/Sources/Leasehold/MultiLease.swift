@@ -91,7 +91,7 @@ extension Client {
 
     private func specs(of locks: [Lock]) throws -> [LockSpec] {
         if let foreign = locks.first(where: { $0.handle !== handle }) {
-            throw LockError(.invalidInput, "lock \(foreign.name.debugDescription) belongs to another client or to a manager")
+            throw LockError(.invalidInput, "lock \(foreign.name.debugDescription) belongs to another client, a batcher or a manager")
         }
         return locks.map(\.spec)
     }

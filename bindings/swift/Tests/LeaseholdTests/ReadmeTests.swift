@@ -51,4 +51,39 @@ final class ReadmeTests: XCTestCase {
             print("all parties have arrived")
         }
     }
+
+    /// Only compiled, because it never returns.
+    func recipeSnippets(client: Client) async throws {
+        try await client.scheduled("report", cron: "0 2 * * *", timezone: "Europe/Berlin").run { tick in
+            print("building the report for \(tick.scheduledAt)")
+        }
+        // Inside a scheduler that fires on every host:
+        try await client.runOnce("cleanup", period: .seconds(3600)) { _ in print("cleaning up") }
+
+        let limiter = try client.rateLimiter("api:ada", limit: 100, window: .seconds(60))
+        let decision = try await limiter.tryAcquire()
+        if !decision.allowed { print("retry after \(decision.retryAfter)") }
+
+        let names = try client.cache("names", of: String.self, ttl: .seconds(300))
+        print(try await names.getOrCompute("42") { "Ada" } ?? "no such user")
+
+        let charge = SagaStep<Int>("charge", locks: { ["account:\($0)"] }) { context in
+            print("charging account \(context.input) with key \(context.idempotencyKey)")
+        } compensate: { context in
+            print("refunding \(context.actionKey)")
+        }
+        let orders = try client.saga("order", steps: [charge])
+        print(try await orders.run("order-42", input: 3).state)
+        try await orders.recover()  // at startup and periodically, to finish the sagas of crashed processes
+
+        let payments = client.service("payments")
+        try await payments.withRegistration(metadata: ["address": "10.0.0.7:8080"]) { _ in
+            for try await instances in payments.watch() { print(instances.compactMap { $0["address"] }) }
+        }
+
+        let batcher = try client.batcher(size: 100, flushInterval: .milliseconds(2))
+        try await batcher.withLock("order:42") { lease in print(lease) }
+
+        print(try advise(consistency: .strong, compliance: [.sox]).text)
+    }
 }

@@ -37,6 +37,7 @@ actor Runner {
     private var requests: [String: Task<String, any Error>] = [:]
     private var observers: [String: Task<String, any Error>] = [:]
     private var observed: [String: [Leader?]] = [:]
+    private var watched: [String: [[String]]] = [:]
     private var tickets: [String: String] = [:]
     private var processes: [String: Helper] = [:]
 
@@ -147,6 +148,15 @@ actor Runner {
         case "leader": try expect(matches(await client.election(name).leader(), step), true)
         case "count_down": return String(try await latch(step).countDown(by: step.count ?? 1))
         case "count": return String(try await latch(step).count())
+        case "rate", "run_once", "last_run", "schedule", "cached", "write_through", "invalidate", "saga", "instances":
+            return try await client.performRecipe(step)
+        case "register": return try await keep(client.service(name).register(id: who, metadata: step.metadata), as: who)
+        case "watch":
+            observers[who] = await Self.executor.start {
+                for try await instances in client.service(name).watch() { await self.record(instances, for: who) }
+                return "ended"
+            }
+        case "watched": try await eventually("the list") { @Sendable in await self.consumeLists(until: step) }
         case "shutdown": try await client.close(timeout: hangTimeout)
         case "partition": try await XCTUnwrap(proxy).send("black-hole")
         case "heal": try await XCTUnwrap(proxy).send("heal")
@@ -171,6 +181,7 @@ actor Runner {
         case "downgrade": try await lease(who).downgrade()
         case "upgrade": try await lease(who).upgrade()
         case "proclaim": try await XCTUnwrap(leases[who] as? Leadership).proclaim(step.value ?? "")
+        case "set_metadata": try await XCTUnwrap(leases[who] as? Registration).setMetadata(step.metadata)
         case "leave": try await XCTUnwrap(leases[who] as? BarrierGuard).leave(wait: millis(step.wait))
         case "detach": tickets[who] = try await lease(who).detach()
         case "resize":
@@ -193,6 +204,9 @@ actor Runner {
             return try await keep(isTry ? election.tryCampaign(value) : election.campaign(value), as: who)
         } else if let parties = step.parties {
             return try await keep(client.doubleBarrier(name, parties: parties, ttl: ttl).enter(wait: wait), as: who)
+        } else if step.batched == true {
+            let lock = try client.batcher().lock(name, ttl: ttl, wait: wait)
+            return try await keep(isTry ? lock.tryAcquire() : lock.acquire(), as: who)
         }
         return try await keep(isTry ? lock(step, name).tryAcquire() : lock(step, name).acquire(), as: who)
     }
@@ -227,6 +241,17 @@ actor Runner {
         return false
     }
 
+    private func record(_ instances: [ServiceInstance], for watcher: String) {
+        watched[watcher, default: []].append(instances.map(\.summary))
+    }
+
+    private func consumeLists(until step: Step) -> Bool {
+        let who = step.who ?? ""
+        guard let index = watched[who]?.firstIndex(of: step.order ?? []) else { return false }
+        watched[who]?.removeFirst(index + 1)
+        return true
+    }
+
     private func matches(_ leader: Leader?, _ step: Step) throws -> Bool {
         try leader?.fencingToken == step.holder.map(token) && leader?.text == step.value
     }
@@ -257,6 +282,6 @@ actor Runner {
     }
 }
 
-private func millis(_ count: Int?) -> Duration? {
+func millis(_ count: Int?) -> Duration? {
     count.map { .milliseconds($0) }
 }

@@ -83,10 +83,10 @@ struct Step: Decodable {
     }
 
     let `do`: String
-    let who, lock, value, note, holder, url, onUnavailable: String?
+    let who, lock, value, note, holder, url, onUnavailable, algorithm, cron: String?
     let client, latch, parties, ttl, wait, maxHold, minHold, maxQueue, priority, deadlockPriority: Int?
-    let permits, capacity, owner, min, count, waiting: Int?
-    let renew, read: Bool?
+    let permits, capacity, owner, min, count, waiting, period: Int?
+    let renew, read, batched: Bool?
     let locks, order: [String]?
     let expect: Expectation?
 }
