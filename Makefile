@@ -81,6 +81,13 @@ help: ## Show this list
 demo: build-demo ## Run the demo: all built languages contend for one lock; one holder is killed and one is paused
 	@$(CARGO_TARGET_DIR)/debug/demo
 
+.PHONY: demo-bank
+demo-bank: preflight $(VENV)/ready ## Run bank transfers while workers are killed and paused, and verify the ledger (ARGS="--store redis")
+	$(if $(filter redis --store=redis,$(ARGS)),@scripts/servers $(LEASEHOLD_SERVERS) redis || [ $$? = 2 ])
+	$(CARGO_BUILD) -p leasehold-examples -p leasehold-python --lib --bin demo-bank
+	@$(MAKE) --no-print-directory python CARGO_BUILD=true
+	@$(NATIVE)/demo-bank $(ARGS)
+
 .PHONY: demo-dashboard
 demo-dashboard: preflight ## Run a small contended workload, and serve its dashboard (ARGS="--listen 127.0.0.1:8080")
 	cargo build -p leasehold-cli -p leasehold-examples --bin leasehold --bin demo-dashboard

@@ -34,6 +34,7 @@ const PAGES: &[&str] = &[
     "ops/README.md",
     "ops/runbook.md",
     "bench/README.md",
+    "examples/bank/README.md",
     "cli/README.md",
     "node/README.md",
     "bindings/kotlin/README.md",

@@ -1,5 +1,6 @@
 //! Runs the examples and the demo, and checks the documentation against the project.
 
+mod bank;
 mod common;
 mod demo;
 mod docs;
