@@ -86,6 +86,13 @@ demo-dashboard: preflight ## Run a small contended workload, and serve its dashb
 	cargo build -p leasehold-cli -p leasehold-examples --bin leasehold --bin demo-dashboard
 	@$(CARGO_TARGET_DIR)/debug/demo-dashboard $(ARGS)
 
+.PHONY: demo-flash-sale
+demo-flash-sale: PROFILE := release
+demo-flash-sale: preflight ## Chart four designs of a flash sale, then kill and pause its workers (release build)
+	@scripts/servers $(LEASEHOLD_SERVERS) redis
+	cargo build --profile $(PROFILE) -p leasehold-examples --bin flash-sale
+	@$(NATIVE)/flash-sale $(ARGS)
+
 .PHONY: test-quick
 test-quick: preflight $(VENV)/ready ## Run the unit, model and contract tests on the memory, SQLite and Redis stores
 	@scripts/servers $(LEASEHOLD_SERVERS) redis || [ $$? = 2 ]

@@ -1,4 +1,4 @@
-//! A temporary Redis server, for a demo that includes WebAssembly, which has no SQLite.
+//! A temporary Redis server, for the flash sale and for a demo that includes WebAssembly.
 
 use std::io::{self, BufRead, BufReader};
 use std::net::TcpListener;

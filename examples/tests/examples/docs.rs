@@ -31,6 +31,7 @@ const PAGES: &[&str] = &[
     "docs/outages.md",
     "docs/hazards.md",
     "docs/metrics.md",
+    "examples/flash-sale/README.md",
     "ops/README.md",
     "ops/runbook.md",
     "bench/README.md",

@@ -4,4 +4,5 @@ mod common;
 mod demo;
 mod docs;
 mod first;
+mod flash_sale;
 mod nightly;
