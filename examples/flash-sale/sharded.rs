@@ -17,6 +17,8 @@ use crate::shard::{Shard, read_all};
 use crate::stock::{ITEMS, SHARDS, Stock, total};
 
 const MAX_BATCH: usize = 256;
+/// The units preallocated per recent order. A transfer costs several batches, so it should be rare.
+const PREALLOCATION_FACTOR: usize = 16;
 
 /// An order for one unit, represented by the channel for its response.
 type Order = oneshot::Sender<Result<bool>>;
@@ -88,7 +90,8 @@ impl Seller {
             if batch.is_empty() {
                 break;
             }
-            match self.rebalance(preferred, demand.recent_orders(item)).await? {
+            let wanted = demand.recent_orders(item) * PREALLOCATION_FACTOR;
+            match self.rebalance(preferred, wanted).await? {
                 Some(next) => shard = next,
                 None => self.sold_out = true,
             }
@@ -96,7 +99,7 @@ impl Seller {
         Ok(())
     }
 
-    /// Preallocates `wanted` units to shard `to`, from the shard that has the most. Returns the
+    /// Moves up to `wanted` units to shard `to`, from the shard that has the most. Returns the
     /// shard to try next, or `None` if the item is sold out.
     async fn rebalance(&self, to: usize, wanted: usize) -> Result<Option<usize>> {
         let records = read_all(&self.shards, self.item).await?;
@@ -107,7 +110,7 @@ impl Seller {
         self.finish_transfers(&records).await?;
         let from = (0..SHARDS).max_by_key(|&shard| records[shard].available).unwrap_or(to);
         // The last units are sold where they are, or workers would keep taking them from each other.
-        if from == to || records[from].available <= wanted {
+        if from == to || records[from].available <= MAX_BATCH {
             return Ok(Some(from));
         }
         let sent = self.shards[from].update(self.item, |stock| stock.send(to, wanted)).await?;
