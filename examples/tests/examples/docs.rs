@@ -37,6 +37,7 @@ const PAGES: &[&str] = &[
     "docs/metrics.md",
     "docs/registry.md",
     "docs/saga.md",
+    "examples/flash-sale/README.md",
     "ops/README.md",
     "ops/runbook.md",
     "bench/README.md",
