@@ -223,6 +223,9 @@ async fn start_is_idempotent_until_the_retention_ends(
     assert_eq!(status, same);
     let error = saga.start("1", "other").await.expect_err("another input");
     assert!(error.message().contains("another input"), "{error}");
+    finish(saga.start("2", r#"{"a":[30.0],"b":1}"#).await.expect("start")).await;
+    finish(saga.start("2", r#"{"b": 1, "a": [30]}"#).await.expect("equal JSON")).await;
+    saga.start("2", r#"{"a":[31],"b":1}"#).await.expect_err("other JSON");
     sleep(runtime, seconds(61)).await;
     assert_eq!(saga.status("1").await.expect("read"), None);
     assert_ne!(next(&start(&saga).await).await.idempotency_key(), key);

@@ -20,6 +20,8 @@ pub use run::SagaRun;
 pub use step::{SagaRetry, SagaStep};
 pub use task::{SagaFailure, SagaTask};
 
+use serde_json::Value;
+
 use crate::name::quote_truncated;
 use crate::options::{MAX_WAIT, validate_ttl};
 use crate::{Client, Error, Lease, Lock, LockOptions, MultiLock, Name, Result};
@@ -113,7 +115,8 @@ impl Saga {
     /// Records a new saga, and returns its run. `id` has 1 to 256 bytes.
     ///
     /// It is idempotent: if the saga exists, this waits until no other process runs it, and continues
-    /// it. The run of a finished saga has no tasks. The wait is the client's default wait.
+    /// it. The run of a finished saga has no tasks. The wait is the client's default wait. Inputs that
+    /// are JSON are compared by value.
     ///
     /// # Errors
     /// * [`InvalidInput`](crate::ErrorKind::InvalidInput) if the definition or the id is invalid, the
@@ -136,10 +139,12 @@ impl Saga {
         }
         let lease = self.saga_lock(id)?.await?;
         let prepare = |stored: Option<Progress>| match stored {
-            Some(stored) if stored.input() != new.input() => Err(Error::invalid_input(format!(
-                "{} exists with another input: use another id",
-                self.describe(id)
-            ))),
+            Some(stored) if !same_input(stored.input(), new.input()) => {
+                Err(Error::invalid_input(format!(
+                    "{} exists with another input: resume it, or use another id for a different saga",
+                    self.describe(id)
+                )))
+            }
             stored => Ok(stored.unwrap_or_else(|| new.clone())),
         };
         SagaRun::new(Journal::claim(self, id, lease, prepare).await?)
@@ -330,5 +335,27 @@ impl Saga {
 
     fn invalid(&self, problem: &str) -> Error {
         Error::invalid_input(format!("saga {}: {problem}", quote_truncated(&self.name)))
+    }
+}
+
+/// Languages encode equal values as different JSON: keys have another order, or 30 becomes 30.0.
+fn same_input(a: &[u8], b: &[u8]) -> bool {
+    let parse = |bytes| serde_json::from_slice::<Value>(bytes).ok();
+    a == b || parse(a).zip(parse(b)).is_some_and(|(a, b)| same_json(&a, &b))
+}
+
+fn same_json(a: &Value, b: &Value) -> bool {
+    match (a, b) {
+        (Value::Number(a), Value::Number(b)) if a.is_f64() || b.is_f64() => {
+            a.as_f64() == b.as_f64()
+        }
+        (Value::Array(a), Value::Array(b)) => {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same_json(a, b))
+        }
+        (Value::Object(a), Value::Object(b)) => {
+            a.len() == b.len()
+                && a.iter().all(|(key, a)| b.get(key).is_some_and(|b| same_json(a, b)))
+        }
+        _ => a == b,
     }
 }
