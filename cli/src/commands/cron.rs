@@ -20,6 +20,8 @@ use crate::{cli, json};
 /// LEASEHOLD_TICK. A run that fails or loses its lease is recorded, and is not repeated.
 #[derive(Debug, Args)]
 #[command(after_long_help = AFTER_HELP,
+    override_usage = "leasehold cron [OPTIONS] <NAME> <SCHEDULE|--every DURATION> -- <CMD>...\n       \
+        leasehold cron <NAME> --status",
     group(ArgGroup::new("mode").required(true).args(["schedule", "every", "status"])))]
 pub(crate) struct CronArgs {
     /// The job name: 1 to 1,024 bytes of UTF-8
