@@ -133,6 +133,55 @@ public class BlockingClient internal constructor(
     public fun doubleBarrier(name: String, parties: Int, options: LockOptions = LockOptions()): BlockingDoubleBarrier =
         BlockingDoubleBarrier(DoubleBarrier(handle, options.toSpec(name), parties))
 
+    /** Creates a batcher. See [Client.batcher]. */
+    @JvmOverloads
+    public fun batcher(size: Int? = null, flushInterval: Duration? = null): BlockingBatcher =
+        BlockingBatcher(client.batcher(size, flushInterval?.toKotlinDuration()))
+
+    /** Creates a rate limiter. See [Client.rateLimiter]. */
+    @JvmOverloads
+    public fun rateLimiter(name: String, limit: Long, window: Duration, algorithm: RateAlgorithm? = null, burst: Long? = null): BlockingRateLimiter =
+        BlockingRateLimiter(client.rateLimiter(name, limit, window.toKotlinDuration(), algorithm, burst))
+
+    /**
+     * Runs [body] on a schedule on this thread, until it is interrupted or the client is closed. A run that loses its lease
+     * is interrupted, and the schedule continues. See [Client.scheduled].
+     */
+    @Throws(InterruptedException::class)
+    public fun scheduled(name: String, options: JobOptions, body: TaskCallback<BlockingTick>): Unit =
+        blockOn { ScheduledJob(handle, name, options.toSpec(name)).run(body.toBlock()) }
+
+    /** Validates [options], and starts [scheduled] in the background. */
+    public fun startScheduled(name: String, options: JobOptions, body: TaskCallback<BlockingTick>): RunningJob =
+        RunningJob(name, ScheduledJob(handle, name, options.toSpec(name)), body)
+
+    /** Runs [body] at most once per [period], and interrupts it if its lease is lost. See [Client.runOnce]. */
+    @Throws(Exception::class)
+    public fun runOnce(name: String, period: Duration, body: TaskCallback<BlockingTick>): Boolean =
+        blockOn { client.runOnce(name, period.toKotlinDuration(), body.toBlock()) }
+
+    /** Returns the most recent run of a job, or null if it has not run. */
+    @Throws(InterruptedException::class)
+    public fun lastRun(name: String): JobRun? = handle.callBlocking(Protocol.jobLastRun(name), name)
+
+    /** Creates a cache. See [Client.cache]. */
+    public fun <T : Any> cache(name: String, codec: Codec<T>, options: CacheOptions): BlockingCache<T> =
+        BlockingCache(Cache(client, name, codec, options.toSpec(name)))
+
+    /** Defines a saga whose input [codec] encodes. See [Client.saga]. */
+    @JvmOverloads
+    public fun <I> saga(
+        name: String,
+        codec: Codec<I>,
+        steps: List<BlockingSagaStep<I>>,
+        ttl: Duration? = null,
+        retention: Duration? = null,
+    ): BlockingSaga<I> =
+        BlockingSaga(Saga(client, name, steps.map { it.step }, codec, ttl?.toKotlinDuration(), retention?.toKotlinDuration()))
+
+    /** Returns the registry of a service's instances. */
+    public fun service(name: String): BlockingService = BlockingService(client.service(name))
+
     /** Creates a new owner, without contacting the store. */
     public fun newOwner(): Owner = client.newOwner()
 

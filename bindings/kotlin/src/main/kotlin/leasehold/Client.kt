@@ -198,6 +198,104 @@ public class Client internal constructor(internal val handle: Handle) {
         return runWithLease(leases.combined) { block(leases) }
     }
 
+    /**
+     * Creates a batcher.
+     *
+     * @param size the most acquires in one batch, from 1 to 1,000. The default is 100.
+     * @param flushInterval the longest time for which an acquire waits for its batch to fill. The default is 2 ms.
+     */
+    public fun batcher(size: Int? = null, flushInterval: Duration? = null): Batcher =
+        Batcher(handle, Protocol.openBatcher(flushInterval?.toText(), size))
+
+    /**
+     * Creates a rate limiter that admits [limit] permits per [window].
+     *
+     * @param algorithm the default is a sliding window.
+     * @param burst how many permits a token bucket holds. The default is [limit].
+     */
+    public fun rateLimiter(name: String, limit: Long, window: Duration, algorithm: RateAlgorithm? = null, burst: Long? = null): RateLimiter =
+        RateLimiter(handle.open(Protocol.openRateLimiter(name, limit, window.toText(), algorithm?.name?.lowercase(), burst), name), name)
+
+    /**
+     * Runs [block] on a schedule, until the caller is cancelled or the client is closed. Use `launch` to run it in the
+     * background. Each tick starts in at most one process. A failed run is logged and recorded, and the schedule continues.
+     *
+     * @param cron five fields, six with leading seconds, or an alias such as `@daily`. Give either this or [every].
+     * @param timezone the time zone of [cron], such as `Europe/Berlin`. The default is UTC.
+     * @param every the period between ticks, counted from the Unix epoch.
+     * @param missed the default is to skip missed ticks.
+     * @param grace how late a tick may start under [MissedTicks.SKIP]. The default is 1 minute.
+     * @param maxRunTime the time after which a run loses its lease and is cancelled. The default is unlimited.
+     * @param ttl the ttl of a run's lease. The default is 30 s.
+     * @throws InvalidInputException if the schedule or an option is invalid.
+     */
+    public suspend fun scheduled(
+        name: String,
+        cron: String? = null,
+        timezone: String? = null,
+        every: Duration? = null,
+        missed: MissedTicks? = null,
+        grace: Duration? = null,
+        maxRunTime: Duration? = null,
+        ttl: Duration? = null,
+        block: suspend CoroutineScope.(Tick) -> Unit,
+    ) {
+        val policy = missed?.name?.lowercase()
+        val spec = Protocol.openJob(name, cron, every?.toText(), grace?.toText(), maxRunTime?.toText(), policy, timezone, ttl?.toText())
+        ScheduledJob(handle, name, spec).run(block)
+    }
+
+    /**
+     * Runs [block] unless a process has done so in the current [period], and returns whether it ran. Use it inside another
+     * scheduler. An exception from the block is recorded and thrown, and a loss is handled as in [Lock.withLock].
+     */
+    public suspend fun runOnce(name: String, period: Duration, block: suspend CoroutineScope.(Tick) -> Unit): Boolean =
+        ScheduledJob(handle, name, Protocol.openJob(name, every = period.toText())).runOnce(block)
+
+    /** Returns the most recent run of a job, or null if it has not run. */
+    public suspend fun lastRun(name: String): JobRun? = handle.call(Protocol.jobLastRun(name), name)
+
+    /**
+     * Creates a cache whose values are fresh for [ttl], and are stored as JSON unless a [codec] is given.
+     *
+     * @param staleWhileRevalidate how long after its ttl a value is still served while it is reloaded. The default is zero.
+     * @param absentTtl how long an absent value is cached. The default is [ttl], and zero disables it.
+     * @param localCapacity how many entries are also kept in memory. The default is 0.
+     * @param localTtl the longest time for which an entry stays in memory. The default is 5 s.
+     * @param leaseTtl the time after which a loader that has crashed is replaced. The default is 30 s.
+     * @param loadTimeout the time after which a loader or writer is cancelled. The default is unlimited.
+     * @param wait how long a call waits for another loader or writer. The default is unlimited.
+     */
+    public inline fun <reified T : Any> cache(
+        name: String,
+        ttl: Duration,
+        codec: Codec<T> = Codec.json<T>(),
+        staleWhileRevalidate: Duration? = null,
+        absentTtl: Duration? = null,
+        localCapacity: Int? = null,
+        localTtl: Duration? = null,
+        leaseTtl: Duration? = null,
+        loadTimeout: Duration? = null,
+        wait: Duration? = null,
+    ): Cache<T> = Cache(this, name, ttl, codec, staleWhileRevalidate, absentTtl, localCapacity, localTtl, leaseTtl, loadTimeout, wait)
+
+    /**
+     * Defines a saga of [steps] from [sagaStep]. Its input is stored as JSON unless a [codec] is given.
+     *
+     * @param ttl the ttl of its leases. The default is 30 s.
+     * @param retention how long a completed or compensated saga is kept. The default is 24 hours.
+     */
+    public inline fun <reified I> saga(
+        name: String,
+        steps: List<SagaStep<I>>,
+        codec: Codec<I> = Codec.json<I>(),
+        ttl: Duration? = null,
+        retention: Duration? = null,
+    ): Saga<I> = Saga(this, name, steps, codec, ttl, retention)
+
+    /** Returns the registry of a service's instances, without contacting the store. */
+    public fun service(name: String): Service = Service(handle, name)
+
     /** Returns the blocking API of this client, for Java and for Kotlin without coroutines. */
     public fun blocking(): BlockingClient = BlockingClient(this)
 

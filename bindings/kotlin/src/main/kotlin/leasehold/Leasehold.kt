@@ -48,6 +48,14 @@ public object Leasehold {
     /** Creates a client with [credentials] and no other options, for Java. */
     @JvmStatic
     public fun connect(url: String, credentials: CredentialsProvider): Client = connect(url, retry = null, credentials = credentials)
+
+    /**
+     * Recommends a store and its settings, with reasons and a manager configuration. It does no I/O.
+     *
+     * @throws InvalidInputException if a requirement has an unknown value.
+     */
+    @JvmStatic
+    public fun advise(requirements: Requirements): Advice = rootHandle.callLocal(requirements.toRequest())
 }
 
 /** Returns the options for a new client or manager, and makes sure that its log events are forwarded. */

@@ -45,6 +45,13 @@ public class Lock internal constructor(internal val handle: Handle, internal val
 
     override fun toString(): String = "<Lock ${quote(name)}>"
 
+    internal fun specFor(client: Handle): LockSpec {
+        if (handle !== client) {
+            throw invalidInput("lock ${quote(name)} belongs to another client or to a manager")
+        }
+        return spec
+    }
+
     internal fun attempt(tryOnly: Boolean? = null, spec: LockSpec = this.spec): Attempt<Lease> =
         Attempt(handle, Protocol.acquireLock(spec, tryOnly), name) { Lease(name, it) }
 }

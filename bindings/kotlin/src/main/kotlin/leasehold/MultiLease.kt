@@ -46,12 +46,7 @@ public class MultiLease internal constructor(internal val combined: Lease) : Abs
 
 /** Locks of one client that are requested together. */
 internal class MultiLockSpec(private val client: Handle, locks: Iterable<Lock>) {
-    private val specs = locks.map {
-        if (it.handle !== client) {
-            throw invalidInput("lock ${quote(it.name)} belongs to another client or to a manager")
-        }
-        it.spec
-    }
+    private val specs = locks.map { it.specFor(client) }
     private val name = specs.joinToString(", ") { it.name }
 
     fun all(wait: String? = null, tryOnly: Boolean? = null): Attempt<MultiLease> =

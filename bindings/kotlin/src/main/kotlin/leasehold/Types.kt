@@ -11,6 +11,15 @@ public val LostReason.code: String get() = name.lowercase()
 /** The leader's value, decoded as UTF-8. */
 public val Leader.text: String get() = value.decodeToString()
 
+/** The instance's metadata, by key. */
+public val ServiceInstance.metadataMap: Map<String, String> get() = metadata.associate { it.key to it.value }
+
+/** Returns the result of the action of [step], or null if it has not succeeded. */
+public fun <R> SagaStatus.result(step: String, codec: Codec<R>): R? = results.decode(step, codec)
+
+/** Returns the result of the action of [step], decoded from JSON, or null if it has not succeeded. */
+public inline fun <reified R> SagaStatus.result(step: String): R? = result(step, Codec.json<R?>())
+
 /** Whether the store responded. */
 public val StoreHealth.isReachable: Boolean get() = roundTrip != null
 

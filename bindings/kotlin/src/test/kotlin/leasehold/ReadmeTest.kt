@@ -8,7 +8,7 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.params.ParameterizedTest
 import org.junit.jupiter.params.provider.CsvSource
 
-/** Checks that First.kt, First.java and Tour.kt appear verbatim in the README, and runs them. */
+/** Checks that First.kt, First.java, Tour.kt and Recipes.kt appear verbatim in the README, and runs them. */
 internal class ReadmeTest {
     @ParameterizedTest
     @CsvSource("FirstKt,First.kt,kotlin", "First,First.java,java")
@@ -31,6 +31,12 @@ internal class ReadmeTest {
         val (tokensLine, leaderLine, barrierLine) = result.stdout.lines()
         assertContains(tokensLine, Regex("""\[\d+, \d+]"""))
         assertEquals("10.0.0.7:5432 leads" to "all parties have arrived", leaderLine to barrierLine)
+    }
+
+    @Test
+    fun `the recipes run`() {
+        val result = runExample("RecipesKt", "Recipes.kt", "kotlin", Store.SQLITE.url())
+        assertEquals(listOf("true", "SUCCEEDED", "42", "COMPLETED", "[{address=10.0.0.7}]", "order:1", "etcd", ""), result.stdout.lines())
     }
 
     /** Checks that the README contains the example, then runs it and asserts that it succeeds. */

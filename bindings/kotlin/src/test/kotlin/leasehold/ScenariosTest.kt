@@ -7,9 +7,11 @@ import kotlin.test.assertEquals
 import kotlin.test.assertTrue
 import kotlin.test.fail
 import kotlin.time.Duration
+import kotlin.time.Duration.Companion.hours
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
 import kotlinx.coroutines.CancellationException
+import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Deferred
 import kotlinx.coroutines.Dispatchers
@@ -17,10 +19,12 @@ import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.async
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.channels.ReceiveChannel
+import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.firstOrNull
 import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.job
+import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withTimeout
 import kotlinx.coroutines.withTimeoutOrNull
@@ -95,8 +99,12 @@ private class Step(private val json: JsonObject) {
     val lock get() = string("lock").orEmpty()
     val who get() = string("who").orEmpty()
     val wait get() = ms("wait")
+    val period get() = ms("period")
     val expect get() = get("expect").let { if (it is JsonArray) "${strings("expect")}" else string("expect") }
 }
+
+/** The failure of a function that a step supplies. */
+private class StepFailure(message: String) : Exception(message)
 
 private class Runner(store: Store) {
     private val url = store.url()
@@ -108,6 +116,7 @@ private class Runner(store: Store) {
     private val leases = ConcurrentHashMap<String, Lease>()
     private val multiLeases = ConcurrentHashMap<String, MultiLease>()
     private val observers = mutableMapOf<String, ReceiveChannel<Leader?>>()
+    private val watchers = mutableMapOf<String, ReceiveChannel<List<ServiceInstance>>>()
     private val attempts = mutableMapOf<String, Deferred<String>>()
     private val releaseRequests = mutableMapOf<String, Deferred<String>>()
     private val tickets = mutableMapOf<String, String>()
@@ -187,8 +196,78 @@ private class Runner(store: Store) {
             "process" -> processes[step.who] = startHolder(step)
             "kill" -> processes.getValue(step.who).destroyForcibly().waitFor()
             "connect" -> assertEquals(step.expect, okOrErrorCode { Leasehold.connect(step.string("url")) })
+            "watch" -> watchers[step.who] = client(step).service(step.lock).watch().produceIn(scope)
+            "watched" -> withTimeout(HANG_TIMEOUT) {
+                while (describe(watchers.getValue(step.who).receive()) != step.strings("order")) { }
+            }
+            else -> assertEquals(step.expect, recipe(action, step))
+        }
+    }
+
+    private suspend fun recipe(action: String?, step: Step): String = try {
+        val (client, name) = client(step) to step.lock
+        val metadata = mapOf("value" to step.string("value").orEmpty())
+        when (action) {
+            "rate" -> rate(step)
+            "run_once" -> if (client.runOnce(name, checkNotNull(step.period)) { valueOrFailure(step) }) "ran" else "skipped"
+            "last_run" -> client.lastRun(name)?.status?.name?.lowercase() ?: "none"
+            "schedule" -> okOrErrorCode { schedule(step) }
+            "cached" -> client.cache<String>(name, 1.hours).getOrCompute("k") { valueOrFailure(step) } ?: "absent"
+            "write_through" -> client.cache<String>(name, 1.hours).writeThrough("k") { valueOrFailure(step) } ?: "absent"
+            "invalidate" -> okOrErrorCode { client.cache<String>(name, 1.hours).invalidate("k") }
+            "saga" -> saga(step)
+            "register" -> {
+                leases[step.who] = client.service(name).register(step.who, metadata)
+                "held"
+            }
+            "set_metadata" -> okOrErrorCode { (lease(step) as Registration).setMetadata(metadata) }
+            "instances" -> "${describe(client.service(name).instances())}"
             else -> fail("unknown step $action")
         }
+    } catch (error: LockException) {
+        error.code
+    } catch (_: StepFailure) {
+        "failed"
+    }
+
+    private fun valueOrFailure(step: Step): String? {
+        step.string("note")?.let { throw StepFailure(it) }
+        return step.string("value")
+    }
+
+    private fun describe(instances: List<ServiceInstance>) = instances.map { "${it.id}=${it.metadataMap["value"]}" }
+
+    private suspend fun rate(step: Step): String {
+        val algorithm = step.string("algorithm")?.let { RateAlgorithm.valueOf(it.uppercase()) }
+        val limiter = client(step).rateLimiter(step.lock, checkNotNull(step.long("capacity")), checkNotNull(step.period), algorithm)
+        val weight = step.long("count") ?: 1
+        val decision = if (step.has("wait")) limiter.acquire(weight, step.wait) else limiter.tryAcquire(weight)
+        return if (decision.allowed) "${decision.remaining}" else "denied"
+    }
+
+    private suspend fun schedule(step: Step) = coroutineScope {
+        val done = CompletableDeferred<Unit>()
+        var calls = 0
+        val job = launch {
+            client(step).scheduled(step.lock, cron = step.string("cron"), every = step.period) {
+                if (++calls == step.int("count")) done.complete(Unit)
+                valueOrFailure(step)
+            }
+        }
+        withTimeout(HANG_TIMEOUT) { done.await() }
+        job.cancel()
+    }
+
+    private suspend fun saga(step: Step): String {
+        val calls = mutableListOf<String>()
+        val steps = step.strings("locks").map { name ->
+            sagaStep<String, Unit>(name, compensate = { calls += "undo $name" }, locks = { listOf(name) }) {
+                calls += name
+                if (name == step.string("note")) throw PermanentFailure("rejected")
+            }
+        }
+        val status = client(step).saga(step.lock, steps).run(step.who, "input")
+        return "${calls + status.state.name.lowercase()}"
     }
 
     suspend fun close() {
@@ -244,6 +323,10 @@ private class Runner(store: Store) {
                 if (step.string("do") == "try") election.tryCampaign(value) else election.campaign(value)
             }
             parties != null -> client(step).doubleBarrier(step.lock, parties, step.ms("ttl") ?: 30.seconds).enter(step.wait)
+            step.boolean("batched") == true -> {
+                val (batcher, lock) = client(step).batcher() to lock(step, step.lock)
+                if (step.string("do") == "try") batcher.tryAcquire(lock) else batcher.acquire(lock)
+            }
             step.string("do") == "try" -> lock(step, step.lock).tryAcquire()
             else -> lock(step, step.lock).acquire()
         }
