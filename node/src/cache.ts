@@ -1,13 +1,21 @@
 /** The shared cache. */
 
 import { type Codec, encodeValue, requireCodec } from "./codec.js";
+import { DeadlockError } from "./errors.js";
 import { Lease } from "./lease.js";
 import { acquire, call, open, tryAcquire } from "./messages.js";
 import type { Handle, LeaseHandle } from "./native.js";
 import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
-import { errorText, runWithContext, runWithLease } from "./scope.js";
+import {
+  errorText,
+  isInside,
+  runInside,
+  runOutside,
+  runWithContext,
+  runWithLease,
+} from "./scope.js";
 import type { Callback, RunContext } from "./scope.js";
 import {
   encodeDuration,
@@ -63,6 +71,7 @@ const KEYS = [
 export class Cache<T = unknown> {
   /** The cache's name. */
   readonly name: string;
+  readonly #client: Handle;
   readonly #handle: Handle;
   readonly #codec: Codec<T>;
 
@@ -85,6 +94,7 @@ export class Cache<T = unknown> {
       wait: optional(encodeDuration, "wait", options.wait),
     });
     this.#codec = requireCodec(codec);
+    this.#client = client;
     this.#handle = open(client, spec, name);
     this.name = name;
   }
@@ -93,7 +103,8 @@ export class Cache<T = unknown> {
    * Returns a key's value, or null if it is absent. On a miss, one caller runs its loader and the
    * others wait. A stale value is returned at once, and is reloaded in the background.
    *
-   * Rejects with the loader's error, which is not cached, or like `client.withLock`.
+   * Rejects with the loader's error, which is not cached, with `DeadlockError` if called by the
+   * key's own loader or writer, or like `client.withLock`.
    */
   async getOrCompute(
     key: string,
@@ -107,14 +118,15 @@ export class Cache<T = unknown> {
       if (entry !== null) {
         if (entry.stale) {
           // The core logs a failed refresh.
-          this.#refresh(key, loader).catch(() => undefined);
+          runOutside(() => this.#refresh(key, loader)).catch(() => undefined);
         }
         return this.#decode(entry.value);
       }
+      this.#rejectRecursion(key);
       const message = protocol.cacheBeginLoad(fields);
       const lease = await tryAcquire(this.#handle, message, this.name, signal);
       if (lease !== null) {
-        return this.#produce(lease, loader, signal);
+        return this.#produce(lease, key, loader, signal);
       }
     }
   }
@@ -131,7 +143,9 @@ export class Cache<T = unknown> {
     const { signal } = requireOptions(options, ABORT_KEYS);
     requireCallback(writer);
     const message = protocol.cacheBeginWrite(encodeKey(key));
-    return this.#produce(await acquire(this.#handle, message, this.name, signal), writer, signal);
+    this.#rejectRecursion(key);
+    const lease = await acquire(this.#handle, message, this.name, signal);
+    return this.#produce(lease, key, writer, signal);
   }
 
   /** Returns a function that caches the results of `load`, under the key that `key` computes. */
@@ -170,18 +184,34 @@ export class Cache<T = unknown> {
     const message = protocol.cacheBeginRefresh({ key });
     const lease = await tryAcquire(this.#handle, message, this.name, undefined);
     if (lease !== null) {
-      await this.#produce(lease, loader, undefined);
+      await this.#produce(lease, key, loader, undefined);
+    }
+  }
+
+  #describe(key: string): string {
+    return `key ${JSON.stringify(key)} in cache ${JSON.stringify(this.name)}`;
+  }
+
+  #rejectRecursion(key: string): void {
+    if (isInside(this.#client, this.#describe(key))) {
+      throw new DeadlockError(
+        `the loader or writer of ${this.#describe(key)} would wait for itself: ` +
+          "use the source directly, not getOrCompute or writeThrough",
+      );
     }
   }
 
   #produce(
     native: LeaseHandle,
+    key: string,
     loader: CacheLoader<T>,
     signal: AbortSignal | undefined,
   ): Promise<T | null> {
     return runWithLease(new Lease(this.name, native), { signal }, async (lease) => {
       try {
-        const value = encodeValue(this.#codec, await runWithContext(lease, signal, loader));
+        const load = () => runWithContext(lease, signal, loader);
+        const result = await runInside(this.#client, this.#describe(key), load);
+        const value = encodeValue(this.#codec, result);
         await call(native.handle(), protocol.cacheStore({ value }), this.name);
         // Decoding makes a miss return the same as a hit, for example a string for a `Date`.
         return this.#decode(value === undefined ? null : Uint8Array.from(value));

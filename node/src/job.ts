@@ -7,7 +7,14 @@ import type { Handle } from "./native.js";
 import type { AbortOptions, Duration } from "./options.js";
 import { INSPECT, emitWarning } from "./platform.js";
 import * as protocol from "./protocol.js";
-import { errorText, runWithContext, runWithLease, untilLost } from "./scope.js";
+import {
+  errorText,
+  isInside,
+  runInside,
+  runWithContext,
+  runWithLease,
+  untilLost,
+} from "./scope.js";
 import type { Callback, RunContext, TryResult } from "./scope.js";
 import {
   encodeDuration,
@@ -71,12 +78,14 @@ export class Job implements AsyncDisposable {
   }
 
   /**
-   * Ends the schedule, aborts the `signal` of a run in progress, and returns `done`. That waits for
-   * the run, so do not await it inside the job's callback.
+   * Ends the schedule, aborts the `signal` of a run in progress, and waits for `done`.
+   *
+   * Inside the job's callback it resolves at once, because the run would wait for itself. In
+   * WebAssembly, which cannot identify the caller, it always does: await `done` to wait for the run.
    */
   stop(): Promise<void> {
     this.#stopped.abort();
-    return this.done;
+    return isInside(this, this.name) === false ? this.done : Promise.resolve();
   }
 
   /** Calls `stop()` at the end of an `await using` block. */
@@ -100,11 +109,12 @@ export class Job implements AsyncDisposable {
         emitWarning("LEASEHOLD_JOB_FAILED", message);
       }
     };
+    const run = (tick: Tick) => runInside(this, name, async () => callback(tick));
     const stopForwarding = forwardAbort(options.signal, this.#stopped);
     try {
       for (let native; (native = await tryAcquire(job, protocol.jobNextTick(), name, signal));) {
         const lease = new Lease(name, native);
-        await untilLost(lease, runTick(lease, native.handle(), signal, callback).catch(warn));
+        await untilLost(lease, runTick(lease, native.handle(), signal, run).catch(warn));
       }
     } catch (error) {
       if (!isStop(error)) {

@@ -3,7 +3,7 @@
  * WebAssembly package replaces this file, and shares all others.
  */
 
-import { AsyncResource } from "node:async_hooks";
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { channel } from "node:diagnostics_channel";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -98,6 +98,12 @@ export function bindContext<A extends unknown[]>(
   callback: (...args: A) => void,
 ): (...args: A) => void {
   return AsyncResource.bind(callback);
+}
+
+/** Returns an `AsyncLocalStorage`, if the platform has that class. */
+export function createContextStorage<T>():
+  { run<R>(value: T, callback: () => R): R; getStore(): T | undefined } | undefined {
+  return new AsyncLocalStorage<T>();
 }
 
 // Captured now, because a test may install fake timers later.

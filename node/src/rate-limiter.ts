@@ -50,8 +50,9 @@ export class RateLimiter {
   }
 
   /**
-   * Takes `weight` permits if all are available. Check `allowed` in the result. Rejects with
-   * `InvalidInputError` if the weight could never be allowed, or with any store error.
+   * Takes `weight` permits if all are available. Test `.allowed` in the result, because a denied
+   * decision is also truthy. Rejects with `InvalidInputError` if the weight could never be allowed,
+   * or with any store error.
    */
   async tryAcquire(weight = 1, options?: AbortOptions): Promise<RateDecision> {
     const { signal } = requireOptions(options, ABORT_KEYS);

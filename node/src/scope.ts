@@ -4,7 +4,7 @@ import { forwardAbort, throwIfAborted } from "./abort.js";
 import type { LeaseBase } from "./lease-base.js";
 import type { Lease } from "./lease.js";
 import type { AbortOptions } from "./options.js";
-import { formatValue } from "./platform.js";
+import { createContextStorage, formatValue } from "./platform.js";
 import { requireCallback } from "./validate.js";
 
 /** A function that runs under a lease of type `L`. */
@@ -76,6 +76,37 @@ export async function runWithContext<L extends LeaseBase, T>(
   } finally {
     links.forEach((unlink) => unlink());
   }
+}
+
+/** One entry for each enclosing callback. A task's context can outlive those callbacks. */
+const callers = createContextStorage<readonly { owner: object; key: string; running: boolean }[]>();
+
+/** Runs `callback`, in which `isInside(owner, key)` is true until it settles. */
+export async function runInside<T>(
+  owner: object,
+  key: string,
+  callback: () => Promise<T>,
+): Promise<T> {
+  const caller = { owner, key, running: true };
+  const enclosing = callers?.getStore()?.filter((it) => it.running) ?? [];
+  try {
+    return await (callers?.run([...enclosing, caller], callback) ?? callback());
+  } finally {
+    caller.running = false;
+  }
+}
+
+/** Runs background work, for which no enclosing callback waits. */
+export function runOutside<T>(callback: () => Promise<T>): Promise<T> {
+  return callers?.run([], callback) ?? callback();
+}
+
+/** Returns whether the caller is inside `runInside`, or undefined if the platform cannot tell. */
+export function isInside(owner: object, key: string): boolean | undefined {
+  const found = callers
+    ?.getStore()
+    ?.some((it) => it.running && it.owner === owner && it.key === key);
+  return callers && found === true;
 }
 
 /** Waits for `work`, but not beyond the loss of `lease`, because a promise cannot be cancelled. */

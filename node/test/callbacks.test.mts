@@ -4,8 +4,15 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { InvalidInputError, Manager, PermanentFailure, advise, connect } from "leasehold";
-import type { Codec, Tick } from "leasehold";
+import {
+  DeadlockError,
+  InvalidInputError,
+  Manager,
+  PermanentFailure,
+  advise,
+  connect,
+} from "leasehold";
+import type { Codec, Job, Tick } from "leasehold";
 
 import { eventually, waitForAbort } from "./helpers.mjs";
 
@@ -20,6 +27,17 @@ test("stopping a job aborts its run, and waits for it", async () => {
   const run = await client.lastRun("j");
   assert.deepEqual([run?.status, run?.scheduledAt], ["succeeded", tick?.scheduledAt]);
   assert.equal(await client.isLocked("j"), false);
+});
+
+test("a job can await its own stop", async () => {
+  await using client = connect("memory://");
+  let stopped = false;
+  const job: Job = client.scheduled("j", { every: "1s" }, async () => {
+    await job.stop();
+    stopped = true;
+  });
+  await eventually(() => stopped, "stop resolves");
+  await job.done;
 });
 
 test("a job ends with its signal or its client", async () => {
@@ -56,6 +74,28 @@ test("aborting a load aborts the loader, and lets the next caller load", async (
   );
   await assert.rejects(load, (reason) => reason === "stop");
   assert.equal(await cache.getOrCompute("k", () => 2, { signal: AbortSignal.timeout(60_000) }), 2);
+});
+
+test("a loader cannot wait for its own key, but a task that outlives it can", async () => {
+  await using client = connect("memory://");
+  const cache = () => client.cache("c", { ttl: "1h", wait: "20s" });
+  let resume = () => {};
+  let task: Promise<unknown> | undefined;
+  await cache().getOrCompute("k", async () => {
+    await assert.rejects(
+      cache().getOrCompute("k", () => 0),
+      DeadlockError,
+    );
+    await assert.rejects(
+      cache().writeThrough("k", () => 0),
+      DeadlockError,
+    );
+    const resumed = new Promise<void>((resolve) => (resume = resolve));
+    task = resumed.then(() => cache().writeThrough("k", () => 2));
+    return cache().getOrCompute("other", () => 1);
+  });
+  resume();
+  assert.equal(await task, 2);
 });
 
 test("a stale value is served while it is refreshed in the background", async () => {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import threading
 from collections.abc import Iterator
 from decimal import Decimal
@@ -100,6 +101,60 @@ def test_run_once_async_raises_and_records_the_error(client: Client) -> None:
         asyncio.run(client.run_once_async("j", "30d", fail))
     run = client.last_run("j")
     assert run is not None and run.error == "OSError: disk full"
+
+
+def test_a_def_runs_in_a_thread_and_keeps_its_lease_if_cancelled(client: Client) -> None:
+    started, finish = threading.Event(), threading.Event()
+
+    def block(_: Tick) -> None:
+        started.set()
+        finish.wait(TIMEOUT)
+
+    async def main() -> None:
+        task = asyncio.create_task(client.scheduled("j", every=1)(block).run_async())
+        assert await asyncio.to_thread(started.wait, TIMEOUT)
+        task.cancel()
+        done, _ = await asyncio.wait([task], timeout=0.05)
+        finish.set()
+        assert not done
+        with pytest.raises(asyncio.CancelledError):
+            await task
+
+        saga = client.saga("s", [SagaStep("a", lambda _: threading.get_ident())])
+        assert (await saga.run_async("x")).results["a"] != threading.get_ident()
+
+    asyncio.run(main())
+
+
+def test_a_loader_cannot_wait_for_its_own_key(client: Client) -> None:
+    cache, same = (client.cache("c", ttl="1h", wait=20) for _ in range(2))
+    for method in (same.get_or_compute, same.write_through):
+        with pytest.raises(leasehold.Deadlock, match="key 'k' in cache 'c'"):
+            cache.get_or_compute("k", functools.partial(method, "k", int))
+    assert cache.write_through("k", lambda: same.get_or_compute("other", int)) == 0
+
+
+def test_a_task_that_outlives_a_loader_can_use_its_key(client: Client) -> None:
+    cache, tasks = client.cache("c", ttl="1h", wait=20), []
+
+    async def load() -> None:
+        for method in (cache.get_or_compute_async, cache.write_through_async):
+            with pytest.raises(leasehold.Deadlock):
+                await asyncio.create_task(method("k", load))
+        tasks.append(asyncio.create_task(cache.write_through_async("k", lambda: constant(2))))
+
+    async def main() -> None:
+        await cache.get_or_compute_async("k", load)
+        assert await tasks[0] == 2
+
+    asyncio.run(main())
+
+
+def test_a_miss_returns_the_decoded_value(client: Client) -> None:
+    cache = client.cache("c", ttl="1h")
+    value: object = {1: (1, 2)}
+    assert cache.get_or_compute("a", lambda: value) == {"1": [1, 2]}
+    assert asyncio.run(cache.write_through_async("b", lambda: constant(value))) == {"1": [1, 2]}
 
 
 def test_a_cancelled_loader_is_replaced(client: Client) -> None:
@@ -246,6 +301,13 @@ def test_registry_and_limiter_in_asyncio(client: Client) -> None:
         assert not (await limiter.try_acquire_async()).allowed
 
     asyncio.run(main())
+
+
+def test_a_denied_decision_is_false(client: Client) -> None:
+    limiter = client.rate_limiter("r", 1, "1h")
+    assert limiter.try_acquire()
+    assert not limiter.try_acquire()
+    assert not asyncio.run(limiter.try_acquire_async())
 
 
 def test_advise() -> None:

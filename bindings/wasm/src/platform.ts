@@ -56,6 +56,11 @@ export function bindContext<F>(callback: F): F {
   return callback;
 }
 
+export function createContextStorage<T>():
+  { run<R>(value: T, callback: () => R): R; getStore(): T | undefined } | undefined {
+  return undefined;
+}
+
 export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => nextTask(resolve));
 }

@@ -44,7 +44,7 @@ from leasehold.lock import DetachedLease, Lock
 from leasehold.lost_event import LostEvent
 from leasehold.manager import Manager
 from leasehold.multi_lock import AcquireResults, MultiLease, MultiLock, TryAcquireEach
-from leasehold.rate_limiter import RateLimiter
+from leasehold.rate_limiter import RateDecision, RateLimiter
 from leasehold.records import (
     Advice,
     AdviceConflict,
@@ -66,7 +66,6 @@ from leasehold.records import (
     LockStats,
     LockUsage,
     LostReason,
-    RateDecision,
     ReleaseRequest,
     ReleaseStatus,
     RequestReleaseResult,

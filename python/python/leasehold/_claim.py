@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextvars
+import functools
 import inspect
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from leasehold._acquirable import _Acquirable
-from leasehold._decorator import require_finished, require_not_awaitable
+from leasehold._decorator import is_async, require_finished, require_not_awaitable
 from leasehold._native import Handle, LeaseHandle, Operation
 from leasehold._operation import take, wait, wait_async
 from leasehold._protocol import Acquisition
@@ -66,10 +68,13 @@ class Claim(_Acquirable[_L]):
         """Calls the user's function inside ``with``."""
         return require_finished(function, require_not_awaitable(function, function(*args)))
 
-    async def call_async(self, function: Callable[..., Any], *args: object) -> Any:
-        """Calls the user's function inside ``async with``."""
+    async def call_async(
+        self, function: Callable[..., Any], *args: object, may_block: bool = True
+    ) -> Any:
+        """Calls the user's function inside ``async with``: in a thread, if it may block."""
         try:
-            result = function(*args)
+            call = functools.partial(function, *args)
+            result = await _call_in_thread(call) if may_block and not is_async(function) else call()
             if inspect.isawaitable(result):
                 result = await result
             return require_finished(function, result)
@@ -93,6 +98,24 @@ class Claim(_Acquirable[_L]):
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> _L:
         return self._lease_type(native, operation)
+
+
+async def _call_in_thread(function: Callable[[], Any]) -> Any:
+    import asyncio
+
+    def call() -> Any:
+        try:
+            return function()
+        except StopIteration as error:
+            # In Python 3.11, the future would never complete.
+            raise RuntimeError("the function raised StopIteration") from error
+
+    future = asyncio.get_running_loop().run_in_executor(None, contextvars.copy_context().run, call)
+    try:
+        return await asyncio.shield(future)
+    finally:
+        # A thread cannot be cancelled, so the lease must be held until the function returns.
+        await asyncio.gather(future, return_exceptions=True)
 
 
 def describe(error: BaseException) -> str:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import functools
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextvars import ContextVar
 from typing import Any, ParamSpec, TypeVar, cast
 
 from leasehold import _protocol
@@ -15,24 +16,31 @@ from leasehold._operation import call, call_async, open_handle
 from leasehold._options import require_name
 from leasehold._source import Source
 from leasehold.codec import Codec, decode, encode
+from leasehold.errors import Deadlock
 from leasehold.lease import Lease
 from leasehold.types import Name
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
+# One list for each enclosing loader or writer. It holds the cache's id and the key until that
+# function returns, and is then emptied, because a task's copy of the context can outlive it.
+_producers: ContextVar[tuple[list[object], ...]] = ContextVar("leasehold_producers", default=())
+
 
 class Cache:
     """A cache that all clients of a store share, from ``client.cache(name, ttl=...)``.
 
     ``None`` means that the source has no value, and is cached too. An encoded value of more than
-    60 KiB raises ``InvalidInput``. Keep the object, because it owns the local tier.
+    60 KiB raises ``InvalidInput``. Every call returns the decoded value, even on a miss: with JSON,
+    a tuple becomes a list. Keep the object, because it owns the local tier.
     """
 
-    __slots__ = ("_codec", "_handle", "_name")
+    __slots__ = ("_codec", "_handle", "_id", "_name")
 
     def __init__(self, source: Source, name: str, spec: _protocol.Spec, codec: Codec) -> None:
         self._name = name
+        self._id = (source._store_id, name)
         self._codec = codec
         self._handle = open_handle(source._handle, spec, name)
 
@@ -46,24 +54,31 @@ class Cache:
 
         A stale value is returned immediately, and ``loader`` refreshes it in a daemon thread.
         Raises the error of ``loader``, which is not cached, ``LockLost`` if its lease was lost,
-        ``LockTimeout`` if the cache's ``wait`` expires, or a store error.
+        ``LockTimeout`` if the cache's ``wait`` expires, ``Deadlock`` if called by the key's own
+        loader or writer, or a store error.
         """
         key = _key(key)
         while (entry := call(self._handle, _protocol.cache_get(key=key), self._name)) is None:
+            self._reject_recursion(key)
+            claim = self._claim(_protocol.cache_begin_load(key=key))
             with contextlib.suppress(NotGranted):
-                return self._produce(self._claim(_protocol.cache_begin_load(key=key)), loader)
+                return self._produce(claim, key, loader)
         if entry.stale:
             self._refresh(key, loader)
         return cast(_T, decode(self._codec, entry.value))
 
     async def get_or_compute_async(self, key: Name, loader: Callable[[], Awaitable[_T]]) -> _T:
-        """Like ``get_or_compute``, for asyncio. A loss cancels ``loader``; a refresh is a task."""
+        """Like ``get_or_compute``, for asyncio. A loss cancels ``loader``; a refresh is a task.
+
+        ``loader`` is called in the event loop. Wrap a blocking function in ``asyncio.to_thread``.
+        """
         key = _key(key)
         request = _protocol.cache_get(key=key)
         while (entry := await call_async(self._handle, request, self._name)) is None:
+            self._reject_recursion(key)
             claim = self._claim(_protocol.cache_begin_load(key=key))
             with contextlib.suppress(NotGranted):
-                return await self._produce_async(claim, loader)
+                return await self._produce_async(claim, key, loader)
         if entry.stale:
             await self._refresh_async(key, loader)
         return cast(_T, decode(self._codec, entry.value))
@@ -102,12 +117,16 @@ class Cache:
         Readers and other writers of the key wait meanwhile. If ``writer`` fails, the key is left
         invalidated. The errors are those of ``get_or_compute``.
         """
-        return self._produce(self._claim(_protocol.cache_begin_write(key=_key(key))), writer)
+        key = _key(key)
+        self._reject_recursion(key)
+        return self._produce(self._claim(_protocol.cache_begin_write(key=key)), key, writer)
 
     async def write_through_async(self, key: Name, writer: Callable[[], Awaitable[_T]]) -> _T:
         """Like ``write_through``, for asyncio."""
-        claim = self._claim(_protocol.cache_begin_write(key=_key(key)))
-        return await self._produce_async(claim, writer)
+        key = _key(key)
+        self._reject_recursion(key)
+        claim = self._claim(_protocol.cache_begin_write(key=key))
+        return await self._produce_async(claim, key, writer)
 
     def get(self, key: Name, default: object = None) -> Any:
         """Returns the cached value, even if it is stale, or ``default`` on a miss."""
@@ -140,28 +159,47 @@ class Cache:
     def _claim(self, message: _protocol.Acquisition) -> Claim[Lease]:
         return Claim(self._handle, self._name, message, Lease)
 
-    def _produce(self, claim: Claim[Lease], function: Callable[[], _T]) -> _T:
+    def _reject_recursion(self, key: str) -> None:
+        if [self._id, key] in _producers.get():
+            raise Deadlock(
+                f"the loader or writer of key {key!r} in cache {self._name!r} would wait for "
+                "itself: use the source directly, not get_or_compute or write_through"
+            )
+
+    @contextlib.contextmanager
+    def _producing(self, key: str) -> Iterator[None]:
+        producer: list[object] = [self._id, key]
+        _producers.set((*filter(None, _producers.get()), producer))
+        try:
+            yield
+        finally:
+            producer.clear()
+
+    def _produce(self, claim: Claim[Lease], key: str, function: Callable[[], _T]) -> _T:
         with claim as lease:
             try:
-                value: _T = claim.call(function)
-                lease._call(_protocol.cache_store(value=encode(self._codec, value)))
+                with self._producing(key):
+                    data = encode(self._codec, claim.call(function))
+                lease._call(_protocol.cache_store(value=data))
             except Exception as error:
                 lease._call_local(_protocol.cache_fail(error=describe(error)))
                 raise
-        return value
+        return cast(_T, decode(self._codec, data))
 
     async def _produce_async(
-        self, claim: Claim[Lease], function: Callable[[], Awaitable[_T]]
+        self, claim: Claim[Lease], key: str, function: Callable[[], Awaitable[_T]]
     ) -> _T:
         async with claim as lease:
             try:
-                value: _T = await claim.call_async(function)
-                await lease._call_async(_protocol.cache_store(value=encode(self._codec, value)))
+                # `function` returns an awaitable, and may need the running loop to create it.
+                with self._producing(key):
+                    data = encode(self._codec, await claim.call_async(function, may_block=False))
+                await lease._call_async(_protocol.cache_store(value=data))
             except BaseException as error:
                 if isinstance(error, Exception) or lease.lost_reason is not None:
                     lease._call_local(_protocol.cache_fail(error=describe(error)))
                 raise
-        return value
+        return cast(_T, decode(self._codec, data))
 
     def _refresh(self, key: str, loader: Callable[[], object]) -> None:
         claim = self._claim(_protocol.cache_begin_refresh(key=key))
@@ -169,7 +207,7 @@ class Cache:
         def refresh() -> None:
             # The core logs the error.
             with contextlib.suppress(Exception):
-                self._produce(claim, loader)
+                self._produce(claim, key, loader)
 
         try:
             if claim.reserve():
@@ -182,8 +220,10 @@ class Cache:
         claim = self._claim(_protocol.cache_begin_refresh(key=key))
 
         async def refresh() -> None:
+            # No enclosing loader waits for this task.
+            _producers.set(())
             with contextlib.suppress(Exception):
-                await self._produce_async(claim, loader)
+                await self._produce_async(claim, key, loader)
 
         try:
             if await claim.reserve_async():

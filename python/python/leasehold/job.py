@@ -76,7 +76,10 @@ class Job:
                     _run_tick(claim, lease, self._function)
 
     async def run_async(self) -> None:
-        """Like ``run``, for asyncio. Cancelling it also cancels a run in progress."""
+        """Like ``run``, for asyncio. A ``def`` runs in a thread.
+
+        Cancelling it cancels a run of an ``async def``, and waits for a run of a ``def``.
+        """
         self._reminder.detach()
         for claim in self._claims():
             with self._handle_errors(claim):
@@ -89,6 +92,9 @@ class Job:
 
         A ``def`` runs in a daemon thread, and an ``async def`` in a task of the running event loop.
         Raises ``RuntimeError`` if there is no such loop, or if the job is started or was stopped.
+
+        If the process exits during a run in that thread, even normally, the run is killed and its
+        lease expires after the ttl. Call ``stop`` before the exit to let the run finish.
         """
         self._reminder.detach()
         in_thread = self._thread is not None and self._thread.is_alive()

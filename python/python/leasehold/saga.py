@@ -114,7 +114,7 @@ class Saga:
 
     The error of a step is not raised: check ``state`` in the returned status. After a cancellation,
     ``LockLost`` or a store error, the saga is unfinished, and any process can resume it. Steps that
-    are ``async def`` need the ``_async`` methods.
+    are ``async def`` need the ``_async`` methods, which run a ``def`` in a thread.
     """
 
     __slots__ = ("_codec", "_handle", "_name", "_steps")
