@@ -37,7 +37,7 @@ pub fn open(
         #[cfg(feature = "redis")]
         StoreUrl::Redlock(url) => return Ok(Arc::new(super::redlock::RedlockStore::new(url, env))),
         #[cfg(feature = "sql")]
-        StoreUrl::Sql(url) => Arc::new(super::sql::SqlStore::new(url, env)?),
+        StoreUrl::Sql(url) => super::sql::open(url, env, None)?,
         #[cfg(feature = "etcd")]
         StoreUrl::Etcd(url) => return Ok(Arc::new(super::etcd::EtcdStore::new(url, env))),
         #[cfg(feature = "zookeeper")]
@@ -71,8 +71,8 @@ pub(crate) fn open_with_credentials(
         }
         #[cfg(feature = "sql")]
         StoreUrl::Sql(url) => {
-            let backend = super::sql::SqlStore::open(url, env, None, Some(Arc::clone(provider)))?;
-            Ok(Arc::new(QueueStore::new(Arc::new(backend), env)))
+            let backend = super::sql::open(url, env, Some(Arc::clone(provider)))?;
+            Ok(Arc::new(QueueStore::new(backend, env)))
         }
         url => Err(missing_feature(url.store_name())),
     }

@@ -33,6 +33,7 @@ fn documented_capabilities_are_current() {
         ("SQLite", "sqlite:///nonexistent/locks.db"),
         ("PostgreSQL", "postgres://user@host/database"),
         ("MySQL, MariaDB", "mysql://user@host/database"),
+        ("SQL with `dialect=shedlock`", "postgres://user@host/database?dialect=shedlock"),
         ("Redis, Valkey", "redis://host"),
         ("Redis with Sentinel", "redis+sentinel://host/primary"),
         ("Redis Cluster", "redis+cluster://host"),

@@ -78,6 +78,9 @@ pub static CURATOR: Library =
 /// kazoo's `Lock`, on ZooKeeper. The fields that describe a Redis key do not apply.
 pub static KAZOO: Library =
     Library { name: "kazoo", version: "2.11.0", language: "python", ..DEFAULTS };
+/// ShedLock's `JdbcTemplateLockProvider`, on SQL. The fields that describe a Redis key do not apply.
+pub static SHEDLOCK: Library =
+    Library { name: "shedlock", version: "7.9.0", language: "jvm", ..DEFAULTS };
 
 /// The libraries that leasehold is tested against.
 pub static LIBRARIES: &[Library] = &[

@@ -7,7 +7,7 @@ mod peer;
 mod raw_client;
 mod trial;
 
-pub use library::{CURATOR, KAZOO, LIBRARIES, Layout, Library, WakeStrategy};
+pub use library::{CURATOR, KAZOO, LIBRARIES, Layout, Library, SHEDLOCK, WakeStrategy};
 pub use monitor::Monitor;
 pub use peer::{AcquireArgs, AcquireOutcome, Peer, ReleaseOutcome};
 pub use raw_client::RawClient;

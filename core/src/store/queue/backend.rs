@@ -40,7 +40,7 @@ pub trait QueueBackend: Send + Sync {
         tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>>;
 
-    /// Moves a lease to another attempt, and returns its fencing token.
+    /// Moves a lease to another attempt, and returns its fencing token, or 0 if it has none.
     fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {
         let error = self.capabilities().unsupported("transferring leases", &request.to.name);
         Box::pin(std::future::ready(Err(error)))

@@ -132,7 +132,9 @@ impl Store for QueueStore {
         Box::pin(async move {
             let valid_until = lease_deadline(self.env.now(), request.to.ttl);
             let token = self.backend.transfer(request).await?;
-            Ok(token.map(|token| Grant::new(Some(token), self.env.now(), valid_until)))
+            let grant =
+                |token| Grant::new((token > 0).then_some(token), self.env.now(), valid_until);
+            Ok(token.map(grant))
         })
     }
 

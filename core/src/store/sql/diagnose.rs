@@ -48,7 +48,8 @@ async fn run(connector: &Connector, findings: &mut Vec<Finding>) -> Result<()> {
     let (connection, url) = (connector.connect(Role::Requests, None).await?, &connector.sql.url);
     let postgres = url.dialect == SqlDialect::Postgres;
     let mut checks = Checks { connector, connection, postgres };
-    for table in ["locks", "kv"].map(|suffix| url.table(suffix)) {
+    let suffixes = if url.shedlock_table.is_some() { &["locks"][..] } else { &["locks", "kv"] };
+    for table in suffixes.iter().map(|suffix| url.table(suffix)) {
         findings.extend(checks.access(&table).await?);
         findings.extend(checks.storage(&table).await?);
     }
@@ -86,16 +87,25 @@ impl Checks<'_> {
 
     /// Checks that `table` exists, and that the user may read and write it.
     async fn access(&mut self, table: &str) -> Result<Option<Finding>> {
-        let insert = "(name, last_token, expires_at) SELECT NULL, 0, 0 FROM (SELECT 1) t";
+        let shedlock = self.connector.sql.url.shedlock_table.is_some();
+        let (columns, set) = match shedlock {
+            true => (
+                "lock_until, locked_at, locked_by) SELECT NULL, now(), now(), ''",
+                "locked_by = ''",
+            ),
+            false => ("last_token, expires_at) SELECT NULL, 0, 0", "last_token = 0"),
+        };
         let mut denied = Vec::new();
         for (privilege, statement) in [
             ("SELECT", format!("SELECT name FROM {table}")),
-            ("INSERT", format!("INSERT INTO {table} {insert}")),
-            ("UPDATE", format!("UPDATE {table} SET last_token = 0")),
+            ("INSERT", format!("INSERT INTO {table} (name, {columns} FROM (SELECT 1) t")),
+            ("UPDATE", format!("UPDATE {table} SET {set}")),
             ("DELETE", format!("DELETE FROM {table}")),
         ] {
             match self.connection.run(&format!("{statement} WHERE 1 = 0")).await {
                 Ok(_) => {}
+                // ShedLock's rows are never deleted.
+                Err(_) if shedlock && privilege == "DELETE" => {}
                 Err(SqlError { failure: Failure::Permission, .. }) => denied.push(privilege),
                 Err(SqlError { failure: Failure::MissingTable, .. }) => {
                     return Ok(Some(self.missing_table(table).await));

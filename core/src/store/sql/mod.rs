@@ -30,9 +30,25 @@ mod pool;
 #[cfg(feature = "postgres")]
 mod postgres;
 #[cfg(feature = "sql")]
+mod shedlock;
+#[cfg(feature = "sql")]
 mod statements;
 #[cfg(feature = "sql")]
 mod store;
 
 #[cfg(feature = "sql")]
 pub use store::SqlStore;
+
+/// Creates the backend for the tables that `url` selects.
+#[cfg(feature = "sql")]
+pub(super) fn open(
+    url: &SqlUrl,
+    env: &crate::sys::Env,
+    provider: Option<std::sync::Arc<dyn super::CredentialsProvider>>,
+) -> crate::Result<std::sync::Arc<dyn super::queue::QueueBackend>> {
+    let connector = pool::Connector::new(url, env, None, provider)?;
+    Ok(match url.shedlock_table {
+        Some(_) => std::sync::Arc::new(shedlock::ShedLockStore::new(connector)),
+        None => std::sync::Arc::new(SqlStore::on(connector)),
+    })
+}

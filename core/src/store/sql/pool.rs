@@ -9,11 +9,12 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot};
 
-use super::SqlUrl;
 use super::driver::{Connection, Driver, Failure, OnNotification, Row, SqlError};
 use super::statements::Statements;
+use super::{SqlDialect, SqlUrl};
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
+use crate::store::CredentialsProvider;
 use crate::store::provider_cache::ProviderCache;
 use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, Result};
@@ -46,6 +47,26 @@ pub(super) struct Connector {
 }
 
 impl Connector {
+    pub(super) fn new(
+        url: &SqlUrl,
+        env: &Env,
+        clock: Option<&'static str>,
+        provider: Option<Arc<dyn CredentialsProvider>>,
+    ) -> Result<Arc<Self>> {
+        let (url, store) = (Arc::new(url.clone()), url.dialect.name());
+        let driver: Box<dyn Driver> = match url.dialect {
+            #[cfg(feature = "postgres")]
+            SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
+            #[cfg(feature = "mysql")]
+            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver),
+            #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
+            _ => return Err(crate::store::open::missing_feature(store)),
+        };
+        let (sql, primary) = (Statements::new(url, clock), AtomicUsize::new(0));
+        let provider = provider.map(ProviderCache::new);
+        Ok(Arc::new(Self { driver, provider, sql, env: env.clone(), primary }))
+    }
+
     pub(super) async fn connect(
         &self,
         role: Role,

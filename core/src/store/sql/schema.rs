@@ -11,6 +11,18 @@ impl SqlUrl {
             SqlDialect::Postgres => ("BYTEA", "TEXT", ""),
             SqlDialect::Mysql => ("VARBINARY(1024)", "LONGBLOB", " ENGINE = InnoDB"),
         };
+        if self.shedlock_table.is_some() {
+            return format!(
+                "\
+CREATE TABLE IF NOT EXISTS {locks} (
+  name VARCHAR(64) NOT NULL PRIMARY KEY,
+  lock_until TIMESTAMP(3) NOT NULL,
+  locked_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3),
+  locked_by VARCHAR(255) NOT NULL
+){engine};
+"
+            );
+        }
         let (inline_index, index) = match self.dialect {
             SqlDialect::Postgres => (
                 String::new(),
@@ -66,9 +78,12 @@ CREATE TABLE IF NOT EXISTS {locks} (
         }
     }
 
-    /// Returns the qualified name of a table.
+    /// Returns the qualified name of a table. ShedLock has only one.
     pub(super) fn table(&self, suffix: &str) -> String {
         let schema = self.schema.as_ref().map(|it| format!("\"{it}\".")).unwrap_or_default();
-        format!("{schema}{}{suffix}", self.table_prefix)
+        match &self.shedlock_table {
+            Some(table) => format!("{schema}{table}"),
+            None => format!("{schema}{}{suffix}", self.table_prefix),
+        }
     }
 }

@@ -29,7 +29,7 @@ pub(super) struct Statements {
     pub(super) url: Arc<SqlUrl>,
     pub(super) locks: String,
     kv: String,
-    postgres: bool,
+    pub(super) postgres: bool,
     /// The current time in microseconds.
     pub(super) clock: &'static str,
     /// A time that is constant within a statement, and not earlier than the statement's arrival.
@@ -101,7 +101,7 @@ impl Statements {
 
     /// Starts a transaction. The server ends it if the client is silent for a second, so that a
     /// paused or partitioned client cannot keep a row locked.
-    fn begin(&self) -> &'static str {
+    pub(super) fn begin(&self) -> &'static str {
         match self.postgres {
             true => {
                 "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '2s'; \
@@ -312,7 +312,7 @@ impl Statements {
         }
     }
 
-    fn text(&self, text: Option<&str>) -> String {
+    pub(super) fn text(&self, text: Option<&str>) -> String {
         match text.map(|text| self.bytes(text.as_bytes())) {
             Some(bytes) if self.postgres => format!("convert_from({bytes}, 'UTF8')"),
             bytes => bytes.unwrap_or_else(|| "NULL".to_owned()),

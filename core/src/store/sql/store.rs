@@ -6,21 +6,19 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::driver::{Driver, Failure, SqlError};
+use super::SqlUrl;
+use super::driver::{Failure, SqlError};
 use super::lock_row::{LockRow, LockRows};
 use super::notify::{Notifier, grant_message};
 use super::pool::{Connector, Pool, Response, Role};
-use super::statements::{Statements, StoredRow, Table, number, unexpected_row};
-use super::{SqlDialect, SqlUrl};
+use super::statements::{StoredRow, Table, number, unexpected_row};
 use crate::store::memory::MemoryLockTable;
-use crate::store::provider_cache::ProviderCache;
 use crate::store::queue::rules::{self, HandOff, Transaction};
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend};
 use crate::store::{
-    AcquireRequest, BatchMode, Capabilities, CredentialsProvider, FaultTolerance, Finding,
-    ForceReleaseOptions, ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode,
-    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitEdge,
-    WaitForGraph,
+    AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, ReleaseResponse,
+    RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitEdge, WaitForGraph,
 };
 use crate::sys::{BootTime, BoxFuture, Env, Timestamp};
 use crate::{Error, ErrorKind, Name, Owner, Result};
@@ -28,6 +26,8 @@ use crate::{Error, ErrorKind, Name, Owner, Result};
 /// A client deletes unused rows once in this many locks or entries that it requests.
 const SWEEP_INTERVAL: usize = 5000;
 const LIST_PAGE: usize = 200;
+pub(super) const FAULT_TOLERANCE: FaultTolerance =
+    FaultTolerance { holder_crash: true, store_restart: true, clock_step: false };
 
 /// One client's access to the locks in a PostgreSQL, MySQL or MariaDB database.
 pub struct SqlStore {
@@ -44,7 +44,8 @@ impl SqlStore {
     /// Creates the store for `url`. It connects on its first request.
     ///
     /// # Errors
-    /// [`Unsupported`](ErrorKind::Unsupported) if this build lacks the database's driver.
+    /// [`Unsupported`](ErrorKind::Unsupported) if this build lacks the database's driver;
+    /// [`InvalidInput`](ErrorKind::InvalidInput) if the URL has `dialect=shedlock`.
     pub fn new(url: &SqlUrl, env: &Env) -> Result<Self> {
         Self::with_clock(url, env, None)
     }
@@ -52,41 +53,26 @@ impl SqlStore {
     /// Like [`new`](Self::new), with a SQL expression that replaces the database's clock, for tests.
     #[doc(hidden)]
     pub fn with_clock(url: &SqlUrl, env: &Env, clock: Option<&'static str>) -> Result<Self> {
-        Self::open(url, env, clock, None)
+        if url.shedlock_table.is_some() {
+            return Err(Error::invalid_input("SqlStore has no dialects: use `store::open`"));
+        }
+        Ok(Self::on(Connector::new(url, env, clock, None)?))
     }
 
-    pub(in crate::store) fn open(
-        url: &SqlUrl,
-        env: &Env,
-        clock: Option<&'static str>,
-        provider: Option<Arc<dyn CredentialsProvider>>,
-    ) -> Result<Self> {
-        let (url, store) = (Arc::new(url.clone()), url.dialect.name());
-        let driver: Box<dyn Driver> = match url.dialect {
-            #[cfg(feature = "postgres")]
-            SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
-            #[cfg(feature = "mysql")]
-            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver),
-            #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
-            _ => return Err(crate::store::open::missing_feature(store)),
-        };
-        let (sql, primary) = (Statements::new(url, clock), AtomicUsize::new(0));
-        let provider = provider.map(ProviderCache::new);
-        let connector = Arc::new(Connector { driver, provider, sql, env: env.clone(), primary });
+    pub(super) fn on(connector: Arc<Connector>) -> Self {
+        let (env, store) = (&connector.env, connector.sql.url.dialect.name());
         let requests = Pool::new(&connector, Role::Requests);
-        let fault_tolerance =
-            FaultTolerance { holder_crash: true, store_restart: true, clock_step: false };
-        Ok(Self {
+        Self {
             renewals: Pool::new(&connector, Role::Renewals),
             notifier: Notifier::new(&connector, &requests),
-            capabilities: Capabilities::of_queue_store(store, false, fault_tolerance),
+            capabilities: Capabilities::of_queue_store(store, false, FAULT_TOLERANCE),
             // A random start lets short-lived clients do their share of the sweeps.
             request_count: AtomicUsize::new(
                 u128::from_be_bytes(*env.attempt_id().as_bytes()) as usize
             ),
             connector,
             requests,
-        })
+        }
     }
 
     /// Deletes rows that have been unused for an hour. Clients do this by themselves from time to time.

@@ -54,6 +54,8 @@ pub struct SqlUrl {
     pub schema: Option<String>,
     /// The start of the tables' names: `?table_prefix=`. Default `leasehold_`.
     pub table_prefix: String,
+    /// ShedLock's table, which `?dialect=shedlock` uses instead: `?table=`. Default `shedlock`.
+    pub shedlock_table: Option<String>,
     /// The TLS settings, or `None` if TLS is disabled.
     pub tls: Option<TlsOptions>,
     /// Whether a server that does not offer TLS is rejected.
@@ -94,6 +96,7 @@ impl SqlUrl {
             database: database.into_owned(),
             schema: None,
             table_prefix: "leasehold_".to_owned(),
+            shedlock_table: None,
             tls: None,
             require_tls: false,
             max_connections: DEFAULT_MAX_CONNECTIONS,
@@ -104,14 +107,17 @@ impl SqlUrl {
         Ok(parsed)
     }
 
-    /// Returns the value of a parameter that is passed on to the driver.
-    #[cfg(feature = "postgres")]
+    /// Returns the value of a parameter.
     pub(super) fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     fn apply_parameters(&mut self) -> Result<(), String> {
         let postgres = self.dialect == SqlDialect::Postgres;
+        let shedlock = self.parameter("dialect") == Some("shedlock");
+        if shedlock {
+            (self.shedlock_table, self.listen) = (Some("shedlock".to_owned()), false);
+        }
         let [mut mode, mut ca, mut cert, mut key] = [const { None }; 4];
         for (name, value) in self.parameters.clone() {
             let invalid =
@@ -128,6 +134,13 @@ impl SqlUrl {
                 ("password_file", _) if self.password.is_none() => self.password_file = Some(value),
                 ("password_file", _) => {
                     return Err("has both a password and a password_file".into());
+                }
+                ("dialect", "shedlock") => {}
+                ("dialect", _) => return Err(invalid("shedlock")),
+                ("table", _) if shedlock => self.shedlock_table = Some(identifier(value)?),
+                ("table", _) => return Err("has a table, which needs dialect=shedlock".into()),
+                ("table_prefix", _) if shedlock => {
+                    return Err("has a table_prefix: with dialect=shedlock, use table".into());
                 }
                 ("table_prefix", _) => self.table_prefix = identifier(value)?,
                 ("max_connections", _) => {
@@ -240,6 +253,8 @@ mod tests {
         );
         assert_eq!(url.to_string(), "postgres://***@a:5432,[::1]:2/my%20db?schema=ops&listen=no");
         assert_eq!(parse("mariadb://u@h/db").to_string(), "mysql://***@h:3306/db");
+        let url = parse("postgres://u@h/d?table=jobs&schema=ops&dialect=shedlock");
+        assert_eq!(url.table("locks"), "\"ops\".jobs");
     }
 
     #[test]
@@ -274,6 +289,9 @@ mod tests {
             ("postgres://u@h/d?table_prefix=a;b", "table_prefix"),
             ("postgres://u@h/d?max_connections=0", "1 to 1000"),
             ("postgres://u:p@h/d?password_file=f", "both"),
+            ("mysql://u@h/d?dialect=spring", "expected shedlock"),
+            ("mysql://u@h/d?table=t", "needs dialect=shedlock"),
+            ("mysql://u@h/d?table_prefix=t&dialect=shedlock", "use table"),
             ("mysql://u@h/d?schema=s", "\"schema\""),
         ] {
             let error = StoreUrl::parse(text).expect_err(text);

@@ -3,6 +3,7 @@
 mod connecting;
 mod failover;
 mod pooler;
+mod shedlock;
 mod transactions;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -33,6 +34,7 @@ pub(crate) fn trials() -> Vec<Trial> {
     }
     for kind in [SqlKind::Mysql, SqlKind::Postgres, SqlKind::MariaDb] {
         let server = Arc::new(SharedSqlServer::new(kind));
+        trials.push(shedlock::trial(kind, &server));
         trials.extend(connecting::TESTS.iter().chain(transactions::TESTS).map(|&(name, test)| {
             let server = Arc::clone(&server);
             let run = move || completion(kind.name(), server.get().map(|server| test(&server)));

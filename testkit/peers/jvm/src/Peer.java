@@ -1,6 +1,7 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.util.concurrent.TimeUnit;
+import net.javacrumbs.shedlock.core.LockProvider;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
@@ -9,7 +10,7 @@ import org.redisson.config.Config;
 
 /**
  * {@code Peer LIBRARY URL}: runs a third-party lock library, and executes commands from standard input.
- * The protocol is described in ../../README.md. It uses one thread, because both libraries' locks are owned by threads.
+ * The protocol is described in ../../README.md. It uses one thread, because Redisson's and Curator's locks are owned by threads.
  */
 public final class Peer {
     private final String url;
@@ -78,8 +79,9 @@ public final class Peer {
         switch (arguments.length == 2 ? arguments[0] : "") {
             case "redisson" -> serve(Redisson.class, new Peer(arguments[1])::execute);
             case "curator" -> serve(InterProcessMutex.class, new CuratorPeer(arguments[1])::execute);
+            case "shedlock" -> serve(LockProvider.class, new ShedLockPeer(arguments[1])::execute);
             default -> {
-                System.err.println("usage: Peer redisson|curator URL");
+                System.err.println("usage: Peer redisson|curator|shedlock URL");
                 System.exit(64);
             }
         }
