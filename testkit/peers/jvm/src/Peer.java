@@ -92,7 +92,9 @@ public final class Peer {
     }
 
     private static void serve(Class<?> library, Commands peer) throws Exception {
-        System.out.println("ready " + library.getPackage().getImplementationVersion());
+        // The version comes from the jar's name, because ShedLock's manifest has none.
+        String jar = library.getProtectionDomain().getCodeSource().getLocation().getPath();
+        System.out.println("ready " + jar.replaceAll(".*-|\\.jar$", ""));
         BufferedReader lines = new BufferedReader(new InputStreamReader(System.in));
         for (String line = lines.readLine(); line != null; line = lines.readLine()) {
             String response;
