@@ -321,19 +321,24 @@ impl Job {
 
     fn prepare(&self) -> Result<(Name, KvClient)> {
         self.validate()?;
-        let (name, kv_client) = (Name::from_caller(&self.name)?, self.client.kv_client()?);
-        let capabilities = kv_client.store.capabilities();
-        // Without `transfer`, there is no alternative to suggest, and the first request fails.
-        if kv_client.store.kv().is_none() && capabilities.transfer {
-            let message = format!(
-                "the {} store has no key-value API for the ticks of job {name}: call a lock with \
-                 min_hold from your own scheduler instead, or use `leasehold run --min-hold`",
-                capabilities.store
-            );
-            return Err(Error::new(ErrorKind::Unsupported, message));
-        }
-        Ok((name, kv_client))
+        open_record(&self.client, &self.name)
     }
+}
+
+/// Returns the name of a job's record, and the client for it.
+fn open_record(client: &Client, name: &str) -> Result<(Name, KvClient)> {
+    let (name, kv_client) = (Name::from_caller(name)?, client.kv_client()?);
+    let capabilities = kv_client.store.capabilities();
+    // Without `transfer`, there is no alternative to suggest, and the first request fails.
+    if kv_client.store.kv().is_none() && capabilities.transfer {
+        let message = format!(
+            "the {} store has no key-value API for the ticks of job {name}: call a lock with \
+             min_hold from your own scheduler instead, or use `leasehold run --min-hold`",
+            capabilities.store
+        );
+        return Err(Error::new(ErrorKind::Unsupported, message));
+    }
+    Ok((name, kv_client))
 }
 
 async fn sleep_until_wall(env: &Env, until_us: u64) {

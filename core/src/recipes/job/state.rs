@@ -72,7 +72,7 @@ impl Client {
     /// uses it, [`Unsupported`](crate::ErrorKind::Unsupported) if the store has no KV support, or
     /// any store error.
     pub async fn last_run(&self, name: &str) -> Result<Option<JobRun>> {
-        let (name, kv_client) = (Name::from_caller(name)?, self.kv_client()?);
+        let (name, kv_client) = super::open_record(self, name)?;
         let mut ended_token = None;
         loop {
             let record = JobRecord::read(&name, kv_client.get(&name).await?.as_ref())?;

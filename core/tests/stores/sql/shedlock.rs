@@ -148,10 +148,12 @@ fn the_cli_runs_a_command_once(url: &str, peer: &mut Peer) {
 
 fn unsupported_requests_are_rejected(client: &Client) {
     let job = block_on(client.run_once("job", LONG_TTL, async |_| Ok::<_, String>(())));
+    let status = block_on(client.last_run("job"));
     let shared = client.rwlock("shared").read().acquire_blocking();
     let too_long = client.lock("é".repeat(65)).acquire_blocking();
     for (error, kind, text) in [
         (job.expect_err("a job"), ErrorKind::Unsupported, "min_hold"),
+        (status.expect_err("a job's status"), ErrorKind::Unsupported, "min_hold"),
         (shared.expect_err("a reader"), ErrorKind::Unsupported, "shared locks"),
         (too_long.expect_err("a long name"), ErrorKind::InvalidInput, "64 characters"),
     ] {
