@@ -117,6 +117,8 @@ fn trials() -> Vec<Trial> {
             leasehold_testkit::server::on_etcd(|url| run_case(case, url))
         }));
     }
+    trials.push(Trial::ignorable_test("redis::job::lost_response", job::lost_response));
+    trials.extend(job_virtual::trials());
     trials.extend(rate_limiter_stores::trials());
     trials.extend(saga_virtual::trials());
     trials.extend(advisor::trials());
