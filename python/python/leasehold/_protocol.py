@@ -690,7 +690,7 @@ def list_unfinished_sagas() -> Request[tuple[str, ...]]:
 
 def next_saga_task() -> Acquisition:
     """Returns a run's next task as a multi-lock lease, or no lease once the saga has finished. The
-    previous task must have been released.
+    previous task must have been released. The last parts of the lease are the context's `locks`.
     
     The lease is lost at the step's timeout, and with any lock that the task needs. That is not an
     error: release it and request the next task, which fails if the run cannot continue."""
