@@ -12,7 +12,6 @@ use crate::exit::{Exit, Failure, code};
 #[derive(Debug, Args)]
 pub(crate) struct ManArgs {
     /// The command. Default: the main page
-    #[arg(value_parser = ["run", "elect", "ls", "show", "top", "serve", "request-release", "force-release", "doctor", "migrate", "completions", "man"])]
     command: Option<String>,
 }
 
@@ -24,8 +23,12 @@ pub(crate) fn execute(args: &ManArgs) -> Result<Exit, Failure> {
         None => root,
         Some(name) => root
             .find_subcommand(name)
+            .filter(|command| !command.is_hide_set())
             .cloned()
-            .ok_or_else(|| Failure::new(code::USAGE, format!("unknown command {name:?}")))?,
+            .ok_or_else(|| {
+                let message = format!("unknown command {name:?}; see `leasehold --help`");
+                Failure::new(code::USAGE, message)
+            })?,
     };
     let mut text = Vec::new();
     Man::new(page)
