@@ -91,7 +91,8 @@ def test_non_blocking_acquire_returns_none_if_busy(client: leasehold.Client) -> 
 
 def test_no_context_manager_can_run_its_body_without_the_lock() -> None:
     """The one exception is `try_acquire_each`, whose body handles a result for each lock."""
-    classes = [getattr(leasehold, name) for name in leasehold.__all__]
+    # A rate limiter's decision is not a context manager.
+    classes = [getattr(leasehold, name) for name in leasehold.__all__ if name != "RateLimiter"]
     methods = {name for it in classes if isinstance(it, type) for name in vars(it)}
     assert {name for name in methods if name.startswith("try_")} == {"try_acquire_each"}
 
