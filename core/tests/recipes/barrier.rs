@@ -164,11 +164,24 @@ async fn waiters_are_notified_without_polling(fixture: Fixture) {
     );
 }
 
+/// Enters a barrier alone, and expects a timeout. A short wait can instead end while an overloaded
+/// store is silent, which is reported as an outage, so that attempt is repeated.
+async fn time_out(fixture: &Fixture, millis: u64) {
+    for _ in 0..3 {
+        let entering = barrier(fixture, 0, 2).enter(Some(Duration::from_millis(millis))).await;
+        let error = entering.expect_err("no other party arrived");
+        if error.kind() != ErrorKind::StoreUnavailable {
+            return assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
+        }
+        println!("repeating after {error:?}");
+        fixture.await_free(NAME).await;
+    }
+    panic!("the store is still unavailable");
+}
+
 async fn timed_out_party_is_not_counted(fixture: Fixture) {
     for limit in [0, 100] {
-        let entering = barrier(&fixture, 0, 2).enter(Some(Duration::from_millis(limit))).await;
-        let error = entering.expect_err("no other party arrived");
-        assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
+        time_out(&fixture, limit).await;
         fixture.await_free(NAME).await;
     }
     // The party that timed out does not count towards the next generation.
@@ -183,8 +196,7 @@ async fn timed_out_party_is_not_counted(fixture: Fixture) {
 /// Otherwise the next party to arrive could enter together with the one that timed out.
 async fn party_is_removed_before_timeout_is_reported(fixture: Fixture) {
     for _ in 0..50 {
-        let result = barrier(&fixture, 0, 2).enter(Some(Duration::from_millis(5))).await;
-        assert_eq!(result.expect_err("one party has not arrived").kind(), ErrorKind::Timeout);
+        time_out(&fixture, 5).await;
         let info = fixture.clients[1].inspect(NAME).await.expect("inspect");
         assert_eq!((info.holder_count, info.waiter_count), (0, 0));
     }
