@@ -1,4 +1,4 @@
-//! Compares the stock records with what the buyers were told.
+//! Compares the stock records with the buyers' confirmations.
 
 use leasehold::ErrorKind;
 

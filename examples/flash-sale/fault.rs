@@ -14,7 +14,7 @@ pub(crate) enum Fault {
     KillInTransfer,
     /// SIGKILL while holding an item's lock
     KillHoldingLock,
-    /// SIGKILL after a sale is written, and before its buyers are told
+    /// SIGKILL after a sale is written, and before it is confirmed to its buyers
     KillBeforeConfirming,
     /// SIGSTOP between reading the stock and writing a sale
     PauseBeforeWrite,

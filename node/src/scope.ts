@@ -101,7 +101,7 @@ export function runOutside<T>(callback: () => Promise<T>): Promise<T> {
   return callers?.run([], callback) ?? callback();
 }
 
-/** Returns whether the caller is inside `runInside`, or undefined if the platform cannot tell. */
+/** Returns whether the caller is inside `runInside`, or undefined if that is unknown. */
 export function isInside(owner: object, key: string): boolean | undefined {
   const found = callers
     ?.getStore()

@@ -1,6 +1,6 @@
 //! The server of `leasehold serve`.
 //!
-//! One task scans the store, and all read requests are answered from its latest snapshot. The load
+//! One task scans the store, and all read requests are served from its latest snapshot. The load
 //! on the store is therefore independent of the number of dashboards and scrapers.
 
 mod access;

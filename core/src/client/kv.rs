@@ -97,7 +97,7 @@ impl KvClient {
         let kv = self.kv()?;
         let mut retry = self.retry();
         loop {
-            // Not observed, because a store may answer locally, which does not show that it is up.
+            // This does not update availability, because a store may respond without a round trip.
             let (env, request) = (&self.runtime.env, kv.time(name));
             let limit = self.deadline().min(env.now() + REQUEST_TIMEOUT);
             match timeout_at(env, limit, request).await.unwrap_or_else(|| Err(Error::no_response()))
