@@ -68,6 +68,7 @@ PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the scenario runners record their results.
 SCENARIO_RESULTS := $(CARGO_TARGET_DIR)/scenarios
 SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS += packaging/common.sh $(filter-out %.txt %.json %.swift %/node_modules,$(wildcard packaging/*/*))
 
 ##@ Main targets
 
@@ -131,7 +132,7 @@ soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Run th
 check: export SUITE_SUMMARY := check
 check: preflight-check ## Check formatting, lints, types, documentation, each cargo feature, WebAssembly and macOS
 	@$(SUITE) begin
-	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs \
+	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs check-workflows \
 	  check-wasm32 check-apple check-types check-node check-scripts || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
@@ -141,6 +142,23 @@ fix: preflight-check $(VENV)/ready ## Format the code and apply lint suggestions
 	cargo clippy --workspace $(FEATURES) --all-targets --fix --allow-dirty --allow-staged
 	cd python && $(VENV)/bin/ruff check --quiet --fix . && $(VENV)/bin/ruff format --quiet .
 	@[ ! -e node/node_modules/ready ] || npm run --silent --prefix node fix
+
+# The Rust targets to package for, and the packages: the names of the scripts in packaging/build and packaging/test.
+TARGETS ?= $(shell rustc --print host-tuple | sed '/-gnu$$/{p;s/gnu$$/musl/;}')
+PACKAGES ?= cli wheel sdist npm wasm jar swift crate
+
+.PHONY: package
+package: package-native package-assemble ## Build the release packages into dist (TARGETS="..." PACKAGES="wheel npm")
+
+.PHONY: test-packages
+test-packages: export SUITE_SUMMARY := test-packages
+test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready ## Install each package from dist into an empty project, and acquire locks
+	@[ -d dist ] || { echo "there are no packages to test: run \`make package\` first" >&2; exit 1; }
+	@scripts/servers $(LEASEHOLD_SERVERS) redis
+	$(if $(filter swift,$(PACKAGES)),@swift --version >/dev/null 2>&1 || scripts/servers $(TOOLS) swift)
+	@$(SUITE) begin
+	@code=0; for package in $(PACKAGES); do $(SUITE) run package-$$package -- packaging/test/$$package || code=$$?; done; \
+	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: bench
 bench: PROFILE := release
@@ -167,7 +185,7 @@ soak-rust: servers peers test-build ## Run the Rust tests, except the model test
 soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
 	cargo test --release --workspace $(FEATURES) --test api -- --show-output model:: $(ARGS)
 
-soak-bindings: test-bindings ## Test the bindings on every store, and test the Python wheel
+soak-bindings: test-bindings ## Test the bindings on every store
 
 .PHONY: stubs
 stubs: preflight $(VENV)/ready ## Generate each language's records and message encoders from bindings/ffi
@@ -181,7 +199,7 @@ docs: preflight $(VENV)/ready ## Build the Rust documentation into target/doc
 
 .PHONY: clean
 clean: ## Remove build output, downloads and the virtual environment
-	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache
+	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache dist packaging/test/node_modules
 	find . -name __pycache__ -prune -exec rm -rf {} +
 	rm -rf node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
 	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
@@ -281,6 +299,21 @@ build-swift: preflight $(VENV)/ready ## Build the Swift package
 	  $(CARGO_BUILD) -p leasehold-uniffi -p leasehold-bindgen; \
 	  bindings/swift/scripts/swift build $(NATIVE) $(notdir $(NATIVE)); \
 	fi
+
+# The two halves of `make package`. A release runs the first on a machine for each target, and the second once.
+.PHONY: package-native package-assemble
+package-native: preflight .cache/packaging/ready
+	packaging/build/native $(TARGETS)
+package-assemble: .cache/packaging/ready node/node_modules/ready $(if $(filter wasm,$(PACKAGES)),build-wasm)
+	@for package in $(PACKAGES); do echo "== $$package"; packaging/build/$$package $(TARGETS); done
+	@wc -c dist/*/* | awk '$$2 != "total" { printf "%6.1f MB  %s\n", $$1 / 1e6, $$2 }'
+
+.cache/packaging/ready: packaging/build/requirements.txt
+.cache/packaging-test/ready: packaging/test/requirements.txt
+.cache/packaging/ready .cache/packaging-test/ready:
+	$(PYTHON) -m venv --clear $(@D)
+	$(@D)/bin/python -m pip install --quiet --no-compile --requirement $<
+	@touch $@
 
 # The suites of `make test` and the steps of `make check`. Each is one row of the final summary.
 
@@ -443,6 +476,12 @@ check-node: preflight-check build-node
 	@if reason=$$($(NODE_BUILT)); then \
 	  $(SUITE) run node-types -- npm run --silent --prefix node check; \
 	else $(SUITE) absent node-types "$$reason"; fi
+
+.PHONY: check-workflows
+check-workflows:
+	@$(SUITE) run actionlint --absent 2 -- bash -c 'PATH+=:$(LEASEHOLD_SERVERS)/actionlint/bin:$(LEASEHOLD_SERVERS)/shellcheck/bin; \
+	  for tool in actionlint shellcheck; do command -v $$tool >/dev/null || scripts/servers $(LEASEHOLD_SERVERS) $$tool || exit; done; \
+	  actionlint .github/workflows/*.yml || exit 1'
 
 .PHONY: check-scripts
 check-scripts:

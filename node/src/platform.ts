@@ -20,38 +20,64 @@ interface NodeModule extends NativeModule {
   stopRenewing(): void;
 }
 
-function loadBinary(): NodeModule {
-  const directory = join(__dirname, "..", "binaries");
-  if (!existsSync(directory)) {
-    throw new Error(
-      `leasehold was bundled: the directory of its binaries, ${directory}, does not exist. ` +
-        'The package must stay external: `serverExternalPackages: ["leasehold"]` in Next.js, ' +
-        '`external: ["leasehold"]` in esbuild, `externals: { leasehold: "commonjs leasehold" }` in ' +
-        "webpack. If you use no bundler, the package was packed before it was built: run " +
-        "`make build-node` in the repository (needs Rust).",
-    );
+/**
+ * Finds the optional dependency that contains each platform's binary. The names are literals, so
+ * that tools which trace a deployment's files can see them. musl is first, because its binary never
+ * loads with glibc, whereas musl may load glibc's.
+ */
+const PACKAGES: Record<string, () => string> = {
+  "linux-x64-musl": () => require.resolve("leasehold-linux-x64-musl"),
+  "linux-x64-gnu": () => require.resolve("leasehold-linux-x64-gnu"),
+  "linux-arm64-musl": () => require.resolve("leasehold-linux-arm64-musl"),
+  "linux-arm64-gnu": () => require.resolve("leasehold-linux-arm64-gnu"),
+  "darwin-x64": () => require.resolve("leasehold-darwin-x64"),
+  "darwin-arm64": () => require.resolve("leasehold-darwin-arm64"),
+};
+
+/** Returns the path of the binary for `target`. One that was built from source takes precedence. */
+function findBinary(target: string): string | undefined {
+  const built = join(__dirname, "..", "binaries", `leasehold-${target}.node`);
+  try {
+    return existsSync(built) ? built : PACKAGES[target]?.();
+  } catch {
+    return undefined;
   }
-  const { platform, arch } = process;
-  const suffixes = platform === "linux" ? ["-gnu", "-musl"] : [""];
-  const files = suffixes.map((suffix) => `leasehold-${platform}-${arch}${suffix}.node`);
-  let cause: unknown;
-  for (const path of files.map((file) => join(directory, file)).filter(existsSync)) {
+}
+
+function loadBinary(): NodeModule {
+  const platform = `${process.platform}-${process.arch}`;
+  const targets = process.platform === "linux" ? [`${platform}-musl`, `${platform}-gnu`] : [platform];
+  let failure: Error | undefined;
+  for (const path of targets.map(findBinary).filter((path) => path !== undefined)) {
     try {
       return require(path);
-    } catch (error) {
-      cause ??= error;
+    } catch (cause) {
+      failure = new Error(`leasehold's binary ${path} does not load here. ${REINSTALL}`, { cause });
     }
   }
-  const problem =
-    cause === undefined
-      ? `has no binary for ${platform} ${arch}`
-      : `has a binary for ${platform} ${arch} that does not load here`;
-  throw new Error(
-    `leasehold ${problem}: looked for ${files.join(" and ")} in ${directory}. ` +
-      "Install a package that was packed on this platform, or build it from source with " +
-      "`make build-node` in the repository (needs Rust).",
-    cause === undefined ? undefined : { cause },
-  );
+  throw failure ?? new Error(explainMissingBinary(platform, targets));
+}
+
+const REINSTALL =
+  "Run `npm install` on this platform, without `--omit=optional`, instead of copying node_modules " +
+  "from another. In a checkout of leasehold, run `make build-node`.";
+
+function explainMissingBinary(platform: string, targets: string[]): string {
+  if (!existsSync(join(__dirname, "platform.js"))) {
+    return (
+      "leasehold was bundled, and cannot find its binary. The package must stay external: " +
+      '`serverExternalPackages: ["leasehold"]` in Next.js, `external: ["leasehold"]` in esbuild, ' +
+      '`externals: { leasehold: "commonjs leasehold" }` in webpack.'
+    );
+  }
+  if (!targets.some((target) => target in PACKAGES)) {
+    return (
+      `leasehold has no binary for ${platform}, only for ${Object.keys(PACKAGES).join(", ")}. ` +
+      "The package leasehold-wasm needs none."
+    );
+  }
+  const names = targets.map((target) => `leasehold-${target}`).join(" or ");
+  return `leasehold's optional dependency ${names} is not installed. ${REINSTALL}`;
 }
 
 const binary = loadBinary();

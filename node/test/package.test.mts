@@ -1,10 +1,11 @@
 /**
- * The packed tarball works after a plain `npm install`, and explains a missing or broken binary.
+ * A package that is packed from source works in other runtimes and compilers, and explains a missing
+ * or broken binary. packaging/test/npm tests the released packages.
  */
 
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { promisify } from "node:util";
@@ -16,7 +17,6 @@ const exec = promisify(execFile);
 describe("the packed package", () => {
   const project = tempDir();
   const url = `sqlite://${project}/locks.db`;
-  const acquireSnippet = `await connect(process.argv[1]).withLock("a", ({ fencingToken }) => console.log(fencingToken > 0));`;
 
   before(async () => {
     const options = { cwd: project, timeout: 2 * TEST_TIMEOUT };
@@ -24,26 +24,6 @@ describe("the packed package", () => {
     const packed = readdirSync(project).find((name) => name.endsWith(".tgz")) ?? "";
     writeFileSync(join(project, "package.json"), '{ "private": true }');
     await exec("npm", ["install", "--offline", "--no-audit", "--no-fund", `./${packed}`], options);
-  });
-
-  const runFile = async (file: string, program: string): Promise<string> => {
-    writeFileSync(join(project, file), program);
-    const { stdout, stderr } = await exec(process.execPath, [join(project, file), url], {
-      timeout: TEST_TIMEOUT,
-    });
-    assert.equal(stderr, "");
-    return stdout;
-  };
-
-  test("works with import", async () => {
-    const program = `import { connect } from "leasehold"; ${acquireSnippet.replace("argv[1]", "argv[2]")}`;
-    assert.equal(await runFile("first.mjs", program), "true\n");
-  });
-
-  test("works with require", async () => {
-    const program = `const { connect } = require("leasehold");
-      (async () => { ${acquireSnippet.replace("argv[1]", "argv[2]")} })();`;
-    assert.equal(await runFile("first.cjs", program), "true\n");
   });
 
   for (const [runtime, ...args] of [["bun"], ["deno", "run", "--allow-all"]] as const) {
@@ -153,35 +133,37 @@ describe("a package without its binary", () => {
     return packageCopy;
   };
   // Uses require, because Node 20 prints a CommonJS module's error even if the import() is caught.
-  const load = (packageCopy: string): string =>
+  const load = (packageCopy: string, before = ""): string =>
     `import { createRequire } from "node:module";
+     ${before}
      try { createRequire("/")(${JSON.stringify(packageCopy)}); } catch (error) {
        console.log(error.message);
        console.log(error.cause?.message ?? "no cause");
      }`;
 
-  test("reports the missing file, its directory and the fix", async () => {
-    const packageCopy = copyPackage();
-    mkdirSync(join(packageCopy, "binaries"));
-    const { code, out } = await runScript(load(packageCopy));
-    assert.equal(code, 0);
-    assert.ok(out.includes(`no binary for ${process.platform} ${process.arch}`), out);
-    assert.ok(out.includes(join(packageCopy, "binaries")), out);
-    assert.match(out, /leasehold-.*\.node.*make build-node.*\nno cause\n$/);
+  test("names the optional dependency and the fix", async () => {
+    const { out } = await runScript(load(copyPackage()));
+    assert.ok(out.includes(`dependency leasehold-${process.platform}-${process.arch}`), out);
+    assert.match(out, /is not installed.*without `--omit=optional`.*\nno cause\n$/);
   });
 
-  test("blames bundling if the binaries directory is missing", async () => {
-    const packageCopy = copyPackage();
-    const { code, out } = await runScript(load(packageCopy));
-    assert.equal(code, 0);
+  test("lists the supported platforms on another one", async () => {
+    const pretend = 'Object.defineProperty(process, "arch", { value: "s390x" });';
+    const { out } = await runScript(load(copyPackage(), pretend));
+    assert.match(out, /no binary for \w+-s390x, only for .*darwin-arm64.*leasehold-wasm/);
+  });
+
+  test("blames bundling if its code is in another file", async () => {
+    const dist = join(copyPackage(), "dist");
+    renameSync(join(dist, "platform.js"), join(dist, "bundle.js"));
+    const { out } = await runScript(load(join(dist, "bundle.js")));
     assert.ok(out.startsWith("leasehold was bundled"), out);
-    assert.ok(out.includes(join(packageCopy, "binaries")), out);
     assert.match(out, /must stay external: `serverExternalPackages: \["leasehold"\]` in Next\.js/);
   });
 
   test("reports why a binary fails to load", async () => {
     const { out } = await runScript(load(copyPackage("not a library")));
-    assert.match(out, /a binary for .* that does not load here/);
+    assert.match(out, /binary .*\.node does not load here/);
     assert.doesNotMatch(out, /no cause/);
   });
 });

@@ -1,16 +1,13 @@
-"""The package's type annotations are correct and are shipped in the wheel."""
+"""The package's type annotations are correct."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
-import zipfile
 from importlib import resources
 from pathlib import Path
 
 import leasehold
-import pytest
-from conftest import SOAK
 
 PROJECT_DIR = Path(__file__).parent.parent
 
@@ -57,21 +54,3 @@ with leasehold.connect("memory://").lock("a"): pass
 assert "asyncio" not in sys.modules
 """
     subprocess.run([sys.executable, "-c", program], check=True, timeout=60)
-
-
-@pytest.mark.skipif(not SOAK, reason="needs a full rebuild, so it runs only in `make soak`")
-def test_wheel_contents(tmp_path: Path) -> None:
-    done = subprocess.run(
-        [sys.executable, "-m", "maturin", "build", "--profile", "dev", "--out", str(tmp_path)],
-        cwd=PROJECT_DIR,
-        capture_output=True,
-        text=True,
-        timeout=900,
-    )
-    assert done.returncode == 0, done.stderr
-    (wheel,) = tmp_path.glob("*.whl")
-    assert "abi3" in wheel.name
-    files = set(zipfile.ZipFile(wheel).namelist())
-    assert {"leasehold/py.typed", "leasehold/_native.pyi", "leasehold/__init__.py"} <= files
-    assert any(name.startswith("leasehold/_native.") and name.endswith(".so") for name in files)
-    assert not [name for name in files if "tests/" in name]

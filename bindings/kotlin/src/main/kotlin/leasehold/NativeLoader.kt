@@ -8,6 +8,7 @@ package leasehold
 
 import com.sun.jna.NativeLibrary
 import com.sun.jna.Platform
+import java.io.File
 import java.io.IOException
 import java.net.URL
 import java.nio.file.Files
@@ -20,6 +21,12 @@ private const val RESOURCE_DIRECTORY = "leasehold/native"
 
 /** The system property from which uniffi's code reads the library's path. */
 private const val PATH_PROPERTY = "uniffi.component.leasehold_native.libraryOverride"
+
+/** JNA's name for this platform, with a suffix if the JVM uses musl, as on Alpine Linux. */
+private val platform: String = run {
+    val usesMusl = runCatching { "/ld-musl-" in File("/proc/self/maps").readText() }.getOrDefault(false)
+    Platform.RESOURCE_PREFIX + if (usesMusl) "-musl" else ""
+}
 
 /** Keeps the library reachable, because JNA would otherwise close it. */
 private var library: NativeLibrary? = null
@@ -38,11 +45,11 @@ private class LoadException(message: String, cause: Throwable? = null) : Excepti
 
 private fun load() {
     System.getProperty(PATH_PROPERTY)?.let { return initialize(it) }
-    val file = "$RESOURCE_DIRECTORY/${Platform.RESOURCE_PREFIX}/${System.mapLibraryName("leasehold_uniffi")}"
+    val file = "$RESOURCE_DIRECTORY/$platform/${System.mapLibraryName("leasehold_uniffi")}"
     val resource = Leasehold::class.java.classLoader.getResource(file)
     when (resource?.protocol) {
         null -> throw LoadException(
-            "leasehold has no native library for ${Platform.RESOURCE_PREFIX}: $file is not on the class path; " +
+            "leasehold has no native library for $platform: $file is not on the class path; " +
                 "build it on this platform with `make build-kotlin PROFILE=release`",
         )
         "file" -> loadFile(Path.of(resource.toURI()), file)
@@ -118,5 +125,5 @@ private fun initialize(file: String) {
 private fun loadException(file: String, error: LinkageError): LoadException {
     val reason = generateSequence(error as Throwable) { it.cause }.last().message?.lineSequence()?.first()
     val hint = if ("checksum" in reason.orEmpty()) "; this JVM has loaded another version, so restart it" else ""
-    return LoadException("cannot load the native library for ${Platform.RESOURCE_PREFIX} ($file): $reason$hint", error)
+    return LoadException("cannot load the native library for $platform ($file): $reason$hint", error)
 }

@@ -1,0 +1,51 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  # Every check, store and language. It runs on Debian, from which scripts/servers downloads the servers.
+  full:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: rust:1.95-bookworm
+      # The tests need orphaned processes to be reaped. The Swift toolchain needs a user namespace.
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+      - run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          apt-get update && apt-get install --yes python3-venv default-jdk-headless maven
+          rustup component add clippy rustfmt
+          rustup target add wasm32-unknown-unknown
+      - uses: actions/setup-node@v5
+        with: { node-version: "20" }
+      - uses: actions/setup-go@v6
+        with: { go-version: stable, cache: false }
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run
+
+  # The core and the native bindings, on the stores that the machine has.
+  platforms:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04-arm, macos-15-intel, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    env:
+      REQUIRE: sqlite redis python node kotlin
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - run: make test-quick test-python test-node test-kotlin test-swift SERVERS=redis

@@ -1,0 +1,169 @@
+# Builds and tests the packages for every platform. A version tag also publishes them: see docs/platforms.md.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  native:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: x86_64-unknown-linux-gnu, runner: ubuntu-24.04 }
+          - { target: x86_64-unknown-linux-musl, runner: ubuntu-24.04 }
+          - { target: aarch64-unknown-linux-gnu, runner: ubuntu-24.04-arm }
+          - { target: aarch64-unknown-linux-musl, runner: ubuntu-24.04-arm }
+          - { target: x86_64-apple-darwin, runner: macos-15-intel }
+          - { target: aarch64-apple-darwin, runner: macos-15 }
+    runs-on: ${{ matrix.runner }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - run: make package-native TARGETS=${{ matrix.target }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: native-${{ matrix.target }}
+          path: target/native
+
+  assemble:
+    needs: native
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - uses: actions/download-artifact@v5
+        with: { pattern: native-*, path: target/native, merge-multiple: true }
+      - run: make package-assemble TARGETS="$(cd target/native && echo *)"
+      - name: Check that the tag names this version
+        if: github.event_name == 'push'
+        run: ls "dist/crate/leasehold-${GITHUB_REF_NAME#v}.crate"
+      - uses: actions/upload-artifact@v4
+        with: { name: dist, path: dist }
+
+  test:
+    needs: assemble
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, packages: cli wheel sdist npm wasm jar swift crate }
+          - { runner: ubuntu-24.04-arm, packages: cli wheel npm jar swift }
+          - { runner: macos-15-intel, packages: cli wheel npm jar swift }
+          - { runner: macos-15, packages: cli wheel npm jar swift }
+    runs-on: ${{ matrix.runner }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      - run: make test-packages PACKAGES="${{ matrix.packages }}"
+
+  test-musl:
+    needs: assemble
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      # Not a container job, because JavaScript actions do not run in Alpine on ARM.
+      - run: |
+          docker run --init --volume "$PWD:/leasehold" --workdir /leasehold alpine:3.22 sh -c '
+            apk add bash coreutils make maven npm openjdk17-jdk python3 redis &&
+            make test-packages PACKAGES="cli wheel npm jar"'
+
+  # The registries of Python, Node and Rust trust this workflow and environment, so they need no stored token.
+  pypi:
+    if: github.event_name == 'push'
+    needs: [test, test-musl]
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions: { id-token: write }
+    steps:
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      - run: mv dist/sdist/* dist/wheel
+      - uses: pypa/gh-action-pypi-publish@release/v1
+        with: { packages-dir: dist/wheel }
+
+  npm:
+    if: github.event_name == 'push'
+    needs: [test, test-musl]
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions: { id-token: write }
+    steps:
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      - uses: actions/setup-node@v5
+        with: { node-version: "24" }
+      # The main package is last, so that it cannot be installed without its addon.
+      - run: |
+          for package in ./dist/wasm/* ./dist/npm/leasehold-[a-z]* ./dist/npm/leasehold-[0-9]*; do
+            npm publish "$package"
+          done
+
+  crates:
+    if: github.event_name == 'push'
+    needs: [test, test-musl]
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions: { contents: read, id-token: write }
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/toolchains
+      - uses: rust-lang/crates-io-auth-action@v1
+        id: auth
+      # The token is short-lived, and the test job has compiled both crates.
+      - run: cargo publish --locked --no-verify -p leasehold -p leasehold-cli
+        env:
+          CARGO_REGISTRY_TOKEN: ${{ steps.auth.outputs.token }}
+
+  maven:
+    if: github.event_name == 'push'
+    needs: [test, test-musl]
+    runs-on: ubuntu-24.04
+    environment: release
+    steps:
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "17"
+          server-id: release
+          server-username: MAVEN_USERNAME
+          server-password: MAVEN_PASSWORD
+          gpg-private-key: ${{ secrets.MAVEN_GPG_KEY }}
+      - run: |
+          name=dist/jar/leasehold-kotlin-${GITHUB_REF_NAME#v}
+          mvn --batch-mode org.apache.maven.plugins:maven-gpg-plugin:3.2.8:sign-and-deploy-file -DrepositoryId=release \
+            "-Durl=$MAVEN_URL" "-Dfile=$name.jar" "-DpomFile=$name.pom" "-Dsources=$name-sources.jar"
+        env:
+          MAVEN_URL: ${{ vars.MAVEN_URL }}
+          MAVEN_USERNAME: ${{ secrets.MAVEN_USERNAME }}
+          MAVEN_PASSWORD: ${{ secrets.MAVEN_PASSWORD }}
+          MAVEN_GPG_PASSPHRASE: ${{ secrets.MAVEN_GPG_PASSPHRASE }}
+
+  # The command and the Swift package have no registry.
+  archives:
+    if: github.event_name == 'push'
+    needs: [test, test-musl]
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions: { contents: write }
+    steps:
+      - uses: actions/download-artifact@v5
+        with: { name: dist, path: dist }
+      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --generate-notes dist/cli/* dist/swift/*
+        env:
+          GH_TOKEN: ${{ github.token }}

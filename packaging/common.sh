@@ -1,0 +1,38 @@
+# Settings for the scripts in build/ and test/. They run from the root of the repository.
+# shellcheck shell=bash disable=SC2034
+set -euo pipefail
+
+root=$PWD
+dist=$root/dist
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+export CARGO_TARGET_DIR=$root/target
+# The compiled files of each target, from build/native. All other packages are assembled from them.
+native=$root/target/native
+# These point to the development environment, which packages must not depend on.
+unset PYO3_PYTHON VIRTUAL_ENV PROTOC
+
+fail() {
+  echo "${0#./}: $1" >&2
+  exit 1
+}
+
+# Sets the names that each ecosystem has for the Rust target $1.
+describe() {
+  local arch=${1%%-*} node_arch jna_arch
+  case $arch in
+    x86_64) node_arch=x64 jna_arch=x86-64 ;;
+    aarch64) node_arch=arm64 jna_arch=aarch64 ;;
+  esac
+  case $1 in
+    x86_64-unknown-linux-gnu | aarch64-unknown-linux-gnu)
+      wheel_platform=manylinux_2_17_$arch npm_platform=linux-$node_arch-gnu jna_platform=linux-$jna_arch suffix=so
+      ;;
+    x86_64-unknown-linux-musl | aarch64-unknown-linux-musl)
+      wheel_platform=musllinux_1_2_$arch npm_platform=linux-$node_arch-musl jna_platform=linux-$jna_arch-musl suffix=so
+      ;;
+    x86_64-apple-darwin | aarch64-apple-darwin)
+      wheel_platform=macosx_11_0_${arch/aarch64/arm64} npm_platform=darwin-$node_arch jna_platform=darwin-$jna_arch suffix=dylib
+      ;;
+    *) fail "cannot package for $1: docs/platforms.md lists the targets" ;;
+  esac
+}
