@@ -121,7 +121,7 @@ test: preflight ## Build, test every store and language, run the demo, and print
 test-integration: export SUITE_SUMMARY := test-integration
 test-integration: preflight ## Test with other systems: Prometheus, Alertmanager and a browser
 	@$(SUITE) begin
-	@code=0; $(MAKE) --no-print-directory -k test-ops test-dashboard || code=$$?; \
+	@code=0; $(MAKE) --no-print-directory -k test-samples test-ops test-dashboard || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: soak
@@ -388,6 +388,11 @@ test-ops: test-build
 	  $(SUITE) run ops -- $(VENV)/bin/python -m pytest -p no:cacheprovider ops/tests; \
 	else $(SUITE) absent ops "$${reason##*$$'\n'}"; fi
 
+.PHONY: test-samples
+test-samples: peers test-build ## Run the code samples under docs/ (ARGS="-k 'tutorial and python'")
+	@scripts/servers $(LEASEHOLD_SERVERS) redis
+	@$(SUITE) run samples -- $(VENV)/bin/python -m pytest -p no:cacheprovider --numprocesses 2 --dist loadgroup docs/tests $(ARGS)
+
 .PHONY: test-demo
 test-demo: test-build
 	@$(SUITE) run demo -- $(CARGO_TARGET_DIR)/debug/demo
@@ -435,8 +440,8 @@ check-types: preflight-check python
 	@$(SUITE) run types -- bash -c 'cd python && $(VENV)/bin/python -m mypy --strict . && \
 	  $(VENV)/bin/ruff check . && $(VENV)/bin/ruff format --check . && \
 	  $(VENV)/bin/python -m mypy.stubtest leasehold && cd .. && $(VENV)/bin/python -m mypy --strict examples && \
-	  $(VENV)/bin/python -m mypy --strict scripts/scenarios && $(VENV)/bin/python -m mypy --strict ops/tests && \
-	  $(VENV)/bin/ruff check --config python/pyproject.toml scripts/scenarios ops/tests'
+	  $(VENV)/bin/python -m mypy --strict scripts/scenarios && $(VENV)/bin/python -m mypy --strict ops/tests && $(VENV)/bin/python -m mypy --strict docs/tests && \
+	  $(VENV)/bin/ruff check --config python/pyproject.toml scripts/scenarios docs/tests ops/tests'
 
 .PHONY: check-node
 check-node: preflight-check build-node
