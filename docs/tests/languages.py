@@ -58,6 +58,8 @@ def js(samples: list[Sample], directory: Path) -> list[Command]:
     modules = directory / "node_modules"
     modules.mkdir()
     (modules / "leasehold").symlink_to(ROOT / "node")
+    for name in ("prom-client", "@opentelemetry"):
+        (modules / name).symlink_to(ROOT / "node/node_modules" / name)
     for package in PEERS.glob("node/node_modules/*"):
         (modules / package.name).symlink_to(package)
     return [["node", write(directory / f"{s.identifier}.mjs", padded(s))] for s in samples]

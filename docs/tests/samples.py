@@ -11,13 +11,16 @@ line before a block changes that:
 ``<!-- output -->``
     The ``text`` block is the standard output of each sample in the group of tabs before it.
     ``…`` matches anything.
+``<!-- file: NAME -->``
+    The block is a file in the directory of the page's later samples. In it, ``redis://localhost``
+    stands for the empty Redis.
 """
 
 from __future__ import annotations
 
 import re
 import textwrap
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -41,6 +44,7 @@ class Sample:
     excerpt_of: str | None = None
     exempt: bool = False
     output: str | None = None
+    files: dict[str, str] = field(default_factory=dict)
 
     def __str__(self) -> str:
         return f"{self.page}:{self.line}:{self.language}"
@@ -59,6 +63,7 @@ def parse(page: str, text: str) -> list[Sample]:
     """Returns the samples in a page. Raises ValueError for an output that follows no sample."""
     samples: list[Sample] = []
     tabs: list[Sample] = []
+    files: dict[str, str] = {}
     previous_end = 0
     for block in _BLOCK.finditer(text):
         if text[previous_end : block.start()].strip():
@@ -73,10 +78,14 @@ def parse(page: str, text: str) -> list[Sample]:
             for sample in tabs:
                 sample.output = code
             tabs = []
+        elif directive == "file":
+            files = {**files, argument: code}
         elif block["language"] in LANGUAGES:
             excerpt_of = argument if directive == "from" else None
             exempt = directive == "not run" and bool(argument)
-            tabs.append(Sample(page, line, block["language"], code, excerpt_of, exempt))
+            tabs.append(
+                Sample(page, line, block["language"], code, excerpt_of, exempt, None, files)
+            )
             samples.append(tabs[-1])
     return samples
 

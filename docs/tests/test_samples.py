@@ -47,6 +47,8 @@ def test_program(
     if sample.page.startswith("migration/"):
         peers = {"python": "python", "js": "node"}.get(sample.language, "jvm")
         require("peers", PEERS / peers)
+    for name, text in sample.files.items():
+        (tmp_path / name).write_text(text.replace("redis://localhost", redis_url))
     with subprocess.Popen(
         commands[str(sample)],
         cwd=tmp_path,
