@@ -285,7 +285,7 @@ build-wasm: preflight $(VENV)/ready bindings/wasm/node_modules/ready ## Build th
 	elif ! reason=$$(scripts/wasm32 --fetch); then echo "$$reason" >$(SKIPPED)/wasm; \
 	else \
 	  scripts/wasm32 build --profile wasm -p leasehold-wasm; \
-	  $(CARGO_BUILD) -p leasehold-wasm-bindgen; \
+	  $(filter-out $(FEATURES),$(CARGO_BUILD)) -p leasehold-wasm-bindgen; \
 	  node bindings/wasm/scripts/build.mjs $(NATIVE)/leasehold-wasm-bindgen \
 	    $(CARGO_TARGET_DIR)/wasm/wasm32-unknown-unknown/wasm/leasehold_wasm.wasm; \
 	fi

@@ -46,7 +46,8 @@ function findBinary(target: string): string | undefined {
 
 function loadBinary(): NodeModule {
   const platform = `${process.platform}-${process.arch}`;
-  const targets = process.platform === "linux" ? [`${platform}-musl`, `${platform}-gnu`] : [platform];
+  const targets =
+    process.platform === "linux" ? [`${platform}-musl`, `${platform}-gnu`] : [platform];
   let failure: Error | undefined;
   for (const path of targets.map(findBinary).filter((path) => path !== undefined)) {
     try {

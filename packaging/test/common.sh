@@ -60,7 +60,7 @@ exits_with() {
 # Runs a program that acquires a lock in the store LEASEHOLD_URL and prints its fencing token: once on the
 # embedded store, and once on Redis. The store must have been written to.
 check_locks() {
-  rm -f locks.db*
+  rm -rf locks.db*
   "$redis/redis-cli" -p "$port" flushall >/dev/null
   LEASEHOLD_URL=${EMBEDDED_URL:-sqlite://$project/locks.db} check "$1 on the embedded store" prints 'token [1-9]' "${@:2}"
   [ -n "${EMBEDDED_URL:-}" ] || [ -s locks.db ] || fail "$1 did not use SQLite"
@@ -82,7 +82,7 @@ check_command() {
   check "$1 leaves SIGXFSZ at its default" exits_with 153 "${run[@]}" 'ulimit -c 0; kill -XFSZ $$'
 }
 
-# Usage: check_size FILE
+# Usage: check_size FILE MB
 check_size() {
-  check "${1##*/} is under 10 MB" test "$(wc -c <"$1")" -lt 10000000
+  check "${1##*/} is under $2 MB" test "$(wc -c <"$1")" -lt "${2}000000"
 }
