@@ -62,12 +62,14 @@ SUITE := scripts/suite
 # Cargo unifies features per invocation. All tests therefore select the whole workspace, so that no crate is
 # built twice with different features.
 CARGO_TEST := LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/debug cargo test --workspace $(FEATURES) --no-fail-fast
+CARGO_DOC := RUSTDOCFLAGS="-D warnings" cargo doc --workspace $(FEATURES) --no-deps --lib \
+  $(addprefix --exclude leasehold-,python node uniffi wasm)
 # Most tests wait more than they compute, so they use more workers than there are cores.
 export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the scenario runners record their results.
 SCENARIO_RESULTS := $(CARGO_TARGET_DIR)/scenarios
-SCRIPTS := scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS := docs/site/build scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
 ##@ Main targets
 
@@ -121,7 +123,7 @@ test: preflight ## Build, test every store and language, run the demo, and print
 test-integration: export SUITE_SUMMARY := test-integration
 test-integration: preflight ## Test with other systems: Prometheus, Alertmanager and a browser
 	@$(SUITE) begin
-	@code=0; $(MAKE) --no-print-directory -k test-samples test-ops test-dashboard || code=$$?; \
+	@code=0; $(MAKE) --no-print-directory -k test-samples test-docs test-ops test-frameworks-python test-dashboard test-frameworks-node test-frameworks-jvm || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: soak
@@ -132,7 +134,7 @@ check: export SUITE_SUMMARY := check
 check: preflight-check ## Check formatting, lints, types, documentation, each cargo feature, WebAssembly and macOS
 	@$(SUITE) begin
 	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs \
-	  check-wasm32 check-apple check-types check-node check-scripts || code=$$?; \
+	  check-wasm32 check-apple check-types check-frameworks-python check-node check-scripts || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: fix
@@ -175,18 +177,20 @@ stubs: preflight $(VENV)/ready ## Generate each language's records and message e
 	$(CARGO_TARGET_DIR)/debug/stubs
 
 .PHONY: docs
-docs: preflight $(VENV)/ready ## Build the Rust documentation into target/doc
-	cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --exclude leasehold-wasm --no-deps --lib
-	@echo "$(CARGO_TARGET_DIR)/doc/leasehold/index.html"
+docs: docs-tools docs-rust build-node build-wasm build-kotlin build-swift ## Build the documentation site and the API references into target/site
+	docs/site/build rust node wasm kotlin swift
+	@echo "To read the site: $(PYTHON) -m http.server --bind 127.0.0.1 --directory $(CARGO_TARGET_DIR)/site"
 
 .PHONY: clean
 clean: ## Remove build output, downloads and the virtual environment
 	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache
 	find . -name __pycache__ -prune -exec rm -rf {} +
-	rm -rf node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
+	rm -rf integrations/node/node_modules node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
 	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
+	rm -rf integrations/jvm/spring-boot/target
 	git clean -dfqX bindings/wasm bindings/swift cli/tests/dashboard
-	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so
+	rm -rf docs/site/node_modules
+	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so integrations/python/django/db.sqlite3
 
 ##@ Individual steps
 
@@ -226,6 +230,16 @@ $(VENV)/ready: python/requirements-dev.txt
 
 $(VENV)/bench: $(VENV)/ready bench/requirements.txt
 	$(VENV)/bin/python -m pip install --quiet --requirement bench/requirements.txt
+	@touch $@
+
+.PHONY: docs-tools docs-rust
+docs-tools: preflight .cache/site/ready docs/site/node_modules/ready
+docs-rust: preflight $(VENV)/ready ## Build only the Rust API reference, into target/doc
+	$(CARGO_DOC)
+
+.cache/site/ready: docs/site/requirements.txt
+	$(PYTHON) -m venv --clear $(@D)
+	$(@D)/bin/python -m pip install --quiet --no-compile --requirement $<
 	@touch $@
 
 # Skips the package, with a message, if Node is missing or npm cannot download the dependencies.
@@ -350,6 +364,20 @@ test-dashboard: build cli/tests/dashboard/node_modules/ready ## Test the dashboa
 	  PATH=$$PATH:$(TOOLS)/chromium/bin $(SUITE) run dashboard --absent 2 -- npm test --silent --prefix cli/tests/dashboard; \
 	fi
 
+.PHONY: test-frameworks-node
+test-frameworks-node: test-build integrations/node/node_modules/ready ## Test the Express and BullMQ examples
+	@if [ ! -e integrations/node/node_modules/ready ]; then $(SUITE) absent frameworks-node "Node or the npm dependencies are missing"; \
+	elif reason=$$({ $(NODE_BUILT); } && scripts/servers $(LEASEHOLD_SERVERS) redis 2>&1); then \
+	  ln -sfn ../../../node integrations/node/node_modules/leasehold; \
+	  $(SUITE) run frameworks-node -- npm test --silent --prefix integrations/node; \
+	else $(SUITE) absent frameworks-node "$${reason##*$$'\n'}"; fi
+
+.PHONY: test-frameworks-jvm
+test-frameworks-jvm: test-build ## Test the Spring Boot example
+	@if reason=$$(scripts/preflight --kotlin && scripts/servers $(LEASEHOLD_SERVERS) redis 2>&1); then \
+	  MAVEN_PROJECT=integrations/jvm/spring-boot $(SUITE) run frameworks-jvm --absent 2 -- $(MAVEN) verify; \
+	else $(SUITE) absent frameworks-jvm "$${reason##*$$'\n'}"; fi
+
 .PHONY: test-swift
 test-swift: servers test-build ## Test the Swift package
 	@if [ -e $(SKIPPED)/swift ]; then $(SUITE) absent swift "$$(cat $(SKIPPED)/swift)"; else \
@@ -393,6 +421,34 @@ test-samples: peers test-build ## Run the code samples under docs/ (ARGS="-k 'tu
 	@scripts/servers $(LEASEHOLD_SERVERS) redis
 	@$(SUITE) run samples -- $(VENV)/bin/python -m pytest -p no:cacheprovider --numprocesses 2 --dist loadgroup docs/tests $(ARGS)
 
+# The frameworks have their own environment, so that the package is tested and checked without them.
+FRAMEWORKS_VENV := $(CURDIR)/.cache/frameworks-python
+$(FRAMEWORKS_VENV)/ready: integrations/python/requirements.txt $(VENV)/ready
+	$(PYTHON) -m venv --clear $(FRAMEWORKS_VENV)
+	$(FRAMEWORKS_VENV)/bin/python -m pip install --quiet --requirement $<
+	echo $(CURDIR)/python/python >"$$(echo $(FRAMEWORKS_VENV)/lib/*/site-packages)/leasehold.pth"
+	@touch $@
+
+.PHONY: test-frameworks-python
+test-frameworks-python: test-build $(FRAMEWORKS_VENV)/ready ## Test the FastAPI, Django, Celery and APScheduler examples
+	@if reason=$$(scripts/servers $(LEASEHOLD_SERVERS) redis 2>&1); then \
+	  $(SUITE) run frameworks-python -- $(FRAMEWORKS_VENV)/bin/python -m pytest -p no:cacheprovider \
+	    --numprocesses 3 --dist worksteal integrations/python/tests $(ARGS); \
+	else $(SUITE) absent frameworks-python "$${reason##*$$'\n'}"; fi
+
+.PHONY: check-frameworks-python
+check-frameworks-python: $(FRAMEWORKS_VENV)/ready
+	@$(SUITE) run frameworks-python-types -- bash -c 'cd integrations/python && \
+	  $(VENV)/bin/ruff check --no-cache . && $(VENV)/bin/ruff format --no-cache --check . && \
+	  for project in */; do (cd $$project && $(FRAMEWORKS_VENV)/bin/python -m mypy --config-file ../mypy.ini \
+	    --cache-dir $(FRAMEWORKS_VENV)/mypy .) || exit; done'
+
+# Leaves out the Kotlin and Swift references, which are slow to build.
+.PHONY: test-docs
+test-docs: test-build docs-tools docs-rust ## Build the documentation site, and check its links
+	@$(SUITE) run site -- bash -c '$(VENV)/bin/python -m pytest --quiet -p no:cacheprovider docs/site && \
+	  docs/site/build rust node wasm'
+
 .PHONY: test-demo
 test-demo: test-build
 	@$(SUITE) run demo -- $(CARGO_TARGET_DIR)/debug/demo
@@ -422,8 +478,7 @@ check-features: preflight-check $(VENV)/ready
 
 .PHONY: check-docs
 check-docs: preflight-check $(VENV)/ready
-	@RUSTDOCFLAGS="-D warnings" $(SUITE) run docs -- \
-	  cargo doc --workspace $(FEATURES) --exclude leasehold-python --exclude leasehold-node --exclude leasehold-uniffi --exclude leasehold-wasm --no-deps --lib
+	@$(SUITE) run docs -- env $(CARGO_DOC)
 
 .PHONY: check-wasm32
 check-wasm32: preflight-check
@@ -440,8 +495,8 @@ check-types: preflight-check python
 	@$(SUITE) run types -- bash -c 'cd python && $(VENV)/bin/python -m mypy --strict . && \
 	  $(VENV)/bin/ruff check . && $(VENV)/bin/ruff format --check . && \
 	  $(VENV)/bin/python -m mypy.stubtest leasehold && cd .. && $(VENV)/bin/python -m mypy --strict examples && \
-	  $(VENV)/bin/python -m mypy --strict scripts/scenarios && $(VENV)/bin/python -m mypy --strict ops/tests && $(VENV)/bin/python -m mypy --strict docs/tests && \
-	  $(VENV)/bin/ruff check --config python/pyproject.toml scripts/scenarios docs/tests ops/tests'
+	  $(VENV)/bin/python -m mypy --strict scripts/scenarios && $(VENV)/bin/python -m mypy --strict docs/site ops/tests && $(VENV)/bin/python -m mypy --strict docs/tests && \
+	  $(VENV)/bin/ruff check --config python/pyproject.toml scripts/scenarios docs/site docs/tests ops/tests'
 
 .PHONY: check-node
 check-node: preflight-check build-node

@@ -1,6 +1,6 @@
 /**
  * `run.mjs [NAME...]`: runs the named tests in ./build, or all, each in its own process. It ends with
- * a line of counts for scripts/suite.
+ * a line of counts for scripts/suite. TEST_DIR selects another directory.
  */
 
 import { readdirSync } from "node:fs";
@@ -9,7 +9,7 @@ import process from "node:process";
 import { run } from "node:test";
 import { spec } from "node:test/reporters";
 
-const buildDir = join(process.cwd(), "build");
+const buildDir = join(process.cwd(), process.env.TEST_DIR ?? "build");
 const selected = process.argv.slice(2);
 const files = readdirSync(buildDir)
   .filter((name) => name.endsWith(".test.mjs"))
