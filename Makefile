@@ -419,7 +419,7 @@ test-ops: test-build
 .PHONY: test-samples
 test-samples: peers test-build ## Run the code samples under docs/ (ARGS="-k 'tutorial and python'")
 	@scripts/servers $(LEASEHOLD_SERVERS) redis
-	@$(SUITE) run samples -- $(VENV)/bin/python -m pytest -p no:cacheprovider --numprocesses 2 --dist loadgroup docs/tests $(ARGS)
+	@$(SUITE) run samples -- $(VENV)/bin/python -m pytest -p no:cacheprovider --numprocesses 2 docs/tests $(ARGS)
 
 # The frameworks have their own environment, so that the package is tested and checked without them.
 FRAMEWORKS_VENV := $(CURDIR)/.cache/frameworks-python

@@ -1,4 +1,4 @@
-"""An empty Redis for each test."""
+"""Provides an empty Redis for each test, and divides the tests among workers."""
 
 from __future__ import annotations
 
@@ -11,8 +11,23 @@ from pathlib import Path
 
 import pytest
 from samples import ROOT
+from xdist.scheduler import LoadScopeScheduling  # type: ignore[import-untyped]
 
 SERVERS = Path(os.environ.get("LEASEHOLD_SERVERS", ROOT / ".cache/servers"))
+
+
+class ByLanguage(LoadScopeScheduling):  # type: ignore[misc]
+    """Gives all samples of a language to one worker, so that they are compiled once.
+
+    ``--dist loadgroup`` cannot do that, because xdist 3.8 ignores groups under pytest 9.2.
+    """
+
+    def _split_scope(self, nodeid: str) -> str:
+        return nodeid.rpartition(":")[2] if "::test_program[" in nodeid else nodeid
+
+
+def pytest_xdist_make_scheduler(config: pytest.Config) -> ByLanguage:
+    return ByLanguage(config)
 
 
 @pytest.fixture

@@ -96,7 +96,8 @@ def read(page: str) -> list[Sample]:
 
 def find_all() -> list[Sample]:
     pages = sorted(path.relative_to(DOCS) for path in DOCS.rglob("*.md"))
-    return [s for page in pages if "node_modules" not in page.parts for s in read(str(page))]
+    # docs/site has the site's generator and its dependencies, but no pages.
+    return [sample for page in pages if page.parts[0] != "site" for sample in read(str(page))]
 
 
 def matches(expected: str, actual: str) -> bool:

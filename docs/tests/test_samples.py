@@ -24,7 +24,6 @@ def commands(
     """Builds the selected samples of one language. pytest caches the result, or the failure."""
     language = request.param
     selected = {item.name for item in request.session.items}
-    # xdist appends the group to each test's id, but not to its name.
     samples = [s for s in SAMPLES if s.language == language and f"test_program[{s}]" in selected]
     built = BUILDERS[language](samples, tmp_path_factory.mktemp(language))
     return dict(zip(map(str, samples), built, strict=True))
@@ -33,8 +32,7 @@ def commands(
 @pytest.mark.parametrize(
     ("commands", "sample"),
     [
-        # One worker runs all samples of a language, so that they are compiled once.
-        pytest.param(s.language, s, id=str(s), marks=pytest.mark.xdist_group(s.language))
+        pytest.param(s.language, s, id=str(s))
         for s in sorted(SAMPLES, key=lambda s: s.language)
         if s.is_program
     ],
