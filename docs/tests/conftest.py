@@ -26,8 +26,8 @@ class ByLanguage(LoadScopeScheduling):  # type: ignore[misc]
         return nodeid.rpartition(":")[2] if "::test_program[" in nodeid else nodeid
 
 
-def pytest_xdist_make_scheduler(config: pytest.Config) -> ByLanguage:
-    return ByLanguage(config)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> ByLanguage:
+    return ByLanguage(config, log)
 
 
 @pytest.fixture
