@@ -65,6 +65,23 @@
       <version>${opentelemetry.version}</version>
       <optional>true</optional>
     </dependency>
+    <!-- Only for applications that use leasehold.spring or leasehold.shedlock. -->
+    <dependency>
+      <groupId>org.springframework.integration</groupId>
+      <artifactId>spring-integration-core</artifactId>
+      <version>7.2.0</version>
+      <scope>provided</scope>
+      <!-- The LockRegistry interface does not need the rest of Spring. -->
+      <exclusions>
+        <exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion>
+      </exclusions>
+    </dependency>
+    <dependency>
+      <groupId>net.javacrumbs.shedlock</groupId>
+      <artifactId>shedlock-core</artifactId>
+      <version>7.9.0</version>
+      <scope>provided</scope>
+    </dependency>
     <dependency>
       <groupId>io.micrometer</groupId>
       <artifactId>micrometer-registry-prometheus</artifactId>
@@ -263,4 +280,28 @@
       </plugin>
     </plugins>
   </build>
+
+  <profiles>
+    <!-- The API reference, for `make docs`. -->
+    <profile>
+      <id>reference</id>
+      <build>
+        <plugins>
+          <plugin>
+            <groupId>org.jetbrains.dokka</groupId>
+            <artifactId>dokka-maven-plugin</artifactId>
+            <version>2.2.0</version>
+            <configuration>
+              <moduleName>leasehold</moduleName>
+              <outputDir>${reference.directory}</outputDir>
+              <offlineMode>true</offlineMode>
+              <sourceDirectories>
+                <dir>${project.basedir}/src/main/kotlin</dir>
+              </sourceDirectories>
+            </configuration>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+  </profiles>
 </project>

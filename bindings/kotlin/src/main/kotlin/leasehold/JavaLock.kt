@@ -1,6 +1,5 @@
 package leasehold
 
-import java.util.Collections
 import java.util.concurrent.TimeUnit
 import java.util.concurrent.locks.Condition
 import kotlin.time.Duration
@@ -21,12 +20,10 @@ import kotlin.time.Duration.Companion.nanoseconds
  * `ReentrantLock`. Re-entering after the lease was lost throws [LockLostException]. The lock's `wait` option is ignored,
  * because each method defines its own wait, up to a limit of 365 days. Store errors are thrown as [LockException]s.
  */
-public class JavaLock internal constructor(private val lock: Lock) : java.util.concurrent.locks.Lock {
-    private class Hold(val lease: Lease, var count: Long = 1)
-
-    /** Its monitor also makes an unlock happen-before the next acquisition, as the interface requires. */
-    private val holds = Collections.synchronizedMap(HashMap<Thread, Hold>())
-
+public class JavaLock internal constructor(
+    private val lock: Lock,
+    private val holds: ThreadHolds = ThreadHolds(),
+) : java.util.concurrent.locks.Lock {
     init {
         if (lock.spec.owner != null) {
             throw invalidInput("lock ${quote(lock.name)} has an owner, so its threads would not exclude each other")
@@ -41,7 +38,7 @@ public class JavaLock internal constructor(private val lock: Lock) : java.util.c
     public val lease: BlockingLease get() = BlockingLease(currentHold().lease)
 
     /** Whether the current thread has acquired the lock, and its lease is still valid. */
-    public val isHeldByCurrentThread: Boolean get() = holds[Thread.currentThread()]?.lease?.isHeld == true
+    public val isHeldByCurrentThread: Boolean get() = holds[lock.name]?.lease?.isHeld == true
 
     /** Waits for the lock. An interrupt does not end the wait, and remains set. */
     override fun lock() {
@@ -74,7 +71,7 @@ public class JavaLock internal constructor(private val lock: Lock) : java.util.c
     override fun unlock() {
         val hold = currentHold()
         if (--hold.count == 0L) {
-            holds.remove(Thread.currentThread())
+            holds.remove(lock.name)
             hold.lease.closeBlocking()
         } else if (hold.lease.lostReason != null) {
             throw hold.lease.lostError()
@@ -88,7 +85,7 @@ public class JavaLock internal constructor(private val lock: Lock) : java.util.c
 
     private fun acquire(wait: Duration, interruptible: Boolean): Boolean {
         if (interruptible) checkInterrupt()
-        holds[Thread.currentThread()]?.let { hold ->
+        holds[lock.name]?.let { hold ->
             hold.lease.check()
             hold.count++
             return true
@@ -98,10 +95,10 @@ public class JavaLock internal constructor(private val lock: Lock) : java.util.c
         } else {
             lock.attempt(tryOnly = true)
         }
-        holds[Thread.currentThread()] = Hold(attempt.blockOrNull(interruptible) ?: return false)
+        holds[lock.name] = Hold(attempt.blockOrNull(interruptible) ?: return false)
         return true
     }
 
-    private fun currentHold(): Hold = holds[Thread.currentThread()]
+    private fun currentHold(): Hold = holds[lock.name]
         ?: throw IllegalMonitorStateException("the current thread has not acquired lock ${quote(lock.name)}")
 }
