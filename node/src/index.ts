@@ -10,7 +10,7 @@
  *
  * Durations are milliseconds, or strings such as "30s".
  *
- * @packageDocumentation
+ * @module leasehold
  */
 
 export { AdaptiveTtl } from "./adaptive-ttl.js";

@@ -2,7 +2,7 @@
  * Spans for OpenTelemetry. The caller passes its own copy of the API, so this package needs no
  * dependency.
  *
- * @packageDocumentation
+ * @module leasehold/opentelemetry
  */
 
 import { forwardEvents } from "./event-stream.js";

@@ -1,7 +1,7 @@
 /**
  * An in-memory store for testing code that uses locks.
  *
- * @packageDocumentation
+ * @module leasehold/testing
  */
 
 import { type ClientOptions, openClient } from "./client-base.js";

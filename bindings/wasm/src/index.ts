@@ -9,7 +9,7 @@
  *       await save(row, { token: lease.fencingToken, signal: lease.signal });
  *     });
  *
- * @packageDocumentation
+ * @module leasehold-wasm
  */
 
 export * from "./shared/index.js";

@@ -1,7 +1,7 @@
 /**
  * An in-memory store for testing code that uses locks.
  *
- * @packageDocumentation
+ * @module leasehold-wasm/testing
  */
 
 // Instantiates the module in the way that suits the runtime.
