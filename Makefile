@@ -443,11 +443,11 @@ check-frameworks-python: $(FRAMEWORKS_VENV)/ready
 	  for project in */; do (cd $$project && $(FRAMEWORKS_VENV)/bin/python -m mypy --config-file ../mypy.ini \
 	    --cache-dir $(FRAMEWORKS_VENV)/mypy .) || exit; done'
 
-# Leaves out the Kotlin and Swift references, which are slow to build.
+# Leaves out the Kotlin reference, because Dokka needs about a minute.
 .PHONY: test-docs
 test-docs: test-build docs-tools docs-rust ## Build the documentation site, and check its links
 	@$(SUITE) run site -- bash -c '$(VENV)/bin/python -m pytest --quiet -p no:cacheprovider docs/site && \
-	  docs/site/build rust node wasm'
+	  docs/site/build rust node wasm swift'
 
 .PHONY: test-demo
 test-demo: test-build
