@@ -40,6 +40,15 @@ impl RedisUrl {
             };
             return Err(invalid(&format!("has an unknown parameter {name}; see docs/redis.md")));
         }
+        // ioredis puts its prefix before the whole key. `prefix` goes after a dialect's own, and is
+        // not part of the `dual` key, so the two clients would lock different keys.
+        let has_key_prefix = url.query_pairs().any(|(name, _)| name == "keyPrefix");
+        if has_key_prefix && (self.dual.is_some() || !self.dialect.prefix().is_empty()) {
+            return Err(invalid(
+                "combines keyPrefix with dual or with a dialect that has its own prefix; \
+                 use only prefix, with the full start of the key, as in prefix=app:mutex:",
+            ));
+        }
         match &mut self.tls_options.identity {
             Some((certificate, _)) if certificate.is_empty() => {
                 return Err(invalid("has an ssl_keyfile, but no ssl_certfile"));

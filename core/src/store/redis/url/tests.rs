@@ -72,6 +72,8 @@ fn errors_name_the_invalid_part() {
         ("redis://h?dual=", "unknown dialect"),
         ("redis://h?ca=/x", "rediss"),
         ("redis://h?prefix={app}:", "brace"),
+        ("redis://h?keyPrefix=app:&dialect=redis-semaphore", "prefix=app:mutex:"),
+        ("redis://h?keyPrefix=app:&dual=plain", "prefix=app:mutex:"),
         ("redis://h?lua=off", "yes or no"),
         ("redis://h?lua=no&dialect=pottery", "need scripts"),
         ("redis://h?prefix=x&dual=pottery&lua=no", "need scripts"),
