@@ -1,6 +1,7 @@
 /** Runs callbacks under leases. */
 
 import { forwardAbort, throwIfAborted } from "./abort.js";
+import { LockLostError } from "./errors.js";
 import type { LeaseBase } from "./lease-base.js";
 import type { Lease } from "./lease.js";
 import type { AbortOptions } from "./options.js";
@@ -54,7 +55,9 @@ export async function runWithLease<L extends LeaseBase, T>(
     result = await callback(lease);
   } catch (error) {
     await lease.release().catch(() => undefined);
-    throw error;
+    // Node's own functions wrap the reason of the lease's signal in an `AbortError`.
+    const { name, cause } = Object(error) as Partial<Error>;
+    throw name === "AbortError" && cause instanceof LockLostError ? cause : error;
   }
   if ((await lease.release()) === "lost") {
     throw lease.lostError();

@@ -105,10 +105,9 @@ describe("redis", { skip: noRedis }, () => {
       await sleep(TEST_TIMEOUT, null, { signal: lease.signal });
     };
     await assert.rejects(client.withLock("a", { ttl: SHORT_TTL }, body), (error: unknown) => {
-      // sleep() wraps the signal's reason in an AbortError.
-      assert.ok(error instanceof Error && error.name === "AbortError");
-      assert.ok(error.cause instanceof LockLostError);
-      assert.equal(error.cause.reason, "store_unreachable");
+      // sleep() wraps the signal's reason in an AbortError, and withLock unwraps it.
+      assert.ok(error instanceof LockLostError);
+      assert.equal(error.reason, "store_unreachable");
       return true;
     });
     assert.ok(

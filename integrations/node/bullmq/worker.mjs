@@ -33,8 +33,7 @@ const worker = new Worker("sync", processJob, {
   concurrency: Number(CONCURRENCY),
 });
 worker.on("completed", (job) => console.log(`job ${job.id} completed`));
-// After a loss, Node's own APIs reject with an AbortError whose cause is the LockLostError.
-worker.on("failed", (job, error) => console.log(`job ${job?.id} failed: ${error.cause ?? error}`));
+worker.on("failed", (job, error) => console.log(`job ${job?.id} failed: ${error}`));
 worker.on("error", console.error);
 
 for (const signal of ["SIGINT", "SIGTERM"]) {

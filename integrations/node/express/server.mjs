@@ -4,7 +4,7 @@ import { finished } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import express from "express";
-import { LockError, connect } from "leasehold";
+import { connect } from "leasehold";
 
 const { LEASEHOLD_URL = "redis://localhost", PORT = 3000 } = process.env;
 const { LOCK_WAIT = "5s", WORK_MS = 3000 } = process.env;
@@ -53,8 +53,7 @@ app.get("/search", rateLimit("search", 5, "1m"), (req, res) => res.json({ result
 const STATUS = { LOCK_TIMEOUT: 409, QUEUE_FULL: 503, STORE_UNAVAILABLE: 503, LOCK_LOST: 503 };
 
 app.use((error, req, res, next) => {
-  // Node's own APIs reject with an AbortError whose cause is the signal's reason.
-  const { name, code } = error.cause instanceof LockError ? error.cause : error;
+  const { name, code } = error;
   if (name === "AbortError" && res.destroyed) return; // the HTTP client has disconnected
   if (name === "TimeoutError") return res.status(503).json({ error: "TIMEOUT" });
   if (code in STATUS) return res.status(STATUS[code]).json({ error: code });
