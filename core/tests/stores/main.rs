@@ -10,6 +10,7 @@ mod doctor;
 mod etcd;
 mod languages;
 mod outage_policy;
+mod recovery;
 mod redis;
 mod redlock;
 mod shared;

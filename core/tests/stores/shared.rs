@@ -1,21 +1,21 @@
 //! The failures that every store must survive.
 
 use std::net::{SocketAddr, TcpListener};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault};
 use leasehold_testkit::server::{Shared, completion};
-use leasehold_testkit::{FencedResource, Process, binary, tempdir};
+use leasehold_testkit::{FencedResource, Process, soak, tempdir};
 use libtest_mimic::Trial;
 
 use crate::deployment::{Deployment, join};
 use crate::languages::{
     forked_child_leaves_parent_connections_alone, languages_exclude_each_other,
 };
-use crate::support::{SHORT_TTL, TTL, acquire, acquire_error, connect, is_busy};
+use crate::recovery;
+use crate::support::{SHORT_TTL, TTL, acquire, acquire_error, connect, is_busy, start_holder};
 
 const PAUSE: Duration = Duration::from_secs(5);
 
@@ -47,17 +47,14 @@ pub(crate) fn trials<D: Deployment + 'static>(
     let disruptive = tests![restart_keeps_exclusion_and_token_order];
     let shared = Arc::default();
     let concurrent = concurrent.map(|test| trial(Arc::clone(&shared), test));
-    concurrent.into_iter().chain(disruptive.map(|test| trial(Arc::default(), test))).collect()
-}
-
-/// Starts a process that acquires `name`, and returns it with its fencing token.
-fn start_holder(store: &dyn Deployment, name: &str) -> (Process, u64) {
-    let mut command = Command::new(binary("leasehold-testkit", "holder"));
-    command.args([&store.url(), name, &SHORT_TTL.as_millis().to_string()]);
-    let holder = Process::start(&mut command);
-    let granted = holder.wait_for("granted");
-    let token = granted.split(' ').next().and_then(|token| token.parse().ok());
-    (holder, token.expect("a fencing token"))
+    let mut trials = Vec::from(concurrent);
+    trials.extend(disruptive.map(|test| trial(Arc::default(), test)));
+    if soak() {
+        let name = store.to_owned();
+        let run = move || completion(server, start().map(|store| recovery::report(&name, &store)));
+        trials.push(Trial::ignorable_test(format!("{store}::recovery_times"), run));
+    }
+    trials
 }
 
 /// Sends a command to a holder, and returns its response.

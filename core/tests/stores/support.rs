@@ -1,8 +1,12 @@
 //! Helpers for all stores' tests.
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use leasehold::{Client, Error, Lease, block_on};
+use leasehold_testkit::{Process, binary};
+
+use crate::deployment::Deployment;
 
 /// The ttl of a lease that a test lets expire.
 pub(crate) const SHORT_TTL: Duration = Duration::from_secs(2);
@@ -23,6 +27,16 @@ pub(crate) fn acquire(client: &Client, name: &str, ttl: Duration) -> Lease {
 #[track_caller]
 pub(crate) fn is_busy(client: &Client, name: &str) -> bool {
     block_on(client.lock(name).ttl(TTL).try_acquire()).expect("a response").is_none()
+}
+
+/// Starts a process that acquires `name`, and returns it with its fencing token.
+pub(crate) fn start_holder(store: &dyn Deployment, name: &str) -> (Process, u64) {
+    let mut command = Command::new(binary("leasehold-testkit", "holder"));
+    command.args([&store.url(), name, &SHORT_TTL.as_millis().to_string()]);
+    let holder = Process::start(&mut command);
+    let granted = holder.wait_for("granted");
+    let token = granted.split(' ').next().and_then(|token| token.parse().ok());
+    (holder, token.expect("a fencing token"))
 }
 
 /// Polls for a condition that has no event.
