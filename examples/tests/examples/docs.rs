@@ -6,52 +6,28 @@ use std::path::{Path, PathBuf};
 
 use leasehold::{ErrorKind, LostReason};
 
-const PAGES: &[&str] = &[
-    "README.md",
-    "ARCHITECTURE.md",
-    "FEATURES.md",
-    "CONTRIBUTING.md",
-    "CHANGELOG.md",
-    "docs/concepts.md",
-    "docs/guarantees.md",
-    "docs/errors.md",
-    "docs/cache.md",
-    "docs/cli.md",
-    "docs/job.md",
-    "docs/dashboard.md",
-    "docs/redis.md",
-    "docs/credentials.md",
-    "docs/etcd.md",
-    "docs/rate-limiter.md",
-    "docs/redlock.md",
-    "docs/sql.md",
-    "docs/doctor.md",
-    "docs/zookeeper.md",
-    "docs/stores.md",
-    "docs/fencing.md",
-    "docs/manager.md",
-    "docs/sharding.md",
-    "docs/advisor.md",
-    "docs/outages.md",
-    "docs/hazards.md",
-    "docs/metrics.md",
-    "docs/registry.md",
-    "docs/saga.md",
-    "examples/flash-sale/README.md",
-    "ops/README.md",
-    "ops/runbook.md",
-    "bench/README.md",
-    "examples/bank/README.md",
-    "cli/README.md",
-    "node/README.md",
-    "bindings/kotlin/README.md",
-    "bindings/swift/README.md",
-    "bindings/wasm/README.md",
-    "python/README.md",
-];
-
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// Returns the paths of all Markdown files, except those in hidden, generated and downloaded directories.
+fn pages() -> Vec<String> {
+    let (mut pages, mut dirs) = (Vec::new(), vec![String::new()]);
+    while let Some(dir) = dirs.pop() {
+        for entry in fs::read_dir(root().join(&dir)).expect("a directory").flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if name.starts_with('.') || ["target", "dist", "node_modules"].contains(&&*name) {
+                continue;
+            }
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                dirs.push(format!("{dir}{name}/"));
+            } else if name.ends_with(".md") {
+                pages.push(format!("{dir}{name}"));
+            }
+        }
+    }
+    assert!(pages.len() > 40, "only these pages were found: {pages:?}");
+    pages
 }
 
 fn page(name: &str) -> String {
@@ -65,7 +41,7 @@ fn between<'a>(text: &'a str, open: &'static str, close: char) -> impl Iterator<
 
 #[test]
 fn relative_links_resolve() {
-    for &name in PAGES {
+    for name in &pages() {
         let text = page(name);
         let dir = root().join(name).parent().expect("a page has a parent directory").to_owned();
         for link in between(&text, "](", ')').filter(|link| !link.contains("://")) {
@@ -87,11 +63,14 @@ fn mentioned_paths_exist() {
         "bench/",
         "examples/",
         "docs/",
+        "integrations/",
+        "packaging/",
+        "fuzz/",
         "scripts/",
         ".ci/",
     ];
     let mut mentioned = 0;
-    for &name in PAGES {
+    for name in &pages() {
         for path in page(name).split('`').skip(1).step_by(2) {
             let template = path.contains(['<', ' ', '*']);
             if !template && top_dirs.iter().any(|top| path.starts_with(top)) {
