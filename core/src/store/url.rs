@@ -133,38 +133,42 @@ fn parse_sqlite(text: &str, rest: &str) -> Result<StoreUrl> {
     Ok(StoreUrl::Sqlite { path })
 }
 
+/// Returns the error for a URL that cannot be split into its parts.
+fn malformed(text: &str, problem: &str) -> Error {
+    let hint = if text.contains('@') {
+        ": in the user and the password write / as %2F, ? as %3F, # as %23 and % as %25, and after \
+         the host write @ as %40"
+    } else {
+        ""
+    };
+    Error::invalid_input(format!("{} {problem}{hint}", quote_truncated(&redacted(text))))
+}
+
+fn no_host(text: &str) -> Error {
+    Error::invalid_input(format!("the store URL {} has no host", quote_truncated(&redacted(text))))
+}
+
 /// Parses a URL that must have a host.
 fn parse_with_host(text: &str) -> Result<url::Url> {
-    let invalid = |problem: &str| {
-        let hint = if text.contains('@') {
-            ": in the user and the password write / as %2F, ? as %3F, # as %23 and % as %25, and \
-             after the host write @ as %40"
-        } else {
-            ""
-        };
-        Error::invalid_input(format!("{} {problem}{hint}", quote_truncated(&redacted(text))))
-    };
     match url::Url::parse(text) {
-        Err(cause) => Err(invalid("is not a URL").with_source(cause)),
-        // An unescaped delimiter ends the authority early. Parts of the password would then be
-        // parsed as the host, path or query, and appear in later messages.
-        Ok(url) if url[url::Position::BeforePath..].contains('@') => Err(invalid("is ambiguous")),
-        Ok(url) if url.host_str().is_none_or(str::is_empty) => Err(Error::invalid_input(format!(
-            "the store URL {} has no host",
-            quote_truncated(&redacted(text))
-        ))),
+        Err(cause) => Err(malformed(text, "is not a URL").with_source(cause)),
+        Ok(url) if url.host_str().is_none_or(str::is_empty) => Err(no_host(text)),
         Ok(url) => Ok(url),
     }
 }
 
 /// Parses a URL with comma-separated hosts into one URL per host.
+///
+/// Its checks use the text, because the `url` crate removes line breaks and resolves `..`.
 pub(super) fn split_hosts(text: &str) -> Result<Vec<url::Url>> {
-    let start = text.find("//").map_or(0, |index| index + 2);
+    let colon = text.find(':').filter(|colon| text[*colon..].starts_with("://"));
+    let start = colon.ok_or_else(|| no_host(text))? + "://".len();
     let end = text[start..].find(['/', '?', '#']).map_or(text.len(), |index| start + index);
     let start = text[start..end].rfind('@').map_or(start, |index| start + index + 1);
     if text[end..].contains('@') {
-        // What looks like hosts may be part of a password.
-        return parse_with_host(text).map(|url| vec![url]);
+        // An unescaped delimiter ends the authority early. Parts of the password would then be
+        // parsed as the host, path or query, and appear in later messages.
+        return Err(malformed(text, "is ambiguous"));
     }
     let with_host = |host| parse_with_host(&[&text[..start], host, &text[end..]].concat());
     text[start..end].split(',').map(with_host).collect()
@@ -301,6 +305,7 @@ mod tests {
             ("carrier-pigeon://x", ErrorKind::InvalidInput, "unknown scheme \"carrier-pigeon\""),
             ("redis://", ErrorKind::InvalidInput, "no host"),
             ("redis:///0", ErrorKind::InvalidInput, "no host"),
+            ("redis:/\n/a,b", ErrorKind::InvalidInput, "no host"),
             ("redis://h/database", ErrorKind::InvalidInput, "database"),
             ("memory://a/b", ErrorKind::InvalidInput, "name"),
             ("sqlite://host/path", ErrorKind::InvalidInput, "cannot have a host"),
@@ -313,6 +318,14 @@ mod tests {
             let error = StoreUrl::parse(text).expect_err(text);
             assert_eq!(error.kind(), kind, "{text}: {error:?}");
             assert!(error.message().contains(fragment), "{text}: {error:?}");
+        }
+    }
+
+    #[test]
+    fn dot_segments_do_not_hide_an_unescaped_delimiter() {
+        for text in ["zookeeper://user:1/canary/x@host/../locks", "zookeeper://a,b/x@y/../locks"] {
+            let error = StoreUrl::parse(text).expect_err(text);
+            assert!(error.message().contains("write / as %2F"), "{text}: {error}");
         }
     }
 

@@ -277,7 +277,14 @@ fn parse_path(url: &Url) -> Result<(Topology, Option<u32>)> {
     let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let path = url.path().trim_matches('/');
     let (topology, database) = match split_scheme(url.scheme()).1 {
-        "unix" | "socket" => (Topology::Unix(decode(url.path())), ""),
+        "unix" | "socket" => {
+            let path = decode(url.path());
+            // The URL parser has resolved `.` and `..`, unless a slash was percent-encoded.
+            if path.ends_with('/') || path.split('/').any(|it| it == "." || it == "..") {
+                return Err(invalid("of a socket must name a file: write unix:///path/redis.sock"));
+            }
+            (Topology::Unix(path), "")
+        }
         "cluster" => (Topology::Cluster(Box::default()), path),
         "sentinel" if path.is_empty() => {
             return Err(invalid("names no service: write redis+sentinel://host/service"));

@@ -132,6 +132,13 @@ fn displayed_urls_round_trip() {
 }
 
 #[test]
+fn socket_path_must_name_a_file() {
+    for text in ["unix:///run/..", "unix:///run/", "unix:///run%2F..%2Fr.sock"] {
+        assert!(parse(text).unwrap_err().message().contains("must name a file"), "{text}");
+    }
+}
+
+#[test]
 fn no_output_shows_a_password() {
     for text in [
         "redis://h?password=canary&canary=canary",
