@@ -69,7 +69,7 @@ export RUST_TEST_THREADS ?= 4
 PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the scenario runners record their results.
 SCENARIO_RESULTS := $(CARGO_TARGET_DIR)/scenarios
-SCRIPTS := docs/site/build scripts/apple scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS := docs/site/build scripts/apple scripts/fuzz scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
 
 ##@ Main targets
 
@@ -127,14 +127,14 @@ test-integration: preflight ## Test with other systems: Prometheus, Alertmanager
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: soak
-soak: soak-rust soak-model soak-bindings simulate mutants mutants-lock ## Run the long tests: full matrices, simulations and mutants (each part is also a target)
+soak: soak-rust soak-model soak-bindings soak-fuzz simulate mutants mutants-lock ## Run the long tests: full matrices, fuzzing, simulations and mutants (each part is also a target)
 
 .PHONY: check
 check: export SUITE_SUMMARY := check
-check: preflight-check ## Check formatting, lints, types, documentation, each cargo feature, WebAssembly and macOS
+check: preflight-check ## Check formatting, lints, types, documentation, licences, each cargo feature, WebAssembly and macOS
 	@$(SUITE) begin
 	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs \
-	  check-wasm32 check-apple check-types check-frameworks-python check-node check-scripts || code=$$?; \
+	  check-wasm32 check-apple check-types check-frameworks-python check-node check-scripts check-licenses || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: fix
@@ -170,6 +170,10 @@ soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each loc
 	cargo test --release --workspace $(FEATURES) --test api -- --show-output model:: $(ARGS)
 
 soak-bindings: test-bindings ## Test the bindings on every store, and test the Python wheel
+
+.PHONY: soak-fuzz
+soak-fuzz: preflight ## Fuzz each parser for FUZZ_SECONDS, by default 120 (ARGS="url ticket")
+	@$(SUITE) run fuzz -- scripts/fuzz $(ARGS)
 
 .PHONY: stubs
 stubs: preflight $(VENV)/ready ## Generate each language's records and message encoders from bindings/ffi
@@ -503,6 +507,12 @@ check-node: preflight-check build-node
 	@if reason=$$($(NODE_BUILT)); then \
 	  $(SUITE) run node-types -- npm run --silent --prefix node check; \
 	else $(SUITE) absent node-types "$$reason"; fi
+
+# cargo-deny reports failed checks as bits of its exit status, so 2 would look like a missing tool.
+.PHONY: check-licenses
+check-licenses: ## Check the licences and sources of the Rust dependencies against deny.toml
+	@$(SUITE) run licenses --absent 2 -- bash -c 'scripts/servers $(TOOLS) cargo-deny && \
+	  { $(TOOLS)/cargo-deny/bin/cargo-deny --locked check licenses bans sources || exit 1; }'
 
 .PHONY: check-scripts
 check-scripts:

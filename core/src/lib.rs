@@ -20,6 +20,8 @@ mod acquire;
 mod client;
 mod error;
 pub mod fencing;
+#[cfg(any(test, leasehold_fuzz))]
+pub mod fuzz;
 mod lease;
 mod locks;
 mod lost_reason;

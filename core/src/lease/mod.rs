@@ -6,7 +6,7 @@
 mod context;
 mod reentrancy;
 mod release;
-mod ticket;
+pub(crate) mod ticket;
 #[cfg_attr(
     not(feature = "manager"),
     allow(dead_code, unreachable_pub, reason = "used by the manager")

@@ -78,7 +78,7 @@ impl Lease {
 }
 
 /// Returns a ticket. It is ASCII without spaces, so it fits in a URL, a header or an argument.
-fn encode(lease: &LeaseRef) -> String {
+pub(crate) fn encode(lease: &LeaseRef) -> String {
     let (id, ttl) = (lease.attempt_id.to_hex(), lease.ttl.as_nanos());
     let [mode, name] = [&lease.mode.encode(), lease.name.as_str()].map(escape);
     let body = format!("{TICKET_PREFIX}.{id}.{ttl}.{mode}.{name}");
@@ -107,7 +107,7 @@ pub(crate) fn decode_ticket(ticket: &str) -> Result<LeaseRef> {
 }
 
 /// Detects accidental changes. Access to the lock depends on the random attempt id alone.
-fn checksum(body: &str) -> String {
+pub(crate) fn checksum(body: &str) -> String {
     sha1_smol::Sha1::from(body).digest().to_string()[..CHECKSUM_DIGITS].to_owned()
 }
 

@@ -17,6 +17,8 @@ mod discovery;
 #[cfg(feature = "redis")]
 mod endpoint;
 pub(super) mod error;
+#[cfg(any(test, leasehold_fuzz))]
+pub(crate) mod fuzz;
 #[cfg(feature = "redis")]
 mod handshake;
 mod inspect;

@@ -10,6 +10,8 @@ mod acquire;
 mod ballot;
 #[cfg(feature = "redis")]
 mod diagnose;
+#[cfg(any(test, leasehold_fuzz))]
+pub(crate) mod fuzz;
 #[cfg(feature = "redis")]
 mod inspect;
 #[cfg(feature = "redis")]

@@ -17,6 +17,8 @@ pub use url::{SqlDialect, SqlUrl};
 mod diagnose;
 #[cfg(feature = "sql")]
 mod driver;
+#[cfg(any(test, leasehold_fuzz))]
+pub(crate) mod fuzz;
 #[cfg(feature = "sql")]
 mod kv;
 #[cfg(feature = "sql")]

@@ -41,12 +41,12 @@ struct Stored {
     entry: Option<KvEntry>,
 }
 
-fn encode(guard: AttemptId, ttl: Option<Duration>, value: &[u8]) -> Vec<u8> {
+pub(super) fn encode(guard: AttemptId, ttl: Option<Duration>, value: &[u8]) -> Vec<u8> {
     let millis = ttl.map_or(0, |ttl| ttl.as_nanos().div_ceil(1_000_000));
     [format!("{} {millis}\n", guard.to_hex()).as_bytes(), value].concat()
 }
 
-fn decode(data: &[u8]) -> Option<(AttemptId, Option<Duration>, &[u8])> {
+pub(super) fn decode(data: &[u8]) -> Option<(AttemptId, Option<Duration>, &[u8])> {
     let end = data.iter().position(|byte| *byte == b'\n')?;
     let (guard, millis) = str::from_utf8(&data[..end]).ok()?.split_once(' ')?;
     let ttl = Some(Duration::from_millis(millis.parse().ok()?)).filter(|ttl| !ttl.is_zero());

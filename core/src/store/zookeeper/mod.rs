@@ -16,6 +16,8 @@ mod attempts;
 mod connection;
 #[cfg(feature = "zookeeper")]
 mod error;
+#[cfg(any(test, leasehold_fuzz))]
+pub(crate) mod fuzz;
 #[cfg(feature = "zookeeper")]
 mod inspect;
 #[cfg(feature = "zookeeper")]

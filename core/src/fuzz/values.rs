@@ -1,0 +1,54 @@
+//! Fuzz targets for tickets, durations, headers and cron expressions.
+
+use super::canary;
+use crate::fencing::http::{format_header, parse_header};
+use crate::lease::ticket::{checksum, decode_ticket, encode};
+use crate::options::{parse_duration, validate_ttl};
+use crate::{Schedule, TraceParent};
+
+/// A ticket round-trips, has a valid ttl, and is never quoted in an error.
+///
+/// The input lacks the checksum, which the fuzzer could not guess.
+pub(super) fn ticket(input: &str) -> bool {
+    let secret = canary(input);
+    let error = decode_ticket(&format!("{input}.{secret}")).expect_err("the checksum is wrong");
+    assert!(!format!("{error:?}").contains(&secret), "{error:?}");
+
+    let Ok(lease) = decode_ticket(&format!("{input}.{}", checksum(input))) else { return false };
+    validate_ttl(lease.ttl).expect("the ttl is valid");
+    let ticket = encode(&lease);
+    assert!(ticket.bytes().all(|byte| byte.is_ascii_graphic()), "{ticket:?}");
+    assert_eq!(decode_ticket(&ticket).ok(), Some(lease));
+    true
+}
+
+/// Durations, fencing headers and `traceparent` headers round-trip.
+pub(super) fn duration_or_header(input: &str) -> bool {
+    let duration = parse_duration("ttl", input).inspect(|duration| {
+        let text = humantime::format_duration(*duration).to_string();
+        assert_eq!(parse_duration("ttl", &text).ok(), Some(*duration));
+    });
+    let header = parse_header(input).inspect(|(name, token)| {
+        assert_eq!(parse_header(&format_header(name, *token)).ok(), Some((name.clone(), *token)));
+    });
+    let parent = TraceParent::parse(input).inspect(|parent| assert_eq!(parent.as_str(), input));
+    duration.is_ok() || header.is_ok() || parent.is_some()
+}
+
+/// The next tick is later than the given time, and is the same from any time in between.
+///
+/// The input's lines are the expression, the time zone, and the time in seconds since the Unix epoch.
+pub(super) fn cron(input: &str) -> bool {
+    let [expression, zone, time] = input.split('\n').collect::<Vec<_>>()[..] else { return false };
+    let (Ok(schedule), Ok(time)) = (Schedule::cron_in(expression, zone), time.parse::<u32>())
+    else {
+        return false;
+    };
+    let time = u64::from(time) * 1_000_000;
+    let Some(tick) = schedule.next_after(time) else { return false };
+    assert!(tick > time, "the tick after {time} is {tick}");
+    for between in [time.midpoint(tick), tick - 1] {
+        assert_eq!(schedule.next_after(between), Some(tick), "after {time} and after {between}");
+    }
+    true
+}
