@@ -70,6 +70,7 @@ PYTEST := $(VENV)/bin/python -m pytest --numprocesses 3 --dist worksteal
 # Where the scenario runners record their results.
 SCENARIO_RESULTS := $(CARGO_TARGET_DIR)/scenarios
 SCRIPTS := docs/site/build scripts/apple scripts/fuzz scripts/mutants scripts/mutants-lock scripts/peers scripts/porcupine scripts/preflight scripts/servers scripts/suite scripts/wasm32 bindings/kotlin/scripts/maven bindings/kotlin/scripts/place bindings/swift/scripts/swift bindings/swift/scripts/xcframework node/scripts/fetch python/scripts/place .ci/run $(wildcard examples/*.sh testkit/contenders/*.sh)
+SCRIPTS += packaging/common.sh $(filter-out %.txt %.json %.swift %/node_modules,$(wildcard packaging/*/*))
 
 ##@ Main targets
 
@@ -133,7 +134,7 @@ soak: soak-rust soak-model soak-bindings soak-fuzz simulate mutants mutants-lock
 check: export SUITE_SUMMARY := check
 check: preflight-check ## Check formatting, lints, types, documentation, licences, each cargo feature, WebAssembly and macOS
 	@$(SUITE) begin
-	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs \
+	@code=0; $(MAKE) --no-print-directory -k check-format check-lints check-features check-docs check-workflows \
 	  check-wasm32 check-apple check-types check-frameworks-python check-node check-scripts check-licenses || code=$$?; \
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
@@ -143,6 +144,23 @@ fix: preflight-check $(VENV)/ready ## Format the code and apply lint suggestions
 	cargo clippy --workspace $(FEATURES) --all-targets --fix --allow-dirty --allow-staged
 	cd python && $(VENV)/bin/ruff check --quiet --fix . && $(VENV)/bin/ruff format --quiet .
 	@[ ! -e node/node_modules/ready ] || npm run --silent --prefix node fix
+
+# The Rust targets to package for, and the packages: the names of the scripts in packaging/build and packaging/test.
+TARGETS ?= $(shell rustc --print host-tuple | sed '/-gnu$$/{p;s/gnu$$/musl/;}')
+PACKAGES ?= cli wheel sdist npm wasm jar swift crate
+
+.PHONY: package
+package: package-native package-assemble ## Build the release packages into dist (TARGETS="..." PACKAGES="wheel npm")
+
+.PHONY: test-packages
+test-packages: export SUITE_SUMMARY := test-packages
+test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready ## Install each package from dist into an empty project, and acquire locks
+	@[ -d dist ] || { echo "there are no packages to test: run \`make package\` first" >&2; exit 1; }
+	@scripts/servers $(LEASEHOLD_SERVERS) redis
+	$(if $(filter swift,$(PACKAGES)),@swift --version >/dev/null 2>&1 || scripts/servers $(TOOLS) swift)
+	@$(SUITE) begin
+	@code=0; for package in $(PACKAGES); do $(SUITE) run package-$$package -- packaging/test/$$package || code=$$?; done; \
+	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: bench
 bench: PROFILE := release
@@ -169,7 +187,7 @@ soak-rust: servers peers test-build ## Run the Rust tests, except the model test
 soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
 	cargo test --release --workspace $(FEATURES) --test api -- --show-output model:: $(ARGS)
 
-soak-bindings: test-bindings ## Test the bindings on every store, and test the Python wheel
+soak-bindings: test-bindings ## Test the bindings on every store
 
 .PHONY: soak-fuzz
 soak-fuzz: preflight ## Fuzz each parser for FUZZ_SECONDS, by default 120 (ARGS="url ticket")
@@ -187,7 +205,7 @@ docs: docs-tools docs-rust build-node build-wasm build-kotlin build-swift ## Bui
 
 .PHONY: clean
 clean: ## Remove build output, downloads and the virtual environment
-	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache
+	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache dist packaging/test/node_modules
 	find . -name __pycache__ -prune -exec rm -rf {} +
 	rm -rf integrations/node/node_modules node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
 	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
@@ -285,7 +303,7 @@ build-wasm: preflight $(VENV)/ready bindings/wasm/node_modules/ready ## Build th
 	elif ! reason=$$(scripts/wasm32 --fetch); then echo "$$reason" >$(SKIPPED)/wasm; \
 	else \
 	  scripts/wasm32 build --profile wasm -p leasehold-wasm; \
-	  $(CARGO_BUILD) -p leasehold-wasm-bindgen; \
+	  $(filter-out $(FEATURES),$(CARGO_BUILD)) -p leasehold-wasm-bindgen; \
 	  node bindings/wasm/scripts/build.mjs $(NATIVE)/leasehold-wasm-bindgen \
 	    $(CARGO_TARGET_DIR)/wasm/wasm32-unknown-unknown/wasm/leasehold_wasm.wasm; \
 	fi
@@ -299,6 +317,21 @@ build-swift: preflight $(VENV)/ready ## Build the Swift package
 	  $(CARGO_BUILD) -p leasehold-uniffi -p leasehold-bindgen; \
 	  bindings/swift/scripts/swift build $(NATIVE) $(notdir $(NATIVE)); \
 	fi
+
+# The two halves of `make package`. A release runs the first on a machine for each target, and the second once.
+.PHONY: package-native package-assemble
+package-native: preflight .cache/packaging/ready
+	packaging/build/native $(TARGETS)
+package-assemble: .cache/packaging/ready node/node_modules/ready $(if $(filter wasm,$(PACKAGES)),build-wasm)
+	@for package in $(PACKAGES); do echo "== $$package"; packaging/build/$$package $(TARGETS); done
+	@wc -c dist/*/* | awk '$$2 != "total" { printf "%6.1f MB  %s\n", $$1 / 1e6, $$2 }'
+
+.cache/packaging/ready: packaging/build/requirements.txt
+.cache/packaging-test/ready: packaging/test/requirements.txt
+.cache/packaging/ready .cache/packaging-test/ready:
+	$(PYTHON) -m venv --clear $(@D)
+	$(@D)/bin/python -m pip install --quiet --no-compile --requirement $<
+	@touch $@
 
 # The suites of `make test` and the steps of `make check`. Each is one row of the final summary.
 
@@ -513,6 +546,12 @@ check-node: preflight-check build-node
 check-licenses: ## Check the licences and sources of the Rust dependencies against deny.toml
 	@$(SUITE) run licenses --absent 2 -- bash -c 'scripts/servers $(TOOLS) cargo-deny && \
 	  { $(TOOLS)/cargo-deny/bin/cargo-deny --locked check licenses bans sources || exit 1; }'
+
+.PHONY: check-workflows
+check-workflows:
+	@$(SUITE) run actionlint --absent 2 -- bash -c 'PATH+=:$(LEASEHOLD_SERVERS)/actionlint/bin:$(LEASEHOLD_SERVERS)/shellcheck/bin; \
+	  for tool in actionlint shellcheck; do command -v $$tool >/dev/null || scripts/servers $(LEASEHOLD_SERVERS) $$tool || exit; done; \
+	  actionlint .github/workflows/*.yml || exit 1'
 
 .PHONY: check-scripts
 check-scripts:
