@@ -19,6 +19,8 @@ use crate::{Error, ErrorKind, Result};
 
 /// Requests are queued in the order of their first poll, so the queue must not fill up.
 const MAX_QUEUED_REQUESTS: usize = 1 << 20;
+/// A restart or a faulty network also closes a handshake, and the fallback to RESP2 is permanent.
+const RESP3_RETRIES: usize = 5;
 
 /// A channel and the receiver of its messages.
 pub(super) type Subscription = (String, Arc<dyn Subscriber>);
@@ -60,11 +62,9 @@ impl Handshake<'_> {
             Err(Rejection::Unsupported(_)) => (self.open(Protocol::Resp2).await?, Protocol::Resp2),
             Err(Rejection::Closed(_)) => {
                 let fallback = self.open(Protocol::Resp2).await?;
-                // The server may just have been restarting.
-                match self.open(Protocol::Resp3).await {
-                    Ok(connection) => (connection, Protocol::Resp3),
-                    Err(Rejection::Other(error)) => return Err(error),
-                    Err(_) => (fallback, Protocol::Resp2),
+                match self.retry_resp3().await? {
+                    Some(connection) => (connection, Protocol::Resp3),
+                    None => (fallback, Protocol::Resp2),
                 }
             }
         };
@@ -73,6 +73,19 @@ impl Handshake<'_> {
             self.endpoint.env.log(move || tracing::info!(%url, "using RESP2; waiters will poll"));
         }
         Ok(connection)
+    }
+
+    /// Returns `None` if the server keeps rejecting RESP3.
+    async fn retry_resp3(&self) -> Result<Option<Connection>> {
+        for _ in 0..RESP3_RETRIES {
+            match self.open(Protocol::Resp3).await {
+                Ok(connection) => return Ok(Some(connection)),
+                Err(Rejection::Closed(_)) => {}
+                Err(Rejection::Unsupported(_)) => break,
+                Err(Rejection::Other(error)) => return Err(error),
+            }
+        }
+        Ok(None)
     }
 
     async fn open(&self, protocol: Protocol) -> Result<Connection, Rejection> {

@@ -86,10 +86,10 @@ fn server_without_subscribe_works() -> Outcome {
 fn closed_handshake_does_not_downgrade() -> Outcome {
     let server = RedisServer::start(&setup())?;
     let proxy = Proxy::start(server.address());
-    let trigger = proxy.add_trigger(Direction::ToServer, "HELLO", Action::Cut, 1);
+    let trigger = proxy.add_trigger(Direction::ToServer, "HELLO", Action::Cut, 3);
     let client = connect(&proxy.url(&server.url()));
     assert_works(&client);
-    assert_eq!(proxy.stats().fired(trigger), 1);
+    assert_eq!(proxy.stats().fired(trigger), 3);
     assert!(client.capabilities().expect("capabilities").push);
     Ok(())
 }
