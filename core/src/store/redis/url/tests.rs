@@ -72,6 +72,8 @@ fn errors_name_the_invalid_part() {
         ("redis://h?dual=", "unknown dialect"),
         ("redis://h?ca=/x", "rediss"),
         ("redis://h?prefix={app}:", "brace"),
+        ("redis://h?keyPrefix=app:&dialect=redis-semaphore", "prefix=app:mutex:"),
+        ("redis://h?keyPrefix=app:&dual=plain", "prefix=app:mutex:"),
         ("redis://h?lua=off", "yes or no"),
         ("redis://h?lua=no&dialect=pottery", "need scripts"),
         ("redis://h?prefix=x&dual=pottery&lua=no", "need scripts"),
@@ -128,6 +130,13 @@ fn displayed_urls_round_trip() {
         "redis+cluster://a:1,b:2?wait_replicas=1&wait_timeout_ms=50&address_map=a%3A1%3Dc%3A3",
     ] {
         assert_eq!(parse(text).unwrap().to_string(), text);
+    }
+}
+
+#[test]
+fn socket_path_must_name_a_file() {
+    for text in ["unix:///run/..", "unix:///run/", "unix:///run%2F..%2Fr.sock"] {
+        assert!(parse(text).unwrap_err().message().contains("must name a file"), "{text}");
     }
 }
 
