@@ -140,7 +140,8 @@ pub(super) fn init_schema(
         connection.pragma_update(None, "user_version", SCHEMA_VERSION)?;
     } else if format != SCHEMA_VERSION {
         let problem = format!(
-            "has format {format}; this version of leasehold supports format {SCHEMA_VERSION}"
+            "has format {format}, but this version of leasehold supports format {SCHEMA_VERSION}; \
+             stop the programs that use it and delete it, or choose another file with a sqlite:/// URL"
         );
         return Err(db_error(path, &problem).into());
     }
