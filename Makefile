@@ -170,7 +170,7 @@ bench: preflight servers peers $(VENV)/bench ## Compare each language with its u
 	$(NATIVE)/bench $(ARGS)
 
 .PHONY: bench-chart
-bench-chart: $(VENV)/bench ## Draw the README's chart from the table in bench/README.md
+bench-chart: $(VENV)/bench ## Draw the benchmark's charts from the tables in bench/README.md
 	$(VENV)/bin/python bench/chart.py
 
 .PHONY: simulate
