@@ -203,8 +203,8 @@ pub fn duration_from_secs(what: &str, value: f64) -> Result<Duration> {
     })
 }
 
-/// Parses a duration such as `30s`, `500ms` or `1h 5m`. A number without a unit means seconds.
-/// `what` names the option in error messages.
+/// Parses a duration such as `30s`, `500ms` or `1h 5m`. A number without a unit means seconds,
+/// and a day has 24 hours. `what` names the option in error messages.
 ///
 /// # Errors
 /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `text` is not a valid duration.
@@ -214,13 +214,21 @@ pub fn parse_duration(what: &str, text: &str) -> Result<Duration> {
     if let Ok(number) = trimmed.parse::<f64>() {
         return duration_from_secs(what, number);
     }
-    humantime::parse_duration(trimmed).map_err(|cause| {
-        let hint = "write 30s, 500ms, 1h 5m, or a number of seconds";
+    // The parser takes a comma for a decimal point, so it would read `1,500ms` as 1.5 ms.
+    let duration = (!trimmed.contains(',')).then(|| parse_with_units(trimmed)).flatten();
+    duration.ok_or_else(|| {
         Error::invalid_input(format!(
-            "{what} is {}: {cause} ({hint})",
+            "{what} is {}: expected a duration such as 500ms, 30s, 1h 5m or 2d, or a number of seconds",
             crate::name::quote_truncated(text)
         ))
     })
+}
+
+/// Rejects negative durations, and months and years because they have no fixed length.
+#[cfg(feature = "manager")]
+fn parse_with_units(text: &str) -> Option<Duration> {
+    let span = jiff::fmt::friendly::SpanParser::new().parse_span(text).ok()?;
+    span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
 }
 
 #[cfg(test)]
@@ -254,6 +262,8 @@ mod tests {
             ("30s", 30_000),
             ("1h 5m", 3_900_000),
             ("1e3", 1_000_000),
+            ("1.5 min", 90_000),
+            ("1w 1d", 8 * 86_400_000),
         ] {
             assert_eq!(
                 parse_duration("wait", text).unwrap(),
@@ -261,7 +271,11 @@ mod tests {
                 "{text}"
             );
         }
-        for text in ["", "-5", "-5s", "nan", "inf", "1e400", "ten", "5 parsecs", "1e20", "5s5"] {
+        let malformed = ["", "nan", "ten", "5 parsecs", "5s5"];
+        let negative = ["-5", "-5s", "5s ago"];
+        let too_long = ["inf", "1e400", "1e20", "18446744073709551615.5s 0.5s"];
+        let ambiguous = ["1,500ms", "5 5s", "1M", "1 year"];
+        for text in [&malformed[..], &negative, &too_long, &ambiguous].concat() {
             let error = parse_duration("wait", text).unwrap_err();
             assert!(error.message().starts_with("wait is "), "{text}: {error}");
         }

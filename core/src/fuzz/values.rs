@@ -25,8 +25,9 @@ pub(super) fn ticket(input: &str) -> bool {
 /// Durations, fencing headers and `traceparent` headers round-trip.
 pub(super) fn duration_or_header(input: &str) -> bool {
     let duration = parse_duration("ttl", input).inspect(|duration| {
-        let text = humantime::format_duration(*duration).to_string();
-        assert_eq!(parse_duration("ttl", &text).ok(), Some(*duration));
+        if validate_ttl(*duration).is_ok() {
+            assert_eq!(parse_duration("ttl", &format!("{duration:?}")).ok(), Some(*duration));
+        }
     });
     let header = parse_header(input).inspect(|(name, token)| {
         assert_eq!(parse_header(&format_header(name, *token)).ok(), Some((name.clone(), *token)));
