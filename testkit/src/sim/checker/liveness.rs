@@ -264,12 +264,16 @@ impl Checker {
         }
     }
 
-    /// O5: a call reports a store error only after a recent fault, or if its ttl is so short that
-    /// the lease can expire before the response arrives.
+    /// O5: a call reports a store error only after a recent fault, or if its lease or its wait can
+    /// expire before the response arrives.
     pub(crate) fn on_store_error(&self, ops: &Range<usize>) {
         let state = self.state();
         let is_unexplained = state.ops[ops.clone()].iter().all(|op| {
-            state.impaired_until(op) + RECOVERY_TIME < op.started && !self.is_too_short(op.min_ttl)
+            // A new connection needs about four round trips until its first lock response.
+            let can_connect = op.request.timeout.is_none_or(|timeout| timeout > 20 * self.latency);
+            state.impaired_until(op) + RECOVERY_TIME < op.started
+                && !self.is_too_short(op.min_ttl)
+                && can_connect
         });
         drop(state);
         if is_unexplained {

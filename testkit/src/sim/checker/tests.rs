@@ -18,7 +18,7 @@ use crate::sim::scheduler::Scheduler;
 fn begin_op_at(at: u64) -> (Arc<Scheduler>, Arc<Checker>, Range<usize>) {
     let scheduler = Scheduler::new(1, &[DriftingClock { start: 1_000_000_000_000, ppb: 0 }]);
     let lock = LockDef { name: "lock".to_owned(), lock_type: LockType::Exclusive };
-    let checker = Checker::new(Arc::clone(&scheduler), vec![lock], 1, 0, false);
+    let checker = Checker::new(Arc::clone(&scheduler), vec![lock], 1, MS, false);
     scheduler.run(at, || false);
     let (mode, ttl) = (Mode::Exclusive, 1000 * MS);
     let request =
@@ -37,6 +37,16 @@ fn store_error_without_recent_fault_is_violation() {
     checker.on_disruption(5_000 * MS);
     checker.on_store_error(&ops);
     assert!(checker.has_failed());
+}
+
+#[test]
+fn store_error_is_allowed_if_wait_is_too_short_to_connect() {
+    for (timeout, is_violation) in [(10 * MS, false), (100 * MS, true)] {
+        let (_, checker, ops) = begin_op_at(20_000 * MS);
+        checker.state().ops[ops.start].request.timeout = Some(timeout);
+        checker.on_store_error(&ops);
+        assert_eq!(checker.has_failed(), is_violation, "timeout of {timeout} ns");
+    }
 }
 
 #[test]
