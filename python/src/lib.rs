@@ -59,8 +59,11 @@ mod _native {
 
     #[pymethods]
     impl Operation {
-        fn is_done(&self) -> bool {
-            self.0.is_done()
+        /// Also runs pending signal handlers. Python 3.11 can miss a signal until the GIL is
+        /// released, which never happens in a loop of operations that finish immediately.
+        fn is_done(&self, py: Python<'_>) -> PyResult<bool> {
+            py.check_signals()?;
+            Ok(self.0.is_done())
         }
 
         fn wait_timeout(&self, py: Python<'_>, millis: u64) -> bool {

@@ -103,6 +103,29 @@ def test_sigint_at_random_points_leaks_no_lease(url: str) -> None:
     wait_until_free(client, "a")
 
 
+def test_calls_that_never_wait_run_signal_handlers() -> None:
+    """Python 3.11 misses a signal on another thread for as long as the main one keeps the GIL."""
+    program = """
+        import ctypes, signal, time
+        # Only this native thread can receive the signal.
+        libc = ctypes.CDLL(None)
+        libc.pthread_create(ctypes.byref(ctypes.c_void_p()), None, libc.pause, None)
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
+        import leasehold
+        lock = leasehold.connect("memory://").lock("a")
+        lock.acquire().release()
+        handled = []
+        signal.signal(signal.SIGALRM, lambda *_: handled.append(True))
+        deadline = time.monotonic() + 10
+        signal.setitimer(signal.ITIMER_REAL, 0.3)
+        while not handled and time.monotonic() < deadline:
+            lock.acquire().release()
+        print("handled" if handled else "missed")
+    """
+    with Child(program) as child:
+        assert child.read_line() == "handled"
+
+
 class Interrupted(BaseException):
     """A stand-in for KeyboardInterrupt."""
 
