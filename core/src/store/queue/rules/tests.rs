@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{LockTable, Transaction, acquire, check_grantable, renew, resize};
+use super::{
+    LeaseRecord, LockTable, Transaction, acquire, check_grantable, renew, resize, transfer,
+};
 use crate::store::memory::Locks;
 use crate::store::queue::AcquireResponse;
 use crate::store::{
-    AcquireRequest, LeaseRef, LockMode, QueueOptions, RenewResponse, ResizeRequest,
+    AcquireRequest, LeaseRef, LockMode, QueueOptions, RenewResponse, ResizeRequest, TransferRequest,
 };
 use crate::sys::Timestamp;
 use crate::sys::{AttemptId, BootTime};
-use crate::{ClientInfo, LostReason, Name};
+use crate::{ClientInfo, LostReason, Name, Owner};
 
 const TTL: Duration = Duration::from_secs(30);
 const LOCK_DELAY: Duration = Duration::from_secs(3);
@@ -195,4 +197,47 @@ fn reader_gets_the_token_of_the_previous_writer() {
     let mut locks = Locks::default();
     let writer = run_acquire(&mut locks, &request(1, LockMode::Exclusive), at(1));
     assert_eq!(run_acquire(&mut locks, &request(2, LockMode::Shared), at(EXPIRY)), writer);
+}
+
+/// Transfers the exclusive lease of attempt `from` to attempt `to`, and returns its fencing token.
+fn run_transfer(locks: &mut Locks, from: u8, to: u8, at: Timestamp) -> Option<u64> {
+    let [from, to] = [from, to].map(|attempt| request(attempt, LockMode::Exclusive));
+    let request = TransferRequest { from: from.attempt_id, to: LeaseRef::of(&to), resumer: None };
+    transfer(&mut locks.rows(&to.name), &request, at, &mut Vec::new())
+        .expect("memory tables do not fail")
+}
+
+#[test]
+fn transfer_confirms_lease_and_restarts_its_ttl() {
+    let mut locks = Locks::default();
+    let first =
+        AcquireRequest { owner: Some(Owner::from_id(7)), ..request(1, LockMode::Exclusive) };
+    run_acquire(&mut locks, &first, at(1));
+    let holder = |locks: &mut Locks| locks.rows(&first.name).holder().unwrap().expect("a holder");
+    let before = LeaseRecord { provisional: true, ..holder(&mut locks) };
+    locks.rows(&first.name).set_lease(&before).unwrap();
+
+    let to = LeaseRef::of(&request(2, LockMode::Exclusive));
+    let resumer = Arc::new(ClientInfo { pid: 42, ..ClientInfo::default() });
+    let expected = LeaseRecord {
+        attempt_id: to.attempt_id,
+        until: at(5).now + TTL + LOCK_DELAY,
+        holder_deadline: at(5).now + TTL,
+        provisional: false,
+        owner: None,
+        client_info: Arc::clone(&resumer),
+        ..before
+    };
+    let request = TransferRequest { from: first.attempt_id, to, resumer: Some(resumer) };
+    let token = transfer(&mut locks.rows(&first.name), &request, at(5), &mut Vec::new()).unwrap();
+    assert_eq!(token, Some(expected.fencing_token));
+    assert_eq!(holder(&mut locks), expected);
+}
+
+#[test]
+fn delayed_transfer_cannot_return_lease_to_earlier_attempt() {
+    let mut locks = Locks::default();
+    run_acquire(&mut locks, &request(1, LockMode::Exclusive), at(1));
+    assert!(run_transfer(&mut locks, 1, 2, at(2)).is_some());
+    assert_eq!(run_transfer(&mut locks, 2, 1, at(3)), None);
 }
