@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import sys
 import threading
+import time
 from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -61,6 +62,7 @@ def test_unfair_lock_is_handed_off_locally(client: leasehold.Client) -> None:
         for _ in range(rounds):
             with client.lock("hot", fair=False, wait=60) as lease:
                 inside.append(lease.fencing_token)
+                time.sleep(0.001)  # Releases the GIL, so that the other threads contend.
                 assert inside == [lease.fencing_token], "two threads hold the lock"
                 tokens.append(lease.fencing_token)
                 inside.pop()
