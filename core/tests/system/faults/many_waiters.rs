@@ -340,9 +340,9 @@ fn script_time_is_independent_of_queue_length(fixture: &Fixture<'_>) {
     let mut best = [[f64::MAX; 2]; 2];
     let too_slow = |best: &[[f64; 2]; 2]| best[1][1] > best[0][1] * 2.0;
     // On a busy machine, the p99 of most rounds includes a scheduling delay, so keep the best
-    // round.
+    // round. Such delays cannot explain a much higher median.
     for round in 0..50 {
-        if round >= 5 && !too_slow(&best) {
+        if round >= 5 && (!too_slow(&best) || best[1][0] > best[0][0] * 10.0) {
             break;
         }
         for (index, (_, queue)) in queues.iter_mut().enumerate() {
