@@ -342,7 +342,8 @@ fn script_time_is_independent_of_queue_length(fixture: &Fixture<'_>) {
     // On a busy machine, the p99 of most rounds includes a scheduling delay, so keep the best
     // round. Such delays cannot explain a much higher median.
     for round in 0..50 {
-        if round >= 5 && (!too_slow(&best) || best[1][0] > best[0][0] * 10.0) {
+        let [[short_queue_p50, _], [long_queue_p50, _]] = best;
+        if round >= 5 && (!too_slow(&best) || long_queue_p50 > short_queue_p50 * 10.0) {
             break;
         }
         for (index, (_, queue)) in queues.iter_mut().enumerate() {
