@@ -4,6 +4,7 @@
 //! middle of a transaction.
 #![allow(clippy::disallowed_methods, reason = "real time and a real file")]
 
+use std::collections::BTreeSet;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
@@ -87,6 +88,13 @@ fn assert_hand_off(lease: Lease, queue: &mut [Waiter; 2]) {
     };
     assert!(queue[1].poll().is_pending(), "two holders");
     block_on(first.release());
+}
+
+/// Deletes a directory, even if a heartbeat creates a socket in it at the same time.
+fn delete_atomically(dir: &Path) {
+    let moved = dir.with_extension("deleted");
+    std::fs::rename(dir, &moved).expect("directory exists");
+    std::fs::remove_dir_all(moved).expect("directory is deleted");
 }
 
 #[test]
@@ -237,7 +245,7 @@ fn deleted_sockets_with_long_path_are_recreated() {
         &mut [&fixture.client, &fixture.other].map(|client| enqueue(client, "deep")),
     );
     wait_for_state(&fixture.other, "deep", "free", is_free);
-    std::fs::remove_dir_all(&sockets).expect("file exists");
+    delete_atomically(&sockets);
     let lease = hold();
     let mut queue = [&fixture.client, &holder].map(|client| enqueue(client, "deep"));
     eventually("heartbeats recreate the sockets", || {
@@ -337,31 +345,17 @@ fn second_client_keeps_posix_locks_of_first() {
 fn waiter_is_notified_after_its_socket_is_deleted() {
     let fixture = SqliteFixture::new();
     let lease = fixture.other.lock("no-socket").acquire_blocking().expect("lock is free");
-    let mut queue = [&fixture.client, &fixture.other].map(|client| {
-        let mut waiter = ManualPoller::new(client.lock("no-socket").acquire());
-        let before =
-            block_on(fixture.other.inspect("no-socket")).expect("inspect succeeds").waiter_count;
-        while waiter.poll().is_pending() {
-            if block_on(fixture.other.inspect("no-socket")).expect("inspect succeeds").waiter_count
-                > before
-            {
-                break;
-            }
-            assert!(waiter.wait_for_wake(seconds(30)), "nothing woke the acquire");
-        }
-        waiter
-    });
+    let mut queue = [&fixture.client, &fixture.other].map(|client| enqueue(client, "no-socket"));
     let sockets = fixture.dir.path().join("locks.db-wake");
-    std::fs::remove_dir_all(&sockets).expect("file exists");
-    eventually("heartbeats recreate the sockets", || {
-        std::fs::read_dir(&sockets).map_or(0, Iterator::count) == 2
-    });
-    block_on(lease.release());
-    assert!(queue[0].wait_for_wake(seconds(30)), "the first waiter was skipped");
-    let std::task::Poll::Ready(first) = queue[0].poll() else { panic!("spurious wake-up") };
-    let first = first.expect("handed off");
-    assert!(queue[1].poll().is_pending(), "two holders");
-    block_on(first.release());
+    let names = || -> BTreeSet<_> {
+        let entries = std::fs::read_dir(&sockets).into_iter().flatten();
+        entries.map(|entry| entry.expect("entry is readable").file_name()).collect()
+    };
+    let before = names();
+    delete_atomically(&sockets);
+    eventually("heartbeats recreate the sockets", || names().len() == 2);
+    assert_eq!(names(), before, "the queue still refers to the old names");
+    assert_hand_off(lease, &mut queue);
 }
 
 /// Any process that can write to the socket can wake a waiter, but cannot make it a holder.

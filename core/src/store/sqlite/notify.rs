@@ -59,12 +59,14 @@ struct State {
     sender: Option<UnixDatagram>,
     /// The number of consecutive sends that found the receiver's buffer full, by channel.
     send_timeouts: HashMap<u64, u32>,
+    /// This client's channel. A recreated socket keeps it, because queued waiters and watches still
+    /// refer to it.
+    channel: Option<u64>,
     bound: Option<BoundSocket>,
 }
 
 /// This client's socket.
 struct BoundSocket {
-    channel: u64,
     path: PathBuf,
     task: tokio::task::AbortHandle,
     /// When to next check that the socket file exists.
@@ -120,8 +122,9 @@ impl Notifier {
         if let Some(stale) = state.bound.take_if(|bound| bound.is_unreachable(&dir, now)) {
             stale.task.abort();
         }
-        if let Some(bound) = &state.bound {
-            return Ok(bound.channel);
+        let channel = *state.channel.get_or_insert_with(|| random_channel(&self.env));
+        if state.bound.is_some() {
+            return Ok(channel);
         }
         let failed = |cause: std::io::Error| {
             let problem = format!(
@@ -142,18 +145,16 @@ impl Notifier {
             }
         }
         remove_stale_sockets(&dir);
-        let bytes: [u8; 8] = std::array::from_fn(|index| self.env.attempt_id().as_bytes()[index]);
-        // The channel is never 0, which means "no socket", and it fits SQLite's signed integers.
-        let channel = (u64::from_le_bytes(bytes) >> 1) | 1;
         let path = dir.join(file_name(channel));
+        // A file left by this client's previous socket would make `bind` fail.
+        let _ = fs::remove_file(&path);
         let address = Address::of(&path).map_err(failed)?;
         // A child forked before the socket is registered for closing would keep its copy.
         let _fork_blocker = fork::block_fork();
         let socket = UnixDatagram::bind(&address.path).map_err(failed)?;
         socket.set_nonblocking(true).map_err(failed)?;
         let task = listen(socket, Weak::clone(listener))?;
-        state.bound =
-            Some(BoundSocket { channel, path, task, next_check: now + SOCKET_CHECK_INTERVAL });
+        state.bound = Some(BoundSocket { path, task, next_check: now + SOCKET_CHECK_INTERVAL });
         Ok(channel)
     }
 
@@ -164,7 +165,8 @@ impl Notifier {
 
     /// Returns whether `channel` belongs to this client.
     pub(super) fn is_own(&self, channel: u64) -> bool {
-        self.state().bound.as_ref().is_some_and(|bound| bound.channel == channel)
+        let state = self.state();
+        state.bound.is_some() && state.channel == Some(channel)
     }
 
     /// Sends `hand_off` to its waiter's client.
@@ -210,7 +212,8 @@ impl Notifier {
             let _ = sender.set_nonblocking(false);
         }
         match sent.map_err(|cause| cause.kind()) {
-            Err(Io::ConnectionRefused | Io::NotFound) => {
+            Err(Io::NotFound) => return SendResult::Dead,
+            Err(Io::ConnectionRefused) => {
                 let _ = fs::remove_file(&path);
                 return SendResult::Dead;
             }
@@ -274,6 +277,12 @@ fn remove_stale_sockets(dir: &Path) {
             let _ = fs::remove_file(entry.path());
         }
     }
+}
+
+/// The channel is never 0, which means "no socket", and it fits SQLite's signed integers.
+fn random_channel(env: &Env) -> u64 {
+    let bytes = std::array::from_fn(|index| env.attempt_id().as_bytes()[index]);
+    (u64::from_le_bytes(bytes) >> 1) | 1
 }
 
 fn file_name(channel: u64) -> String {
