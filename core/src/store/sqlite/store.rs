@@ -1,7 +1,8 @@
 //! Implements [`QueueBackend`] with one transaction per request.
 //!
-//! A request runs on the calling thread if the database is unlocked, and otherwise on the worker
-//! thread. Renewals always run on the worker, because the watchdog must never block.
+//! A request runs on the calling thread if the database is unlocked and no earlier request is waiting,
+//! and otherwise on the worker thread. Renewals always run on the worker, because the watchdog must
+//! never block.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
@@ -29,6 +30,8 @@ use crate::{Error, ErrorKind, LostReason, Name, Owner, Result};
 pub struct SqliteStore {
     pub(super) inner: Arc<Inner>,
     capabilities: Capabilities,
+    /// Each request that was deferred to the worker holds a clone until it has run.
+    deferred: Arc<()>,
 }
 
 pub(super) struct Inner {
@@ -53,7 +56,7 @@ impl SqliteStore {
             worker: Worker::default(),
             listener: OnceLock::new(),
         };
-        Ok(Self { inner: Arc::new(inner), capabilities })
+        Ok(Self { inner: Arc::new(inner), capabilities, deferred: Arc::default() })
     }
 
     /// Returns the database's path.
@@ -81,17 +84,25 @@ impl SqliteStore {
         &self,
         job: impl Fn(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
     ) -> Result<T> {
-        match job(&self.inner, Blocking::No)? {
-            Some(value) => Ok(value),
-            None => self.request_on_worker(job, None).await,
+        // Overtaking a deferred request would put this client's waiters out of order.
+        if Arc::strong_count(&self.deferred) == 1
+            && let Some(value) = job(&self.inner, Blocking::No)?
+        {
+            return Ok(value);
         }
+        let deferred = Arc::clone(&self.deferred);
+        let job = move |inner: &Arc<Inner>, wait: Blocking<'_>| {
+            let _deferred = deferred;
+            job(inner, wait)
+        };
+        self.request_on_worker(job, None).await
     }
 
     /// Runs `job` on the worker. If the database was deleted and `if_deleted` is set, returns that
     /// value instead.
     async fn request_on_worker<T: Send + 'static>(
         &self,
-        job: impl Fn(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
+        job: impl FnOnce(&Arc<Inner>, Blocking<'_>) -> Result<Option<T>> + Send + 'static,
         if_deleted: Option<T>,
     ) -> Result<T> {
         let (send, receive) = oneshot::channel();
@@ -352,4 +363,35 @@ fn snapshot(txn: &SqliteTransaction<'_>, name: &Name, at: Timestamp) -> Result<L
     let (leases, holder_count) = txn.leases(name, MAX_LISTED, at.now)?;
     let (queue, waiter_count) = txn.queue(name, MAX_LISTED, at.now)?;
     Ok(LockInfo::of(name, at.now, (&leases, holder_count), (&queue, waiter_count)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::sync::mpsc;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::block_on;
+
+    #[test]
+    fn request_does_not_overtake_a_deferred_request() {
+        let temp = tempfile::tempdir().unwrap();
+        let env = crate::runtime::default_env().unwrap();
+        let store = SqliteStore::open(&temp.path().join("locks.db"), &env).unwrap();
+        let (resume, paused) = mpsc::channel();
+        store.inner.worker.submit(move || paused.recv().unwrap_or_default()).unwrap();
+
+        // The first request finds the database locked, and the second finds it unlocked.
+        let first = store.request(|_, wait| Ok(matches!(wait, Blocking::While(_)).then_some(())));
+        let (mut first, mut second) = (pin!(first), store.ping());
+        assert!(first.as_mut().now_or_never().is_none());
+        assert!(second.as_mut().now_or_never().is_none(), "the second request ran first");
+
+        resume.send(()).unwrap();
+        block_on(first).unwrap();
+        block_on(second).unwrap();
+        assert!(store.ping().now_or_never().is_some(), "requests are still deferred");
+    }
 }
