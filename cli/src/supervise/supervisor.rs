@@ -165,8 +165,8 @@ impl Acquired {
     }
 }
 
-/// Acquires the lock and ensures that nearly the full lease duration remains. A hand-off grants
-/// only a provisional lease, which may be shorter than `kill_after`, so it is extended first.
+/// Acquires the lock and ensures that nearly the full lease duration remains. After a slow
+/// response, less than `kill_after` may be left, so the lease is extended first.
 async fn acquire(
     config: &RunConfig,
     retry_forever: bool,
@@ -207,10 +207,10 @@ async fn acquire(
                         unstarted.disarm();
                         return Ok((acquired, acquired_at));
                     }
-                    // The hand-off was not confirmed in time. The program has not started, so it is
+                    // The lease was not extended in time. The program has not started, so it is
                     // safe to wait again.
                     Err(error) if BootClock.now() < deadline && is_transient(error.kind()) => {
-                        tracing::warn!(%error, "failed to confirm the hand-off; waiting again");
+                        tracing::warn!(%error, "failed to extend the lease; waiting again");
                         continue;
                     }
                     Err(error) => error,

@@ -19,12 +19,6 @@ pub(crate) fn lease_deadline(sent: BootTime, ttl: Duration) -> BootTime {
     (sent + ttl).before(ttl / CLOCK_DRIFT_DIVISOR + SAFETY_MARGIN)
 }
 
-/// Returns the deadline of a provisional lease that ends at `until` on this machine's boot clock.
-/// The store reads the same clock, so no allowance for drift is needed.
-pub(crate) fn handoff_deadline(until: BootTime) -> BootTime {
-    until.before(SAFETY_MARGIN)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -41,11 +35,5 @@ mod tests {
             let on_store = local.mul_f64(1.0 + 1.0 / f64::from(CLOCK_DRIFT_DIVISOR));
             assert!(on_store <= ttl, "{ttl:?}: valid for {on_store:?} on the store's clock");
         }
-    }
-
-    #[test]
-    fn handoff_deadline_precedes_store_expiry() {
-        let until = BootTime::from_nanos(5_000_000_000);
-        assert_eq!(until.since(handoff_deadline(until)), SAFETY_MARGIN);
     }
 }

@@ -38,7 +38,7 @@ pub use availability::Availability;
 pub(crate) use availability::{MAX_OUTAGE, OutageTimer, Retry};
 pub use capabilities::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
 pub use credentials::{Credentials, CredentialsProvider};
-pub(crate) use deadline::{handoff_deadline, lease_deadline};
+pub(crate) use deadline::lease_deadline;
 pub(crate) use diagnosis::DIAGNOSIS_TIMEOUT;
 pub use diagnosis::{Finding, Severity};
 pub use info::{

@@ -348,19 +348,19 @@ fn wall_clock_steps_do_not_affect_leases_or_waits() {
     assert!(elapsed >= seconds(20) && elapsed <= seconds(20) + millis(50), "{elapsed:?}");
 }
 
-/// A provisional lease lasts 1.5 s unless it is confirmed, and the first confirmation may be sent
-/// on a dead connection.
+/// A provisional lease lasts only 1.5 s, so it is confirmed before the caller gets it.
 #[test]
-fn hand_off_survives_unanswered_renewal() {
+fn lease_obtained_by_waiting_starts_with_the_full_ttl() {
     let (runtime, store, client) = instrumented_client();
     let holder = runtime.run(client.lock("hand-off").acquire()).expect("lock is free");
+    let at_once = holder.remaining();
     let mut waiting = Box::pin(client.lock("hand-off").acquire());
     assert!(runtime.poll_once(waiting.as_mut()).is_pending(), "the lock is held");
     runtime.run(holder.release());
     let lease = runtime.run(waiting).expect("handed off");
-    assert!(lease.remaining() < seconds(2), "not confirmed yet");
+    assert_eq!(lease.remaining(), at_once);
     *store.next_delay.lock().expect("not poisoned") = seconds(3600);
-    runtime.advance(seconds(20));
+    runtime.advance(seconds(40));
     assert!(lease.is_held(), "{:?}", lease.lost_reason());
 }
 

@@ -164,16 +164,12 @@ pub struct HandOffNotice {
     pub attempt_id: AttemptId,
     /// Its fencing token.
     pub fencing_token: u64,
-    /// When the provisional lease ends, if the backend uses this machine's boot clock. Otherwise the
-    /// waiter counts from its last heartbeat.
-    pub provisional_until: Option<BootTime>,
 }
 
 impl HandOffNotice {
-    /// Returns the notice for a backend that uses this machine's boot clock.
+    /// Returns the notice of `handoff`.
     #[must_use]
     pub fn of(handoff: &HandOff) -> Self {
-        let &HandOff { attempt_id, fencing_token, until, .. } = handoff;
-        Self { attempt_id, fencing_token, provisional_until: Some(until) }
+        Self { attempt_id: handoff.attempt_id, fencing_token: handoff.fencing_token }
     }
 }

@@ -2,11 +2,10 @@
 
 use std::slice::from_ref;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::waiters::{Granted, WaiterRegistry};
+use super::waiters::{Turn, WaiterRegistry, grant_of};
 use super::{AcquireResponse, BackendListener, QueueBackend};
 use crate::options::{REQUEST_TIMEOUT, TOMBSTONE_TTL};
 use crate::store::{
@@ -17,11 +16,6 @@ use crate::store::{
 };
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, Name, Result};
-
-/// A provisional lease with less time left is confirmed before the caller gets it.
-const MIN_HANDOFF_REMAINING: Duration = Duration::from_millis(500);
-/// The first renewal may have to open a connection and load a script, so a distant server needs more.
-const RENEWAL_ROUND_TRIPS: u32 = 4;
 
 /// The client side of the queue protocol.
 pub struct QueueStore {
@@ -38,28 +32,25 @@ impl QueueStore {
         Self { env: env.clone(), backend, waiters }
     }
 
-    /// Sends the request once, and waits in the queue if the lock is busy. Also returns how long the
-    /// first response took.
-    async fn enqueue(&self, request: &AcquireRequest, wait: &Wait) -> Result<(Granted, Duration)> {
+    /// Sends the request once, and waits in the queue if the lock is busy.
+    async fn enqueue(&self, request: &AcquireRequest, wait: &Wait) -> Result<Turn> {
         let sent = self.env.now();
         // Registered first, because a hand-off notification can overtake the response.
-        let waiter = self.waiters.register(request, sent);
+        let waiter = self.waiters.register(request);
         // A slower response would leave too little of the lease.
         let deadline = sent + REQUEST_TIMEOUT.max(request.ttl / 2);
         let timeout = self.availability().response_timeout(wait.deadline);
         let send = acquire_one(&*self.backend, request);
         let progress = || self.backend.last_response_at();
         let response = self.availability().request(deadline, timeout, progress, send).await?;
-        let latency = self.env.now().since(sent);
-        let granted = match response {
+        match response {
             AcquireResponse::Queued { is_head, retry_after } => {
                 let _ = wait.queued.set(());
                 self.waiters.schedule_heartbeat(request.attempt_id, retry_after, is_head);
-                waiter.granted().await.unwrap_or_else(|| Err(request.cancelled()))
+                waiter.turn().await.unwrap_or_else(|| Err(request.cancelled()))
             }
-            response => Granted::from_response(request, sent, self.env.now(), response),
-        };
-        Ok((granted?, latency))
+            response => grant_of(request, sent, self.env.now(), response).map(Turn::Granted),
+        }
     }
 }
 
@@ -81,10 +72,8 @@ impl Store for QueueStore {
                 requests.iter().zip(responses).map(|(request, response)| match response {
                     Ok(AcquireResponse::Busy { holder }) => TryAcquire::Busy(holder),
                     response => response
-                        .and_then(|response| Granted::from_response(request, sent, now, response))
-                        .map_or_else(TryAcquire::Rejected, |granted| {
-                            TryAcquire::Granted(granted.grant)
-                        }),
+                        .and_then(|response| grant_of(request, sent, now, response))
+                        .map_or_else(TryAcquire::Rejected, TryAcquire::Granted),
                 });
             Ok(results.collect())
         })
@@ -96,18 +85,15 @@ impl Store for QueueStore {
         wait: &'a Wait,
     ) -> BoxFuture<'a, Result<Grant>> {
         Box::pin(async move {
-            let mut in_doubt = false;
+            let mut was_in_doubt = false;
             loop {
-                let (Granted { grant, provisional }, latency) = self.enqueue(request, wait).await?;
-                in_doubt |= grant.in_doubt;
-                // The first renewal normally confirms a provisional lease. Otherwise, repeating the
-                // request does.
-                let remaining = grant.valid_until.since(self.env.now());
-                let needed = MIN_HANDOFF_REMAINING + RENEWAL_ROUND_TRIPS * latency;
-                if !provisional || (request.auto_renew && remaining >= needed) {
-                    return Ok(Grant { in_doubt, ..grant });
+                match self.enqueue(request, wait).await? {
+                    Turn::Granted(grant) => {
+                        return Ok(Grant { in_doubt: was_in_doubt || grant.in_doubt, ..grant });
+                    }
+                    // Repeating the request extends the provisional lease to the full ttl.
+                    Turn::HandedOff { in_doubt } => was_in_doubt |= in_doubt,
                 }
-                let _ = wait.queued.set(());
             }
         })
     }

@@ -8,11 +8,11 @@ use tokio::sync::{Notify, oneshot};
 
 use super::store::acquire_batch;
 use super::{AcquireResponse, BackendListener, HandOffNotice, QueueBackend};
-use crate::options::{HANDOFF_TTL, HEARTBEAT_INTERVAL, REQUEST_TIMEOUT, TOMBSTONE_TTL};
+use crate::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT, TOMBSTONE_TTL};
 use crate::runtime::{Backoff, Schedule, timeout_at};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Grant, LeaseRef, MAX_OUTAGE, StoreListener,
-    handoff_deadline, lease_deadline,
+    lease_deadline,
 };
 use crate::sys::fork::ForkLocal;
 use crate::sys::{AttemptId, BootTime, Env, lock};
@@ -22,36 +22,38 @@ const MAX_HEARTBEAT_BATCH: usize = 500;
 /// Heartbeats are delayed to a multiple of this, so that they share a batch.
 const HEARTBEAT_ALIGNMENT: Duration = Duration::from_millis(50);
 
-/// A grant, which may still need confirmation.
-pub(super) struct Granted {
-    pub(super) grant: Grant,
-    pub(super) provisional: bool,
+/// How a wait in the queue ended.
+pub(super) enum Turn {
+    /// A response granted the lease.
+    Granted(Grant),
+    /// The waiter was notified of a provisional lease, which is too short to give to the caller.
+    HandedOff {
+        /// Whether a heartbeat got no response.
+        in_doubt: bool,
+    },
 }
 
-impl Granted {
-    /// Interprets the final response to a request that was sent at `sent`.
-    pub(super) fn from_response(
-        request: &AcquireRequest,
-        sent: BootTime,
-        now: BootTime,
-        response: AcquireResponse,
-    ) -> Result<Self> {
-        let name = &request.name;
-        match response {
-            AcquireResponse::Granted { fencing_token, granted_ttl } => {
-                let ttl = request.ttl.min(granted_ttl.saturating_sub(request.lock_delay));
-                let token = Some(fencing_token).filter(|token| *token > 0);
-                let grant = Grant::new(token, now, lease_deadline(sent, ttl));
-                Ok(Self { grant, provisional: false })
-            }
-            AcquireResponse::Queued { .. } | AcquireResponse::Busy { .. } => {
-                Err(Error::new(ErrorKind::Timeout, format!("lock {name} is busy")))
-            }
-            AcquireResponse::QueueFull { limit } => Err(request.queue_full(limit)),
-            AcquireResponse::Cancelled => Err(request.cancelled()),
-            AcquireResponse::ModeConflict { current } => Err(request.mode_conflict(current)),
-            AcquireResponse::Deadlock { cycle } => Err(Error::deadlock(name, cycle)),
+/// Interprets the final response to a request that was sent at `sent`.
+pub(super) fn grant_of(
+    request: &AcquireRequest,
+    sent: BootTime,
+    now: BootTime,
+    response: AcquireResponse,
+) -> Result<Grant> {
+    let name = &request.name;
+    match response {
+        AcquireResponse::Granted { fencing_token, granted_ttl } => {
+            let ttl = request.ttl.min(granted_ttl.saturating_sub(request.lock_delay));
+            let token = Some(fencing_token).filter(|token| *token > 0);
+            Ok(Grant::new(token, now, lease_deadline(sent, ttl)))
         }
+        AcquireResponse::Queued { .. } | AcquireResponse::Busy { .. } => {
+            Err(Error::new(ErrorKind::Timeout, format!("lock {name} is busy")))
+        }
+        AcquireResponse::QueueFull { limit } => Err(request.queue_full(limit)),
+        AcquireResponse::Cancelled => Err(request.cancelled()),
+        AcquireResponse::ModeConflict { current } => Err(request.mode_conflict(current)),
+        AcquireResponse::Deadlock { cycle } => Err(Error::deadlock(name, cycle)),
     }
 }
 
@@ -67,26 +69,24 @@ pub(super) struct WaiterRegistry {
 
 struct Waiter {
     request: AcquireRequest,
-    /// When the last request was sent that found this waiter queued. A hand-off cannot be older.
-    queued_at: BootTime,
     heartbeat_in_flight: bool,
     /// Whether a heartbeat got no response.
     in_doubt: bool,
     /// Whether a hand-off was notified while a heartbeat was in flight.
     notified: bool,
-    result: oneshot::Sender<Result<Granted>>,
+    result: oneshot::Sender<Result<Turn>>,
 }
 
 /// A registered waiter. Dropping it stops the heartbeats.
 pub(super) struct WaiterGuard<'a> {
     registry: ForkLocal<&'a WaiterRegistry>,
     attempt_id: AttemptId,
-    result: oneshot::Receiver<Result<Granted>>,
+    result: oneshot::Receiver<Result<Turn>>,
 }
 
 impl WaiterGuard<'_> {
-    /// Waits for the grant. Returns `None` if the attempt was released meanwhile.
-    pub(super) async fn granted(mut self) -> Option<Result<Granted>> {
+    /// Waits for the waiter's turn. Returns `None` if the attempt was released meanwhile.
+    pub(super) async fn turn(mut self) -> Option<Result<Turn>> {
         (&mut self.result).await.ok()
     }
 }
@@ -111,11 +111,10 @@ impl WaiterRegistry {
         }
     }
 
-    pub(super) fn register(&self, request: &AcquireRequest, sent: BootTime) -> WaiterGuard<'_> {
+    pub(super) fn register(&self, request: &AcquireRequest) -> WaiterGuard<'_> {
         let (sender, result) = oneshot::channel();
         let waiter = Waiter {
             request: request.clone(),
-            queued_at: sent,
             heartbeat_in_flight: false,
             in_doubt: false,
             notified: false,
@@ -204,22 +203,20 @@ impl WaiterRegistry {
         let id = request.attempt_id;
         if let AcquireResponse::Queued { is_head, retry_after } = response {
             let registered = lock(&self.waiters).get_mut(id).map(|waiter| {
-                (waiter.queued_at, waiter.heartbeat_in_flight) = (sent, false);
+                waiter.heartbeat_in_flight = false;
             });
             return match registered {
                 Some(()) => self.schedule_heartbeat(id, retry_after, is_head),
                 None => self.release_orphan(request),
             };
         }
-        let mut result = Granted::from_response(request, sent, self.env.now(), response);
-        match (self.take(id), &mut result) {
-            (Some(waiter), Ok(granted)) => {
-                granted.grant.in_doubt = waiter.in_doubt;
-                let _ = waiter.result.send(result);
+        let result = grant_of(request, sent, self.env.now(), response);
+        match self.take(id) {
+            Some(Waiter { in_doubt, result: sender, .. }) => {
+                let _ = sender.send(result.map(|grant| Turn::Granted(Grant { in_doubt, ..grant })));
             }
-            (Some(waiter), Err(_)) => drop(waiter.result.send(result)),
-            (None, Ok(_)) => self.release_orphan(request),
-            (None, Err(_)) => {}
+            None if result.is_ok() => self.release_orphan(request),
+            None => {}
         }
     }
 
@@ -271,19 +268,7 @@ impl BackendListener for WaiterRegistry {
         }
         let Some(waiter) = waiters.remove(notice.attempt_id) else { return };
         drop(waiters);
-        let handoff_ttl = waiter.request.wait.map_or(Duration::ZERO, |wait| wait.handoff_ttl);
-        let valid_until = match notice.provisional_until {
-            Some(until) => handoff_deadline(until),
-            None => lease_deadline(waiter.queued_at, handoff_ttl),
-        };
-        let now = self.env.now();
-        let grant = Grant {
-            fencing_token: Some(notice.fencing_token),
-            valid_until,
-            renew_by: now + valid_until.since(now).min(HANDOFF_TTL) / 3,
-            in_doubt: waiter.in_doubt,
-        };
-        let _ = waiter.result.send(Ok(Granted { grant, provisional: true }));
+        let _ = waiter.result.send(Ok(Turn::HandedOff { in_doubt: waiter.in_doubt }));
     }
 
     fn on_kv_change(&self, name: &Name) {

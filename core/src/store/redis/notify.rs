@@ -2,23 +2,20 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use super::{RedisConfig, Subscriber, Transport};
+use super::{Subscriber, Transport};
 use crate::Name;
 use crate::store::queue::{BackendListener, HandOffNotice};
-use crate::sys::{AttemptId, BootTime};
+use crate::sys::AttemptId;
 
-/// Parses `grant <attempt> <token> <complete|incomplete>` and `kv <name>`.
+/// Parses `grant <attempt> <token>` and `kv <name>`.
 pub(super) struct Notifications {
     pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
-    /// Whether waiters must confirm each hand-off, because only a request can wait for replicas.
-    confirm_all: bool,
 }
 
 impl Notifications {
     /// Creates the router, which also reports the failovers of `transport`.
-    pub(super) fn new(transport: &dyn Transport, config: &RedisConfig) -> Arc<Self> {
-        let new =
-            Arc::new(Self { listener: OnceLock::new(), confirm_all: config.wait_replicas > 0 });
+    pub(super) fn new(transport: &dyn Transport) -> Arc<Self> {
+        let new = Arc::new(Self { listener: OnceLock::new() });
         let shared = Arc::clone(&new);
         transport.on_failover(Arc::new(move || {
             shared.listener.get().and_then(Weak::upgrade).inspect(|it| it.on_failover());
@@ -35,9 +32,6 @@ impl Notifications {
                 listener.on_grant(HandOffNotice {
                     attempt_id: AttemptId::from_hex(fields.next()?)?,
                     fencing_token: fields.next()?.parse().ok()?,
-                    // A lease without its second key must be confirmed, so it counts as expired.
-                    provisional_until: (fields.next()? != "complete" || self.confirm_all)
-                        .then(BootTime::default),
                 });
             }
             _ => return None,

@@ -118,7 +118,7 @@ impl ScriptlessStore {
         };
         Self {
             env: env.clone(),
-            notifications: Notifications::new(&*transport, config),
+            notifications: Notifications::new(&*transport),
             transport,
             keys: KeyLayout::new(config),
             redacted_url: config.redacted_url.clone(),

@@ -50,8 +50,7 @@ pub(super) struct RedisStore {
 
 impl RedisStore {
     pub(super) fn new(transport: Arc<dyn Transport>, env: &Env, config: &RedisConfig) -> Self {
-        let (keys, notifications) =
-            (KeyLayout::new(config), Notifications::new(&*transport, config));
+        let (keys, notifications) = (KeyLayout::new(config), Notifications::new(&*transport));
         let channel = keys.channel(env.attempt_id());
         let pubsub = transport.subscribe(&channel, Arc::clone(&notifications) as _);
         let mut capabilities = Capabilities::of_queue_store("redis", false, FAULT_TOLERANCE);

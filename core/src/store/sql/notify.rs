@@ -58,8 +58,7 @@ enum Subscription {
 
 struct Waiter {
     name: Name,
-    /// Whether the last response was `Queued`. The client counts a provisional lease
-    /// from that request, so a notice is passed on only then.
+    /// Whether the last response was `Queued`. A notice is passed on only then.
     queued: bool,
     /// Whether a notice has arrived since the last request was sent.
     notified: bool,
@@ -172,11 +171,7 @@ impl Notifier {
                 waiter.notified = true;
                 if waiter.queued {
                     state.waiters.remove(&attempt_id);
-                    listener.on_grant(HandOffNotice {
-                        attempt_id,
-                        fencing_token,
-                        provisional_until: None,
-                    });
+                    listener.on_grant(HandOffNotice { attempt_id, fencing_token });
                 }
             }
             _ => return None,

@@ -27,10 +27,9 @@ use crate::{Error, Name, Result};
 
 /// `sockaddr_un.sun_path` has 108 bytes on Linux and 104 on macOS, including the final NUL.
 const MAX_SOCKET_PATH_LEN: usize = 103;
-/// The first byte of a hand-off message. The attempt id, the fencing token and the expiry of the
-/// provisional lease follow.
+/// The first byte of a hand-off message. The attempt id and the fencing token follow.
 const HANDOFF_TAG: u8 = 1;
-const HANDOFF_LEN: usize = 1 + 16 + 8 + 8;
+const HANDOFF_LEN: usize = 1 + 16 + 8;
 /// The first byte of a key-value change message. The entry's name follows.
 const KV_CHANGE_TAG: u8 = 2;
 const MAX_MESSAGE_LEN: usize = 1 + Name::MAX_BYTES;
@@ -175,7 +174,6 @@ impl Notifier {
         message.push(HANDOFF_TAG);
         message.extend_from_slice(hand_off.attempt_id.as_bytes());
         message.extend_from_slice(&hand_off.fencing_token.to_le_bytes());
-        message.extend_from_slice(&hand_off.until.as_nanos().to_le_bytes());
         self.send(hand_off.channel, &message)
     }
 
@@ -342,12 +340,9 @@ fn parse_hand_off(message: &[u8]) -> Option<HandOffNotice> {
     if message[0] != HANDOFF_TAG {
         return None;
     }
-    let read_u64 =
-        |from: usize| u64::from_le_bytes(std::array::from_fn(|index| message[from + index]));
     Some(HandOffNotice {
         attempt_id: AttemptId::from_bytes(std::array::from_fn(|index| message[1 + index])),
-        fencing_token: read_u64(17),
-        provisional_until: Some(BootTime::from_nanos(read_u64(25))),
+        fencing_token: u64::from_le_bytes(std::array::from_fn(|index| message[17 + index])),
     })
 }
 

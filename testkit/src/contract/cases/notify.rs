@@ -32,7 +32,6 @@ fn assert_notified(fixture: &Fixture<'_>, client: ClientId, request: &AcquireReq
         grants[0].fencing_token, holder.fencing_token,
         "the notification has the lease's token"
     );
-    assert_eq!(grants[0].provisional_until.is_some(), fixture.capabilities().local_clock);
 }
 
 fn hand_off_notifies_only_client_of_waiter(fixture: &mut Fixture<'_>) {

@@ -167,15 +167,9 @@ impl Checker {
         op.held &= !op.leaked;
         let op = &state.ops[id];
         let is_unexpected = !op.exempt && reason != LostReason::Shutdown;
-        // After a hand-off, the first renewal has only a third of the provisional lease to
-        // complete.
-        let is_slow_handoff = op.request.queues
-            && now < op.held_since + HANDOFF_TTL
-            && HANDOFF_TTL / 3 < 10 * self.latency;
         let should_survive = op.request.renews_forever
             && state.disrupted_until[node] + RECOVERY_TIME < op.held_since
-            && !self.is_too_short(op.min_ttl)
-            && !is_slow_handoff;
+            && !self.is_too_short(op.min_ttl);
         let is_early = op.deadline.is_some_and(|at| self.scheduler.local_now(node).as_nanos() < at);
         let delay = op.deadline.map_or(0, |deadline| {
             now.saturating_sub(

@@ -130,12 +130,12 @@ impl Fixture {
     /// Registers the waiter, and holds up its first heartbeat until the permit is dropped.
     fn heartbeat_in_flight(
         &self,
-    ) -> (SemaphorePermit<'_>, Pin<Box<impl Future<Output = Option<Result<Granted>>>>>) {
+    ) -> (SemaphorePermit<'_>, Pin<Box<impl Future<Output = Option<Result<Turn>>>>>) {
         let gate = self.backend.gate.try_acquire().unwrap();
-        let waiter = self.registry.register(&request(WAITER), self.registry.env.now());
+        let waiter = self.registry.register(&request(WAITER));
         self.registry.schedule_heartbeat(WAITER, Duration::ZERO, true);
         self.expect("sent");
-        (gate, Box::pin(waiter.granted()))
+        (gate, Box::pin(waiter.turn()))
     }
 
     fn expect(&self, event: &str) {
@@ -156,7 +156,7 @@ fn a_hand_off_waits_for_the_heartbeat_in_flight() {
     fixture.release_holder();
     assert!((&mut granted).now_or_never().is_none());
     drop(gate);
-    assert!(!block_on(granted).unwrap().unwrap().provisional);
+    assert!(matches!(block_on(granted), Some(Ok(Turn::Granted(_)))));
 }
 
 #[test]
@@ -183,15 +183,12 @@ fn a_heartbeat_that_arrives_after_the_release_is_undone() {
 fn a_hand_off_that_the_store_has_lost_is_not_a_grant() {
     let fixture = Fixture::new();
     let (gate, granted) = fixture.heartbeat_in_flight();
-    fixture.registry.on_grant(HandOffNotice {
-        attempt_id: WAITER,
-        fencing_token: 7,
-        provisional_until: None,
-    });
+    fixture.registry.on_grant(HandOffNotice { attempt_id: WAITER, fencing_token: 7 });
     drop(gate);
     fixture.expect("sent");
     fixture.release_holder();
-    assert_ne!(block_on(granted).unwrap().unwrap().grant.fencing_token, Some(7));
+    let turn = block_on(granted).unwrap().unwrap();
+    assert!(!matches!(turn, Turn::Granted(Grant { fencing_token: Some(7), .. })));
 }
 
 /// The provisional lease could otherwise expire before the next heartbeat.

@@ -79,8 +79,7 @@ local function hand_off(lock, waiter)
   if waiter.channel ~= '' then
     -- PUBLISH works on a replica. This write fails there, before the waiter is notified.
     call('ZREM', lock.queue, '')
-    local keys = (waiter.dual == '' or waiter.dual == DUAL) and 'complete' or 'incomplete'
-    local message = table.concat({ 'grant', waiter.attempt, int(token), keys }, ' ')
+    local message = table.concat({ 'grant', waiter.attempt, int(token) }, ' ')
     if call('PUBLISH', waiter.channel, message) == 0 and waiter.needs_subscriber == '1' then return false end
   end
   remove_waiter(lock, waiter)
