@@ -145,6 +145,13 @@ impl Error {
         Self::new(ErrorKind::ShutDown, "the client was shut down")
     }
 
+    /// Creates the error for an acquire that a closing client takes for new work.
+    pub(crate) fn closing() -> Self {
+        let message = "the client is closing, so only work that holds a lease may acquire a lock: \
+            call from within that lease's scope, or with its owner";
+        Self::new(ErrorKind::ShutDown, message)
+    }
+
     /// Creates the error for a lost lease on lock `name`. Its kind is [`Lost`](ErrorKind::Lost), or
     /// [`Forked`](ErrorKind::Forked) if that is the reason.
     #[must_use]

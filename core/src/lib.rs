@@ -44,7 +44,7 @@ pub use client::{Client, ClientOptions};
 #[cfg(feature = "sqlite")]
 pub use client::{default_sqlite_url, default_url};
 pub use error::{Error, ErrorKind, Result};
-pub use lease::{Lease, ReleaseStatus};
+pub use lease::{Lease, ReleaseStatus, Scope};
 pub use locks::{Lock, MultiLease, MultiLock, RwLock, Semaphore};
 pub use lost_reason::LostReason;
 pub use name::Name;

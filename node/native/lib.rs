@@ -116,6 +116,11 @@ impl LeaseHandle {
     }
 
     #[napi]
+    pub fn set_scoped(&self) {
+        self.0.set_scoped();
+    }
+
+    #[napi]
     pub fn remaining_seconds(&self) -> f64 {
         self.0.remaining().as_secs_f64()
     }

@@ -1,6 +1,7 @@
 /** The options and operations that clients and managers share. */
 
 import { type CredentialsProvider, openWithCredentials } from "./credentials.js";
+import { withEnclosingLeases } from "./enclosing.js";
 import { EventStream } from "./event-stream.js";
 import { forwardLogs } from "./logs.js";
 import { call, callSync, open, subscribe } from "./messages.js";
@@ -192,11 +193,19 @@ export abstract class ClientBase implements AsyncDisposable {
   }
 
   /**
-   * Reports a loss to all holders, rejects all waiters, and releases all leases. Returns whether the
-   * releases finished within `timeout`, which is 1 s by default. Later calls fail with `ShutDownError`.
+   * Closes the client after running work has finished. Returns whether every lease was released within
+   * `timeout`, which is 1 s by default.
+   *
+   * Jobs start no more runs, waiters and new acquires fail with `ShutDownError`, and leaders are told
+   * to stop. Work that holds a lease goes on, and may take further locks. The leases of the
+   * `withLock` callbacks that enclose this call are not waited for.
+   *
+   * A lease that remains is then reported as lost (`shutdown`) and no longer renewed. Its lock is freed
+   * when its holder releases it, or else when it expires.
    */
   async close(timeout: Duration = 1000): Promise<boolean> {
-    return call(this.handle, protocol.close({ timeout: encodeDuration("timeout", timeout) }));
+    const request = protocol.close({ timeout: encodeDuration("timeout", timeout) });
+    return call(withEnclosingLeases(this.handle), request);
   }
 
   /** Calls `close()` at the end of an `await using` block. */

@@ -25,7 +25,7 @@ export abstract class LeaseBase implements AsyncDisposable {
   /** The lock's name. For a multi-lease, the names separated by commas. */
   readonly name: string;
   /** @internal */
-  protected readonly native: LeaseHandle;
+  readonly native: LeaseHandle;
   /** The multi-lease that this lease is part of. It is unreachable only when all its parts are. */
   readonly #parent: LeaseBase | undefined;
   #controller: AbortController | undefined;

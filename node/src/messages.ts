@@ -2,6 +2,7 @@
 
 import { throwIfAborted } from "./abort.js";
 import { awaitDone } from "./dispatcher.js";
+import { withEnclosingLeases } from "./enclosing.js";
 import { fromNativeError } from "./errors.js";
 import type { Handle, LeaseHandle, Operation, Subscription } from "./native.js";
 import { native } from "./platform.js";
@@ -75,7 +76,7 @@ export async function tryAcquire(
 ): Promise<LeaseHandle | null> {
   throwIfAborted(signal);
   const parent = traceHook?.();
-  const operation = (parent ? handle.join(parent) : handle).acquire(
+  const operation = withEnclosingLeases(parent ? handle.join(parent) : handle).acquire(
     acquisition.name,
     acquisition.json,
   );

@@ -30,6 +30,7 @@ export interface LeaseHandle {
   fencingToken(): number;
   isHeld(): boolean;
   anyHeld(): boolean;
+  setScoped(): void;
   remainingSeconds(): number;
   lostReason(): LostReason | null;
   notifyLost(queue: CompletionQueue, id: number): void;

@@ -10,6 +10,7 @@ import { ABORT_KEYS, type AbortOptions, type Duration } from "./options.js";
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
 import type * as records from "./records.js";
+import { runUnder } from "./enclosing.js";
 import { type Callback, type RunContext, errorText, runWithContext, untilLost } from "./scope.js";
 import {
   encodeDuration,
@@ -204,7 +205,9 @@ export class Saga<I = unknown> {
     let report: protocol.Request<void>;
     let returned = false;
     try {
-      const work = runWithContext(leases, signal, (it) => callback({ ...details, ...it }));
+      const work = runUnder(leases.native, () =>
+        runWithContext(leases, signal, (context) => callback({ ...details, ...context })),
+      );
       const value = await untilLost(leases, work);
       if (!leases.isHeld) {
         return;

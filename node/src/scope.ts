@@ -1,6 +1,7 @@
 /** Runs callbacks under leases. */
 
 import { forwardAbort, throwIfAborted } from "./abort.js";
+import { runUnder } from "./enclosing.js";
 import { LockLostError } from "./errors.js";
 import type { LeaseBase } from "./lease-base.js";
 import type { Lease } from "./lease.js";
@@ -52,7 +53,7 @@ export async function runWithLease<L extends LeaseBase, T>(
       lease.cancelMinHold();
       throwIfAborted(options.signal);
     }
-    result = await callback(lease);
+    result = await runUnder(lease.native, () => callback(lease));
   } catch (error) {
     await lease.release().catch(() => undefined);
     // Node's own functions wrap the reason of the lease's signal in an `AbortError`.

@@ -25,7 +25,7 @@ for (const store of STORES) {
       test(name, async () => {
         const client = connect(store.url());
         await body(client);
-        await client.close(5000);
+        await client.close(200);
       });
     };
 

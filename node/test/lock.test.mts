@@ -25,7 +25,7 @@ for (const store of STORES) {
       test(name, async () => {
         const client = connect(store.url());
         await body(client);
-        await client.close(5000);
+        await client.close(200);
       });
     };
 
@@ -321,7 +321,7 @@ for (const store of STORES) {
       const lease = await client.acquire("a");
       const waiting = client.acquire("a").catch((error: unknown) => error);
       await waitForWaiters(client, "a");
-      assert.ok(await client.close("5s"));
+      assert.equal(await client.close("50ms"), false);
       assert.equal(lease.lostReason, "shutdown");
       assert.ok(lease.signal.aborted);
       assert.ok((await waiting) instanceof ShutDownError);

@@ -47,7 +47,7 @@ const toml = (local: string): string => `
 function createManager(context: TestContext): [manager: Manager, local: string] {
   const local = `sqlite://${tempDir()}/locks.db`;
   const manager = Manager.fromToml(toml(local));
-  context.after(() => manager.close(5000));
+  context.after(() => manager.close(200));
   return [manager, local];
 }
 

@@ -10,7 +10,7 @@ test("events end when the client is closed", async () => {
   const client = connect("memory://");
   const [events, seen] = [client.events(), [] as unknown[]];
   const { fencingToken } = await client.acquire("a");
-  await client.close(60_000);
+  await client.close(0);
   for await (const event of events) {
     seen.push([event.kind, event.lock, event.fencingToken, event.lostReason]);
   }

@@ -40,7 +40,7 @@ for (const store of STORES) {
         const url = store.name === "memory" ? `memory://${crypto.randomUUID()}` : store.url();
         const [client, other] = [connect(url), connect(url)];
         await body(client, other);
-        await Promise.all([client.close(5000), other.close(5000)]);
+        await Promise.all([client.close(200), other.close(200)]);
       });
     };
 

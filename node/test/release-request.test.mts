@@ -25,7 +25,7 @@ function onEachStore(name: string, body: (client: Client) => Promise<void>): voi
     test(`${store.name}: ${name}`, { skip: store.skip }, async () => {
       const client = connect(store.url());
       await body(client);
-      await client.close(5000);
+      await client.close(200);
     });
   }
 }

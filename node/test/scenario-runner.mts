@@ -253,7 +253,7 @@ class Runner {
       case "watched":
         return this.#waitForInstances(step);
       case "shutdown":
-        return void (await this.#client(step).close(5000));
+        return void (await this.#client(step).close(200));
       case "partition":
         return void (await redis?.command("black-hole"));
       case "heal":
@@ -291,7 +291,7 @@ class Runner {
   async close(): Promise<void> {
     await redis?.command("heal");
     this.#processes.forEach((child) => child.kill("SIGKILL"));
-    await Promise.all(this.#clients.map((client) => client.close(5000)));
+    await Promise.all(this.#clients.map((client) => client.close(200)));
   }
 
   async #acquire(step: Step, signal?: AbortSignal): Promise<string> {

@@ -116,6 +116,10 @@ mod _native {
             self.0.any_held()
         }
 
+        fn set_scoped(&self) {
+            self.0.set_scoped();
+        }
+
         fn remaining_seconds(&self) -> f64 {
             self.0.remaining().as_secs_f64()
         }

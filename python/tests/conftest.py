@@ -143,7 +143,7 @@ def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold
         url = f"{request.getfixturevalue('shared_redis').direct_url}?prefix={uuid.uuid4()}:"
     client = leasehold.connect(url)
     yield client
-    client.close(5)
+    client.close(0.2)
 
 
 @pytest.fixture(params=["sqlite", *ON_REDIS])

@@ -363,7 +363,7 @@ def test_close_ends_leases_and_waits(client: leasehold.Client) -> None:
     waiter = threading.Thread(target=wait)
     waiter.start()
     wait_for_waiters(client, "a")
-    assert client.close(10)
+    assert not client.close(10), "the lease was not released"
     waiter.join(60)
     assert errors
     assert lease.lost_reason is LostReason.SHUTDOWN

@@ -320,7 +320,7 @@ class ScenarioRunner:
                 tokens = [self.named_lease(name).fencing_token for name in step["order"]]
                 assert tokens == sorted(set(tokens))
             case "shutdown":
-                self.client(step).close(5)
+                self.client(step).close(0.2)
             case "partition":
                 assert self.network is not None
                 self.network.command("black-hole")
@@ -374,7 +374,7 @@ class ScenarioRunner:
             child.kill()
             child.communicate()
         for client in self.clients:
-            client.close(5)
+            client.close(0.2)
         self.loop.call_soon_threadsafe(self.loop.stop)
         self.thread.join()
         self.loop.close()

@@ -3,12 +3,12 @@
 use std::any::{Any, type_name};
 use std::sync::Arc;
 
-use leasehold::{Error, ErrorKind, Result};
+use leasehold::{Error, ErrorKind, Result, Scope};
 
 use crate::message::{Acquisition, Input, Request, Spec, Topic, Visitor};
 use crate::operation::Output;
 use crate::values::to_json;
-use crate::{Operation, Subscription, visit_messages};
+use crate::{LeaseHandle, Operation, Subscription, visit_messages};
 
 /// A client, manager, latch or other object, together with the objects that it was opened from.
 ///
@@ -61,6 +61,12 @@ impl Handle {
 
     pub(crate) fn find<T: Any>(&self) -> Option<&T> {
         self.0.iter().rev().find_map(|object| object.downcast_ref())
+    }
+
+    /// Returns the leases under which the sender of a message runs.
+    pub(crate) fn scope(&self) -> Scope {
+        let enclosing = self.0.iter().filter_map(|object| object.downcast_ref::<LeaseHandle>());
+        Scope::default().with(enclosing.flat_map(LeaseHandle::leases))
     }
 
     pub(crate) fn get<T: Any>(&self) -> Result<&T> {
@@ -130,7 +136,7 @@ impl Visitor for Dispatch<'_, Started> {
 impl Visitor for Dispatch<'_, Operation> {
     fn acquisition<T: Acquisition>(&mut self) {
         self.try_message(|acquisition: T, handle| {
-            let lease = acquisition.acquire(handle.clone());
+            let lease = handle.scope().run(acquisition.acquire(handle.clone()));
             let busy = || Output::Json("null".to_owned());
             Ok(Operation::spawn(
                 true,

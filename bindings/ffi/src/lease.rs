@@ -125,6 +125,12 @@ impl LeaseHandle {
         select!(self, it => it.lost_reason()).map(LostReason::code)
     }
 
+    /// Declares that the work under these leases [joins](Handle::join) their handle to that of each
+    /// acquisition and of `Close`. A closing client then tells that work from new work.
+    pub fn set_scoped(&self) {
+        self.leases().iter().for_each(Lease::set_scoped);
+    }
+
     /// Pushes `id` to `queue` when a lease is lost, or now if one is. Nothing is pushed after a
     /// release.
     pub fn notify_lost(&self, queue: &CompletionQueue, id: u64) {
@@ -157,6 +163,7 @@ impl LeaseHandle {
     /// Keeps the leases alive without any handle, until each is released or lost.
     pub(crate) fn keep_alive(&self) {
         for lease in self.leases() {
+            lease.set_garbage_collected();
             // The core drops a loss listener when its lease ends, which breaks this cycle.
             let grant = Arc::clone(&self.0);
             lease.on_lost(move |_| drop(grant));

@@ -54,7 +54,7 @@ fn a_taken_lease_outlives_its_handles() {
         drop((held(&operation), operation));
         // An inspection waits for the client's background releases of the lock.
         assert_eq!(inspect(client, "a")["holder_count"], 1);
-        assert_eq!(call(client, "Close", json!({ "timeout": "60" })).unwrap(), true);
+        assert_eq!(call(client, "Close", json!({ "timeout": "0" })).unwrap(), false);
     });
 }
 
@@ -126,7 +126,7 @@ fn completions_and_losses_reach_the_queue_once() {
         holder = held(waiter);
     }
     holder.notify_lost(&queue, 99);
-    call(&client, "Close", json!({ "timeout": "60" })).unwrap();
+    call(&client, "Close", json!({ "timeout": "0" })).unwrap();
     assert_eq!(next_ids(), [99]);
 }
 

@@ -122,6 +122,10 @@ impl LeaseHandle {
         self.0.any_held()
     }
 
+    pub fn set_scoped(&self) {
+        self.0.set_scoped();
+    }
+
     pub fn remaining_seconds(&self) -> f64 {
         self.0.remaining().as_secs_f64()
     }

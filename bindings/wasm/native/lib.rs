@@ -124,6 +124,11 @@ impl LeaseHandle {
         self.0.any_held()
     }
 
+    #[wasm_bindgen(js_name = setScoped)]
+    pub fn set_scoped(&self) {
+        self.0.set_scoped();
+    }
+
     #[wasm_bindgen(js_name = remainingSeconds)]
     pub fn remaining_seconds(&self) -> f64 {
         self.0.remaining().as_secs_f64()

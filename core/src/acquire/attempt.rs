@@ -12,7 +12,7 @@ use super::Precondition;
 use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
 use super::timeout::MAX_CONCURRENT_LOOKUPS;
-use crate::lease::{ClientContext, EnterResult};
+use crate::lease::{ClientContext, EnterResult, Scope};
 use crate::observability::{Call, Trace};
 use crate::options::{
     HANDOFF_TTL, HEARTBEAT_INTERVAL, LockOptions, WAITER_TTL, WaitTimeout, lock_delay,
@@ -24,7 +24,8 @@ use crate::store::{
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::{AttemptGuard, LeaseState};
 use crate::{
-    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, OnUnavailable, Result,
+    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, OnUnavailable, Owner,
+    Result,
 };
 
 /// A validated description of the lock to acquire.
@@ -72,6 +73,7 @@ impl Acquirer {
 pub(crate) struct Attempt {
     pub(super) acquirer: Arc<Acquirer>,
     pub(super) shutdown: CancellationToken,
+    scope: Scope,
 }
 
 impl Deref for Attempt {
@@ -85,7 +87,12 @@ impl Deref for Attempt {
 impl Attempt {
     pub(crate) fn new(acquirer: Arc<Acquirer>) -> Self {
         let shutdown = acquirer.context.attempts.shutdown.token();
-        Self { acquirer, shutdown }
+        Self { acquirer, shutdown, scope: Scope::current() }
+    }
+
+    /// Returns an error if the client is closing and takes this call for new work.
+    pub(crate) fn admit(&self, owner: Option<Owner>) -> Result<()> {
+        self.acquirer.context.admit(&self.scope, owner)
     }
 
     /// Acquires the lock. Returns `None` if it is busy and the request does not wait.
@@ -95,7 +102,8 @@ impl Attempt {
         if spec.options.on_unavailable == OnUnavailable::Wait || !self.breaker.is_open() {
             self.await_cleanup(&spec.name, deadline).await;
         }
-        let result = self.until_shutdown(Box::pin(self.acquire_until(spec, deadline))).await;
+        let acquire = Box::pin(self.acquire_until(spec, deadline));
+        let result = self.while_admitted(spec.options.owner, acquire).await;
         if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Timeout) {
             return Err(self.timeout_error(&spec.name, spec.options.wait).await);
         }
@@ -106,6 +114,19 @@ impl Attempt {
     /// compiler's recursion limit.
     pub(super) async fn until_shutdown<T>(&self, work: BoxFuture<'_, Result<T>>) -> Result<T> {
         run_unless(self.shutdown.cancelled(), work).await.unwrap_or_else(|()| Err(Error::closed()))
+    }
+
+    /// Like [`until_shutdown`](Self::until_shutdown), but also fails as soon as the call is no longer
+    /// [admitted](Self::admit).
+    pub(super) async fn while_admitted<T>(
+        &self,
+        owner: Option<Owner>,
+        work: BoxFuture<'_, Result<T>>,
+    ) -> Result<T> {
+        let rejected = self.rejected(&self.scope, owner);
+        let stopped = run_unless(self.shutdown.cancelled(), rejected);
+        let result = run_unless(stopped, work).await;
+        result.unwrap_or_else(|stopped| Err(stopped.unwrap_or_else(|()| Error::closed())))
     }
 
     async fn acquire_until(&self, spec: &LockSpec, deadline: BootTime) -> Result<Option<Lease>> {

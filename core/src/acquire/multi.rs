@@ -62,12 +62,12 @@ impl Attempt {
         reject_cohorts(&specs)?;
         let sorted: Vec<_> = order.iter().map(|index| specs[*index].clone()).collect();
         let budget = Budget { wait, deadline: wait.until(&self.runtime.env) };
+        let owner = sorted.iter().find_map(|spec| spec.options.owner);
         loop {
             let max_batch = self.store.capabilities().max_atomic_batch;
             let mut held = Vec::with_capacity(sorted.len());
-            let complete = self
-                .until_shutdown(Box::pin(self.acquire_in_order(&sorted, budget, &mut held)))
-                .await;
+            let acquire = Box::pin(self.acquire_in_order(&sorted, budget, &mut held));
+            let complete = self.while_admitted(owner, acquire).await;
             let lost = held.iter().find(|lease| !lease.is_held()).map(|lease| lease.name().clone());
             if let (Ok(true), None) = (&complete, &lost) {
                 let mut indexed: Vec<_> = order.iter().zip(held).collect();

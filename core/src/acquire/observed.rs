@@ -36,7 +36,8 @@ impl Attempt {
             calls.iter().for_each(|call| call.busy());
             return Ok(None);
         };
-        Ok(Some(leases.into_iter().zip(&calls).map(|(it, call)| it.delivered(call)).collect()))
+        let delivered = leases.into_iter().zip(&calls).map(|(lease, call)| lease.delivered(call));
+        delivered.collect::<Result<_>>().map(Some)
     }
 
     /// See [`try_each`](Self::try_each).
@@ -75,5 +76,5 @@ fn finish(call: &Call, result: Result<Option<Lease>>) -> Result<Option<Lease>> {
     if lease.is_none() {
         call.busy();
     }
-    Ok(lease.map(|lease| lease.delivered(call)))
+    lease.map(|lease| lease.delivered(call)).transpose()
 }

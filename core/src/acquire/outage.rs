@@ -6,7 +6,6 @@
 //! * a real grant closes the circuit breaker, which ends all degraded leases, before its caller
 //!   gets it.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
 use super::{Acquirer, Attempt, LockSpec};
@@ -106,7 +105,7 @@ impl Attempt {
         spec: &LockSpec,
         deadline: BootTime,
     ) -> Result<Option<Arc<LeaseState>>> {
-        let (name, never_released) = (&spec.name, AtomicBool::new(false));
+        let name = &spec.name;
         let is_rival =
             |it: &LeaseState| it.lease_ref().name == *name && Arc::ptr_eq(it.store(), &self.store);
         let local = Self::new(Arc::clone(self.acquirer.local.get_or_init(|| self.open_local())));
@@ -114,8 +113,7 @@ impl Attempt {
             if spec.options.wait == WaitTimeout::NoWait && rival.is_held() {
                 return Ok(None);
             }
-            if timeout_at(&self.runtime.env, deadline, rival.ended(&never_released)).await.is_none()
-            {
+            if timeout_at(&self.runtime.env, deadline, rival.finished()).await.is_none() {
                 return Err(local.wait_expired(name));
             }
         }

@@ -15,7 +15,7 @@ impl Attempt {
         let detached = decode_ticket(ticket)?;
         let call = Call::begin(&self.monitor, &detached.name, None);
         let lease = self.take_over(&detached, defaults).await;
-        Ok(lease.inspect_err(|error| call.failed(error))?.delivered(&call))
+        lease.inspect_err(|error| call.failed(error))?.delivered(&call)
     }
 
     async fn take_over(&self, detached: &LeaseRef, defaults: &LockOptions) -> Result<Lease> {
@@ -27,6 +27,7 @@ impl Attempt {
             to: LeaseRef { attempt_id: env.attempt_id(), ..detached.clone() },
             resumer: Some(Arc::new(self.process.client_info(env.timestamp(), &options))),
         };
+        self.admit(None)?;
         let guard = self.attempts.track(vec![request.to.clone()], &self.shutdown)?;
         let transfer = self.transfer(&request, env.now() + MAX_OUTAGE);
         let Some(grant) = self.until_shutdown(Box::pin(transfer)).await? else {

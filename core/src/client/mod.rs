@@ -1,12 +1,12 @@
 //! The client and its options.
 
+mod close;
 mod kv;
 mod observe;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
-use std::time::Duration;
 
 use crate::acquire::{Acquirer, Attempt};
 use crate::lease::ClientContext;
@@ -25,10 +25,12 @@ use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};
 use crate::watchdog::Runtime;
 use crate::{
-    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, LostReason, MetricsOptions,
-    Name, Owner, Result, RetryPolicy, Tracer,
+    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, MetricsOptions, Name, Owner,
+    Result, RetryPolicy, Tracer,
 };
 
+#[cfg(feature = "manager")]
+pub(crate) use close::close_together;
 pub(crate) use kv::{KvClient, UpdateAction};
 
 /// A client for one store.
@@ -413,32 +415,6 @@ impl Client {
     #[cfg(feature = "manager")]
     pub(crate) fn env(&self) -> Result<crate::sys::Env> {
         Ok(self.context()?.runtime.env.clone())
-    }
-
-    /// Closes this client and its clones. Waiters are cancelled, leases are reported as lost
-    /// (`shutdown`) and released, and then the store's connections and files are closed.
-    ///
-    /// Returns whether that finished within `timeout`. Otherwise the releases continue in the
-    /// background, and the connections close when they have finished and the client is dropped.
-    pub async fn close(&self, timeout: Duration) -> bool {
-        self.shared.closed.store(true, Ordering::SeqCst);
-        let done = self.close_store(timeout).await;
-        if self.shared.owns_monitor {
-            self.shared.monitor.close();
-        }
-        done
-    }
-
-    async fn close_store(&self, timeout: Duration) -> bool {
-        let Some(context) = self.opened() else { return true };
-        let deadline = context.runtime.env.now() + timeout;
-        context.breaker.close(LostReason::Shutdown);
-        let done = context.runtime.end(timeout, Some(&context.store), true).await;
-        // Otherwise the remaining releases continue in the background, and need the store.
-        if done {
-            timeout_at(&context.runtime.env, deadline, context.store.close()).await;
-        }
-        done
     }
 
     pub(crate) fn attempt(&self) -> Result<Attempt> {

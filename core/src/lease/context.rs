@@ -3,6 +3,9 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use tokio::sync::SetOnce;
+
+use super::Closing;
 use super::reentrancy::ReentrancyTable;
 use crate::observability::Monitor;
 use crate::options::REQUEST_TIMEOUT;
@@ -23,6 +26,7 @@ pub(crate) struct ClientContext {
     pub(crate) retry_policy: RetryPolicy,
     pub(crate) breaker: Arc<CircuitBreaker>,
     pub(crate) monitor: Arc<Monitor>,
+    pub(crate) closing: SetOnce<Closing>,
     verifier: Arc<Verifier>,
 }
 
@@ -44,6 +48,7 @@ impl ClientContext {
             retry_policy,
             breaker: Arc::new(breaker),
             monitor,
+            closing: SetOnce::new(),
             verifier: Verifier::new(&runtime, &store),
             runtime,
             store,

@@ -3,9 +3,11 @@
 //! Several handles can share one [`LeaseState`], which is one lease in the store: concurrently
 //! through reentrancy, or one after another through local hand-offs within a cohort.
 
+mod closing;
 mod context;
 mod reentrancy;
 mod release;
+mod scope;
 pub(crate) mod ticket;
 #[cfg_attr(
     not(feature = "manager"),
@@ -27,10 +29,12 @@ use crate::sys::fork::ForkLocal;
 use crate::watchdog::{LeaseState, Runtime};
 use crate::{Error, LostReason, Name, Owner, Result};
 
+pub(crate) use closing::Closing;
 pub(crate) use context::ClientContext;
 pub(crate) use reentrancy::EnterResult;
 pub use release::ReleaseStatus;
 pub(crate) use release::release_together;
+pub use scope::Scope;
 pub(crate) use ticket::decode_ticket;
 #[cfg(feature = "manager")]
 pub use usage::LockUsage;
@@ -75,6 +79,10 @@ struct Inner {
     context: Arc<ClientContext>,
     /// Whether this handle was released. Other handles may still hold the same `state`.
     released: Arc<AtomicBool>,
+    /// Whether this handle was released after a loss, which does not set `released`.
+    released_after_loss: AtomicBool,
+    /// Whether dropping this handle says nothing about the code that held it.
+    garbage_collected: AtomicBool,
     /// The reason for a loss that only the release discovered.
     lost_at_release: OnceLock<LostReason>,
     /// The release requests that were delivered. Created when the holder first watches for them.
@@ -104,6 +112,8 @@ impl Lease {
             state,
             context: Arc::clone(context),
             released,
+            released_after_loss: AtomicBool::new(false),
+            garbage_collected: AtomicBool::new(false),
             lost_at_release,
             seen,
             usage,
@@ -135,11 +145,20 @@ impl Lease {
 
     /// Ends `call`, and starts `min_hold`. A lease that is rolled back before the caller gets it has no
     /// `min_hold`, events or metrics.
-    pub(crate) fn delivered(self, call: &Call) -> Self {
+    ///
+    /// Fails if the client has been closed, and has released the lease because no caller had it.
+    pub(crate) fn delivered(self, call: &Call) -> Result<Self> {
         if self.inner.forked() {
-            return self;
+            return Ok(self);
         }
         let Inner { state, context, released, .. } = &*self.inner;
+        if !state.holder.deliver(context.id()) {
+            call.failed(&Error::closed());
+            return Err(Error::closed());
+        }
+        if state.has_one_handle() {
+            state.holder.set_anonymous(!context.closing.initialized());
+        }
         state.start_min_hold();
         if !state.is_degraded() {
             state.set_monitor(&context.monitor);
@@ -148,7 +167,7 @@ impl Lease {
         let hold = Arc::new(call.acquired(self.fencing_token(), bytes));
         let _ = self.inner.hold.set(Arc::clone(&hold));
         state.on_lost(Some(Arc::clone(released)), move |reason| hold.lost(reason));
-        self
+        Ok(self)
     }
 
     /// Returns a watcher for release requests that does not keep the lease alive, or `None` in a
@@ -346,12 +365,20 @@ impl Lease {
     /// immediately. Use it if the work was not done, and another process should try.
     pub fn cancel_min_hold(&self) {
         self.inner.state.cancel_min_hold();
+        self.inner.state.or_keeper().cancel_min_hold();
     }
 
     /// Makes [`release_all`](crate::release_all) skip this lease, so that it expires
     /// after the process exits. Use it if the holder is a thread that may still be working at exit.
     pub fn expire_at_exit(&self) {
         self.inner.state.set_expires_at_exit();
+        self.inner.state.or_keeper().set_expires_at_exit();
+    }
+
+    /// Declares that a garbage collector drops this lease, possibly while its holder still runs. If
+    /// the client was closed under it, only [`release`](Self::release) then frees the lock.
+    pub fn set_garbage_collected(&self) {
+        self.inner.garbage_collected.store(true, Ordering::Release);
     }
 
     fn is_released(&self) -> bool {
@@ -426,12 +453,28 @@ pub(crate) struct SeenRequests {
     /// The ids of the delivered requests that are still in the entry. Versions cannot identify
     /// them, because a recreated entry restarts its version.
     pub(crate) ids: Vec<String>,
+    /// Whether the request of the client's own `close` was delivered.
+    pub(crate) closing: bool,
 }
 
 impl Inner {
     fn hand_off(&self) -> bool {
         let now = self.context.runtime.env.now();
-        self.successors.clone().is_some_and(|next| next.hand_off(&self.state, &self.context, now))
+        // Local waiters could keep a closing client busy for as long as new ones arrive.
+        let successors = self.successors.clone().filter(|_| !self.context.closing.initialized());
+        successors.is_some_and(|next| next.hand_off(&self.state, &self.context, now))
+    }
+
+    /// Ends the lease after its last handle has left, and returns the state whose lock must be
+    /// released. After a loss, that is the keeper, if any.
+    fn end(&self) -> Option<&Arc<LeaseState>> {
+        let ended = if self.state.end() {
+            &self.state
+        } else {
+            self.state.holder.keeper.get().filter(|keeper| keeper.end())?
+        };
+        self.context.runtime.watchdog.unregister(ended);
+        Some(ended)
     }
 
     /// Stops counting the lease as held in the usage registry and, unless it is lost, in the metrics.
@@ -450,6 +493,10 @@ impl Drop for Inner {
         if self.released.load(Ordering::Acquire) {
             return;
         }
+        let is_kept = self.state.holder.keeper.get().is_some();
+        if *self.released_after_loss.get_mut() || (is_kept && *self.garbage_collected.get_mut()) {
+            return self.mark_idle();
+        }
         // A lost lease is not marked as released, because its listeners must still be notified.
         self.released.store(self.state.is_held(), Ordering::SeqCst);
         self.mark_idle();
@@ -459,9 +506,8 @@ impl Drop for Inner {
         }
         // A shutdown that finds the lease ended must wait for the release that is enqueued below.
         let _in_flight = runtime.reaper.track_in_flight(self.state.store());
-        if self.state.end() {
-            runtime.watchdog.unregister(&self.state);
-            runtime.reaper.release(&self.state);
+        if let Some(ended) = self.end() {
+            runtime.reaper.release(ended);
             self.successors.iter().for_each(|successors| successors.on_release());
         }
     }

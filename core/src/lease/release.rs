@@ -68,15 +68,16 @@ impl Lease {
         if self.inner.forked() {
             return Err(ReleaseStatus::Lost(LostReason::Forked));
         }
-        let Inner { state, context, released, successors, .. } = &*self.inner;
-        let runtime = &*context.runtime;
-        let now = runtime.env.now();
+        let Inner { state, context, released, .. } = &*self.inner;
+        let now = context.runtime.env.now();
         if !self.is_released()
             && let Some(reason) = state.lost_reason_at(now)
         {
             // The watchdog may not have called the listeners yet.
             self.inner.hold.get().inspect(|hold| hold.lost(reason));
-            return Err(ReleaseStatus::Lost(reason));
+            let is_last =
+                !self.inner.released_after_loss.swap(true, Ordering::AcqRel) && state.leave();
+            return is_last.then(|| self.end()).flatten().ok_or(ReleaseStatus::Lost(reason));
         }
         if released.swap(true, Ordering::SeqCst) {
             return Err(self
@@ -94,19 +95,24 @@ impl Lease {
             state.prune_listeners();
             return Err(ReleaseStatus::Released);
         }
-        // Track the release before unregistering the lease, so that a shutdown finds it in one of
-        // the two places.
-        let in_flight = runtime.reaper.track_in_flight(state.store());
-        if !state.end() {
+        self.end().ok_or_else(|| {
             let status =
                 state.lost_reason().map_or(ReleaseStatus::AlreadyReleased, ReleaseStatus::Lost);
             self.record_loss(status);
-            return Err(status);
-        }
-        runtime.watchdog.unregister(state);
+            status
+        })
+    }
+
+    /// Ends the lease after its last handle has left. Returns `None` if there is nothing to release.
+    fn end(&self) -> Option<ReleaseGuard<'_>> {
+        let runtime = &**self.runtime();
+        // Track the release before unregistering the lease, so that a shutdown finds it in one of
+        // the two places.
+        let in_flight = runtime.reaper.track_in_flight(self.state().store());
+        let state = self.inner.end()?;
         state.prune_listeners();
-        let successors = successors.as_deref();
-        Ok(ReleaseGuard { state, runtime, successors, armed: true, _in_flight: in_flight })
+        let successors = self.inner.successors.as_deref();
+        Some(ReleaseGuard { state, runtime, successors, armed: true, _in_flight: in_flight })
     }
 
     /// Records a loss that only the release discovered.
@@ -168,6 +174,8 @@ pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
     }
     for (index, status) in join_all(batches).await.into_iter().flatten() {
         leases[index].inner.hold.get().inspect(|hold| hold.release_finished());
+        // The release of a keeper does not undo the loss that the holder was told of.
+        let status = leases[index].state().lost_reason().map_or(status, ReleaseStatus::Lost);
         leases[index].record_loss(status);
         statuses[index] = status;
     }

@@ -220,7 +220,7 @@ impl Lock {
     /// [`acquire`](Self::acquire).
     pub async fn with_lock<T>(self, body: impl AsyncFnOnce(&Lease) -> T) -> Result<T> {
         let lease = self.acquire().await?;
-        let result = lease.while_held(body(&lease)).await;
+        let result = lease.while_held(lease.scope(body(&lease))).await;
         match result {
             Ok(value) => match lease.release().await {
                 // The lease was lost while `body` ran, and only the release found out.

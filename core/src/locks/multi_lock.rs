@@ -9,7 +9,7 @@ use crate::lease::release_together;
 use crate::options::WaitTimeout;
 use crate::runtime::run_unless;
 use crate::{
-    Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result,
+    Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result, Scope,
 };
 
 /// A group of locks that are acquired together or not at all, created by [`Client::multi_lock`].
@@ -90,7 +90,9 @@ impl MultiLock {
     pub async fn try_acquire_each(self) -> Result<Vec<Result<Option<Lease>>>> {
         let client = self.client.clone();
         let (specs, _) = self.into_specs()?;
-        client.attempt()?.try_acquire_each(specs).await
+        let attempt = client.attempt()?;
+        specs.iter().try_for_each(|spec| attempt.admit(spec.options.owner))?;
+        attempt.try_acquire_each(specs).await
     }
 
     /// Acquires all locks, runs `body`, and releases them.
@@ -102,7 +104,9 @@ impl MultiLock {
     /// [`Lost`](ErrorKind::Lost) if a lease was lost, or the errors of [`acquire`](Self::acquire).
     pub async fn with_lock<T>(self, body: impl AsyncFnOnce(&MultiLease) -> T) -> Result<T> {
         let leases = self.acquire().await?;
-        let result = run_unless(leases.lost(), body(&leases)).await;
+        leases.iter().for_each(Lease::set_scoped);
+        let work = Scope::current().with(leases.iter()).run(body(&leases));
+        let result = run_unless(leases.lost(), work).await;
         match result {
             Ok(value) => {
                 for (lease, status) in leases.iter().zip(leases.release().await) {

@@ -432,13 +432,13 @@ impl Manager {
         Ok(self.shared.monitor.get()?.stats())
     }
 
-    /// Closes the clients of all stores concurrently, and returns whether all of them finished
-    /// within `timeout`. See [`Client::close`].
+    /// Closes the clients of all stores, and returns whether every lease was released within
+    /// `timeout`. Running work may use all stores until it has finished. See [`Client::close`].
     pub async fn close(&self, timeout: Duration) -> bool {
-        let closes = self.shared.clients.values().map(|client| client.close(timeout));
-        let results = join_all(closes).await;
+        let clients: Vec<_> = self.shared.clients.values().collect();
+        let done = crate::client::close_together(&clients, timeout).await;
         self.shared.monitor.close();
-        !results.contains(&false)
+        done
     }
 
     fn describe(&self, name: &str, kind: LockType) -> Result<(Lock, u32)> {

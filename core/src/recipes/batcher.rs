@@ -151,6 +151,7 @@ impl Batcher {
 impl Inner {
     async fn collect(&self, spec: LockSpec) -> Result<Option<Lease>> {
         let attempt = self.client.attempt()?;
+        attempt.admit(spec.options.owner)?;
         let env = attempt.runtime.env.clone();
         let Ok(pending) = self.pending.get_or_try_init(|| Ok::<_, Infallible>(Pending::default()));
         let closed = closed_error(&spec);

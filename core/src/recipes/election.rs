@@ -17,6 +17,7 @@ use crate::client::UpdateAction;
 use crate::runtime::timeout_at;
 use crate::store::{KvEntry, LockMode};
 use crate::sys::{BootTime, BoxFuture};
+use crate::watchdog::OnClose;
 use crate::{
     Client, ClientInfo, Error, ErrorKind, Lease, Lock, LockOptions, LostReason, Name,
     ReleaseStatus, Result,
@@ -219,14 +220,14 @@ impl Campaign {
         let policy = self.lock.get_options().on_unavailable;
         let entry = attempt.fail_fast(policy, &name, Box::pin(reader.get(&name))).await?;
         record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
-        let lease = if no_wait {
-            match self.lock.try_acquire().await? {
-                Some(lease) => lease,
-                None => return Ok(None),
+        let acquire = async {
+            if no_wait {
+                return self.lock.try_acquire().await;
             }
-        } else {
-            self.lock.with_remaining_wait(until, env).acquire().await?
+            self.lock.with_remaining_wait(until, env).acquire().await.map(Some)
         };
+        let Some(lease) = kv_client.unless_closing(acquire).await? else { return Ok(None) };
+        lease.on_close(OnClose::Stop);
         // If the lease is lost, for example at shutdown, mark the record so that observers do not
         // have to wait for the lease to expire.
         let (callback_client, fencing_token) = (kv_client.clone(), lease.fencing_token());

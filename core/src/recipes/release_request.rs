@@ -33,7 +33,7 @@ use crate::options::{HEARTBEAT_INTERVAL, MAX_WAIT, MIN_TTL};
 use crate::runtime::run_unless;
 use crate::store::{KvEntry, LockInfo, LockMode};
 use crate::sys::BootTime;
-use crate::{Client, ClientInfo, Error, ErrorKind, Lease, Name, Result};
+use crate::{Client, ClientInfo, Error, ErrorKind, Lease, LockOptions, Name, Result};
 
 pub(super) const RECORD_TAG: &str = "release-request";
 /// A holder polls at least this often, whatever its ttl, in case a notification was lost.
@@ -222,6 +222,8 @@ impl Lease {
     /// Waits for the next request to release this lease. Returns `None` when the lease ends. The
     /// holder decides whether to comply; nothing is released automatically.
     ///
+    /// [`Client::close`] makes a request too, whose grace period is its timeout.
+    ///
     /// Requests made before this call are returned too, if they are still active. The store pushes
     /// new requests immediately. As a fallback, the future also polls at a third of the ttl,
     /// limited to between 1 s and 1 minute.
@@ -241,6 +243,7 @@ impl Lease {
     /// [`release_requests`](Self::release_requests) does.
     pub fn on_release_requested(&self, mut listener: impl FnMut(ReleaseRequest) + Send + 'static) {
         let Some(watcher) = self.release_request_watcher() else { return };
+        watcher.state.holder.set_listens();
         // Each listener receives every request, including those that other listeners have seen.
         let watcher = ReleaseRequestWatcher { seen: Arc::default(), ..watcher };
         let env = self.runtime().env.clone();
@@ -271,12 +274,29 @@ impl Lease {
 
 impl ReleaseRequestWatcher {
     async fn next(&self) -> Result<Option<ReleaseRequest>> {
+        self.state.holder.set_listens();
         let ended = self.state.ended(&self.released);
-        match run_unless(ended, self.request()).await {
+        let request =
+            async { run_unless(self.closing_request(), self.request()).await.unwrap_or_else(Ok) };
+        match run_unless(ended, request).await {
             Ok(Ok(request)) => Ok(Some(request)),
             // Closing the client also ends the lease, which is notified a moment later.
             Ok(Err(error)) if error.kind() != ErrorKind::ShutDown => Err(error),
             Ok(Err(_)) | Err(()) => Ok(None),
+        }
+    }
+
+    /// Returns a request once, when the holder's own client begins to close.
+    async fn closing_request(&self) -> ReleaseRequest {
+        let closing = self.context.closing.wait().await;
+        if std::mem::replace(&mut self.seen_requests().closing, true) {
+            return std::future::pending().await;
+        }
+        let time = self.context.runtime.env.timestamp();
+        ReleaseRequest {
+            grace_period: closing.deadline.since(time.now),
+            requester: self.context.process.client_info(time, &LockOptions::default()),
+            reason: "the client is closing".to_owned(),
         }
     }
 

@@ -22,7 +22,7 @@ const MAX_SERVER_PAUSE: Duration = Duration::from_secs(30);
 
 /// The attempts of one client that are in flight.
 pub(crate) struct AttemptTracker {
-    pub(super) store: Arc<dyn Store>,
+    store: Arc<dyn Store>,
     reaper: Reaper,
     pub(crate) shutdown: ShutdownSignal,
     in_flight: Mutex<BTreeMap<AttemptId, LeaseRef>>,

@@ -5,6 +5,7 @@ mod attempts;
 mod breaker;
 #[cfg(feature = "native")]
 mod global;
+mod holder;
 mod min_hold;
 mod reaper;
 mod renew;
@@ -18,6 +19,7 @@ pub(crate) use breaker::{CircuitBreaker, Outage};
 pub(crate) use global::shared_runtime;
 #[cfg(feature = "native")]
 pub use global::{release_all, shutdown, stop_renewing};
+pub(crate) use holder::OnClose;
 pub(crate) use min_hold::release_or_keep;
 pub(crate) use reaper::{InFlightGuard, MAX_FLUSH_WAIT};
 pub use runtime::Runtime;

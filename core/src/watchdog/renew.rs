@@ -58,10 +58,14 @@ impl Watchdog {
         let (env, store) = (self.env.clone(), Arc::clone(store));
         let lease = Arc::new(LeaseState::new(id, env, store, lease_ref, grant, options));
         let renew_at = self.next_renewal(self.env.now(), options.ttl).min(grant.renew_by);
-        let entry = Entry { lease: Arc::clone(&lease), renew_at: BootTime::NEVER };
-        lock(&self.schedule).insert(id, entry);
-        self.update(&lease, Some(renew_at));
+        self.watch(&lease, renew_at);
         lease
+    }
+
+    fn watch(self: &Arc<Self>, lease: &Arc<LeaseState>, renew_at: BootTime) {
+        let entry = Entry { lease: Arc::clone(lease), renew_at: BootTime::NEVER };
+        lock(&self.schedule).insert(lease.id(), entry);
+        self.update(lease, Some(renew_at));
     }
 
     /// Stops watching a lease.
@@ -88,6 +92,27 @@ impl Watchdog {
             self.env.log(move || tracing::warn!(%name, fencing_token, %reason, "lease lost"));
         }
         lost
+    }
+
+    /// Reports a lease as lost (`shutdown`), but leaves its lock held until the holder releases it.
+    ///
+    /// A *keeper* takes the lease's place here: a copy that no caller sees, and that is renewed and
+    /// expires as the lease would have.
+    pub(crate) fn lose_but_keep(self: &Arc<Self>, lease: &LeaseState) {
+        if lease.holder.is_keeper() || !lease.is_held() {
+            return;
+        }
+        let keeper = Arc::new(lease.new_keeper(self.next_id.fetch_add(1, Ordering::Relaxed)));
+        let now = self.env.now();
+        // Watched first, so that a concurrent `close` always finds one of the two.
+        self.watch(&keeper, now + keeper.deadline().since(now) / 3);
+        let is_first = lease.holder.keeper.set(Arc::clone(&keeper)).is_ok();
+        self.lose(lease, LostReason::Shutdown);
+        let was_released = !lease.is_marked();
+        if !is_first || was_released {
+            keeper.end();
+            self.unregister(&keeper);
+        }
     }
 
     /// Reports a lease that the store no longer has. A session store still needs its release, because
@@ -129,9 +154,9 @@ impl Watchdog {
     }
 
     /// Releases a lost lease in the background. A lease that its holder is releasing is skipped,
-    /// because the holder would find it gone and report a loss.
+    /// because the holder would find it gone and report a loss. So is a lease that has a keeper.
     pub(crate) fn release_in_background(&self, lease: &LeaseState) {
-        if lease.is_marked() {
+        if lease.is_marked() && lease.holder.keeper.get().is_none() {
             self.reaper.release(lease);
         }
     }

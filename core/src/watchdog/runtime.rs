@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use super::AttemptTracker;
 use super::reaper::Reaper;
 use super::renew::Watchdog;
-use super::{AttemptTracker, LeaseState};
 use crate::LostReason;
 use crate::store::Store;
 use crate::sys::{Env, lock};
@@ -48,14 +48,14 @@ impl Runtime {
     /// Cancels all attempts, reports all leases as lost (`shutdown`) and releases them. Returns
     /// whether that finished within `timeout`. Locks can be acquired again afterwards.
     pub async fn release_all(&self, timeout: Duration) -> bool {
-        self.end(timeout, None, false).await
+        self.end(timeout, false).await
     }
 
     /// Like [`release_all`](Self::release_all), but also rejects later attempts. Use it if other
     /// threads keep running until the process exits.
     pub async fn shutdown(&self, timeout: Duration) -> bool {
         self.is_shut_down.store(true, Ordering::SeqCst);
-        self.end(timeout, None, true).await
+        self.end(timeout, true).await
     }
 
     /// Registers a client, and returns the tracker of its attempts.
@@ -73,28 +73,19 @@ impl Runtime {
         tracker
     }
 
-    /// Ends the attempts and leases of `store`, or of every store, and waits for their release.
-    pub(crate) async fn end(
-        &self,
-        timeout: Duration,
-        store: Option<&Arc<dyn Store>>,
-        permanent: bool,
-    ) -> bool {
+    /// Ends all attempts and leases, and waits for their release.
+    async fn end(&self, timeout: Duration, permanent: bool) -> bool {
         let deadline = self.env.now() + timeout;
-        let selected = |other: &Arc<dyn Store>| store.is_none_or(|store| Arc::ptr_eq(store, other));
         let clients: Vec<_> = lock(&self.clients).iter().filter_map(Weak::upgrade).collect();
-        for client in clients.iter().filter(|client| selected(&client.store)) {
+        for client in clients {
             client.cancel_all(permanent);
         }
-        let at_exit = store.is_none();
-        let ends =
-            |lease: &LeaseState| selected(lease.store()) && !(at_exit && lease.expires_at_exit());
-        for lease in self.watchdog.leases(ends) {
+        for lease in self.watchdog.leases(|lease| !lease.expires_at_exit()) {
             // The holder must learn of the loss before the next one can be granted the lock.
             self.watchdog.lose(&lease, LostReason::Shutdown);
             self.watchdog.release_in_background(&lease);
         }
-        self.reaper.idle(store, deadline).await
+        self.reaper.idle(None, deadline).await
     }
 }
 

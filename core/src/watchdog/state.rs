@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use super::holder::Holder;
 use crate::observability::Monitor;
 use crate::options::HANDOFF_TTL;
 use crate::store::{Grant, LeaseRef, LockMode, Store};
@@ -91,6 +92,7 @@ pub(crate) struct LeaseState {
     has_handle_listeners: AtomicBool,
     /// Counts the renewals, once a caller has the lease.
     monitor: OnceLock<Arc<Monitor>>,
+    pub(crate) holder: Holder,
 }
 
 impl LeaseState {
@@ -136,7 +138,33 @@ impl LeaseState {
             listeners: Mutex::default(),
             has_handle_listeners: AtomicBool::new(false),
             monitor: OnceLock::new(),
+            holder: Holder::default(),
         }
+    }
+
+    /// Returns a copy with the same record in the store, but without handles or listeners.
+    pub(super) fn new_keeper(&self, id: u64) -> Self {
+        let grant = Grant {
+            fencing_token: Some(self.fencing_token()),
+            valid_until: self.ttl_deadline(),
+            renew_by: BootTime::NEVER,
+            in_doubt: self.is_in_doubt(),
+        };
+        let (ttl, renew, owner) = (self.ttl(), self.renews(), self.owner);
+        let options = LockOptions { ttl, renew, owner, ..LockOptions::default() };
+        let (env, store) = (self.env.clone(), Arc::clone(&self.store));
+        Self {
+            hold_deadline: AtomicU64::new(self.hold_deadline().as_nanos()),
+            keep_until: AtomicU64::new(self.keep_until().as_nanos()),
+            expires_at_exit: AtomicBool::new(self.expires_at_exit()),
+            holder: self.holder.for_keeper(),
+            ..Self::new(id, env, store, self.request(), &grant, &options)
+        }
+    }
+
+    /// Returns the state that stands for the lock in the store: the keeper, if there is one.
+    pub(crate) fn or_keeper(self: &Arc<Self>) -> &Arc<Self> {
+        self.holder.keeper.get().unwrap_or(self)
     }
 
     pub(crate) fn id(&self) -> u64 {
@@ -233,6 +261,10 @@ impl LeaseState {
         last
     }
 
+    pub(crate) fn has_one_handle(&self) -> bool {
+        self.handles.load(Ordering::Acquire) & !SEALED == 1
+    }
+
     /// Forbids further handles. Returns false unless there is exactly one.
     pub(crate) fn seal(&self) -> bool {
         let seal = |handles: u32| (handles & !SEALED == 1).then_some(1 | SEALED);
@@ -249,7 +281,6 @@ impl LeaseState {
         self.renew.load(Ordering::Acquire)
     }
 
-    #[cfg(feature = "native")]
     pub(crate) fn stop_renewing(&self) {
         self.renew.store(false, Ordering::Release);
     }
@@ -358,6 +389,7 @@ impl LeaseState {
         if self.state.load(Ordering::Acquire) != HELD || now >= self.deadline() {
             return false;
         }
+        self.holder.hand_off();
         self.hold_deadline.store((now + HANDOFF_TTL).as_nanos(), Ordering::Release);
         self.handles.compare_exchange(0, 1, Ordering::AcqRel, Ordering::Acquire).is_ok()
     }
@@ -511,6 +543,11 @@ impl LeaseState {
             }
             notified.await;
         }
+    }
+
+    /// Waits until the lease is lost, or its last handle is released.
+    pub(crate) async fn finished(&self) {
+        self.ended(&AtomicBool::new(false)).await;
     }
 
     /// Waits until the lease has ended, or the handle that owns the `released` flag is released.

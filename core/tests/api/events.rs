@@ -170,7 +170,7 @@ fn the_stream_of_a_manager_ends_after_the_losses_in_all_its_stores() {
     let text = manager.metrics_text().unwrap();
     assert!(text.contains(r#"leasehold_held_locks{group="other",service="billing"} 2"#), "{text}");
     let mut events = manager.events().unwrap();
-    assert!(block_on(manager.close(seconds(30))));
+    assert!(!block_on(manager.close(seconds(0))));
     let reasons = std::iter::from_fn(|| block_on(events.next())).map(|event| event.lost_reason);
     assert_eq!(reasons.collect::<Vec<_>>(), [Some(LostReason::Shutdown); 2]);
     assert_eq!(manager.stats().unwrap().total.losses, 2);

@@ -7,6 +7,7 @@ mod adaptive;
 mod batch;
 mod cache;
 mod cancellation;
+mod close;
 mod cohort;
 mod deadlock;
 mod drop;

@@ -19,7 +19,10 @@ fn an_early_release_keeps_the_lock_until_min_hold() {
             match ending {
                 "release" => assert_eq!(runtime.run(lease.release()), ReleaseStatus::Released),
                 "drop" => drop(lease),
-                _ => assert!(runtime.run(client.close(MIN_HOLD))),
+                _ => {
+                    runtime.run(client.close(std::time::Duration::ZERO));
+                    drop(lease);
+                }
             }
             runtime.advance(MIN_HOLD / 2 - MARGIN);
             assert!(fixture.holder("x").is_some(), "{ending}");

@@ -38,6 +38,7 @@ fn many_leases_stay_renewed() {
     }
     assert!(leases.iter().all(Lease::is_held));
     let start = Instant::now();
+    drop(leases);
     assert!(block_on(client.close(Duration::from_secs(60))), "all leases are released");
     println!(
         "{count} leases acquired in {acquire_time:.1?} and kept for {ttls} ttls of {ttl:?}: 0 lost, the \

@@ -13,7 +13,7 @@ from collections.abc import Coroutine, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
-from leasehold import _blocked_loop, _lifecycle
+from leasehold import _blocked_loop, _lifecycle, _scope
 from leasehold._entry import Entry, find_entry
 from leasehold._native import ContextManager, LeaseHandle, Operation
 from leasehold._operation import (
@@ -144,6 +144,7 @@ class _Acquirable(ContextManager, Generic[_L]):
             lease = self._wait(operation, True)
             assert lease is not None, "a blocking acquisition returns a lease or raises"
             self._entries.append(Entry(lease, operation, sys._getframe(1)))
+            _scope.enter(lease)
             return lease
         except BaseException:
             self._abandon(operation)
@@ -159,6 +160,7 @@ class _Acquirable(ContextManager, Generic[_L]):
             entry = Entry(lease, operation, sys._getframe(1))
             entry.scope = _open_scope(lease)
             self._entries.append(entry)
+            _scope.enter(lease)
             return lease
         except BaseException:
             self._abandon(operation)
@@ -229,6 +231,7 @@ class _Acquirable(ContextManager, Generic[_L]):
             if is_obsolete or (is_full and not old._native.any_held()):
                 self._acquired.pop(old, None)
         self._acquired[lease] = caller
+        _scope.record_acquirer(lease, caller)
         return lease
 
     def _own_leases(self) -> list[_LeaseBase]:

@@ -8,6 +8,7 @@ import inspect
 from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from leasehold import _scope
 from leasehold._acquirable import _Acquirable
 from leasehold._decorator import is_async, require_finished, require_not_awaitable
 from leasehold._native import Handle, LeaseHandle, Operation
@@ -86,7 +87,7 @@ class Claim(_Acquirable[_L]):
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         if self._operation is None:
-            self._operation = self._source._handle.acquire(self._message.name, self._message.json)
+            self._operation = _scope.acquire(self._source._handle, self._message)
         if self._cancelled:
             self._operation.cancel()
         return self._operation

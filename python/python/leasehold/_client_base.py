@@ -6,7 +6,8 @@ import os
 from collections.abc import Callable
 from typing import Self, TypeAlias
 
-from leasehold import _lifecycle, _logging, _protocol
+from leasehold import _lifecycle, _logging, _protocol, _scope
+from leasehold._acquirable import current_caller
 from leasehold._event_pump import EventPump
 from leasehold._native import Handle
 from leasehold._operation import call, call_async, call_local, open_handle, reject_in_loop
@@ -138,16 +139,23 @@ class _ClientBase(Source):
         return call_local(self._handle, _protocol.get_stats())
 
     def close(self, timeout: Duration = 1.0) -> bool:
-        """Reports a loss to this object's holders, fails its waiters, and releases its leases.
+        """Closes this object after running work has finished, and returns whether every lease was
+        released within ``timeout``. Leaving ``with`` or ``async with`` on it also closes it.
 
-        Waits for the releases at most ``timeout``, and returns whether they finished. Later calls
-        raise ``ShutDown``. Leaving ``with`` or ``async with`` on this object also closes it.
+        Jobs start no more runs, waiters and new acquires raise ``ShutDown``, and leaders are told
+        to stop. Work that holds a lease goes on, and may take further locks. Leases of the calling
+        thread or task are not waited for.
+
+        A lease that remains is then reported as lost (``shutdown``) and no longer renewed. Its lock
+        is freed when its holder releases it, or else when it expires.
         """
-        return call(self._handle, _protocol.close(timeout=duration("timeout", timeout)))
+        request = _protocol.close(timeout=duration("timeout", timeout))
+        return call(_scope.with_all(self._handle, current_caller()), request)
 
     async def close_async(self, timeout: Duration = 1.0) -> bool:
         """Like ``close``, for asyncio."""
-        return await call_async(self._handle, _protocol.close(timeout=duration("timeout", timeout)))
+        request = _protocol.close(timeout=duration("timeout", timeout))
+        return await call_async(_scope.with_all(self._handle, current_caller()), request)
 
     def __enter__(self) -> Self:
         return self

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from leasehold import _scope
 from leasehold._native import Handle, Operation
 from leasehold._protocol import Acquisition
 
@@ -16,4 +17,4 @@ def acquire(handle: Handle, message: Acquisition) -> Operation:
     hook = current_parent
     if hook is not None and (parent := hook()) is not None:
         handle = handle.join(parent)
-    return handle.acquire(message.name, message.json)
+    return _scope.acquire(handle, message)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import weakref
 
-from leasehold import _protocol
+from leasehold import _protocol, _scope
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
 from leasehold._operation import reject_in_loop, result, result_async
@@ -102,7 +102,7 @@ class DoubleBarrier(_Acquirable[BarrierGuard]):
             raise InvalidInput(f"barrier {self._name!r} requires blocking=True: limit its wait")
         spec = with_wait(self._spec, wait)
         message = _protocol.enter_barrier(lock=spec, parties=self._parties)
-        return self._source._handle.acquire(message.name, message.json)
+        return _scope.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> BarrierGuard:
         return BarrierGuard(native, operation, self._spec.get("wait"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 from typing import Unpack
 
-from leasehold import _protocol
+from leasehold import _protocol, _scope
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
 from leasehold._operation import call, call_async, reject_in_loop, result, result_async, subscribe
@@ -103,7 +103,7 @@ class Campaign(_Acquirable[Leadership]):
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         spec = with_wait(self._specs[0], wait)
         message = _protocol.campaign(lock=spec, value=self._value, try_only=try_only)
-        return self._source._handle.acquire(message.name, message.json)
+        return _scope.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> Leadership:
         return Leadership(native, operation)

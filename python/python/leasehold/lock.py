@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from leasehold import _protocol, _tracing
+from leasehold import _protocol, _scope, _tracing
 from leasehold._acquirable import _Acquirable
 from leasehold._entry import Entry
 from leasehold._native import LeaseHandle, Operation
@@ -102,7 +102,7 @@ class DetachedLease(_Acquirable[Lease]):
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         message = _protocol.resume(ticket=self._ticket)
-        return self._source._handle.acquire(message.name, message.json)
+        return _scope.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> Lease:
         self._name = native.name()

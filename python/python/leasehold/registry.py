@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import dataclass
 
-from leasehold import _protocol, records
+from leasehold import _protocol, _scope, records
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
 from leasehold._operation import call, call_async, reject_in_loop, result, result_async, subscribe
@@ -140,7 +140,7 @@ class PendingRegistration(_Acquirable[Registration]):
             raise InvalidInput(
                 f"cannot register with service {self._name!r} with blocking or timeout: use wait"
             )
-        return self._source._handle.acquire(self._message.name, self._message.json)
+        return _scope.acquire(self._source._handle, self._message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> Registration:
         return Registration(native, operation)

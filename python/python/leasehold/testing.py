@@ -84,7 +84,7 @@ class TestStore:
         """Ends any outage, and closes the store's clients."""
         self.set_outage(False)
         while self._clients:
-            self._clients.pop().close()
+            self._clients.pop().close(timeout=0)
 
     def __enter__(self) -> Self:
         return self

@@ -165,7 +165,8 @@ impl Request for Ping {
     }
 }
 
-/// Closes a client or a manager, and returns whether its leases were released in time.
+/// Closes a client or a manager, and returns whether its leases were released in time. It does not
+/// wait for the leases of the handle, which are the caller's own.
 #[apply(input)]
 struct Close {
     timeout: DurationText,
@@ -177,8 +178,8 @@ impl Request for Close {
     async fn run(self, handle: Handle) -> Result<bool> {
         let timeout = self.timeout.parse("timeout")?;
         let done = match handle.find::<Manager>() {
-            Some(manager) => manager.close(timeout).await,
-            None => handle.get::<Client>()?.close(timeout).await,
+            Some(manager) => handle.scope().run(manager.close(timeout)).await,
+            None => handle.scope().run(handle.get::<Client>()?.close(timeout)).await,
         };
         // Releases that continue in the background may need a new connection.
         if done && let Some(channel) = handle.find::<Arc<CredentialsChannel>>() {

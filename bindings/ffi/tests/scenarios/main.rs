@@ -173,7 +173,7 @@ fn run_scenario(urls: [String; 2], proxy: Option<Proxy>, scenario: &Scenario) {
         assert_eq!(result, step.expect, "step {number}: {step:?}");
     }
     for client in &runner.clients {
-        call(client, "Close", json!({ "timeout": "5" })).expect("a response");
+        call(client, "Close", json!({ "timeout": "0.2" })).expect("a response");
     }
 }
 
@@ -291,7 +291,7 @@ impl Runner {
             "heal" => self.proxy.as_ref().expect("a proxy").heal(),
             "process" => self.start_process(step),
             "kill" => self.processes.get_mut(&who).expect("a process").kill(),
-            "shutdown" => drop(call(&client, "Close", json!({ "timeout": "5" }))?),
+            "shutdown" => drop(call(&client, "Close", json!({ "timeout": "0.2" }))?),
             other => panic!("unknown step {other}"),
         }
         Ok(())

@@ -9,7 +9,7 @@ extension Handle {
     ) async throws -> Grant? {
         try Task.checkCancellation()
         let dispatcher = try Dispatcher.shared()
-        let operation = acquire(name: message.name, json: message.json)
+        let operation = withEnclosingLeases().acquire(name: message.name, json: message.json)
         do {
             try await dispatcher.wait(for: operation)
             try Task.checkCancellation()
@@ -74,9 +74,10 @@ private final class Scope<Value: Sendable>: @unchecked Sendable {
         // A finished child task may still refer to this object, and the closure must not escape.
         defer { body = nil }
         guard lease.lostReason == nil else { return result }
+        let enclosing = Enclosing.entering(lease.native)
         await withTaskGroup(of: Bool.self) { group in
             group.addTask {
-                await self.callBody(isolation: isolation)
+                await Enclosing.$leases.withValue(enclosing) { await self.callBody(isolation: isolation) }
                 return true
             }
             group.addTask {

@@ -198,12 +198,17 @@ public final class Client: Sendable {
         return try await handle.call(Messages.requestRelease(request: spec), lock: name)
     }
 
-    /// Closes the client, even if the task is cancelled. Returns whether its leases were released within `timeout`.
+    /// Closes the client after running work has finished, even if the task is cancelled. Returns whether every lease was
+    /// released within `timeout`.
     ///
-    /// Its waiters fail, and its holders are notified of the loss before their leases are released.
+    /// Jobs start no more runs, waiters and new acquires fail, and leaders are told to stop. Work that holds a lease goes
+    /// on, and may take further locks. The leases of the `withLock` bodies that enclose this call are not waited for.
+    ///
+    /// A lease that remains is then reported as lost and no longer renewed. Its lock is freed when its holder releases
+    /// it, or else when it expires.
     @discardableResult
     public func close(timeout: Duration = .seconds(1)) async throws -> Bool {
-        try await handle.call(Messages.close(timeout: timeout.text), cancellable: false)
+        try await handle.withEnclosingLeases().call(Messages.close(timeout: timeout.text), cancellable: false)
     }
 }
 

@@ -132,7 +132,7 @@ public final class Manager: Sendable {
     /// Closes the clients of all stores. See ``Client/close(timeout:)``.
     @discardableResult
     public func close(timeout: Duration = .seconds(1)) async throws -> Bool {
-        try await handle.call(Messages.close(timeout: timeout.text), cancellable: false)
+        try await handle.withEnclosingLeases().call(Messages.close(timeout: timeout.text), cancellable: false)
     }
 
     private func resolve(_ spec: LockSpec, as type: LockType) throws -> Lock {

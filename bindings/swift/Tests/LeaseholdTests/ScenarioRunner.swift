@@ -64,7 +64,7 @@ actor Runner {
             _ = await task.result
         }
         for process in processes.values { try await process.kill() }
-        for client in clients { try await client.close(timeout: hangTimeout) }
+        for client in clients { try await client.close(timeout: .milliseconds(200)) }
         if let failure { throw failure }
     }
 
@@ -157,7 +157,7 @@ actor Runner {
                 return "ended"
             }
         case "watched": try await eventually("the list") { @Sendable in await self.consumeLists(until: step) }
-        case "shutdown": try await client.close(timeout: hangTimeout)
+        case "shutdown": try await client.close(timeout: .milliseconds(200))
         case "partition": try await XCTUnwrap(proxy).send("black-hole")
         case "heal": try await XCTUnwrap(proxy).send("heal")
         case "process":

@@ -67,7 +67,7 @@ impl CacheGuard {
     ) -> Result<Option<Vec<u8>>, E> {
         let produce = async {
             let lost = |reason| Error::lost(self.lease.name(), reason);
-            let value = self.lease.while_held(body).await.map_err(lost)??;
+            let value = self.lease.while_held(self.lease.scope(body)).await.map_err(lost)??;
             self.store(value.as_deref()).await?;
             Ok::<_, E>(value)
         };

@@ -182,7 +182,7 @@ impl Job {
     }
 
     /// Waits until this process has claimed a tick, also through store outages. Returns `None` once
-    /// the client is closed.
+    /// the client begins to close.
     ///
     /// A new job starts with the first tick after this call. If the future is dropped during a claim,
     /// that tick may be abandoned.
@@ -247,6 +247,15 @@ impl Job {
     /// Claims a tick if one is due. Otherwise sleeps until the next one, and returns `None`.
     async fn wait_and_claim(&self, name: &Name, kv_client: &KvClient) -> Result<Option<Tick>> {
         let env = &kv_client.runtime.env;
+        // Closing does not interrupt the claim, because that could use the tick up without a run.
+        let lease = kv_client.unless_closing(self.wait_for_lock(name, kv_client)).await?;
+        let Some(lease) = lease else { return Ok(None) };
+        self.claim(lease, kv_client, |after_us| self.due(after_us?, env.timestamp().wall_us)).await
+    }
+
+    /// Acquires the lock if a tick is due. Otherwise sleeps until the next one, and returns `None`.
+    async fn wait_for_lock(&self, name: &Name, kv_client: &KvClient) -> Result<Option<Lease>> {
+        let env = &kv_client.runtime.env;
         let read_or_create = kv_client.update(name, |entry| match JobRecord::read(name, entry)? {
             Some(record) => Ok(UpdateAction::Done(record.after_us)),
             None => {
@@ -262,8 +271,7 @@ impl Job {
             return Ok(None);
         }
         // Wait instead of trying once, because the holder may crash before it has claimed the tick.
-        let lease = self.lock.clone().acquire().await?;
-        self.claim(lease, kv_client, |after_us| self.due(after_us?, env.timestamp().wall_us)).await
+        self.lock.clone().acquire().await.map(Some)
     }
 
     /// Returns the tick to run at `now_us`, if ticks up to `after_us` are used up.

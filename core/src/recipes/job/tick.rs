@@ -82,7 +82,7 @@ impl Tick {
         self,
         body: impl AsyncFnOnce(&Self) -> Result<T, E>,
     ) -> Result<Result<T, E>> {
-        let result = self.lease.while_held(body(&self)).await;
+        let result = self.lease.while_held(self.lease.scope(body(&self))).await;
         let error = result.as_ref().ok().and_then(|it| it.as_ref().err()).map(E::to_string);
         self.report(error.as_deref()).await;
         match (result, self.lease.release().await) {

@@ -15,6 +15,7 @@ use crate::recipes::record;
 use crate::runtime::timeout_at;
 use crate::store::KvEntry;
 use crate::sys::{BoxFuture, lock};
+use crate::watchdog::OnClose;
 use crate::{
     Error, ErrorKind, Lease, LockOptions, LostReason, Name, ReleaseStatus, Result, WaitTimeout,
 };
@@ -106,7 +107,9 @@ impl RegistrationBuilder {
         let lock = self.service.client.lock(lock_name(&service, &id)?).options(self.options);
         let until = lock.wait_deadline(&env);
         let ended = self.service.watch().find_ended(&kv_client.until(until)).await?;
-        let lease = lock.with_remaining_wait(until, &env).acquire().await?;
+        let lease =
+            kv_client.unless_closing(lock.with_remaining_wait(until, &env).acquire()).await?;
+        lease.on_close(OnClose::Release);
 
         let (token, metadata) = (lease.fencing_token(), Mutex::new(Some(Metadata::new())));
         let publisher = Arc::new(Publisher { kv_client, service, id, token, metadata });

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::journal::Journal;
 use super::progress::Progress;
 use super::{SagaFailure, SagaState, SagaStatus, SagaTask};
-use crate::lease::release_together;
+use crate::lease::{Scope, release_together};
 use crate::runtime::run_unless;
 use crate::sys::lock;
 use crate::watchdog::LeaseState;
@@ -105,7 +105,8 @@ impl SagaRun {
             } else if progress.state == SagaState::Compensating && !step.has_compensation {
                 progress.clone().succeed(&[])
             } else {
-                let attempt = self.lease().while_held(self.attempt(&progress)).await;
+                let attempt = Scope::current().with([self.lease()]).run(self.attempt(&progress));
+                let attempt = self.lease().while_held(attempt).await;
                 match attempt.map_err(|reason| Error::lost(self.lease().name(), reason))? {
                     Ok(Some(task)) => {
                         *last_attempt = Some(Arc::clone(task.leases[0].state()));

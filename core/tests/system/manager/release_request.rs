@@ -398,9 +398,12 @@ async fn subscription_ends_with_lease(fixture: &Fixture) {
 
     let client = fixture.isolated_client();
     let lease = client.lock("closed").ttl(TTL).await.expect("acquire");
-    let subscription = tokio::spawn(async move { lease.release_requests().await });
-    assert!(client.close(LONG).await);
-    assert_eq!(subscription.await.expect("join").expect("wait for a release request"), None);
+    let (closed, ()) = tokio::join!(client.close(LONG), async {
+        let request = lease.release_requests().await.expect("wait for a release request");
+        assert_eq!(request.expect("closing is a request").reason, "the client is closing");
+        lease.release().await;
+    });
+    assert!(closed);
 }
 
 async fn subscription_ends_with_reentrant_handle(fixture: &Fixture) {

@@ -26,7 +26,7 @@ pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
     list_reports_each_lock_with_its_store,
     list_is_paginated_across_stores,
     health_reports_each_store,
-    close_releases_leases_in_all_stores,
+    close_waits_for_work_that_uses_several_stores,
 ];
 
 const TOML: &str = r#"
@@ -319,17 +319,21 @@ pub(super) fn health_check_queries_unresponsive_stores_concurrently(server: &Red
     assert!(elapsed < REQUEST_TIMEOUT * 2, "the checks ran sequentially: {elapsed:?}");
 }
 
-fn close_releases_leases_in_all_stores() {
+fn close_waits_for_work_that_uses_several_stores() {
     let options = ClientOptions { runtime: Some(runtime()), ..ClientOptions::default() };
     let config = Config::from_toml(TOML).expect("valid config");
     let manager = Manager::with_options(config, options).expect("valid config");
     block_on(async {
-        let (a, b) = (manager.lock("x"), manager.lock("b:x"));
-        let leases = [a.expect("create the lock").await, b.expect("create the lock").await];
-        assert!(manager.close(Duration::from_secs(30)).await);
-        for lease in leases {
-            assert_eq!(lease.expect("acquire").lost_reason(), Some(LostReason::Shutdown));
-        }
+        let lock = |name| manager.lock(name).expect("create the lock").acquire();
+        let lease = lock("x").await.expect("acquire");
+        lease.set_scoped();
+        let work = async {
+            assert_eq!(lock("b:new").await.expect_err("new work").kind(), ErrorKind::ShutDown);
+            lease.scope(lock("b:x")).await.expect("nested work").release().await;
+            lease.release().await
+        };
+        let results = futures_util::future::join(manager.close(Duration::from_secs(30)), work);
+        assert_eq!(results.await, (true, leasehold::ReleaseStatus::Released));
         let error =
             manager.lock("x").expect("create the lock").await.expect_err("the manager is closed");
         assert_eq!(error.kind(), ErrorKind::ShutDown);

@@ -5,7 +5,6 @@ import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.cancel
-import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.isActive
@@ -28,22 +27,25 @@ internal class Attempt<L : Any>(
     /** Returns null if the message does not wait and the lock is busy. */
     suspend fun awaitOrNull(): L? {
         currentCoroutineContext().ensureActive()
-        return execute { Dispatcher.awaitDone(it) }
+        return execute(wrap) { Dispatcher.awaitDone(it) }
     }
 
     fun blockOrNull(interruptible: Boolean = true): L? {
         if (interruptible) checkInterrupt()
-        return execute { it.blockUntilDone(interruptible) }
+        return execute({ wrap(it.also(::recordBlockingAcquire)) }) { it.blockUntilDone(interruptible) }
     }
 
     suspend fun await(): L = checkNotNull(awaitOrNull())
 
     fun block(): L = checkNotNull(blockOrNull())
 
-    private inline fun execute(waitFor: (Operation) -> Unit): L? {
+    private inline fun execute(wrap: (LeaseHandle) -> L, waitFor: (Operation) -> Unit): L? {
         val json = requireUnicode(message.json)
         val traced = traceHook?.invoke()?.use(handle::join)
-        val operation = traced?.use { it.acquire(message.name, json) } ?: handle.acquire(message.name, json)
+        val nested = (traced ?: handle).withEnclosingLeases()
+        val operation = (nested ?: traced ?: handle).acquire(message.name, json)
+        nested?.close()
+        traced?.close()
         try {
             waitFor(operation)
             return mapFailure(lock) { operation.takeLease() }?.let(wrap)
@@ -63,7 +65,7 @@ internal class Attempt<L : Any>(
  */
 internal suspend fun <T> runWithLease(lease: Lease, checkRelease: Boolean = true, block: suspend CoroutineScope.() -> T): T {
     val result = try {
-        coroutineScope {
+        withContext(contextUnder(lease)) {
             // The callback also keeps this coroutine reachable while it is suspended.
             lease.onLost {
                 cancel(CancellationException("the lease of lock ${quote(lease.name)} was lost", lease.lostError()))

@@ -74,7 +74,7 @@ public class BlockingAdaptiveLock internal constructor(private val lock: Adaptiv
 
     /** Runs [body] while holding the lock. See [BlockingClient.withLock]. */
     @Throws(Exception::class)
-    public fun <T> withLock(body: LockCallback<BlockingLease, T>): T = acquire().use(body::run)
+    public fun <T> withLock(body: LockCallback<BlockingLease, T>): T = acquire().runScoped(body::run)
 
     override fun toString(): String = lock.toString()
 }

@@ -15,5 +15,5 @@ public class BlockingBatcher internal constructor(private val batcher: Batcher) 
 
     /** Calls [acquire], runs [body], and releases the lock, like [BlockingClient.withLock]. */
     @Throws(Exception::class)
-    public fun <T> withLock(lock: Lock, body: LockCallback<BlockingLease, T>): T = acquire(lock).use(body::run)
+    public fun <T> withLock(lock: Lock, body: LockCallback<BlockingLease, T>): T = acquire(lock).runScoped(body::run)
 }

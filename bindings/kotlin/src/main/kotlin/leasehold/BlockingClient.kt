@@ -65,11 +65,11 @@ public class BlockingClient internal constructor(
      */
     @Throws(Exception::class)
     public fun <T> withLock(name: String, options: LockOptions, body: LockCallback<BlockingLease, T>): T =
-        acquire(name, options).use(body::run)
+        acquire(name, options).runScoped(body::run)
 
     /** Runs [body] while holding a lock with the default options. */
     @Throws(Exception::class)
-    public fun <T> withLock(name: String, body: LockCallback<BlockingLease, T>): T = acquire(name).use(body::run)
+    public fun <T> withLock(name: String, body: LockCallback<BlockingLease, T>): T = acquire(name).runScoped(body::run)
 
     /** Takes over a detached lease. See [Client.resume]. */
     @Throws(InterruptedException::class)
@@ -81,7 +81,7 @@ public class BlockingClient internal constructor(
 
     /** Calls [resume], runs [body], and releases the lease, like [withLock]. */
     @Throws(Exception::class)
-    public fun <T> withResumed(ticket: String, body: LockCallback<BlockingLease, T>): T = resume(ticket).use(body::run)
+    public fun <T> withResumed(ticket: String, body: LockCallback<BlockingLease, T>): T = resume(ticket).runScoped(body::run)
 
     /** Acquires all locks or none. See [Client.acquireAll]. Use the result in try-with-resources. */
     @JvmOverloads
@@ -111,12 +111,12 @@ public class BlockingClient internal constructor(
     /** Calls [acquireAll], runs [body], and releases the locks, like [withLock]. */
     @Throws(Exception::class)
     public fun <T> withLocks(locks: Iterable<Lock>, wait: Duration, body: LockCallback<BlockingMultiLease, T>): T =
-        acquireAll(locks, wait).use(body::run)
+        acquireAll(locks, wait).runScoped(body::run)
 
     /** Runs [body] while holding all locks, with an unlimited wait. */
     @Throws(Exception::class)
     public fun <T> withLocks(locks: Iterable<Lock>, body: LockCallback<BlockingMultiLease, T>): T =
-        acquireAll(locks).use(body::run)
+        acquireAll(locks).runScoped(body::run)
 
     /** Creates a leader election. See [Client.election]. */
     @JvmOverloads
@@ -241,10 +241,11 @@ public class BlockingClient internal constructor(
 
     /** Closes the client, and returns whether its leases were released within [timeout]. See [Client.close]. */
     @Throws(InterruptedException::class)
-    public fun close(timeout: Duration): Boolean = handle.callBlocking(Protocol.close(timeout.toText()))
+    public fun close(timeout: Duration): Boolean = handle.withThreadsLeases().callBlocking(Protocol.close(timeout.toText()))
 
     /** Closes the client, and waits up to one second for its leases to be released. */
-    override fun close(): Unit = keepingInterrupt { handle.callBlocking(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText())) }
+    override fun close(): Unit =
+        keepingInterrupt { handle.withThreadsLeases().callBlocking(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText())) }
 
     override fun toString(): String = client.toString()
 

@@ -17,7 +17,7 @@ public class BlockingDoubleBarrier internal constructor(private val barrier: Dou
     @JvmOverloads
     @Throws(Exception::class)
     public fun <T> withBarrier(wait: Duration? = null, body: LockCallback<BlockingBarrierGuard, T>): T =
-        enter(wait).use { guard -> body.run(guard).also { guard.leave(wait) } }
+        enter(wait).runScoped { guard -> body.run(guard).also { guard.leave(wait) } }
 
     override fun toString(): String = barrier.toString()
 }

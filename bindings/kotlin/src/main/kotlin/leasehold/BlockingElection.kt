@@ -29,7 +29,7 @@ public class BlockingElection internal constructor(private val election: Electio
     /** Calls [campaign], runs [body], and resigns, like [BlockingClient.withLock]. */
     @Throws(Exception::class)
     public fun <T> withLeadership(value: String, body: LockCallback<BlockingLeadership, T>): T =
-        campaign(value).use(body::run)
+        campaign(value).runScoped(body::run)
 
     /** Returns the current leader, or null if there is none. */
     @Throws(InterruptedException::class)

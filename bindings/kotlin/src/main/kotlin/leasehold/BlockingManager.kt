@@ -34,7 +34,7 @@ public class BlockingManager internal constructor(
 
     /** Runs [body] while holding [lock]. See [BlockingClient.withLock]. */
     @Throws(Exception::class)
-    public fun <T> withLock(lock: Lock, body: LockCallback<BlockingLease, T>): T = acquire(lock).use(body::run)
+    public fun <T> withLock(lock: Lock, body: LockCallback<BlockingLease, T>): T = acquire(lock).runScoped(body::run)
 
     /** Changes the capacity of [semaphore]. See [Semaphore.resize]. */
     @Throws(InterruptedException::class)
@@ -104,10 +104,11 @@ public class BlockingManager internal constructor(
 
     /** Closes the clients of all stores, and returns whether their leases were released within [timeout]. */
     @Throws(InterruptedException::class)
-    public fun close(timeout: Duration): Boolean = handle.callBlocking(Protocol.close(timeout.toText()))
+    public fun close(timeout: Duration): Boolean = handle.withThreadsLeases().callBlocking(Protocol.close(timeout.toText()))
 
     /** Closes the clients of all stores, and waits up to one second for their leases to be released. */
-    override fun close(): Unit = keepingInterrupt { handle.callBlocking(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText())) }
+    override fun close(): Unit =
+        keepingInterrupt { handle.withThreadsLeases().callBlocking(Protocol.close(DEFAULT_CLOSE_TIMEOUT.toText())) }
 
     override fun toString(): String = manager.toString()
 }

@@ -369,11 +369,17 @@ public class Client internal constructor(internal val handle: Handle) {
         handle.call(Protocol.listLocks(prefix, limit, after))
 
     /**
-     * Closes the client. Its waiters fail, its holders are notified of the loss, and its leases are released. Returns
-     * whether the releases finished within [timeout].
+     * Closes the client after running work has finished, and returns whether every lease was released within [timeout].
+     *
+     * Jobs start no more runs, waiters and new acquires fail with [ShutDownException], and leaders are told to stop. Work
+     * that holds a lease goes on, and may take further locks. The leases of the `withLock` blocks that enclose this call
+     * are not waited for, nor, in the blocking API, those that the calling thread has acquired.
+     *
+     * A lease that remains is then reported as lost and no longer renewed. Its lock is freed when its holder releases it,
+     * or else when it expires.
      */
     public suspend fun close(timeout: Duration = DEFAULT_CLOSE_TIMEOUT): Boolean =
-        handle.call(Protocol.close(timeout.toText()))
+        (handle.withEnclosingLeases() ?: handle).call(Protocol.close(timeout.toText()))
 
     override fun toString(): String = "<Client of $url>"
 

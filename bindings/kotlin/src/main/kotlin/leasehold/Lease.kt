@@ -30,7 +30,7 @@ private val ROOTS: MutableSet<Any> = ConcurrentHashMap.newKeySet()
 public open class Lease internal constructor(
     /** The lock's name. */
     public val name: String,
-    private val native: LeaseHandle,
+    internal val native: LeaseHandle,
     /** The combined lease of a multi-lock, which its parts keep reachable. */
     private val parent: Lease? = null,
 ) {

@@ -120,7 +120,7 @@ public class Manager private constructor(internal val handle: Handle) {
 
     /** Closes the clients of all stores. See [Client.close]. */
     public suspend fun close(timeout: Duration = DEFAULT_CLOSE_TIMEOUT): Boolean =
-        handle.call(Protocol.close(timeout.toText()))
+        (handle.withEnclosingLeases() ?: handle).call(Protocol.close(timeout.toText()))
 
     /** Returns the blocking API of this manager, for Java and for Kotlin without coroutines. */
     public fun blocking(): BlockingManager = BlockingManager(this)

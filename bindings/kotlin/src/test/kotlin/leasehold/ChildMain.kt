@@ -21,8 +21,11 @@ internal fun main(arguments: Array<String>): Unit = runBlocking(Dispatchers.Defa
             }
             exitProcess(3)
         }
-        "close-at-exit" -> client.withLock("a", ttl = 1.hours) {
-            onExit { client.blocking().close() }
+        "close-at-exit" -> {
+            val lease = client.lock("a", ttl = 1.hours).acquire()
+            // The hook waits for a request that is still in progress.
+            lease.onReleaseRequested { runBlocking { lease.release() } }
+            onExit { runBlocking { client.close(HANG_TIMEOUT) } }
             exitProcess(4)
         }
         "blocking-callback" -> {

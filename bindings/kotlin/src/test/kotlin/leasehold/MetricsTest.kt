@@ -19,7 +19,7 @@ internal class MetricsTest {
         val events = client.events()
         val blocking = client.blocking().events()
         val token = client.lock("a").acquire().fencingToken
-        client.close(HANG_TIMEOUT)
+        client.close(0.seconds)
         val seen = events.toList()
         assertEquals(listOf(LockEventKind.ACQUIRED to token, LockEventKind.LOST to token), seen.map { it.kind to it.fencingToken })
         assertEquals(seen, List(2) { blocking.next() })

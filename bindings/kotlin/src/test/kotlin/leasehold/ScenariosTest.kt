@@ -190,7 +190,7 @@ private class Runner(store: Store) {
                 assertEquals(expected.sorted(), info.holders.mapNotNull { it.fencingToken }.sorted())
                 assertEquals(expected.size.toLong(), info.holderCount)
             }
-            "shutdown" -> client(step).close(5.seconds)
+            "shutdown" -> client(step).close(0.2.seconds)
             "partition" -> checkNotNull(proxy).send("black-hole")
             "heal" -> checkNotNull(proxy).send("heal")
             "process" -> processes[step.who] = startHolder(step)
@@ -274,7 +274,7 @@ private class Runner(store: Store) {
         proxy?.send("heal")
         scope.coroutineContext.job.cancelAndJoin()
         processes.values.forEach { it.destroyForcibly() }
-        clients.forEach { it.close(5.seconds) }
+        clients.forEach { it.close(0.2.seconds) }
     }
 
     /** Starts a process that acquires the lock or waits for it (testkit/src/bin/holder.rs). */

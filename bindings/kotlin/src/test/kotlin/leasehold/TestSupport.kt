@@ -98,7 +98,7 @@ internal enum class Store {
         try {
             runBlocking(Dispatchers.Default) { body(client) }
         } finally {
-            runBlocking { client.close(5.seconds) }
+            runBlocking { client.close(0.2.seconds) }
         }
     }
 }

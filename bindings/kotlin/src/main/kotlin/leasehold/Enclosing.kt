@@ -1,0 +1,64 @@
+/**
+ * The leases under which the caller runs.
+ *
+ * A closing client lets the work under a lease take further locks, and does not wait for the leases of the code that
+ * closes it. The core decides that, from the leases that a message's handle has.
+ */
+package leasehold
+
+import kotlinx.coroutines.asContextElement
+import leasehold.internal.Handle
+import leasehold.internal.LeaseHandle
+import java.util.Collections
+import java.util.WeakHashMap
+import kotlin.coroutines.CoroutineContext
+
+/** The leases of the enclosing `withLock` calls and their like. */
+private val ENCLOSING: ThreadLocal<List<LeaseHandle>> = ThreadLocal.withInitial(::emptyList)
+
+/** The leases that this thread has acquired with a blocking call. */
+private val ACQUIRED: ThreadLocal<MutableSet<LeaseHandle>> = ThreadLocal.withInitial { Collections.newSetFromMap(WeakHashMap()) }
+
+private fun enter(lease: LeaseHandle): List<LeaseHandle> {
+    lease.setScoped()
+    return ENCLOSING.get() + lease
+}
+
+/** Returns the context for the coroutine that [lease] protects. */
+internal fun contextUnder(lease: Lease): CoroutineContext = ENCLOSING.asContextElement(enter(lease.native))
+
+/** Runs [body] as the work that this lease protects, and then closes the lease. */
+internal fun <L : BlockingLease, T> L.runScoped(body: (L) -> T): T = use { runUnder(lease) { body(this) } }
+
+internal fun <T> BlockingMultiLease.runScoped(body: (BlockingMultiLease) -> T): T =
+    use { runUnder(combined.lease) { body(this) } }
+
+private inline fun <T> runUnder(lease: Lease, body: () -> T): T {
+    val outer = ENCLOSING.get()
+    ENCLOSING.set(enter(lease.native))
+    try {
+        return body()
+    } finally {
+        ENCLOSING.set(outer)
+    }
+}
+
+internal fun recordBlockingAcquire(lease: LeaseHandle) {
+    ACQUIRED.get().add(lease)
+}
+
+/** Returns a new handle that also has the enclosing leases, or null if there are none. */
+internal fun Handle.withEnclosingLeases(): Handle? = withLeases(ENCLOSING.get())
+
+/** Returns a handle that also has the enclosing leases, and those that this thread has acquired. */
+internal fun Handle.withThreadsLeases(): Handle = withLeases(ENCLOSING.get() + ACQUIRED.get()) ?: this
+
+/** A lease that this handle has stays the last. */
+private fun Handle.withLeases(leases: List<LeaseHandle>): Handle? = if (leases.isEmpty()) null else handleOf(leases).use { it.join(this) }
+
+/** Joins by halves, because each join copies both sides. */
+private fun handleOf(leases: List<LeaseHandle>): Handle {
+    val middle = leases.size / 2
+    if (middle == 0) return leases.single().toHandle()
+    return handleOf(leases.take(middle)).use { first -> handleOf(leases.drop(middle)).use(first::join) }
+}

@@ -1,0 +1,24 @@
+// The leases under which the caller runs.
+//
+// A closing client lets the work under a lease take further locks, and does not wait for the leases of the code that
+// closes it. The core decides that, from the leases that a message's handle has.
+
+internal import LeaseholdNative
+
+enum Enclosing {
+    /// The leases of the enclosing `withLock` calls and their like.
+    @TaskLocal static var leases: [LeaseHandle] = []
+
+    /// Returns the leases for the work that `lease` protects. A task may have inherited some that have ended since.
+    static func entering(_ lease: LeaseHandle) -> [LeaseHandle] {
+        lease.setScoped()
+        return leases.filter { $0.anyHeld() } + [lease]
+    }
+}
+
+extension Handle {
+    /// Adds the enclosing leases. A lease that this handle has stays the last.
+    func withEnclosingLeases() -> Handle {
+        Enclosing.leases.reduce(self) { handle, lease in lease.toHandle().join(other: handle) }
+    }
+}

@@ -1,0 +1,100 @@
+//! The leases under which a future runs.
+//!
+//! A closing client uses them to tell running work from new work, and to leave out its caller's own
+//! leases when it waits.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+
+use super::Lease;
+use crate::watchdog::LeaseState;
+
+thread_local! {
+    /// The scope of the future that this thread is polling.
+    static CURRENT: RefCell<Scope> = const { RefCell::new(Scope(None)) };
+}
+
+/// The leases under which some code runs. [`Lease::scope`] is the usual way to enter one; a language
+/// binding builds it from the context of its own caller.
+#[derive(Clone, Default)]
+pub struct Scope(Option<Arc<[Arc<LeaseState>]>>);
+
+impl Scope {
+    /// Returns the scope of the calling future.
+    pub(crate) fn current() -> Self {
+        CURRENT.try_with(|current| current.borrow().clone()).unwrap_or_default()
+    }
+
+    /// Returns this scope with `leases` added. Leases that a forked child has inherited are ignored.
+    #[must_use]
+    pub fn with<'a>(&self, leases: impl IntoIterator<Item = &'a Lease>) -> Self {
+        let added = leases.into_iter().filter(|lease| !lease.inner.forked()).map(Lease::state);
+        let all: Vec<_> = self.leases().iter().cloned().chain(added.cloned()).collect();
+        Self((!all.is_empty()).then(|| all.into()))
+    }
+
+    /// Runs `work` in this scope.
+    pub async fn run<T>(mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        poll_fn(|context| {
+            let _entered = Entered::new(&mut self);
+            work.as_mut().poll(context)
+        })
+        .await
+    }
+
+    pub(crate) fn leases(&self) -> &[Arc<LeaseState>] {
+        self.0.as_deref().unwrap_or_default()
+    }
+}
+
+impl std::fmt::Debug for Scope {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.leases().iter().map(|lease| &lease.lease_ref().name)).finish()
+    }
+}
+
+/// Makes a scope the current one until it is dropped.
+struct Entered<'a>(&'a mut Scope);
+
+impl<'a> Entered<'a> {
+    fn new(scope: &'a mut Scope) -> Self {
+        let mut entered = Self(scope);
+        entered.swap();
+        entered
+    }
+
+    fn swap(&mut self) {
+        // This fails only while the thread exits, and then nothing can read the scope either.
+        let _ = CURRENT.try_with(|current| std::mem::swap(&mut *current.borrow_mut(), self.0));
+    }
+}
+
+impl Drop for Entered<'_> {
+    fn drop(&mut self) {
+        self.swap();
+    }
+}
+
+impl Lease {
+    /// Runs `work` as the work that this lease protects. [`with_lock`](crate::Lock::with_lock) does
+    /// this by itself.
+    ///
+    /// It matters while the client [closes](crate::Client::close): `work` may still acquire locks,
+    /// and if `work` is what closes the client, it does not wait for this lease.
+    pub async fn scope<T>(&self, work: impl Future<Output = T>) -> T {
+        self.set_scoped();
+        Scope::current().with([self]).run(work).await
+    }
+
+    /// Declares that the work under this lease runs in a [`Scope`] that contains it. Otherwise a
+    /// closing client must assume that any acquire may be part of that work.
+    pub fn set_scoped(&self) {
+        // The outermost of reentrant leases decides.
+        if self.state().has_one_handle() {
+            self.state().holder.set_anonymous(false);
+        }
+    }
+}

@@ -1,0 +1,35 @@
+/** How `close` learns which leases a caller runs under. The core's tests cover what follows. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { LockLostError, ShutDownError, connect } from "leasehold";
+
+import { TEST_TIMEOUT, waitForWaiters } from "./helpers.mjs";
+
+test("running work may take nested locks, but other calls are rejected", async () => {
+  const client = connect("memory://");
+  let resume!: () => void;
+  const resumed = new Promise<void>((resolve) => (resume = resolve));
+  let running!: Promise<boolean>;
+  await new Promise<void>((entered) => {
+    running = client.withLock("a", async (lease) => {
+      entered();
+      await resumed;
+      return client.withLock("nested", () => lease.isHeld);
+    });
+  });
+  const waiter = assert.rejects(client.acquire("a"), ShutDownError);
+  await waitForWaiters(client, "a");
+  const closed = client.close(TEST_TIMEOUT);
+  await waiter;
+  await assert.rejects(client.acquire("new"), ShutDownError);
+  resume();
+  assert.deepEqual([await running, await closed], [true, true]);
+});
+
+test("the caller's own leases are not waited for", async () => {
+  const client = connect("memory://");
+  const work = client.withLock("outer", () => client.withLock("inner", () => client.close("1h")));
+  await assert.rejects(work, LockLostError);
+});

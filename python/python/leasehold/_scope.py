@@ -1,0 +1,75 @@
+"""The leases under which the caller runs.
+
+A closing client lets the work under a lease take further locks, and does not wait for the leases of
+the code that closes it. The core decides that, from the leases that a message's handle has.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Iterator, Sequence
+from contextvars import ContextVar
+from typing import TYPE_CHECKING
+
+from leasehold._native import Handle, Operation
+from leasehold._protocol import Acquisition
+
+if TYPE_CHECKING:
+    from leasehold.lease import _LeaseBase
+
+#: A ``with`` block's lease, and the enclosing block.
+_Block = tuple["weakref.ref[_LeaseBase]", "_Block | None"]
+
+# It is never reset, because a block may end in another context. Released leases are skipped.
+_innermost: ContextVar[_Block | None] = ContextVar("leasehold_scope", default=None)
+#: The leases from ``acquire()``, each with the thread or task that acquired it.
+_acquirers: weakref.WeakKeyDictionary[_LeaseBase, weakref.ref[object]] = weakref.WeakKeyDictionary()
+
+
+def enter(lease: _LeaseBase) -> None:
+    """Records that the caller has entered the ``with`` block of ``lease``."""
+    lease._native.set_scoped()
+    _innermost.set((weakref.ref(lease), _first_open(_innermost.get())))
+
+
+def record_acquirer(lease: _LeaseBase, caller: object) -> None:
+    _acquirers[lease] = weakref.ref(caller)
+
+
+def acquire(handle: Handle, message: Acquisition) -> Operation:
+    """Starts an acquisition under the lease of the caller's innermost block."""
+    block = _first_open(_innermost.get())
+    if block is not None and (lease := block[0]()) is not None:
+        # A message that is about a lease finds the last one of its handle.
+        handle = lease._native.handle().join(handle)
+    return handle.acquire(message.name, message.json)
+
+
+def with_all(handle: Handle, caller: object) -> Handle:
+    """Adds the leases of the caller's blocks, and those that it has acquired."""
+    leases = list(_leases_of_blocks())
+    # Unlike an iteration, `keyrefs` is safe while other threads acquire.
+    for reference in _acquirers.keyrefs():
+        if (lease := reference()) is not None and _acquirers[lease]() is caller:
+            leases.append(lease)
+    return _join([*(lease._native.handle() for lease in leases), handle])
+
+
+def _first_open(block: _Block | None) -> _Block | None:
+    while block is not None and ((lease := block[0]()) is None or lease._released):
+        block = block[1]
+    return block
+
+
+def _leases_of_blocks() -> Iterator[_LeaseBase]:
+    block = _innermost.get()
+    while (block := _first_open(block)) is not None:
+        reference, block = block
+        if (lease := reference()) is not None:
+            yield lease
+
+
+def _join(handles: Sequence[Handle]) -> Handle:
+    """Joins by halves, because each join copies both sides."""
+    middle = len(handles) // 2
+    return _join(handles[:middle]).join(_join(handles[middle:])) if middle else handles[0]
