@@ -128,7 +128,7 @@ test-integration: preflight ## Test with other systems: Prometheus, Alertmanager
 	  $(SUITE) end $$code || code=$$?; exit $$code
 
 .PHONY: soak
-soak: soak-rust soak-model soak-bindings soak-fuzz simulate mutants mutants-lock ## Run the long tests: full matrices, fuzzing, simulations and mutants (each part is also a target)
+soak: soak-rust soak-model soak-bindings soak-clusters soak-fuzz simulate mutants mutants-lock ## Run the long tests: full matrices, fuzzing, simulations and mutants (each part is also a target)
 
 .PHONY: check
 check: export SUITE_SUMMARY := check
@@ -188,6 +188,11 @@ soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each loc
 	cargo test --release --workspace $(FEATURES) --test api -- --show-output model:: $(ARGS)
 
 soak-bindings: test-bindings ## Test the bindings on every store
+
+.PHONY: soak-clusters
+soak-clusters: servers $(VENV)/ready ## Partition, pause and kill real clusters; needs root, iproute2 and nftables (ARGS="etcd sentinel")
+	cargo build --release --workspace $(FEATURES) --bin cluster-faults
+	$(CARGO_TARGET_DIR)/release/cluster-faults $(ARGS)
 
 .PHONY: soak-fuzz
 soak-fuzz: preflight ## Fuzz each parser for FUZZ_SECONDS, by default 120 (ARGS="url ticket")

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 ///
 /// # Errors
 /// If the server is not available on this machine.
-pub(super) fn bin_dir(server: &'static str) -> Result<PathBuf, String> {
+pub fn bin_dir(server: &'static str) -> Result<PathBuf, String> {
     type Found = HashMap<&'static str, Result<PathBuf, String>>;
     static FOUND: Mutex<Option<Found>> = Mutex::new(None);
     let mut found = FOUND.lock().unwrap_or_else(PoisonError::into_inner);

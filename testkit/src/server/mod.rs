@@ -24,6 +24,7 @@ mod zookeeper;
 
 pub use self::redis::RedisServer;
 pub use etcd::{EtcdCluster, EtcdSetup, on_etcd, on_own_etcd};
+pub use locate::bin_dir;
 pub use pgbouncer::Pgbouncer;
 pub use redis_cluster::RedisCluster;
 pub use redis_connection::{RedisConnection, Reply};
@@ -34,4 +35,5 @@ pub use sql::{SqlKind, SqlServer};
 pub use sql_connection::SqlConnection;
 pub use trial::{SharedSqlServer, completion, on_redis};
 pub use twemproxy::Twemproxy;
+pub use unprivileged::accessible_bin_dir;
 pub use zookeeper::{ZooKeeperEnsemble, ZooKeeperSetup, on_zookeeper};

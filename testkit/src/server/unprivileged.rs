@@ -39,7 +39,7 @@ pub(super) fn command(program: &Path, exit_signal: Signal) -> Command {
 ///
 /// # Errors
 /// If copying fails.
-pub(super) fn accessible_bin_dir(bin_dir: PathBuf) -> Result<(PathBuf, Option<TempDir>), String> {
+pub fn accessible_bin_dir(bin_dir: PathBuf) -> Result<(PathBuf, Option<TempDir>), String> {
     let is_private = |dir: &Path| {
         dir.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o001 == 0)
     };

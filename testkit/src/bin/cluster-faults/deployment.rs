@@ -1,0 +1,354 @@
+//! The clusters. Each has its server's default timeouts, except that Redis fails over after 3 s.
+
+use std::collections::HashMap;
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use leasehold_testkit::server::{RedisConnection, accessible_bin_dir, bin_dir};
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+
+use crate::network::{Host, run};
+use crate::{holds_within, wait_for};
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const AS_NOBODY: [&str; 3] = ["--reuid=65534", "--regid=65534", "--clear-groups"];
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Kind {
+    NoLock,
+    Etcd,
+    ZooKeeper,
+    Sentinel,
+    Cluster,
+    Redlock,
+    /// A primary and a synchronous standby, which an operator promotes.
+    Postgres,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 7] = {
+        use Kind::*;
+        [NoLock, Etcd, ZooKeeper, Sentinel, Cluster, Redlock, Postgres]
+    };
+
+    pub(crate) fn name(self) -> &'static str {
+        ["no-lock", "etcd", "zookeeper", "sentinel", "cluster", "redlock", "postgres"]
+            [self as usize]
+    }
+
+    /// Whether a failover can lose grants, because replication is asynchronous.
+    pub(crate) fn is_lossy(self) -> bool {
+        matches!(self, Self::Sentinel | Self::Cluster)
+    }
+}
+
+pub(crate) struct Deployment {
+    pub(crate) kind: Kind,
+    pub(crate) servers: Vec<Host>,
+    /// PostgreSQL's primary.
+    primary: Host,
+    processes: HashMap<Host, Vec<Child>>,
+    bin: (PathBuf, Option<TempDir>),
+    dir: TempDir,
+}
+
+impl Deployment {
+    pub(crate) fn new(kind: Kind) -> Self {
+        let (package, size) = match kind {
+            Kind::NoLock => ("redis", 0),
+            Kind::Etcd => ("etcd", 3),
+            Kind::ZooKeeper => ("zookeeper", 3),
+            Kind::Sentinel | Kind::Redlock => ("redis", 3),
+            Kind::Cluster => ("redis", 6),
+            Kind::Postgres => ("postgresql", 2),
+        };
+        let dir = tempfile::tempdir_in("/run").expect("/run is writable");
+        fs::set_permissions(dir.path(), PermissionsExt::from_mode(0o777)).expect("we own it");
+        let mut deployment = Self {
+            kind,
+            servers: (0..size).map(Host).collect(),
+            primary: Host(0),
+            processes: HashMap::new(),
+            bin: bin_dir(package).and_then(accessible_bin_dir).expect("the server is installed"),
+            dir,
+        };
+        deployment.create();
+        deployment
+    }
+
+    fn create(&mut self) {
+        if self.kind == Kind::Postgres {
+            let data = self.data(self.primary);
+            run(self.postgres(self.primary, "initdb").args(["-Atrust", "-Upostgres"]).arg(&data));
+            let access = "host all all all trust\nhost replication all all trust\n";
+            fs::write(data.join("pg_hba.conf"), access).expect("the directory exists");
+        }
+        for host in self.servers.clone() {
+            self.start(host);
+        }
+        if self.kind == Kind::Cluster {
+            wait_for("the nodes", || self.all(|host| redis(host, 6379, "PING") == "PONG"));
+            run(Command::new(self.bin.0.join("redis-cli"))
+                .args(["--cluster-yes", "--cluster-replicas", "1", "--cluster", "create"])
+                .args(self.servers.iter().map(|host| format!("{}:6379", host.address()))));
+        }
+        self.wait_until_healthy();
+    }
+
+    pub(crate) fn url(&self) -> String {
+        let hosts = self.list(|host| host.address().to_string(), ",");
+        match self.kind {
+            Kind::NoLock => crate::worker::NO_LOCK.to_owned(),
+            Kind::Etcd => format!("etcd://{hosts}"),
+            Kind::ZooKeeper => format!("zookeeper://{hosts}/locks"),
+            Kind::Sentinel => format!("redis+sentinel://{hosts}/locks"),
+            Kind::Cluster => format!("redis+cluster://{hosts}"),
+            // Every write is synced to disk, so a restarted node has lost nothing.
+            Kind::Redlock => format!("redlock://{hosts}?quarantine=no"),
+            Kind::Postgres => format!("postgres://postgres@{hosts}/postgres"),
+        }
+    }
+
+    /// Returns the server that decides about the contended lock.
+    pub(crate) fn leader(&self) -> Host {
+        let leads = |host: &Host| match self.kind {
+            Kind::Etcd => http(*host, "metrics").contains("\netcd_server_is_leader 1"),
+            Kind::ZooKeeper => exchange(*host, 2181, "srvr").contains("Mode: leader"),
+            Kind::Sentinel => redis(*host, 6379, "INFO replication").contains("role:master"),
+            // The other nodes reply with a redirection, which is an error.
+            Kind::Cluster => !redis(*host, 6379, "TYPE mutex").is_empty(),
+            Kind::NoLock | Kind::Redlock | Kind::Postgres => *host == self.primary,
+        };
+        let mut leader = None;
+        wait_for("a leader", || {
+            leader = self.servers.iter().copied().find(leads);
+            leader.is_some() || self.servers.is_empty()
+        });
+        leader.unwrap_or(self.primary)
+    }
+
+    pub(crate) fn wait_until_healthy(&self) {
+        let is_replica = |host: &&Host| redis(**host, 6379, "INFO").contains("link_status:up");
+        let replicas = || self.servers.iter().filter(is_replica).count();
+        let is_ready = |host| match self.kind {
+            Kind::Etcd => http(host, "health").contains("true"),
+            Kind::ZooKeeper => exchange(host, 2181, "srvr").contains("Mode: "),
+            Kind::Sentinel => {
+                let view = redis(host, 26379, "INFO sentinel");
+                view.contains("slaves=2,sentinels=3") && view.contains("tilt:0") && replicas() == 2
+            }
+            Kind::Cluster => {
+                redis(host, 6379, "CLUSTER INFO").contains("cluster_state:ok")
+                    && !redis(host, 6379, "CLUSTER NODES").contains("fail")
+                    && replicas() == 3
+            }
+            Kind::NoLock | Kind::Redlock => redis(host, 6379, "PING") == "PONG",
+            Kind::Postgres => {
+                sql(self.primary, "SELECT FROM pg_stat_replication WHERE sync_state = 'sync'")
+            }
+        };
+        wait_for("the servers", || self.all(is_ready));
+    }
+
+    /// Starts the servers of `host`, unless they are running.
+    pub(crate) fn start(&mut self, host: Host) {
+        if self.processes.contains_key(&host) {
+            return;
+        }
+        match self.kind {
+            Kind::Etcd => self.start_etcd(host),
+            Kind::ZooKeeper => self.start_zookeeper(host),
+            Kind::Sentinel => {
+                let primary = format!("{} 6379", Host(0).address());
+                let role = if host.0 == 0 { String::new() } else { format!("replicaof {primary}") };
+                self.start_redis(host, "redis", &role);
+                let config = format!(
+                    "sentinel monitor locks {primary} 2
+                    sentinel down-after-milliseconds locks 3000
+                    sentinel failover-timeout locks 5000"
+                );
+                self.start_redis(host, "sentinel", &config);
+            }
+            Kind::Cluster => {
+                let config =
+                    "cluster-enabled yes\ncluster-node-timeout 3000\nrepl-ping-replica-period 1";
+                self.start_redis(host, "redis", config);
+            }
+            Kind::NoLock | Kind::Redlock => self.start_redis(host, "redis", ""),
+            Kind::Postgres => self.start_postgres(host),
+        }
+    }
+
+    /// Stops the servers of `host` as an operator would.
+    pub(crate) fn stop(&mut self, host: Host) {
+        let signal = if self.kind == Kind::Postgres { Signal::INT } else { Signal::TERM };
+        for child in self.processes.get_mut(&host).into_iter().flatten() {
+            kill_process(Pid::from_child(child), signal).expect("it has not been reaped");
+            holds_within(Duration::from_secs(20), || !matches!(child.try_wait(), Ok(None)));
+        }
+        self.kill(host);
+    }
+
+    pub(crate) fn kill(&mut self, host: Host) {
+        host.signal(Signal::KILL);
+        for mut child in self.processes.remove(&host).into_iter().flatten() {
+            child.wait().expect("it is our child");
+        }
+    }
+
+    /// Promotes PostgreSQL's standby, after the 3 s that Redis takes to notice a failure.
+    pub(crate) fn promote_standby(&mut self) {
+        std::thread::sleep(Duration::from_secs(3));
+        self.primary = Host(1 - self.primary.0);
+        wait_for("the promotion", || sql(self.primary, "SELECT WHERE pg_promote()"));
+    }
+
+    fn start_etcd(&mut self, host: Host) {
+        let peer = |host: Host| format!("http://{}:2380", host.address());
+        let client = format!("http://{}:2379", host.address());
+        let members = self.list(|host| format!("{host}={}", peer(host)), ",");
+        let mut command = host.command(self.bin.0.join("etcd"));
+        command.args(["--name", &host.to_string(), "--initial-cluster", &members]);
+        command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+        command.args(["--listen-peer-urls", &peer(host)]);
+        command.args(["--initial-advertise-peer-urls", &peer(host)]);
+        self.spawn(host, command.arg("--data-dir").arg(self.data(host)));
+    }
+
+    fn start_zookeeper(&mut self, host: Host) {
+        let data = self.data(host);
+        let member = |host: Host| format!("server.{}={}:2888:3888", host.0 + 1, host.address());
+        let config = format!(
+            "tickTime=2000\ninitLimit=10\nsyncLimit=5\nclientPort=2181\nadmin.enableServer=false\n\
+             dataDir={}\n{}\n",
+            data.display(),
+            self.list(member, "\n")
+        );
+        fs::create_dir_all(&data).expect("/run is writable");
+        fs::write(data.join("myid"), (host.0 + 1).to_string()).expect("/run is writable");
+        fs::write(data.join("zoo.cfg"), config).expect("/run is writable");
+        self.spawn(host, host.command(self.bin.0.join("zookeeper")).arg(data.join("zoo.cfg")));
+    }
+
+    fn start_redis(&mut self, host: Host, role: &str, config: &str) {
+        let data = self.data(host);
+        let path = data.join(role).with_extension("conf");
+        // Redis records a failover in this file.
+        if !path.exists() {
+            let common = "protected-mode no\nsave ''\nrepl-diskless-sync-delay 0";
+            let durable = if role == "redis" { "appendonly yes\nappendfsync always" } else { "" };
+            let config = format!("dir {}\n{common}\n{durable}\n{config}\n", data.display());
+            fs::create_dir_all(&data).expect("/run is writable");
+            fs::write(&path, config).expect("/run is writable");
+        }
+        let mut command = host.command(self.bin.0.join("redis-server"));
+        self.spawn(host, command.arg(path).args((role == "sentinel").then_some("--sentinel")));
+    }
+
+    fn start_postgres(&mut self, host: Host) {
+        let data = self.data(host);
+        let becomes_standby = host != self.primary && !data.join("standby.signal").exists();
+        if becomes_standby {
+            // The copy must not inherit this setting, or it could not commit once it is promoted.
+            wait_for("the primary", || self.set_synchronous_standby(""));
+            let _ = fs::remove_dir_all(&data);
+            run(self
+                .postgres(host, "pg_basebackup")
+                .args(["-R", "-cfast", "-Upostgres", &format!("-h{}", self.primary.address())])
+                .arg("-D")
+                .arg(&data));
+        }
+        let mut command = self.postgres(host, "postgres");
+        command.args(["-h*", "-k", "", "--wal_keep_size=64", "--wal_retrieve_retry_interval=500"]);
+        self.spawn(host, command.arg("--dynamic_shared_memory_type=mmap").arg("-D").arg(data));
+        if becomes_standby {
+            wait_for("the standby", || sql(self.primary, "SELECT FROM pg_stat_replication"));
+            wait_for("the primary", || self.set_synchronous_standby("*"));
+        }
+    }
+
+    fn set_synchronous_standby(&self, names: &str) -> bool {
+        let setting = format!("synchronous_standby_names = '{names}'\n");
+        let path = self.data(self.primary).join("postgresql.auto.conf");
+        fs::write(path, setting).is_ok() && sql(self.primary, "SELECT pg_reload_conf()")
+    }
+
+    /// PostgreSQL refuses to run as root.
+    fn postgres(&self, host: Host, program: &str) -> Command {
+        let mut command = host.command("setpriv");
+        command.args(AS_NOBODY).arg(self.bin.0.join(program));
+        command
+    }
+
+    fn spawn(&mut self, host: Host, command: &mut Command) {
+        let path = self.data(host).with_extension("log");
+        let log = || fs::File::options().create(true).append(true).open(&path).expect("a log");
+        let child = command.stdout(log()).stderr(log()).spawn().expect("the server starts");
+        self.processes.entry(host).or_default().push(child);
+    }
+
+    fn data(&self, host: Host) -> PathBuf {
+        self.dir.path().join(host.to_string())
+    }
+
+    fn all(&self, condition: impl Fn(Host) -> bool) -> bool {
+        self.servers.iter().copied().all(condition)
+    }
+
+    fn list(&self, item: impl Fn(Host) -> String, separator: &str) -> String {
+        self.servers.iter().copied().map(item).collect::<Vec<_>>().join(separator)
+    }
+}
+
+impl Drop for Deployment {
+    fn drop(&mut self) {
+        for host in self.servers.clone() {
+            self.kill(host);
+            if std::thread::panicking() {
+                let log = fs::read_to_string(self.data(host).with_extension("log"));
+                let log = log.unwrap_or_default();
+                eprintln!(
+                    "{host}: {}",
+                    &log[log.floor_char_boundary(log.len().max(2000) - 2000)..]
+                );
+            }
+        }
+    }
+}
+
+/// Sends `request`, and returns what arrives until the connection closes or fails.
+fn exchange(host: Host, port: u16, request: &str) -> String {
+    let mut response = String::new();
+    let address = (host.address(), port).into();
+    let _ = TcpStream::connect_timeout(&address, PROBE_TIMEOUT).and_then(|mut stream| {
+        stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
+        stream.write_all(request.as_bytes())?;
+        stream.read_to_string(&mut response)
+    });
+    response
+}
+
+fn http(host: Host, path: &str) -> String {
+    exchange(host, 2379, &format!("GET /{path} HTTP/1.0\r\n\r\n"))
+}
+
+/// Returns the reply as text, which is empty after an error.
+fn redis(host: Host, port: u16, command: &str) -> String {
+    let connection = RedisConnection::connect((host.address(), port).into(), PROBE_TIMEOUT);
+    let words: Vec<_> = command.split(' ').collect();
+    let reply = connection.and_then(|mut connection| connection.query(&words)).ok();
+    reply.filter(|reply| !reply.is_error()).map(|reply| reply.text()).unwrap_or_default()
+}
+
+/// Returns whether `query` returns a row.
+fn sql(host: Host, query: &str) -> bool {
+    let config = format!("host={} user=postgres connect_timeout=2", host.address());
+    let client = postgres::Client::connect(&config, postgres::NoTls);
+    client.and_then(|mut client| client.query(query, &[])).is_ok_and(|rows| !rows.is_empty())
+}
