@@ -5,11 +5,14 @@ use crate::support::Fixture;
 #[test]
 fn print_writes_the_dialects_sql_without_connecting() {
     let fixture = Fixture::new();
-    for (scheme, name_type) in [("postgres", "BYTEA"), ("mysql", "VARBINARY")] {
+    for (scheme, schema, name_type) in
+        [("postgres", "\"public\".", "BYTEA"), ("mysql", "", "VARBINARY")]
+    {
         let url = format!("{scheme}://app:canary@127.0.0.1:1/orders?table_prefix=app_");
         let output = fixture.run(["migrate", "--print", &url]);
         assert_eq!((output.code(), &*output.stderr), (Some(0), ""), "{output:?}");
-        for expected in ["IF NOT EXISTS app_locks (", "IF NOT EXISTS app_kv (", name_type] {
+        let create = |table| format!("IF NOT EXISTS {schema}{table} (");
+        for expected in [&create("app_locks"), &create("app_kv"), name_type] {
             assert!(output.stdout_text().contains(expected), "{}", output.stdout_text());
         }
         let output = fixture.run(["migrate", "--store", &url]);

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use tokio::sync::{Notify, oneshot};
 
 use super::SqlDialect;
-use super::driver::{Connection, Failure, Row, SqlError};
-use super::pool::{Connector, Role};
+use super::connector::{Connector, Role};
+use super::driver::{Connection, Failure, Row, SqlError, schema_advice};
+use super::shedlock::table::{lookup_sql, only_candidate};
 use super::statements::{Statements, number, unexpected_row};
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
@@ -45,11 +46,11 @@ pub(super) async fn diagnose(
 }
 
 async fn run(connector: &Connector, findings: &mut Vec<Finding>) -> Result<()> {
-    let (connection, url) = (connector.connect(Role::Requests, None).await?, &connector.sql.url);
+    let connection = connector.connect(Role::Requests, None).await?.connection;
+    let url = &connector.sql.url;
     let postgres = url.dialect == SqlDialect::Postgres;
     let mut checks = Checks { connector, connection, postgres };
-    let suffixes = if url.shedlock_table.is_some() { &["locks"][..] } else { &["locks", "kv"] };
-    for table in suffixes.iter().map(|suffix| url.table(suffix)) {
+    for table in checks.tables().await? {
         findings.extend(checks.access(&table).await?);
         findings.extend(checks.storage(&table).await?);
     }
@@ -83,6 +84,19 @@ struct Checks<'a> {
 impl Checks<'_> {
     async fn query(&mut self, sql: &str) -> Result<Vec<Row>> {
         self.connection.run(sql).await.map_err(|it| it.error)
+    }
+
+    /// Returns the names of the tables that a client would use.
+    async fn tables(&mut self) -> Result<Vec<String>> {
+        let url = &self.connector.sql.url;
+        if url.shedlock_table.is_none() {
+            return Ok(vec![url.table("locks"), url.table("kv")]);
+        }
+        let found = match lookup_sql(url) {
+            Some(lookup) => only_candidate(url, self.query(&lookup).await?)?,
+            None => None,
+        };
+        Ok(vec![found.unwrap_or_else(|| url.table("locks"))])
     }
 
     /// Checks that `table` exists, and that the user may read and write it.
@@ -126,10 +140,10 @@ impl Checks<'_> {
     }
 
     async fn missing_table(&mut self, table: &str) -> Finding {
-        let schema = self.connector.sql.url.schema.as_ref();
-        let schema = schema.map_or("current_schema()".to_owned(), |name| format!("'{name}'"));
+        let url = &self.connector.sql.url;
+        let schema = url.schema_or_default();
         let if_may_create = match self.postgres {
-            true => format!("SELECT 1 WHERE has_schema_privilege({schema}, 'CREATE')"),
+            true => format!("SELECT 1 WHERE has_schema_privilege('{schema}', 'CREATE')"),
             // Preparing a statement checks its privileges without running it.
             false => format!("PREPARE probe FROM 'CREATE TABLE {table} (x INT)'; SELECT 1"),
         };
@@ -138,15 +152,19 @@ impl Checks<'_> {
             _ => (Severity::Error, ", and the user may not create it"),
         };
         let message = format!("the table {table} does not exist{consequence}");
-        let fix = "run `leasehold migrate` as a user that may create tables";
+        let fix = format!(
+            "run `leasehold migrate` as a user that may create tables{}",
+            schema_advice(url)
+        );
         Finding::new(severity, "MISSING_SCHEMA", message, fix)
     }
 
     /// Checks that `table` has transactions and survives a crash.
     async fn storage(&mut self, table: &str) -> Result<Option<Finding>> {
         let (sql, finding) = if self.postgres {
+            let name = self.connector.sql.text(Some(table));
             let sql = format!(
-                "SELECT 1 FROM pg_class WHERE oid = to_regclass('{table}') AND relpersistence = 'u'"
+                "SELECT 1 FROM pg_class WHERE oid = to_regclass({name}) AND relpersistence = 'u'"
             );
             let message =
                 format!("the table {table} is unlogged, so a crash or failover empties it");
@@ -231,7 +249,7 @@ impl Checks<'_> {
         let notify = Arc::clone(&arrived);
         let on_message = move |message: Option<&str>| message.map_or((), |_| notify.notify_one());
         let mut listener =
-            self.connector.connect(Role::Requests, Some(Arc::new(on_message))).await?;
+            self.connector.connect(Role::Requests, Some(Arc::new(on_message))).await?.connection;
         let listen = Statements::listen(channel);
         listener.run(&listen).await.map_err(|it| it.error)?;
         self.query(&sql.notify(channel, "test")).await?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::SqlUrl;
+use super::{SqlDialect, SqlUrl};
 use crate::sys::BoxFuture;
 use crate::{Error, ErrorKind, Result};
 
@@ -41,7 +41,8 @@ pub(super) enum Failure {
     Disconnected,
     /// The database rolled the transaction back because of another one. A retry is safe.
     Conflict,
-    /// The server is overloaded or starting, or a row stayed locked for too long.
+    /// The server is overloaded or starting, a row stayed locked for too long, or a commit was not
+    /// confirmed by the replicas.
     Busy,
     ReadOnly,
     OutOfSpace,
@@ -74,7 +75,8 @@ impl SqlError {
         }
         let text: String =
             text.chars().filter(|c| !c.is_control()).take(MAX_QUOTED_CHARS).collect();
-        let error = Error::new(kind, format!("{url} replied {text:?}{advice}"));
+        let alternative = if failure == Failure::Permission { schema_advice(url) } else { "" };
+        let error = Error::new(kind, format!("{url} replied {text:?}{advice}{alternative}"));
         Self {
             failure,
             error: if failure == Failure::OutOfSpace { error.transient() } else { error },
@@ -94,6 +96,14 @@ impl From<Error> for SqlError {
     }
 }
 
+/// Returns the end of a message about tables that the user may not create or access.
+pub(super) fn schema_advice(url: &SqlUrl) -> &'static str {
+    match url.dialect {
+        SqlDialect::Postgres => "; to use another schema, add schema= to the URL of every client",
+        SqlDialect::Mysql => "",
+    }
+}
+
 /// Returns the error for a connection that failed before the server could send an error message.
 pub(super) fn connect_error(
     url: &SqlUrl,
@@ -107,7 +117,11 @@ pub(super) fn connect_error(
 }
 
 pub(super) fn tls_not_offered(url: &SqlUrl) -> Error {
-    Error::new(ErrorKind::StoreFailed, format!("{url} does not offer TLS, which the URL requires"))
+    let source = match url.dialect {
+        SqlDialect::Postgres => "the URL, PGSSLMODE or PGSSLROOTCERT",
+        SqlDialect::Mysql => "the URL",
+    };
+    Error::new(ErrorKind::StoreFailed, format!("{url} does not offer TLS, which {source} requires"))
 }
 
 /// Returns the URL's password, or the current content of its password file.

@@ -8,11 +8,17 @@
 //! No lease depends on a connection, and statements are never prepared, so a connection pooler in
 //! transaction mode works.
 
+pub(crate) mod catalog;
+mod libpq;
 mod schema;
+mod search_path;
+mod tls_parameters;
 mod url;
 
 pub use url::{SqlDialect, SqlUrl};
 
+#[cfg(feature = "sql")]
+mod connector;
 #[cfg(feature = "sql")]
 mod diagnose;
 #[cfg(feature = "sql")]
@@ -27,6 +33,8 @@ mod lock_row;
 mod mysql;
 #[cfg(feature = "sql")]
 mod notify;
+#[cfg(feature = "postgres")]
+mod passfile;
 #[cfg(feature = "sql")]
 mod pool;
 #[cfg(feature = "postgres")]
@@ -48,7 +56,7 @@ pub(super) fn open(
     env: &crate::sys::Env,
     provider: Option<std::sync::Arc<dyn super::CredentialsProvider>>,
 ) -> crate::Result<std::sync::Arc<dyn super::queue::QueueBackend>> {
-    let connector = pool::Connector::new(url, env, None, provider)?;
+    let connector = connector::Connector::new(url, env, None, provider)?;
     Ok(match url.shedlock_table {
         Some(_) => std::sync::Arc::new(shedlock::ShedLockStore::new(connector)),
         None => std::sync::Arc::new(SqlStore::on(connector)),

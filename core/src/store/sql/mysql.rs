@@ -12,9 +12,11 @@ use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
 use crate::sys::BoxFuture;
 use crate::{Error, ErrorKind, Result};
 
-/// Overrides the server's defaults. The timeouts are in seconds; see `statements.rs`.
+/// Overrides the server's defaults. The timeouts are in seconds; see `statements.rs`. The network
+/// timeouts free the rows of a client that stops in the middle of a request or a response.
 const SESSION_SETTINGS: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED; \
-    SET SESSION autocommit = 1, completion_type = 0, innodb_lock_wait_timeout = 2, lock_wait_timeout = 2";
+    SET SESSION autocommit = 1, completion_type = 0, innodb_lock_wait_timeout = 2, lock_wait_timeout = 2, \
+    net_read_timeout = 2, net_write_timeout = 2";
 
 pub(super) struct MysqlDriver;
 
@@ -35,6 +37,8 @@ impl Driver for MysqlDriver {
             // Cloud identity tokens are sent with `mysql_clear_password`, which an impostor could also request.
             let verified = url.require_tls
                 && url.tls.as_ref().is_some_and(|tls| tls.verify != TlsVerify::None);
+            // The server's `init_connect` may have selected another database.
+            let use_database = format!("USE `{}`", url.database.replace('`', "``"));
             let options = OptsBuilder::default()
                 .ip_or_hostname(host)
                 .tcp_port(*port)
@@ -44,7 +48,7 @@ impl Driver for MysqlDriver {
                 .db_name(Some(&url.database))
                 .prefer_socket(false)
                 .tcp_keepalive(Some(tcp::KEEPALIVE_IDLE))
-                .init(vec![SESSION_SETTINGS]);
+                .init(vec![SESSION_SETTINGS.to_owned(), use_database]);
             let tls = url.tls.as_ref().map(ssl_options).transpose()?;
             let connection = match Conn::new(options.clone().ssl_opts(tls)).await {
                 Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) => {
@@ -115,8 +119,9 @@ fn classify(url: &SqlUrl, error: &mysql_async::Error) -> SqlError {
         return SqlError::disconnected(url, error.to_string());
     };
     let failure = match error.code {
-        1020 | 1213 => Failure::Conflict,
-        1040 | 1047 | 1203 | 1205 | 1226 | 1317 => Failure::Busy,
+        1020 | 1213 | 3101 => Failure::Conflict,
+        // Group Replication reports 3100 on a member that has left its group.
+        1040 | 1047 | 1203 | 1205 | 1226 | 1317 | 3100 => Failure::Busy,
         1290 | 1792 | 1836 => Failure::ReadOnly,
         1021 | 1114 => Failure::OutOfSpace,
         1146 => Failure::MissingTable,

@@ -11,7 +11,8 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::pool::{Connector, Pool, Role};
+use super::connector::{Connector, HostConnection, Role};
+use super::pool::Pool;
 use super::statements::{Statements, StoredRow, parse_name};
 use crate::options::{REQUEST_TIMEOUT, WAITER_TTL};
 use crate::runtime::{run_unless, timeout_at};
@@ -254,12 +255,12 @@ impl Notifier {
         }
     }
 
-    /// Receives notifications until the connection ends, and returns the next state.
+    /// Receives notifications until the connection ends or the primary changes, and returns the next state.
     async fn listen(&self) -> Option<Subscription> {
         let Connector { env, sql, .. } = &*self.connector;
         let (sender, mut messages) = mpsc::unbounded_channel();
         let forward = move |message: Option<&str>| drop(sender.send(message.map(str::to_owned)));
-        let mut connection =
+        let HostConnection { mut connection, host } =
             self.connector.connect(Role::Requests, Some(Arc::new(forward))).await.ok()?;
         let listen = Statements::listen(self.own_channel);
         timeout_at(env, env.now() + REQUEST_TIMEOUT, connection.run(&listen)).await?.ok()?;
@@ -274,7 +275,8 @@ impl Notifier {
         test??;
         lock(&self.state).subscription = Subscription::Active;
         loop {
-            self.dispatch(&messages.recv().await??);
+            let message = run_unless(self.connector.replaced(host), messages.recv()).await;
+            self.dispatch(&message.ok()???);
         }
     }
 }

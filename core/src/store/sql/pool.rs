@@ -3,117 +3,26 @@
 //! A transaction runs in a task of its own. If its caller is cancelled, it still commits, instead
 //! of leaving a row locked or costing a connection.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot};
 
-use super::driver::{Connection, Driver, Failure, OnNotification, Row, SqlError};
-use super::statements::Statements;
-use super::{SqlDialect, SqlUrl};
+use super::connector::{Connector, HostConnection, Role};
+use super::driver::{Failure, Row, SqlError, schema_advice};
 use crate::options::REQUEST_TIMEOUT;
-use crate::runtime::timeout_at;
-use crate::store::CredentialsProvider;
-use crate::store::provider_cache::ProviderCache;
-use crate::sys::{BootTime, Env, lock};
+use crate::runtime::{run_unless, timeout_at};
+use crate::sys::{BootTime, lock};
 use crate::{Error, ErrorKind, Result};
 
-/// The time for connecting, divided among the URL's hosts.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
-const MIN_HOST_TIMEOUT: Duration = Duration::from_secs(1);
 /// After a failed connect, requests fail with the same error for this long.
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 /// A firewall may have dropped a connection that was idle for longer.
 const MAX_IDLE: Duration = Duration::from_secs(120);
+/// A request that takes longer may be waiting for a deposed primary.
+const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 const MAX_RETRIES: u32 = 5;
-
-/// What a connection is used for.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    Requests,
-    /// The watchdog thread drives these connections.
-    Renewals,
-}
-
-/// Opens connections to the primary.
-pub(super) struct Connector {
-    pub(super) driver: Box<dyn Driver>,
-    pub(super) provider: Option<ProviderCache>,
-    pub(super) sql: Statements,
-    pub(super) env: Env,
-    /// The index of the host that was last found to accept writes.
-    pub(super) primary: AtomicUsize,
-}
-
-impl Connector {
-    pub(super) fn new(
-        url: &SqlUrl,
-        env: &Env,
-        clock: Option<&'static str>,
-        provider: Option<Arc<dyn CredentialsProvider>>,
-    ) -> Result<Arc<Self>> {
-        let (url, store) = (Arc::new(url.clone()), url.dialect.name());
-        let driver: Box<dyn Driver> = match url.dialect {
-            #[cfg(feature = "postgres")]
-            SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
-            #[cfg(feature = "mysql")]
-            SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver),
-            #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
-            _ => return Err(crate::store::open::missing_feature(store)),
-        };
-        let (sql, primary) = (Statements::new(url, clock), AtomicUsize::new(0));
-        let provider = provider.map(ProviderCache::new);
-        Ok(Arc::new(Self { driver, provider, sql, env: env.clone(), primary }))
-    }
-
-    pub(super) async fn connect(
-        &self,
-        role: Role,
-        on_notification: Option<OnNotification>,
-    ) -> Result<Box<dyn Connection>> {
-        let (url, first) =
-            (self.url_with_credentials(role).await?, self.primary.load(Ordering::Relaxed));
-        let timeout = (CONNECT_TIMEOUT / url.hosts.len() as u32).max(MIN_HOST_TIMEOUT);
-        let mut error =
-            Error::new(ErrorKind::StoreUnavailable, format!("timed out connecting to {url}"));
-        for host in (0..url.hosts.len()).map(|offset| (first + offset) % url.hosts.len()) {
-            // Set first, so that the next connect skips the hosts that failed if this one is cancelled.
-            self.primary.store(host, Ordering::Relaxed);
-            let connect = self.connect_to(Arc::clone(&url), host, on_notification.clone());
-            match timeout_at(&self.env, self.env.now() + timeout, connect).await {
-                Some(Err(cause)) if cause.kind() == ErrorKind::StoreUnavailable => error = cause,
-                Some(result) => return result,
-                None => {}
-            }
-        }
-        Err(error)
-    }
-
-    async fn url_with_credentials(&self, role: Role) -> Result<Arc<SqlUrl>> {
-        let Some(provider) = &self.provider else { return Ok(Arc::clone(&self.sql.url)) };
-        let credentials = provider.get(&self.env, role == Role::Renewals).await?;
-        let mut url = SqlUrl::clone(&self.sql.url);
-        url.user = credentials.username.unwrap_or(url.user);
-        (url.password, url.password_file) = (Some(credentials.password), None);
-        Ok(Arc::new(url))
-    }
-
-    async fn connect_to(
-        &self,
-        url: Arc<SqlUrl>,
-        host: usize,
-        on_notification: Option<OnNotification>,
-    ) -> Result<Box<dyn Connection>> {
-        let mut connection = self.driver.connect(url, host, on_notification).await?;
-        // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
-        if connection.run(self.sql.if_writable()).await.map_err(|it| it.error)?.is_empty() {
-            let message = format!("{} is read-only: connect to the primary", self.sql.url);
-            return Err(Error::new(ErrorKind::StoreUnavailable, message));
-        }
-        Ok(connection)
-    }
-}
 
 /// The connections of one runtime.
 pub(super) struct Pool {
@@ -126,7 +35,7 @@ pub(super) struct Pool {
 #[derive(Default)]
 struct State {
     /// Each with the time of its last use.
-    idle: Vec<(Box<dyn Connection>, BootTime)>,
+    idle: Vec<(HostConnection, BootTime)>,
     connect_error: Option<(Error, BootTime)>,
     last_response_at: BootTime,
 }
@@ -160,18 +69,20 @@ impl Pool {
         let (pool, (sender, result)) = (Arc::clone(self), oneshot::channel());
         let task = async move {
             let env = &pool.connector.env;
-            let response =
-                timeout_at(env, env.now() + REQUEST_TIMEOUT, pool.run(&first, &decide)).await;
+            let start = env.now();
+            let mut run = pin!(pool.run(&first, &decide));
+            let mut response = timeout_at(env, start + STALL_THRESHOLD, &mut run).await;
+            if response.is_none() {
+                pool.connector.suspect_primary(pool.role);
+                response = timeout_at(env, start + REQUEST_TIMEOUT, run).await;
+            }
             if response.is_none() {
                 pool.close_idle();
             }
             drop(permit);
             let _ = sender.send(response);
         };
-        match self.role {
-            Role::Requests => self.connector.env.spawn(Box::pin(task)),
-            Role::Renewals => self.connector.env.spawn_watchdog(Box::pin(task)),
-        }
+        self.connector.spawn(self.role, Box::pin(task));
         result.await.ok().flatten().unwrap_or_else(|| Err(Error::no_response()))
     }
 
@@ -180,9 +91,12 @@ impl Pool {
         first: &str,
         decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError>,
     ) -> Result<Response<T>> {
-        let (mut resent, mut created, mut retries) = (false, false, 0);
+        let mut resent = false;
+        let mut created = false;
+        let mut retries = 0;
         loop {
-            let (mut connection, reused) = self.take_connection().await?;
+            let (mut taken, reused) = self.take_connection().await?;
+            let connection = &mut taken.connection;
             let mut committing = false;
             let result = async {
                 let (value, last) = decide(connection.run(first).await?)?;
@@ -192,14 +106,17 @@ impl Pool {
                 }
                 Ok(value)
             };
-            let SqlError { failure, error } = match result.await {
-                Ok(value) => {
-                    self.put_back(connection);
-                    return Ok(Response { value, resent });
-                }
-                Err(error) => error,
-            };
-            drop(connection);
+            let result = run_unless(self.connector.replaced(taken.host), result).await;
+            let replaced = result.is_err();
+            let SqlError { failure, error } =
+                match result.unwrap_or_else(|()| Err(self.abandoned())) {
+                    Ok(value) => {
+                        self.put_back(taken);
+                        return Ok(Response { value, resent });
+                    }
+                    Err(error) => error,
+                };
+            drop(taken);
             if matches!(failure, Failure::Disconnected | Failure::ReadOnly) {
                 self.close_idle();
             }
@@ -208,7 +125,7 @@ impl Pool {
                 _ if retries > MAX_RETRIES => return Err(error),
                 Failure::Conflict => {}
                 Failure::ReadOnly if reused => {}
-                Failure::Disconnected if reused && !committing => resent = true,
+                Failure::Disconnected if (reused || replaced) && !committing => resent = true,
                 Failure::MissingTable if !std::mem::replace(&mut created, true) => {
                     self.create_tables().await?
                 }
@@ -217,11 +134,16 @@ impl Pool {
         }
     }
 
+    fn abandoned(&self) -> SqlError {
+        SqlError::disconnected(&self.connector.sql.url, "another host became the primary".into())
+    }
+
     async fn create_tables(&self) -> Result<()> {
-        let (sql, (mut connection, _)) = (&self.connector.sql, self.take_connection().await?);
-        match connection.run(&sql.create_tables()).await {
+        let sql = &self.connector.sql;
+        let (mut taken, _) = self.take_connection().await?;
+        match taken.connection.run(&sql.create_tables()).await {
             Ok(_) => {
-                self.put_back(connection);
+                self.put_back(taken);
                 Ok(())
             }
             Err(SqlError { error, .. }) if error.kind() == ErrorKind::StoreUnavailable => {
@@ -230,8 +152,10 @@ impl Pool {
             Err(SqlError { error, .. }) => {
                 let message = format!(
                     "the table {} does not exist in {} and could not be created: run `leasehold migrate` \
-                     as a user that may create tables, or apply the output of `leasehold migrate --print`",
-                    sql.locks, sql.url
+                     as a user that may create tables, or apply the output of `leasehold migrate --print`{}",
+                    sql.locks,
+                    sql.url,
+                    schema_advice(&sql.url)
                 );
                 Err(Error::new(ErrorKind::StoreFailed, message).with_source(error))
             }
@@ -239,11 +163,12 @@ impl Pool {
     }
 
     /// Returns a connection, and whether it has been used before.
-    async fn take_connection(&self) -> Result<(Box<dyn Connection>, bool)> {
+    async fn take_connection(&self) -> Result<(HostConnection, bool)> {
         let env = &self.connector.env;
         {
             let (mut state, now) = (lock(&self.state), env.now());
-            state.idle.retain(|(_, since)| now.since(*since) < MAX_IDLE);
+            let primary = self.connector.primary();
+            state.idle.retain(|(idle, since)| idle.host == primary && now.since(*since) < MAX_IDLE);
             if let Some((connection, _)) = state.idle.pop() {
                 return Ok((connection, true));
             }
@@ -258,7 +183,7 @@ impl Pool {
         Ok((connection, false))
     }
 
-    fn put_back(&self, connection: Box<dyn Connection>) {
+    fn put_back(&self, connection: HostConnection) {
         let (mut state, now) = (lock(&self.state), self.connector.env.now());
         state.last_response_at = now;
         if !self.permits.is_closed() {
@@ -272,7 +197,8 @@ impl Pool {
     }
 
     pub(super) fn has_idle_connection(&self) -> bool {
-        !lock(&self.state).idle.is_empty()
+        let primary = self.connector.primary();
+        lock(&self.state).idle.iter().any(|(idle, _)| idle.host == primary)
     }
 
     pub(super) fn last_response_at(&self) -> BootTime {

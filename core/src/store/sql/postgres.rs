@@ -4,7 +4,7 @@
 use std::error::Error as _;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use tokio_postgres::config::{ChannelBinding, SslMode};
 use tokio_postgres::tls::MakeTlsConnect;
@@ -12,12 +12,16 @@ use tokio_postgres::{AsyncMessage, Client, Config, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::SqlUrl;
 use super::driver::{self, Connection, Driver, Failure, OnNotification, Row, SqlError};
+use super::{SqlUrl, passfile};
 use crate::runtime::{run_unless, spawn_here};
 use crate::store::net::{TlsOptions, TlsVerify, tcp, tls};
 use crate::sys::BoxFuture;
 use crate::{Error, ErrorKind, Result};
+
+/// If the wait for a synchronous standby is cancelled, `COMMIT` succeeds with only a warning from this
+/// function (`syncrep.c`). The warning has no code of its own, and its text is translated.
+const STANDBY_WAIT_ROUTINE: &str = "SyncRepWaitForLSN";
 
 #[derive(Default)]
 pub(super) struct PostgresDriver {
@@ -27,40 +31,47 @@ pub(super) struct PostgresDriver {
 struct PostgresConnection {
     client: Client,
     url: Arc<SqlUrl>,
+    /// Whether a commit has returned without the confirmation of the synchronous standby.
+    unreplicated: Arc<AtomicBool>,
     /// tokio-postgres would keep the socket open until all responses have arrived.
     _close_on_drop: DropGuard,
 }
 
 impl PostgresDriver {
-    fn config(url: &SqlUrl) -> Result<Config> {
+    fn config(url: &SqlUrl, password: Option<&String>) -> Config {
         let mut config = Config::new();
         config.user(&url.user).dbname(&url.database);
-        config.application_name(url.parameter("application_name").unwrap_or("leasehold"));
+        config.application_name(url.application_name.as_deref().unwrap_or("leasehold"));
         config.ssl_mode(match (&url.tls, url.require_tls) {
             (None, _) => SslMode::Disable,
             (Some(_), false) => SslMode::Prefer,
             (Some(_), true) => SslMode::Require,
         });
-        config.channel_binding(match url.parameter("channel_binding") {
+        config.channel_binding(match url.channel_binding.as_deref() {
             Some("disable") => ChannelBinding::Disable,
             Some("require") => ChannelBinding::Require,
             _ => ChannelBinding::Prefer,
         });
-        if let Some(password) = driver::password(url)? {
+        if let Some(password) = password {
             config.password(password);
         }
-        if let Some(options) = url.parameter("options") {
+        if let Some(options) = &url.options {
             config.options(options);
         }
-        Ok(config)
+        config
     }
 
-    fn connect_error(url: &SqlUrl, error: tokio_postgres::Error) -> Error {
+    fn connect_error(
+        url: &SqlUrl,
+        error: tokio_postgres::Error,
+        no_password: Option<Error>,
+    ) -> Error {
         // tokio-postgres has no typed errors for these cases.
         match error.source().map(ToString::to_string).as_deref() {
             _ if error.as_db_error().is_some() => classify(url, &error).error,
             Some("server does not support TLS") => driver::tls_not_offered(url),
-            Some(cause) if cause == "password missing" || cause.contains("channel binding") => {
+            Some("password missing") if let Some(reason) = no_password => reason,
+            Some(cause) if cause.contains("channel binding") => {
                 let message = format!("cannot authenticate to {url}: {cause}");
                 Error::new(ErrorKind::StoreFailed, message)
             }
@@ -77,7 +88,9 @@ impl Driver for PostgresDriver {
         on_notification: Option<OnNotification>,
     ) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
         Box::pin(async move {
-            let (url, (host, port)) = (&url, &url.hosts[host]);
+            let url = &url;
+            let password = driver::password(url)?.map_or_else(|| passfile::password(url, host), Ok);
+            let (host, port) = &url.hosts[host];
             let unused = TlsOptions { verify: TlsVerify::None, ..TlsOptions::default() };
             let tls = tls::client_config(url.tls.as_ref().unwrap_or(&unused))?;
             let tls = MakeTlsConnect::<tcp::Socket>::make_tls_connect(
@@ -85,22 +98,31 @@ impl Driver for PostgresDriver {
                 host,
             )
             .map_err(|cause| driver::connect_error(url, cause))?;
-            let config = Self::config(url)?;
+            let config = Self::config(url, password.as_ref().ok());
             let socket = tcp::connect(host, *port, &self.preferred_address).await;
             let socket = socket.map_err(|cause| driver::connect_error(url, cause))?;
             let (client, mut connection) = config
                 .connect_raw(socket, tls)
                 .await
-                .map_err(|error| Self::connect_error(url, error))?;
+                .map_err(|error| Self::connect_error(url, error, password.err()))?;
 
             let closed = CancellationToken::new();
             let notify = on_notification.unwrap_or_else(|| Arc::new(|_| {}));
+            let unreplicated = Arc::<AtomicBool>::default();
+            let warned = Arc::clone(&unreplicated);
             let drive = async move {
                 while let Some(Ok(message)) =
                     poll_fn(|context| connection.poll_message(context)).await
                 {
-                    if let AsyncMessage::Notification(notification) = message {
-                        notify(Some(notification.payload()));
+                    match message {
+                        AsyncMessage::Notification(message) => notify(Some(message.payload())),
+                        // It is received before the end of the response that it belongs to.
+                        AsyncMessage::Notice(notice)
+                            if notice.routine() == Some(STANDBY_WAIT_ROUTINE) =>
+                        {
+                            warned.store(true, Ordering::SeqCst);
+                        }
+                        _ => {}
                     }
                 }
                 notify(None);
@@ -108,7 +130,7 @@ impl Driver for PostgresDriver {
             let drive = run_unless(closed.clone().cancelled_owned(), drive);
             spawn_here(async { drive.await.unwrap_or(()) });
             let (url, _close_on_drop) = (Arc::clone(url), closed.drop_guard());
-            Ok(Box::new(PostgresConnection { client, url, _close_on_drop }) as _)
+            Ok(Box::new(PostgresConnection { client, url, unreplicated, _close_on_drop }) as _)
         })
     }
 }
@@ -118,6 +140,10 @@ impl Connection for PostgresConnection {
         Box::pin(async move {
             let messages = self.client.simple_query(sql).await;
             let messages = messages.map_err(|error| classify(&self.url, &error))?;
+            if self.unreplicated.swap(false, Ordering::SeqCst) {
+                let warning = "the commit might not have been replicated to the standby";
+                return Err(SqlError::from_server(&self.url, Failure::Busy, warning));
+            }
             let rows = messages.into_iter().filter_map(|message| match message {
                 SimpleQueryMessage::Row(row) => {
                     let column = |index| row.try_get(index).ok().flatten().map(str::to_owned);
@@ -141,7 +167,7 @@ fn classify(url: &SqlUrl, error: &tokio_postgres::Error) -> SqlError {
         "55P03" | "57014" | "57P03" | "53300" => Failure::Busy,
         "25006" => Failure::ReadOnly,
         "53100" | "53200" => Failure::OutOfSpace,
-        "42P01" => Failure::MissingTable,
+        "42P01" | "3F000" => Failure::MissingTable,
         "28000" | "28P01" => Failure::Authentication,
         "42501" => Failure::Permission,
         // pgbouncer reports all of its errors as protocol violations.

@@ -1,6 +1,6 @@
 //! The tables, and the SQL that users run on them.
 
-use super::{SqlDialect, SqlUrl};
+use super::{SqlDialect, SqlUrl, catalog};
 
 impl SqlUrl {
     /// Returns the statements that create the tables, unless they exist.
@@ -11,17 +11,20 @@ impl SqlUrl {
             SqlDialect::Postgres => ("BYTEA", "TEXT", ""),
             SqlDialect::Mysql => ("VARBINARY(1024)", "LONGBLOB", " ENGINE = InnoDB"),
         };
-        if self.shedlock_table.is_some() {
-            return format!(
+        if let Some(table) = &self.shedlock_table {
+            let create = format!(
                 "\
 CREATE TABLE IF NOT EXISTS {locks} (
   name VARCHAR(64) NOT NULL PRIMARY KEY,
   lock_until TIMESTAMP(3) NOT NULL,
   locked_at TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3),
   locked_by VARCHAR(255) NOT NULL
-){engine};
-"
+){engine};"
             );
+            if self.dialect == SqlDialect::Postgres && self.schema.is_none() {
+                return catalog::create_unless_found(table, &create, "") + ";\n";
+            }
+            return create + "\n";
         }
         let (inline_index, index) = match self.dialect {
             SqlDialect::Postgres => (
@@ -78,9 +81,19 @@ CREATE TABLE IF NOT EXISTS {locks} (
         }
     }
 
-    /// Returns the qualified name of a table. ShedLock has only one.
+    pub(super) fn schema_or_default(&self) -> &str {
+        self.schema.as_deref().unwrap_or("public")
+    }
+
+    /// Returns the name of a table. ShedLock has only one.
+    ///
+    /// On PostgreSQL it is always qualified, because the search path differs between roles and
+    /// sessions. MySQL has no search path, and uses the URL's database.
     pub(super) fn table(&self, suffix: &str) -> String {
-        let schema = self.schema.as_ref().map(|it| format!("\"{it}\".")).unwrap_or_default();
+        let schema = match self.dialect {
+            SqlDialect::Postgres => format!("\"{}\".", self.schema_or_default()),
+            SqlDialect::Mysql => String::new(),
+        };
         match &self.shedlock_table {
             Some(table) => format!("{schema}{table}"),
             None => format!("{schema}{}{suffix}", self.table_prefix),

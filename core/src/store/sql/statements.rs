@@ -89,6 +89,28 @@ impl Statements {
         }
     }
 
+    /// Commits a write that changes no table, but that the synchronous replicas must confirm.
+    pub(super) fn test_commit(&self, unique: AttemptId) -> String {
+        let writes = if self.postgres {
+            vec!["SELECT pg_logical_emit_message(true, 'leasehold', '')".to_owned()]
+        } else {
+            let table = &self.locks;
+            let name = format!("'{}'", unique.to_hex());
+            let row = if self.url.shedlock_table.is_some() {
+                format!(
+                    "(name, lock_until, locked_at, locked_by) VALUES ({name}, NOW(), NOW(), '')"
+                )
+            } else {
+                format!("(name, last_token, expires_at) VALUES ({name}, 0, 0)")
+            };
+            vec![
+                format!("INSERT INTO {table} {row}"),
+                format!("DELETE FROM {table} WHERE name = {name}"),
+            ]
+        };
+        format!("{}; {}", self.begin(), self.commit(&writes))
+    }
+
     pub(super) fn create_tables(&self) -> String {
         // In PostgreSQL, concurrent `CREATE TABLE IF NOT EXISTS` statements can fail.
         let serialize = "SELECT pg_advisory_xact_lock(hashtext('leasehold schema'));\n";
@@ -100,12 +122,14 @@ impl Statements {
     }
 
     /// Starts a transaction. The server ends it if the client is silent for a second, so that a
-    /// paused or partitioned client cannot keep a row locked.
+    /// paused or partitioned client cannot keep a row locked. The driver needs to see the warning
+    /// about a commit that was not replicated.
     pub(super) fn begin(&self) -> &'static str {
         match self.postgres {
             true => {
                 "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout = '2s'; \
-                 SET LOCAL idle_in_transaction_session_timeout = '1s'"
+                 SET LOCAL idle_in_transaction_session_timeout = '1s'; \
+                 SET LOCAL client_min_messages = warning"
             }
             false => "SET SESSION wait_timeout = 1; START TRANSACTION",
         }
@@ -113,9 +137,19 @@ impl Statements {
 
     /// Ends a transaction with `writes`. Without any, a rollback saves the flush to disk.
     pub(super) fn end(&self, writes: &[String]) -> String {
-        let end = if writes.is_empty() { "ROLLBACK" } else { "; COMMIT" };
+        if writes.is_empty() { self.end_with(&[], "ROLLBACK") } else { self.commit(writes) }
+    }
+
+    /// Commits `writes`. On PostgreSQL, a transaction that has only locked rows also waits for the
+    /// synchronous standby, which then has everything that the transaction has read.
+    pub(super) fn commit(&self, writes: &[String]) -> String {
+        self.end_with(writes, "COMMIT")
+    }
+
+    fn end_with(&self, writes: &[String], end: &str) -> String {
+        let writes: String = writes.iter().flat_map(|write| [write, "; "]).collect();
         let reset = if self.postgres { "" } else { "; SET SESSION wait_timeout = DEFAULT" };
-        format!("{}{end}{reset}", writes.join("; "))
+        format!("{writes}{end}{reset}")
     }
 
     /// Starts a transaction, locks and reads the rows of `names`, and then reads the clock. The names
@@ -125,7 +159,10 @@ impl Statements {
         // insert has locked the rows.
         let lock = if self.postgres { " ORDER BY name FOR NO KEY UPDATE" } else { "" };
         let select = self.select(table, &format!("{}{lock}", self.name_in(names)));
-        format!("{}; {}; {select}", self.begin(), self.insert_missing(table, names))
+        // The rows may not fit into the socket's buffer. A backend that is blocked on sending them is
+        // not idle, and `statement_timeout` does not interrupt it either.
+        let limit = if self.postgres { "; SET LOCAL tcp_user_timeout = '2s'" } else { "" };
+        format!("{}{limit}; {}; {select}", self.begin(), self.insert_missing(table, names))
     }
 
     /// A new row's last token is the current time, which exceeds the tokens of any deleted row.

@@ -7,10 +7,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::SqlUrl;
+use super::connector::{Connector, Role};
 use super::driver::{Failure, SqlError};
 use super::lock_row::{LockRow, LockRows};
 use super::notify::{Notifier, grant_message};
-use super::pool::{Connector, Pool, Response, Role};
+use super::pool::{Pool, Response};
 use super::statements::{StoredRow, Table, number, unexpected_row};
 use crate::store::memory::MemoryLockTable;
 use crate::store::queue::rules::{self, HandOff, Transaction};
@@ -99,10 +100,14 @@ impl SqlStore {
     }
 
     /// Runs `operation` on the locks `names` in one transaction, and notifies its hand-offs.
+    ///
+    /// A result that `must_be_durable` is committed even if nothing has changed. It may rest on an
+    /// earlier commit that is visible although the synchronous standby never received it.
     async fn transact<'a, T: Send + 'static>(
         &self,
         pool: &Arc<Pool>,
         names: impl Iterator<Item = &'a Name>,
+        must_be_durable: fn(&T) -> bool,
         operation: impl Fn(&mut LockRows, Timestamp, &mut Vec<HandOff>) -> Result<T>
         + Send
         + Sync
@@ -133,7 +138,8 @@ impl SqlStore {
                     sql.notify(it.channel, &grant_message(it.attempt_id, it.fencing_token))
                 }),
             );
-            Ok(((value, handoffs), Some(sql.end(&writes))))
+            let end = if must_be_durable(&value) { sql.commit(&writes) } else { sql.end(&writes) };
+            Ok(((value, handoffs), Some(end)))
         };
         let Response { value: (value, handoffs), resent } = pool.transact(first, decide).await?;
         for handoff in handoffs {
@@ -155,7 +161,7 @@ impl SqlStore {
         let on_table = move |locks: &mut LockRows, at, handoffs: &mut _| {
             operation(&mut locks.rows(&owned), at, handoffs)
         };
-        Ok(self.transact(&self.requests, std::iter::once(name), on_table).await?.value)
+        Ok(self.transact(&self.requests, std::iter::once(name), |_| true, on_table).await?.value)
     }
 
     pub(super) async fn read(&self, sql: String) -> Result<(Vec<StoredRow>, Timestamp)> {
@@ -209,8 +215,11 @@ impl SqlStore {
         let acquire = move |locks: &mut _, at, handoffs: &mut _| {
             rules::acquire_many(locks, &owned, mode, channel, at, handoffs)
         };
-        let mut responses =
-            self.transact(&self.requests, requests.iter().map(|it| &it.name), acquire).await?.value;
+        let names = requests.iter().map(|request| &request.name);
+        let has_grant = |responses: &Vec<_>| {
+            responses.iter().any(|response| matches!(response, AcquireResponse::Granted { .. }))
+        };
+        let mut responses = self.transact(&self.requests, names, has_grant, acquire).await?.value;
         for (request, response) in requests.iter().zip(&mut responses) {
             self.notifier.on_response(request.attempt_id, response);
         }
@@ -220,7 +229,10 @@ impl SqlStore {
     async fn renew_on(&self, pool: &Arc<Pool>, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
         let owned = leases.to_vec();
         let renew = move |locks: &mut _, at, _: &mut _| rules::renew_many(locks, &owned, at);
-        Ok(self.transact(pool, leases.iter().map(|it| &it.name), renew).await?.value)
+        Ok(self
+            .transact(pool, leases.iter().map(|lease| &lease.name), |_| true, renew)
+            .await?
+            .value)
     }
 
     async fn release_batch(
@@ -246,8 +258,8 @@ impl SqlStore {
         let release = move |locks: &mut _, at, handoffs: &mut _| {
             rules::release_many(locks, &owned, tombstone_ttl, at, handoffs)
         };
-        match self.transact(&self.requests, leases.iter().map(|it| &it.name), release).await?.value
-        {
+        let names = leases.iter().map(|lease| &lease.name);
+        match self.transact(&self.requests, names, |_| false, release).await?.value {
             // The first copy of the request may have released the lease.
             _ if resent => Ok(vec![ReleaseResponse::Released]),
             responses => Ok(responses),

@@ -6,14 +6,18 @@ use std::fmt;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use url::Url;
 
+use super::libpq::LibpqEnvironment;
+use super::search_path;
+use super::tls_parameters::{TlsMode, TlsParameters};
 use crate::name::quote_truncated;
+use crate::store::TlsOptions;
 use crate::store::url::{credentials, redacted};
-use crate::store::{TlsOptions, TlsVerify};
 use crate::{Error, Result};
 
 const DEFAULT_MAX_CONNECTIONS: usize = 4;
 /// Leaves room for the suffixes within PostgreSQL's limit of 63 bytes.
 const MAX_PREFIX_LEN: usize = 40;
+const MAX_SCHEMA_LEN: usize = 63;
 
 /// The kind of database server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -36,6 +40,9 @@ impl SqlDialect {
 }
 
 /// A parsed database URL. It is never displayed with its credentials.
+///
+/// For PostgreSQL, libpq's environment variables supply the credentials and TLS settings that the URL
+/// omits. They are read when the URL is parsed.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct SqlUrl {
     /// The kind of server.
@@ -48,9 +55,12 @@ pub struct SqlUrl {
     pub password: Option<String>,
     /// A file with the password, which is read for each new connection: `?password_file=`.
     pub password_file: Option<String>,
+    /// libpq's password file, which is read if there is no other password: `?passfile=`.
+    pub passfile: Option<String>,
     /// The database.
     pub database: String,
-    /// The PostgreSQL schema of the tables: `?schema=`. By default, the search path applies.
+    /// The PostgreSQL schema of the tables: `?schema=`, or the search path in `?options=`. By default
+    /// it is `public`, or the schema in which ShedLock's table exists.
     pub schema: Option<String>,
     /// The start of the tables' names: `?table_prefix=`. Default `leasehold_`.
     pub table_prefix: String,
@@ -64,6 +74,12 @@ pub struct SqlUrl {
     pub max_connections: usize,
     /// Whether to try PostgreSQL's `LISTEN`. It is turned off by `?listen=no`.
     pub listen: bool,
+    /// The name that PostgreSQL shows for the connections: `?application_name=`.
+    pub application_name: Option<String>,
+    /// PostgreSQL's settings for each session: `?options=`.
+    pub options: Option<String>,
+    /// Whether SCRAM authentication is bound to the TLS connection: `?channel_binding=`.
+    pub channel_binding: Option<String>,
     /// The query string, which contains no secrets.
     parameters: Vec<(String, String)>,
 }
@@ -71,10 +87,24 @@ pub struct SqlUrl {
 impl SqlUrl {
     /// Builds the URL from its single-host forms, of which there is at least one.
     pub(in crate::store) fn from_hosts(dialect: SqlDialect, urls: &[Url]) -> Result<Self> {
-        let (url, store) = (&urls[0], dialect.name());
+        let environment = match dialect {
+            SqlDialect::Postgres => LibpqEnvironment::of_process(),
+            SqlDialect::Mysql => LibpqEnvironment::default(),
+        };
+        Self::with_environment(dialect, urls, &environment)
+    }
+
+    pub(super) fn with_environment(
+        dialect: SqlDialect,
+        urls: &[Url],
+        environment: &LibpqEnvironment,
+    ) -> Result<Self> {
+        let url = &urls[0];
+        let store = dialect.name();
         let invalid = |problem: String| Error::invalid_input(format!("the {store} URL {problem}"));
         let (user, password) = credentials(url, store)?;
         let user = user
+            .or_else(|| environment.get("PGUSER"))
             .ok_or_else(|| invalid(format!("has no user: write {store}://user@host/database")))?;
         let database = percent_decode_str(url.path().trim_start_matches('/')).decode_utf8_lossy();
         if database.is_empty() || url.fragment().is_some() {
@@ -93,6 +123,7 @@ impl SqlUrl {
             user,
             password,
             password_file: None,
+            passfile: environment.default_passfile(),
             database: database.into_owned(),
             schema: None,
             table_prefix: "leasehold_".to_owned(),
@@ -101,107 +132,127 @@ impl SqlUrl {
             require_tls: false,
             max_connections: DEFAULT_MAX_CONNECTIONS,
             listen: dialect == SqlDialect::Postgres,
+            application_name: None,
+            options: None,
+            channel_binding: None,
             parameters: url.query_pairs().into_owned().collect(),
         };
-        parsed.apply_parameters().map_err(invalid)?;
+        environment.check(urls.iter().all(|url| url.port().is_some())).map_err(invalid)?;
+        parsed.apply_parameters(environment).map_err(invalid)?;
         Ok(parsed)
     }
 
-    /// Returns the value of a parameter.
-    pub(super) fn parameter(&self, name: &str) -> Option<&str> {
+    /// Returns the value of a parameter in the URL itself.
+    fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    fn apply_parameters(&mut self) -> Result<(), String> {
-        let postgres = self.dialect == SqlDialect::Postgres;
-        let shedlock = self.parameter("dialect") == Some("shedlock");
-        if shedlock {
-            (self.shedlock_table, self.listen) = (Some("shedlock".to_owned()), false);
+    /// Applies the environment's defaults, and then the URL's parameters, which override them.
+    fn apply_parameters(&mut self, environment: &LibpqEnvironment) -> Result<(), String> {
+        if self.parameter("dialect") == Some("shedlock") {
+            self.shedlock_table = Some("shedlock".to_owned());
+            self.listen = false;
         }
-        let [mut mode, mut ca, mut cert, mut key] = [const { None }; 4];
+        let mut tls = TlsParameters::default();
+        for (variable, name, value) in environment.parameters() {
+            self.apply_parameter(name, value, &mut tls)
+                .map_err(|problem| format!("{problem} (it is set by {variable})"))?;
+        }
         for (name, value) in self.parameters.clone() {
-            let invalid =
-                |expected: &str| format!("has an invalid value for {name}: expected {expected}");
-            let identifier = |value: String| match is_identifier(&value) {
-                true => Ok(value),
-                false => Err(invalid("up to 40 lower-case letters, digits and underscores")),
-            };
-            match (name.replace('-', "_").as_str(), value.as_str()) {
-                ("sslmode" | "ssl_mode", _) => mode = Some(value),
-                ("sslrootcert" | "ssl_ca", _) => ca = Some(value),
-                ("sslcert" | "ssl_cert", _) => cert = Some(value),
-                ("sslkey" | "ssl_key", _) => key = Some(value),
-                ("password_file", _) if self.password.is_none() => self.password_file = Some(value),
-                ("password_file", _) => {
-                    return Err("has both a password and a password_file".into());
-                }
-                ("dialect", "shedlock") => {}
-                ("dialect", _) => return Err(invalid("shedlock")),
-                ("table", _) if shedlock => self.shedlock_table = Some(identifier(value)?),
-                ("table", _) => return Err("has a table, which needs dialect=shedlock".into()),
-                ("table_prefix", _) if shedlock => {
-                    return Err("has a table_prefix: with dialect=shedlock, use table".into());
-                }
-                ("table_prefix", _) => self.table_prefix = identifier(value)?,
-                ("max_connections", _) => {
-                    let count = value.parse().ok().filter(|count| (1..=1000).contains(count));
-                    self.max_connections = count.ok_or_else(|| invalid("1 to 1000"))?;
-                }
-                ("schema", _) if postgres => self.schema = Some(identifier(value)?),
-                ("listen", "yes") | ("pgbouncer", "false") if postgres => {}
-                ("listen", "no") | ("pgbouncer", "true") if postgres => self.listen = false,
-                ("listen", _) if postgres => return Err(invalid("yes or no")),
-                ("channel_binding", "disable" | "prefer" | "require")
-                | ("application_name" | "options", _)
-                    if postgres => {}
-                // Applications' URLs often have these. They cannot change how leasehold connects.
-                ("connect_timeout" | "target_session_attrs" | "charset", _) => {}
-                _ => {
-                    let name = quote_truncated(&redacted(&name));
-                    return Err(format!("has the unknown parameter {name}; see docs/sql.md"));
-                }
-            }
+            self.apply_parameter(&name, value, &mut tls)?;
         }
-        if cert.is_some() != key.is_some() {
-            return Err("needs both a client certificate and its key, or neither".to_owned());
+        if self.schema.is_none() {
+            self.schema = self.schema_in_options()?;
         }
-        self.apply_tls_mode(mode.as_deref(), ca, cert.zip(key))
-    }
-
-    /// Interprets libpq's `sslmode` and MySQL's `ssl-mode`. As in both, a CA file is never ignored.
-    fn apply_tls_mode(
-        &mut self,
-        mode: Option<&str>,
-        ca: Option<String>,
-        identity: Option<(String, String)>,
-    ) -> Result<(), String> {
-        let system_ca = ca.as_deref() == Some("system");
-        let default_verify = match (&ca, system_ca) {
-            (_, true) => TlsVerify::Full,
-            (Some(_), _) => TlsVerify::Ca,
-            (None, _) => TlsVerify::None,
-        };
-        let (required, verify) = match mode.map(|it| it.to_lowercase().replace('_', "-")).as_deref()
-        {
-            Some("disable" | "disabled") => return Ok(()),
-            None => (ca.is_some(), default_verify),
-            Some("allow" | "prefer" | "preferred") => (false, default_verify),
-            Some("require" | "required") => (true, default_verify),
-            Some("verify-ca") if ca.is_some() => (true, default_verify),
-            // A public CA signs certificates for anyone.
-            Some("verify-ca") => {
-                return Err("has the TLS mode verify-ca, but no CA file".to_owned());
-            }
-            Some("verify-full" | "verify-identity") => (true, TlsVerify::Full),
-            Some(_) => {
-                let modes = "disable, prefer, require, verify-ca or verify-full";
-                return Err(format!("has an unknown TLS mode: expected {modes}"));
-            }
-        };
-        self.require_tls = required;
-        self.tls = Some(TlsOptions { verify, ca: ca.filter(|_| !system_ca), identity });
+        if self.password_file.is_none() && self.password.is_none() {
+            self.password = environment.get("PGPASSWORD");
+        }
+        (self.tls, self.require_tls) = tls.resolve(environment)?;
         Ok(())
     }
+
+    fn apply_parameter(
+        &mut self,
+        name: &str,
+        value: String,
+        tls: &mut TlsParameters,
+    ) -> Result<(), String> {
+        let postgres = self.dialect == SqlDialect::Postgres;
+        let shedlock = self.shedlock_table.is_some();
+        let invalid =
+            |expected: &str| format!("has an invalid value for {name}: expected {expected}");
+        let identifier = |value: String| {
+            Some(value)
+                .filter(|value| is_identifier(value))
+                .ok_or_else(|| invalid("up to 40 lower-case letters, digits and underscores"))
+        };
+        match (name.replace('-', "_").as_str(), value.as_str()) {
+            ("sslmode" | "ssl_mode", _) => tls.mode = Some(TlsMode::parse(&value)?),
+            ("sslrootcert" | "ssl_ca", _) => tls.ca = Some(value),
+            ("sslcert" | "ssl_cert", _) => tls.cert = Some(value),
+            ("sslkey" | "ssl_key", _) => tls.key = Some(value),
+            ("password_file", _) if self.password.is_none() => self.password_file = Some(value),
+            ("password_file", _) => return Err("has both a password and a password_file".into()),
+            ("dialect", "shedlock") => {}
+            ("dialect", _) => return Err(invalid("shedlock")),
+            ("table", _) if shedlock => self.shedlock_table = Some(identifier(value)?),
+            ("table", _) => return Err("has a table, which needs dialect=shedlock".into()),
+            ("table_prefix", _) if shedlock => {
+                return Err("has a table_prefix: with dialect=shedlock, use table".into());
+            }
+            ("table_prefix", _) => self.table_prefix = identifier(value)?,
+            ("max_connections", _) => {
+                let count = value.parse().ok().filter(|count| (1..=1000).contains(count));
+                self.max_connections = count.ok_or_else(|| invalid("1 to 1000"))?;
+            }
+            ("schema", _) if postgres && is_schema(&value) => self.schema = Some(value),
+            ("schema", _) if postgres => {
+                return Err(invalid(
+                    "up to 63 letters, digits, '_' and '-', not starting with pg_",
+                ));
+            }
+            ("listen", "yes") | ("pgbouncer", "false") if postgres => {}
+            ("listen", "no") | ("pgbouncer", "true") if postgres => self.listen = false,
+            ("listen", _) if postgres => return Err(invalid("yes or no")),
+            ("channel_binding", "disable" | "prefer" | "require") if postgres => {
+                self.channel_binding = Some(value);
+            }
+            ("channel_binding", _) if postgres => {
+                return Err(invalid("disable, prefer or require"));
+            }
+            ("passfile", _) if postgres => self.passfile = Some(value),
+            ("application_name", _) if postgres => self.application_name = Some(value),
+            ("options", _) if postgres => self.options = Some(value),
+            // Applications' URLs often have these. They cannot change how leasehold connects.
+            ("connect_timeout" | "target_session_attrs" | "charset", _) => {}
+            _ => {
+                let name = quote_truncated(&redacted(name));
+                return Err(format!("has the unknown parameter {name}; see docs/sql.md"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the schema in which the search path of the URL's `options` creates tables.
+    fn schema_in_options(&self) -> Result<Option<String>, String> {
+        let schemas = search_path::schemas(self.parameter("options").unwrap_or_default());
+        match &schemas[..] {
+            [] => Ok(None),
+            // ShedLock's table may be in any of them.
+            [_, _, ..] if self.shedlock_table.is_some() => Ok(None),
+            [first, ..] if is_schema(first) => Ok(Some(first.clone())),
+            _ => {
+                Err("has a search_path that does not start with a fixed schema: add schema=".into())
+            }
+        }
+    }
+}
+
+/// Excludes `$user` and `pg_temp`, which differ between roles and sessions.
+fn is_schema(text: &str) -> bool {
+    (1..=MAX_SCHEMA_LEN).contains(&text.len())
+        && !text.starts_with("pg_")
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'))
 }
 
 fn is_identifier(text: &str) -> bool {
@@ -235,6 +286,7 @@ impl fmt::Debug for SqlUrl {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::TlsVerify;
     use crate::{ErrorKind, StoreUrl};
 
     fn parse(text: &str) -> SqlUrl {
@@ -255,6 +307,25 @@ mod tests {
         assert_eq!(parse("mariadb://u@h/db").to_string(), "mysql://***@h:3306/db");
         let url = parse("postgres://u@h/d?table=jobs&schema=ops&dialect=shedlock");
         assert_eq!(url.table("locks"), "\"ops\".jobs");
+    }
+
+    #[test]
+    fn only_the_url_names_the_schema() {
+        for (query, schema) in [
+            ("", Some("public")),
+            ("options=-c%20jit%3Doff", Some("public")),
+            ("options=-c%20search_path%3DOps,public", Some("ops")),
+            ("options=-csearch_path=a%20--SEARCH-PATH=%22My-App%22,%5C%20b", Some("My-App")),
+            ("options=-csearch_path=$user&schema=ops", Some("ops")),
+            ("options=-csearch_path=$user,public", None),
+            ("options=-csearch_path=", None),
+            ("schema=pg_temp", None),
+        ] {
+            match StoreUrl::parse(&format!("postgres://u@h/d?{query}")) {
+                Ok(StoreUrl::Sql(url)) => assert_eq!(Some(url.schema_or_default()), schema),
+                other => assert!(schema.is_none() && format!("{other:?}").contains("schema")),
+            }
+        }
     }
 
     #[test]

@@ -33,6 +33,7 @@ pub(super) fn trials() -> Vec<Trial> {
 fn schema_and_privileges(server: &SqlServer, role: &str, skipped: &[&str]) -> String {
     let (url, mut admin) = (server.url(), server.connect());
     let app = url.replace("leasehold@", "app:canary@");
+    let schema = if server.kind() == SqlKind::Postgres { "\"public\"." } else { "" };
     let assert_app = |expected: &[&str]| assert_findings(&app, &[expected, skipped].concat());
     assert_findings(
         &url,
@@ -45,8 +46,10 @@ fn schema_and_privileges(server: &SqlServer, role: &str, skipped: &[&str]) -> St
     admin.run(&format!("GRANT SELECT, UPDATE ON leasehold_locks TO {role}"));
     admin.run(&format!("GRANT SELECT, INSERT, DELETE ON leasehold_kv TO {role}"));
     assert_app(&[
-        "error MISSING_PERMISSION: lacks INSERT, DELETE on the table leasehold_locks",
-        "error MISSING_PERMISSION: lacks UPDATE on the table leasehold_kv",
+        &format!(
+            "error MISSING_PERMISSION: lacks INSERT, DELETE on the table {schema}leasehold_locks"
+        ),
+        &format!("error MISSING_PERMISSION: lacks UPDATE on the table {schema}leasehold_kv"),
     ]);
     admin.run(&format!("GRANT INSERT, DELETE ON leasehold_locks TO {role}"));
     admin.run(&format!("GRANT UPDATE ON leasehold_kv TO {role}"));

@@ -31,7 +31,7 @@ fn role(server: &SqlServer, user: &str) -> String {
 }
 
 /// Creates a user with the password `canary`, who may connect and do nothing else.
-fn create_user(server: &SqlServer, user: &str) {
+pub(super) fn create_user(server: &SqlServer, user: &str) {
     let role = role(server, user);
     server.connect().run(&match server.kind() {
         SqlKind::Postgres => format!("CREATE USER {role} PASSWORD 'canary'"),
@@ -43,7 +43,7 @@ fn create_user(server: &SqlServer, user: &str) {
 }
 
 /// Creates the tables with `prefix`, and grants `user` the privileges that docs/sql.md lists.
-fn migrate(server: &SqlServer, prefix: &str, user: &str) {
+pub(super) fn migrate(server: &SqlServer, prefix: &str, user: &str) {
     let mut admin = server.connect();
     admin.run(&parse(&format!("{}?table_prefix={prefix}", server.url())).create_tables_sql());
     for table in ["locks", "kv"] {
@@ -52,7 +52,7 @@ fn migrate(server: &SqlServer, prefix: &str, user: &str) {
     }
 }
 
-fn url(server: &SqlServer, credentials: &str, query: &str) -> String {
+pub(super) fn url(server: &SqlServer, credentials: &str, query: &str) -> String {
     format!("{}?{query}", server.url().replace("leasehold@", &format!("{credentials}@")))
 }
 

@@ -1,9 +1,10 @@
-//! Read-only servers and failover.
+//! Read-only servers, failover, and other settings that affect a whole server.
 
 use leasehold::{ErrorKind, ReleaseStatus, block_on};
 use leasehold_testkit::server::{SqlKind, SqlServer, completion};
 use libtest_mimic::Trial;
 
+use super::connecting::{create_user, migrate, url};
 use crate::deployment::{Deployment, join};
 use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect, eventually, is_busy};
 
@@ -16,6 +17,7 @@ pub(super) fn trials() -> Vec<Trial> {
     vec![
         trial(SqlKind::Postgres, "lease_survives_promotion_of_a_standby", survives_promotion),
         trial(SqlKind::MariaDb, "demoted_primary_is_reported", demoted_primary_is_reported),
+        trial(SqlKind::MariaDb, "init_connect_does_not_select_the_tables", init_connect_is_undone),
     ]
 }
 
@@ -45,4 +47,16 @@ fn demoted_primary_is_reported(server: &SqlServer) {
     // This user is an administrator, whom the server would let write.
     server.connect().run("SET GLOBAL read_only = 1");
     assert_eq!(acquire_error(&server.url(), "read-only").kind(), ErrorKind::StoreUnavailable);
+}
+
+/// The server runs `init_connect` for every user except administrators.
+fn init_connect_is_undone(server: &SqlServer) {
+    create_user(server, "app");
+    migrate(server, "leasehold_", "app");
+    server.connect().run(
+        "CREATE DATABASE other; GRANT ALL ON other.* TO app@'127.0.0.1'; \
+         SET GLOBAL init_connect = 'USE other'",
+    );
+    let _lease = acquire(&connect(&server.url()), "x", TTL);
+    assert!(is_busy(&connect(&url(server, "app:canary", "")), "x"));
 }

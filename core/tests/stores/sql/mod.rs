@@ -1,8 +1,11 @@
 //! PostgreSQL, MariaDB and MySQL. The contract suite covers the lock protocol on each.
 
 mod connecting;
+mod deposed;
 mod failover;
+mod libpq;
 mod pooler;
+mod search_path;
 mod shedlock;
 mod transactions;
 
@@ -35,13 +38,18 @@ pub(crate) fn trials() -> Vec<Trial> {
     for kind in [SqlKind::Mysql, SqlKind::Postgres, SqlKind::MariaDb] {
         let server = Arc::new(SharedSqlServer::new(kind));
         trials.push(shedlock::trial(kind, &server));
-        trials.extend(connecting::TESTS.iter().chain(transactions::TESTS).map(|&(name, test)| {
+        let mut tests = [connecting::TESTS, transactions::TESTS].concat();
+        if kind == SqlKind::Postgres {
+            tests.extend(search_path::TESTS.iter().chain(libpq::TESTS));
+        }
+        trials.extend(tests.iter().map(|&(name, test)| {
             let server = Arc::clone(&server);
             let run = move || completion(kind.name(), server.get().map(|server| test(&server)));
             Trial::ignorable_test(format!("{}::{name}", kind.name()), run)
         }));
     }
-    trials.into_iter().chain(failover::trials()).chain(pooler::trials()).collect()
+    trials.extend([failover::trials(), deposed::trials(), pooler::trials()].into_iter().flatten());
+    trials
 }
 
 impl Deployment for SqlServer {

@@ -1,9 +1,12 @@
 //! Row locks, the check in a user's transaction, and the removal of unused rows.
 
+use std::process::Command;
+
 use leasehold::store::sql::SqlStore;
 use leasehold::{LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
-use leasehold_testkit::server::SqlServer;
+use leasehold_testkit::server::{SqlKind, SqlServer};
+use leasehold_testkit::{Process, binary};
 
 use super::{Test, parse, tests};
 use crate::deployment::Deployment;
@@ -12,6 +15,7 @@ use crate::support::{SHORT_TTL, TTL, acquire, connect, eventually, is_busy};
 pub(super) const TESTS: &[Test] = tests![
     check_in_a_transaction_delays_the_next_holder,
     client_that_stalls_in_a_transaction_does_not_block_the_lock,
+    client_that_stops_reading_a_response_does_not_block_the_lock,
     unused_rows_are_deleted_without_reusing_tokens,
     overlapping_multi_locks_all_succeed,
 ];
@@ -48,6 +52,26 @@ fn client_that_stalls_in_a_transaction_does_not_block_the_lock(server: &SqlServe
     proxies[0].set_all(leasehold_testkit::proxy::Fault::BlackHole);
     assert!(acquire(&connect(&format!("{}{query}", server.url())), "x", TTL).is_held());
     assert_eq!(lease.lost_reason(), Some(LostReason::StoreUnreachable));
+}
+
+fn client_that_stops_reading_a_response_does_not_block_the_lock(server: &SqlServer) {
+    let url = format!("{}?table_prefix=unread_&sslmode=disable", server.url());
+    let mut admin = server.connect();
+    let mut command = Command::new(binary("leasehold-testkit", "holder"));
+    let holder = Process::start(command.args([&url, "x", "6000"]));
+    holder.wait_for("granted");
+    // The padded row does not fit into the sockets' buffers.
+    admin.run("BEGIN; UPDATE unread_locks SET state = CONCAT(state, REPEAT(' ', 12000000))");
+    let requests = match server.kind() {
+        SqlKind::Postgres => "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND query",
+        _ => "SELECT id FROM information_schema.processlist WHERE info",
+    };
+    let requests = format!("{requests} LIKE '%unread\\_locks%'");
+    let mut observer = server.connect();
+    eventually("a renewal waits for the row", || !observer.run(&requests).is_empty());
+    holder.pause();
+    admin.run("COMMIT");
+    eventually("the server ends the request", || observer.run(&requests).is_empty());
 }
 
 fn unused_rows_are_deleted_without_reusing_tokens(server: &SqlServer) {

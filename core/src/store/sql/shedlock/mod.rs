@@ -7,5 +7,6 @@
 mod row;
 mod statements;
 mod store;
+pub(super) mod table;
 
 pub(super) use store::ShedLockStore;

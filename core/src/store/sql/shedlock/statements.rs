@@ -10,14 +10,17 @@ use crate::store::sql::statements::Statements;
 use crate::store::{AcquireRequest, LeaseRef, TransferRequest};
 use crate::sys::AttemptId;
 
-pub(super) struct ShedLockStatements<'a>(pub(super) &'a Statements);
+pub(super) struct ShedLockStatements<'a> {
+    pub(super) sql: &'a Statements,
+    pub(super) table: &'a str,
+}
 
 impl ShedLockStatements<'_> {
     /// Takes the lock if it is free. A repeated request extends its own lease.
     pub(super) fn acquire(&self, request: &AcquireRequest) -> String {
-        let (table, now, name) = (&self.0.locks, self.now(), self.text(request.name.as_str()));
+        let (table, now, name) = (self.table, self.now(), self.text(request.name.as_str()));
         // Both forms lock an existing row.
-        let on_conflict = match self.0.postgres {
+        let on_conflict = match self.sql.postgres {
             true => "ON CONFLICT (name) DO UPDATE SET locked_by = '' WHERE false",
             false => "ON DUPLICATE KEY UPDATE name = name",
         };
@@ -100,13 +103,13 @@ impl ShedLockStatements<'_> {
     }
 
     fn transaction(&self, lock_row: String, name: &Name, set: &str, condition: &str) -> String {
-        let (table, key) = (&self.0.locks, self.text(name.as_str()));
+        let (table, key) = (self.table, self.text(name.as_str()));
         let update = format!("UPDATE {table} SET {set} WHERE name = {key} AND ({condition})");
-        format!("{}; {}", self.0.begin(), self.0.end(&[lock_row, update, self.read(name)]))
+        format!("{}; {}", self.sql.begin(), self.sql.end(&[lock_row, update, self.read(name)]))
     }
 
     fn select(&self, condition: &str) -> String {
-        let micros = |from: &str, to: &str| match self.0.postgres {
+        let micros = |from: &str, to: &str| match self.sql.postgres {
             true => format!("(extract(epoch FROM {to} - {from}) * 1000000)::bigint"),
             false => format!("TIMESTAMPDIFF(MICROSECOND, {from}, {to})"),
         };
@@ -114,13 +117,13 @@ impl ShedLockStatements<'_> {
             "SELECT name, locked_by, GREATEST({}, 0), {} FROM {} WHERE {condition}",
             micros(self.now(), "lock_until"),
             micros("TIMESTAMP '1970-01-01 00:00:00'", "locked_at"),
-            self.0.locks
+            self.table
         )
     }
 
     /// The time, rounded down to the columns' precision, so that a released lock is free at once.
     fn now(&self) -> &'static str {
-        match self.0.postgres {
+        match self.sql.postgres {
             true => "date_trunc('milliseconds', timezone('utc', statement_timestamp()))",
             false => "UTC_TIMESTAMP(3)",
         }
@@ -129,7 +132,7 @@ impl ShedLockStatements<'_> {
     /// Returns a time that is at least `duration` from now, despite the rounding.
     fn after(&self, duration: Duration) -> String {
         let (now, millis) = (self.now(), duration.as_nanos().div_ceil(1_000_000) + 1);
-        match self.0.postgres {
+        match self.sql.postgres {
             true => format!("{now} + interval '1 millisecond' * {millis}"),
             false => format!("TIMESTAMPADD(MICROSECOND, {millis}000, {now})"),
         }
@@ -137,8 +140,8 @@ impl ShedLockStatements<'_> {
 
     /// Returns a literal that is compared by the column's collation, like ShedLock's parameters.
     fn text(&self, text: &str) -> String {
-        let charset = if self.0.postgres { "" } else { "_utf8mb4 " };
-        format!("{charset}{}", self.0.text(Some(text)))
+        let charset = if self.sql.postgres { "" } else { "_utf8mb4 " };
+        format!("{charset}{}", self.sql.text(Some(text)))
     }
 }
 

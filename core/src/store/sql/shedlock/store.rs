@@ -1,15 +1,17 @@
 //! Implements [`QueueBackend`] with one transaction per lock and request.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
 use super::row::ShedLockRow;
 use super::statements::ShedLockStatements;
+use super::table::{lookup_sql, only_candidate};
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
+use crate::store::sql::connector::{Connector, Role};
 use crate::store::sql::diagnose::diagnose;
-use crate::store::sql::pool::{Connector, Pool, Role};
+use crate::store::sql::pool::Pool;
 use crate::store::sql::statements::unexpected_row;
 use crate::store::sql::store::FAULT_TOLERANCE;
 use crate::store::{
@@ -30,6 +32,8 @@ pub(in crate::store::sql) struct ShedLockStore {
     /// These connections are driven by the watchdog thread.
     renewals: Arc<Pool>,
     capabilities: Capabilities,
+    /// The table's qualified name, once a lookup has found it.
+    found_table: OnceLock<String>,
 }
 
 impl ShedLockStore {
@@ -47,11 +51,23 @@ impl ShedLockStore {
         };
         let [requests, renewals] =
             [Role::Requests, Role::Renewals].map(|role| Pool::new(&connector, role));
-        Self { connector, requests, renewals, capabilities }
+        Self { connector, requests, renewals, capabilities, found_table: OnceLock::new() }
     }
 
-    fn sql(&self) -> ShedLockStatements<'_> {
-        ShedLockStatements(&self.connector.sql)
+    /// Returns the statements for the table, which is first looked up on `pool` if necessary.
+    async fn sql_on(&self, pool: &Arc<Pool>) -> Result<ShedLockStatements<'_>> {
+        let sql = &self.connector.sql;
+        if self.found_table.get().is_none()
+            && let Some(lookup) = lookup_sql(&sql.url)
+            && let Some(table) = only_candidate(&sql.url, pool.query(lookup).await?.value)?
+        {
+            let _ = self.found_table.set(table);
+        }
+        Ok(ShedLockStatements { sql, table: self.found_table.get().unwrap_or(&sql.locks) })
+    }
+
+    async fn sql(&self) -> Result<ShedLockStatements<'_>> {
+        self.sql_on(&self.requests).await
     }
 
     async fn query(&self, sql: String) -> Result<Vec<ShedLockRow>> {
@@ -59,7 +75,7 @@ impl ShedLockStore {
     }
 
     async fn acquire_one(&self, request: &AcquireRequest) -> Result<AcquireResponse> {
-        let row = self.query(self.sql().acquire(request)).await?.pop();
+        let row = self.query(self.sql().await?.acquire(request)).await?.pop();
         let row = row.ok_or_else(unexpected_row)?;
         Ok(match request.wait {
             _ if row.attempt == Some(request.attempt_id) => {
@@ -76,10 +92,12 @@ impl ShedLockStore {
     }
 
     async fn renew_one(&self, lease: &LeaseRef) -> Result<RenewResponse> {
-        let rows = match self.renewals.query(self.sql().renew(lease)).await {
+        let renew =
+            async { self.renewals.query(self.sql_on(&self.renewals).await?.renew(lease)).await };
+        let rows = match renew.await {
             // A server that accepts no new connections may still serve the existing ones.
             Err(_) if self.requests.has_idle_connection() => {
-                self.query(self.sql().renew(lease)).await?
+                self.query(self.sql().await?.renew(lease)).await?
             }
             response => ShedLockRow::parse_all(response?.value)?,
         };
@@ -96,7 +114,7 @@ impl ShedLockStore {
     }
 
     async fn release_one(&self, lease: &LeaseRef) -> Result<ReleaseResponse> {
-        let response = self.requests.query(self.sql().release(lease)).await?;
+        let response = self.requests.query(self.sql().await?.release(lease)).await?;
         let rows = ShedLockRow::parse_all(response.value)?;
         let held = rows.first().is_some_and(|before| before.is_held_by(lease.attempt_id));
         // The first copy of the request may have released the lease.
@@ -109,7 +127,7 @@ impl ShedLockStore {
 
     /// Filters and sorts here, because the column's collation may differ from the order of names.
     async fn list(&self, prefix: &str, after: Option<&Name>, limit: u32) -> Result<Vec<LockInfo>> {
-        let mut rows = self.query(self.sql().read_held()).await?;
+        let mut rows = self.query(self.sql().await?.read_held()).await?;
         let after = after.map_or("", Name::as_str);
         rows.retain(|row| row.name.starts_with(prefix) && row.name.as_str() > after);
         rows.sort_by(|a, b| a.name.cmp(&b.name));
@@ -170,7 +188,7 @@ impl QueueBackend for ShedLockStore {
 
     fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {
         Box::pin(async move {
-            let after = self.query(self.sql().transfer(request)).await?.pop();
+            let after = self.query(self.sql().await?.transfer(request)).await?.pop();
             Ok(after.filter(|row| row.is_held_by(request.to.attempt_id)).map(|_| 0))
         })
     }
@@ -178,7 +196,7 @@ impl QueueBackend for ShedLockStore {
     fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
         match query {
             InspectQuery::Name(name) => Box::pin(async move {
-                let row = self.query(self.sql().read(name)).await?.pop();
+                let row = self.query(self.sql().await?.read(name)).await?.pop();
                 Ok(vec![ShedLockRow::snapshot(name, row)])
             }),
             InspectQuery::Prefix { prefix, after, limit } => {
@@ -196,7 +214,7 @@ impl QueueBackend for ShedLockStore {
             if options.fencing_token.is_some() {
                 return Err(self.capabilities.unsupported("fencing tokens", name));
             }
-            let rows = self.query(self.sql().force_release(name, options.foreign)).await?;
+            let rows = self.query(self.sql().await?.force_release(name, options.foreign)).await?;
             match rows.into_iter().next().filter(ShedLockRow::is_held) {
                 None => Ok(ForceReleaseResult::NotHeld),
                 Some(row) if row.attempt.is_none() && !options.foreign => {
@@ -219,7 +237,7 @@ impl QueueBackend for ShedLockStore {
     }
 
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async { self.query(self.sql().ping()).await.map(drop) })
+        Box::pin(async { self.query(self.sql().await?.ping()).await.map(drop) })
     }
 
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
