@@ -157,7 +157,7 @@ test("the SQL follows the dialect and the parameter style", () => {
     ["named", ":resource", ":fence"],
   ] as const) {
     const table = new fencing.FencingTable("f", "postgresql", style);
-    assert.ok(table.validateSql[0]?.includes(`VALUES (${resource}, ${token})`));
+    assert.ok(table.validateSql[0]?.includes(`SELECT ${resource}, ${token} WHERE`));
     assert.equal(table.removeSql, `DELETE FROM f WHERE resource = ${resource}`);
   }
   assert.equal(new fencing.FencingTable("f", "mariadb").validateSql.length, 2);

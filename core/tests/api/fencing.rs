@@ -150,7 +150,7 @@ fn out_of_range_token_is_rejected_and_not_recorded() {
 
 #[test]
 fn unsafe_sql_identifiers_are_rejected() {
-    for invalid in ["", "1st", "a b", "a;DROP TABLE b", "a\"b", "a.b", "é", &"a".repeat(64)] {
+    for invalid in ["", "1st", "a b", "a;DROP TABLE b", "a\"b", "é", &"a".repeat(64)] {
         for dialect in Dialect::ALL {
             let errors = [
                 FencingTable::new(dialect, invalid).err(),
@@ -163,6 +163,10 @@ fn unsafe_sql_identifiers_are_rejected() {
             }
         }
     }
+    for invalid in ["a.", ".b", "a.b.c", "a b.c"] {
+        FencingTable::new(Dialect::Postgres, invalid).expect_err(invalid);
+    }
+    FencingColumn::new(Dialect::Postgres, "a.b", "?").expect_err("a column has no schema");
     // MySQL needs a second column, and the suffix makes its name too long.
     let long = "a".repeat(60);
     FencingColumn::new(Dialect::Sqlite, &long, "?").expect("valid name");

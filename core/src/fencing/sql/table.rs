@@ -1,6 +1,7 @@
 //! Fencing with a separate table of tokens.
 
 use super::{Dialect, ParamStyle, bounds, identifier};
+use crate::store::sql::catalog;
 use crate::{Name, Result};
 
 /// SQL statements for a table that stores the highest fencing token seen for each resource.
@@ -65,19 +66,28 @@ use crate::{Name, Result};
 pub struct FencingTable {
     dialect: Dialect,
     style: ParamStyle,
+    /// The name as given, with its schema if it has one.
     name: String,
 }
 
 impl FencingTable {
-    /// Creates the statements for the table `name`, which must consist of 1 to 63 ASCII letters,
-    /// digits or underscores, and must not start with a digit.
+    /// Creates the statements for the table `name`, which is `table` or `schema.table`. Each part must
+    /// consist of 1 to 63 ASCII letters, digits or underscores, and must not start with a digit.
+    ///
+    /// On PostgreSQL, a name without a schema must be unique in the database. Otherwise the
+    /// statements fail, because sessions with different search paths would not fence each other.
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for any other name, because the name is
     /// interpolated into the statements.
     pub fn new(dialect: Dialect, name: &str) -> Result<Self> {
-        let name = identifier("table", name)?.to_owned();
-        Ok(Self { dialect, style: dialect.style(), name })
+        match name.split_once('.') {
+            Some((schema, table)) => {
+                identifier("schema", schema).and(identifier("table", table))?
+            }
+            None => identifier("table", name)?,
+        };
+        Ok(Self { dialect, style: dialect.style(), name: name.to_owned() })
     }
 
     /// Sets the placeholder style. The default is [`Dialect::style`].
@@ -87,8 +97,26 @@ impl FencingTable {
     }
 
     /// Returns the statement that creates the table if it does not exist.
+    ///
+    /// On PostgreSQL, a name without a schema is never created a second time. The statement fails if
+    /// the existing table is not on the search path.
     #[must_use]
     pub fn create(&self) -> String {
+        let create = self.create_table();
+        if !self.uses_search_path() {
+            return create;
+        }
+        let table = &self.name;
+        let check = format!(
+            "IF to_regclass('{table}') IS NULL THEN RAISE EXCEPTION USING MESSAGE = {}; END IF;\n\
+             PERFORM 1 WHERE {};\n",
+            self.schemas_message("is not on the search path", ""),
+            self.fail_if_ambiguous()
+        );
+        catalog::create_unless_found(table, &format!("{create};"), &check)
+    }
+
+    fn create_table(&self) -> String {
         let (table, bounds) = (&self.name, bounds("fence", 1));
         match self.dialect {
             Dialect::Sqlite | Dialect::Postgres => format!(
@@ -119,11 +147,19 @@ impl FencingTable {
     pub fn validate(&self) -> Vec<String> {
         let (table, [resource, fencing_token]) = (&self.name, self.style.markers());
         match self.dialect {
-            Dialect::Sqlite | Dialect::Postgres => vec![format!(
-                "INSERT INTO {table} (resource, fence) VALUES ({resource}, {fencing_token}) \
-                 ON CONFLICT (resource) DO UPDATE SET fence = excluded.fence \
-                 WHERE {table}.fence <= excluded.fence"
-            )],
+            Dialect::Sqlite | Dialect::Postgres => {
+                let row = if self.uses_search_path() {
+                    format!("SELECT {resource}, {fencing_token} WHERE {}", self.fail_if_ambiguous())
+                } else {
+                    format!("VALUES ({resource}, {fencing_token})")
+                };
+                let unqualified = table.rsplit('.').next().unwrap_or(table);
+                vec![format!(
+                    "INSERT INTO {table} (resource, fence) {row} \
+                     ON CONFLICT (resource) DO UPDATE SET fence = excluded.fence \
+                     WHERE {unqualified}.fence <= excluded.fence"
+                )]
+            }
             // The first statement creates and locks the row, and the second compares. The second
             // always changes the row that it matches, so it does not matter whether the driver
             // reports matched or changed rows. Run without the first, it rejects the token.
@@ -153,6 +189,29 @@ impl FencingTable {
             Dialect::Mysql => as_utf8(resource),
         };
         format!("DELETE FROM {} WHERE resource = {resource}", self.name)
+    }
+
+    fn uses_search_path(&self) -> bool {
+        self.dialect == Dialect::Postgres && !self.name.contains('.')
+    }
+
+    /// Returns a condition that is true if one permanent table has the name, and an error otherwise.
+    /// Plain SQL cannot raise an error, so the message is cast to a number.
+    fn fail_if_ambiguous(&self) -> String {
+        let having = " HAVING count(*) > 1 OR bool_or(relpersistence = 't')";
+        let message = self.schemas_message("is ambiguous or temporary", having);
+        format!("CAST({message} AS integer) IS NULL")
+    }
+
+    /// Returns a subquery for a message that names the table's schemas. Its text has no character that
+    /// a driver could take for a placeholder.
+    fn schemas_message(&self, problem: &str, having: &str) -> String {
+        let table = &self.name;
+        format!(
+            "(SELECT 'the fencing table {table} {problem} (found in ' || string_agg(nspname, ', ') \
+             || '), so name it as schema.{table}' {}{having})",
+            catalog::tables_named(table, true)
+        )
     }
 }
 

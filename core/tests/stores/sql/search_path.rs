@@ -1,7 +1,9 @@
 //! PostgreSQL's search path, which differs between roles and sessions, must not select a table.
 
+use leasehold::fencing::sql::{Dialect, FencingTable};
 use leasehold::{ErrorKind, block_on};
 use leasehold_testkit::server::SqlServer;
+use postgres::{Client, NoTls};
 
 use super::connecting::{create_user, url};
 use super::{Test, parse, tests};
@@ -11,6 +13,7 @@ pub(super) const TESTS: &[Test] = tests![
     roles_with_their_own_schemas_share_the_tables,
     search_path_in_the_url_names_the_schema,
     shedlock_uses_the_only_table_of_its_name,
+    fencing_table_must_be_unique_or_qualified,
 ];
 
 fn schemas_with(server: &SqlServer, table: &str) -> Vec<String> {
@@ -58,4 +61,31 @@ fn shedlock_uses_the_only_table_of_its_name(server: &SqlServer) {
     acquire_error(&unqualified, "(billing.jobs, reports.jobs): add schema=");
     let findings = block_on(connect(&unqualified).diagnose()).expect("findings");
     assert!(findings.iter().any(|finding| finding.message.contains("ambiguous")), "{findings:?}");
+}
+
+fn fencing_table_must_be_unique_or_qualified(server: &SqlServer) {
+    server.connect().run("CREATE SCHEMA east; CREATE SCHEMA west");
+    let [mut east, mut west, mut temporary] = ["east", "west", "pg_temp"].map(|schema| {
+        let mut session = Client::connect(&server.url(), NoTls).expect("a connection");
+        session.batch_execute(&format!("SET search_path = {schema}")).expect("set");
+        session
+    });
+    let table = |name| FencingTable::new(Dialect::Postgres, name).expect("a valid name");
+    let validate = |session: &mut Client, name, token: i64| {
+        session.execute(&table(name).validate()[0], &[&"account", &token])
+    };
+    let assert_fails = |error: Option<postgres::Error>, expected: &str| {
+        assert!(format!("{error:?}").contains(expected), "{error:?}");
+    };
+
+    assert_fails(temporary.batch_execute(&table("Fences").create()).err(), "temporary");
+    east.batch_execute(&table("Fences").create()).expect("created");
+    assert_eq!(validate(&mut east, "Fences", 7).expect("accepted"), 1);
+    assert_fails(west.batch_execute(&table("Fences").create()).err(), "(found in east)");
+    assert_eq!(schemas_with(server, "fences"), ["east"]);
+
+    west.batch_execute(&table("west.Fences").create()).expect("created");
+    assert_fails(validate(&mut west, "Fences", 6).err(), "ambiguous");
+    assert_eq!(validate(&mut west, "east.Fences", 6).expect("rejected"), 0);
+    assert_eq!(validate(&mut west, "east.Fences", 8).expect("accepted"), 1);
 }
