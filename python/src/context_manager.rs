@@ -10,7 +10,8 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
 
-use crate::_native::Operation;
+use crate::Operation;
+use crate::daemon_threads::protect;
 
 /// How often `_find_entry` is called before an exception from it is taken for a bug.
 const MAX_TRIES: usize = 4;
@@ -32,16 +33,19 @@ impl ContextManager {
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: Args<'_, '_>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
+        protect();
         Self
     }
 
     #[pyo3(signature = (*args))]
     fn __exit__<'py>(slf: &Bound<'py, Self>, args: Args<'_, 'py>) -> PyResult<()> {
+        protect();
         leave(slf, intern!(slf.py(), "_exit"), args).map(drop)
     }
 
     #[pyo3(signature = (*args))]
     fn __aexit__<'py>(slf: &Bound<'py, Self>, args: Args<'_, 'py>) -> PyResult<Bound<'py, PyAny>> {
+        protect();
         leave(slf, intern!(slf.py(), "_aexit"), args)
     }
 }

@@ -126,6 +126,56 @@ def test_lease_held_by_daemon_thread_is_left_to_expire(url: str) -> None:
     assert leasehold.connect(url).is_locked("a")
 
 
+DAEMON_THREADS = {
+    "waits for a lock": """
+    lease = lock.acquire()
+    threading.Thread(target=client.lock("a").acquire, daemon=True).start()
+    while client.inspect("a").waiter_count == 0: time.sleep(0.005)
+    """,
+    "runs a job": """
+    job = client.scheduled("a", cron="@yearly")(lambda: None).start()
+    def is_waiting(thread=job._thread.ident):
+        return sys._current_frames()[thread].f_code is leasehold._operation.wait.__code__
+    while not is_waiting(): time.sleep(0.005)
+    """,
+    "keeps acquiring": """
+    cycled = threading.Barrier(4)
+    def work(name):
+        with client.lock(name): cycled.wait()
+        while True:
+            with client.lock(name): pass
+    for name in "abc": threading.Thread(target=work, args=(name,), daemon=True).start()
+    cycled.wait()
+    """,
+    "runs Python code under a native frame": """
+    inside = threading.Event()
+    class Slow(leasehold._native.ContextManager):
+        def _find_entry(self, sleep=time.sleep):
+            inside.set()
+            while True: sleep(0.01)
+    threading.Thread(target=Slow().__exit__, daemon=True).start()
+    inside.wait()
+    """,
+}
+
+
+@pytest.mark.parametrize("program", DAEMON_THREADS.values(), ids=list(DAEMON_THREADS))
+def test_daemon_thread_that_wakes_during_finalization_does_not_crash(
+    url: str, program: str
+) -> None:
+    """CPython ends such a thread by unwinding its stack: see src/daemon_threads.rs."""
+    slow_finalization = """
+    import os
+    from leasehold._operation import _OTHER_SLICE_MS
+    class Finalizer:
+        def __del__(self, sys=sys, os=os, sleep=time.sleep, seconds=_OTHER_SLICE_MS / 500):
+            sleep(seconds)
+            os.write(1, b"%d" % sys.is_finalizing())
+    sys.modules["finalizer"] = Finalizer()
+    """
+    assert run_script(PRELUDE + program + slow_finalization, url) == (0, "1", "")
+
+
 def test_exit_hook_registered_before_import_keeps_its_locks(url: str) -> None:
     """Such hooks run last. This one also joins a worker that keeps acquiring a lock."""
     program = """
