@@ -154,7 +154,7 @@ package: package-native package-assemble ## Build the release packages into dist
 
 .PHONY: test-packages
 test-packages: export SUITE_SUMMARY := test-packages
-test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready ## Install each package from dist into an empty project, and acquire locks
+test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready node/node_modules/ready ## Install each package from dist into an empty project, and test it there
 	@[ -d dist ] || { echo "there are no packages to test: run \`make package\` first" >&2; exit 1; }
 	@scripts/servers $(LEASEHOLD_SERVERS) redis
 	$(if $(filter swift,$(PACKAGES)),@swift --version >/dev/null 2>&1 || scripts/servers $(TOOLS) swift)

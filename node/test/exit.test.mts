@@ -30,6 +30,14 @@ const EXIT_CASES: readonly [string, string, number][] = [
     3,
   ],
   [
+    "process.exit in a signal handler",
+    `await client.acquire("a", { ttl });
+     client.acquire("a", { ttl });
+     process.on("SIGTERM", () => process.exit(6));
+     process.kill(process.pid, "SIGTERM");`,
+    6,
+  ],
+  [
     "process.exit with a waiter",
     `await client.acquire("a", { ttl });
      client.acquire("a", { ttl });
@@ -121,6 +129,16 @@ for (const store of SHARED_STORES) {
         assert.ok(performance.now() - started < 30_000);
       });
     }
+
+    test("an unhandled SIGTERM ends the process, and its lease is left to expire", async () => {
+      const url = store.url();
+      const program = `await client.acquire("a", { ttl });
+        client.acquire("a", { ttl });
+        process.kill(process.pid, "SIGTERM");`;
+      const result = await runScript(PRELUDE + program, [url]);
+      assert.deepEqual(result, { code: null, out: "", err: "" });
+      assert.ok(await connect(url).isLocked("a"));
+    });
 
     test("an uncaught error in the callback releases the lock", async () => {
       const url = store.url();

@@ -118,13 +118,16 @@ export interface Store {
   url(): string;
 }
 
+/** `make test-packages` has no testkit, and supplies a server without a proxy. */
+const redisUrl = process.env["LEASEHOLD_TEST_REDIS"] ?? redis?.direct;
+
 /** Stores that other threads and processes can reach. */
 export const SHARED_STORES: readonly Store[] = [
   { name: "sqlite", skip: false, url: () => `sqlite://${tempDir()}/locks.db` },
   {
     name: "redis",
-    skip: noRedis,
-    url: () => `${redis?.direct}?prefix=${crypto.randomUUID()}:`,
+    skip: redisUrl === undefined && noRedis,
+    url: () => `${redisUrl}?prefix=${crypto.randomUUID()}:`,
   },
 ];
 

@@ -27,9 +27,14 @@ test("a replaced global setInterval is not used", async () => {
 test("process.exit releases the locks of a second copy of the package", async () => {
   const copy = join(tempDir(), "leasehold");
   mkdirSync(copy);
-  for (const part of ["dist", "binaries", "package.json"]) {
+  for (const part of ["dist", "package.json"]) {
     cpSync(join(PACKAGE_DIR, part), join(copy, part), { recursive: true });
   }
+  // An installed package has its addon in another package.
+  const loaded = Object.keys(createRequire(import.meta.url).cache);
+  const addon = loaded.find((path) => path.endsWith(".node"));
+  const target = `${process.platform}-${process.arch}${process.platform === "linux" ? "-gnu" : ""}`;
+  cpSync(addon!, join(copy, "binaries", `leasehold-${target}.node`));
   const url = `sqlite://${tempDir()}/locks.db`;
   const program = `
     import { createRequire } from "node:module";
@@ -55,7 +60,7 @@ test("process.exit releases locks if `process` is sandboxed, as in Jest", async 
     import { dirname, join } from "node:path";
     import { compileFunction } from "node:vm";
     const [, packageDir, url] = process.argv;
-    const require = createRequire("/");
+    const require = createRequire(join(packageDir, "package.json"));
     const fakeProcess = Object.create(process, { on: { value: () => fakeProcess } });
     const loaded = new Map();
     const load = (path) => {
@@ -65,6 +70,7 @@ test("process.exit releases locks if `process` is sandboxed, as in Jest", async 
       loaded.set(path, module);
       const params = ["module", "exports", "require", "process", "__dirname"];
       const localRequire = (name) => (name.startsWith(".") ? load(join(dirname(path), name)) : load(name));
+      localRequire.resolve = require.resolve;
       const run = compileFunction(readFileSync(path, "utf8"), params);
       run(module, module.exports, localRequire, fakeProcess, dirname(path));
       return module.exports;

@@ -29,6 +29,9 @@ until "$redis/redis-cli" -p "$port" ping >/dev/null 2>&1; do
   sleep 0.1
 done
 
+# The languages' own tests use this server instead of the testkit's, which would need a Rust build.
+export LEASEHOLD_TEST_REDIS=redis://127.0.0.1:$port
+
 # Usage: check DESCRIPTION COMMAND...
 #
 # Fails unless the command succeeds.

@@ -107,7 +107,9 @@ def database(request: pytest.FixtureRequest) -> Iterator[Database]:
 
 #: Whether this is `make soak`, which repeats the whole suite on Redis. test_redis.py always runs.
 SOAK = bool(os.environ.get("LEASEHOLD_SOAK"))
-ON_REDIS = ["redis"] if SOAK else []
+#: The server of `make test-packages`, which has no testkit.
+REDIS_URL = os.environ.get("LEASEHOLD_TEST_REDIS")
+ON_REDIS = ["redis"] if SOAK or REDIS_URL else []
 
 
 @pytest.fixture(scope="session")
@@ -132,6 +134,12 @@ def redis(shared_redis: Redis) -> Iterator[Redis]:
     shared_redis.command("admin FLUSHALL")
 
 
+def _redis_namespace(request: pytest.FixtureRequest) -> str:
+    """Returns the URL of a new, empty namespace on Redis."""
+    server = REDIS_URL or request.getfixturevalue("shared_redis").direct_url
+    return f"{server}?prefix={uuid.uuid4()}:"
+
+
 @pytest.fixture(params=["memory", "sqlite", *ON_REDIS])
 def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold.Client]:
     """A client for each store type, with an empty store."""
@@ -140,7 +148,7 @@ def client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold
     elif request.param == "sqlite":
         url = f"sqlite://{tmp_path}/locks.db"
     else:
-        url = f"{request.getfixturevalue('shared_redis').direct_url}?prefix={uuid.uuid4()}:"
+        url = _redis_namespace(request)
     client = leasehold.connect(url)
     yield client
     client.close(0.2)
@@ -151,7 +159,7 @@ def url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """The URL of a store that other processes can reach."""
     if request.param == "sqlite":
         return f"sqlite://{tmp_path}/locks.db"
-    return f"{request.getfixturevalue('shared_redis').direct_url}?prefix={uuid.uuid4()}:"
+    return _redis_namespace(request)
 
 
 Runner = Callable[[Coroutine[Any, Any, None]], None]
@@ -256,8 +264,7 @@ def run_script(
 def each_client(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[leasehold.Client]:
     """A client for each store type. Unlike `client`, this always includes Redis."""
     if request.param == "redis":
-        redis: Redis = request.getfixturevalue("shared_redis")
-        url = f"{redis.direct_url}?prefix={uuid.uuid4()}:"
+        url = _redis_namespace(request)
     else:
         url = "memory://" if request.param == "memory" else f"sqlite://{tmp_path}/locks.db"
     client = leasehold.connect(url)

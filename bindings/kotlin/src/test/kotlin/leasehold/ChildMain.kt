@@ -2,9 +2,11 @@ package leasehold
 
 import java.util.concurrent.CountDownLatch
 import java.util.concurrent.TimeUnit
+import kotlin.concurrent.thread
 import kotlin.system.exitProcess
 import kotlin.time.Duration.Companion.hours
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 
@@ -27,6 +29,12 @@ internal fun main(arguments: Array<String>): Unit = runBlocking(Dispatchers.Defa
             lease.onReleaseRequested { runBlocking { lease.release() } }
             onExit { runBlocking { client.close(HANG_TIMEOUT) } }
             exitProcess(4)
+        }
+        "signal-with-waiters" -> client.withLock("a", ttl = 1.hours) {
+            repeat(4) { thread { runBlocking { client.lock("a").acquire() } } }
+            awaitWaiters(client, "a", 4)
+            ProcessBuilder("sh", "-c", "kill -TERM ${ProcessHandle.current().pid()}").start()
+            awaitCancellation()
         }
         "blocking-callback" -> {
             val lease = client.lock("a", ttl = 1.hours).acquire()

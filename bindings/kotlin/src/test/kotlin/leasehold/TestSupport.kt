@@ -90,7 +90,8 @@ internal enum class Store {
     fun url(): String = when (this) {
         MEMORY -> "memory://${UUID.randomUUID()}"
         SQLITE -> "sqlite://${tempDir()}/locks.db"
-        REDIS -> "${Redis.get().directUrl}?prefix=${UUID.randomUUID()}:"
+        // `make test-packages` has no testkit, and supplies a server without a proxy.
+        REDIS -> "${System.getenv("LEASEHOLD_TEST_REDIS") ?: Redis.get().directUrl}?prefix=${UUID.randomUUID()}:"
     }
 
     fun test(body: suspend (Client) -> Unit) {
