@@ -2,7 +2,7 @@
 //!
 //! Usage errors exit with 64 (EX_USAGE) instead of clap's 2, because programs that run under a lock
 //! often exit with 2. Arguments that clap echoes are escaped, so that they cannot inject terminal
-//! control sequences.
+//! control sequences, and their credentials are hidden.
 
 use std::ffi::OsString;
 
@@ -92,12 +92,29 @@ pub(crate) fn parse() -> Result<Cli, Exit> {
             Exit::Code(0)
         }
         _ => {
-            let text = error.render().to_string();
+            let text = usage_error(error.kind());
             let lines: Vec<String> = text.trim_end().split('\n').map(output::escape).collect();
             output::write_stderr(&lines.join("\n"));
             Exit::Code(code::USAGE)
         }
     })
+}
+
+/// Returns clap's message for the command line without its credentials.
+///
+/// Parsing again is more reliable than editing the first message, which may repeat any part of an
+/// argument, also in a tip.
+fn usage_error(kind: ErrorKind) -> String {
+    match Cli::try_parse_from(std::env::args_os().map(redact_argument)) {
+        Err(error) => error.render().to_string(),
+        Ok(_) => format!("error: {kind}"),
+    }
+}
+
+fn redact_argument(argument: OsString) -> OsString {
+    let text = argument.to_string_lossy();
+    let redacted = leasehold::redact::value(&text);
+    if redacted == text { argument } else { redacted.into() }
 }
 
 /// Parses a UTF-8 argument. The error message includes the invalid value.

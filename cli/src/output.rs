@@ -63,9 +63,9 @@ pub(crate) fn write_stderr(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
-/// Escapes `message` and writes it to stderr, prefixed with the command's name.
+/// Escapes `message`, hides any credentials, and writes it to stderr after the command's name.
 pub(crate) fn print_error(message: &str) {
-    write_stderr(&format!("leasehold: {}", escape(message)));
+    write_stderr(&format!("leasehold: {}", escape(&leasehold::redact::message(message))));
 }
 
 #[cfg(test)]

@@ -125,10 +125,18 @@ struct SharedCause(Arc<dyn StdError + Send + Sync>);
 
 impl Error {
     /// Creates an error. `message` should name the input or operation that failed.
+    ///
+    /// The credentials of any URL in `message` are hidden, because any argument may be a misplaced URL.
     #[must_use]
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        let (message, lost, cycle, cause) = (message.into(), None, Vec::new(), None);
-        Self(Box::new(Inner { kind, message, lost, cycle, cause, transient: false }))
+        Self(Box::new(Inner {
+            kind,
+            message: crate::redact::message(&message.into()),
+            lost: None,
+            cycle: Vec::new(),
+            cause: None,
+            transient: false,
+        }))
     }
 
     /// Creates an [`InvalidInput`](ErrorKind::InvalidInput) error.

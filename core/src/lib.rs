@@ -27,12 +27,14 @@ mod locks;
 mod lost_reason;
 #[cfg(feature = "manager")]
 pub mod manager;
+mod misuse;
 mod name;
 mod observability;
 pub mod options;
 mod outage_policy;
 mod owner;
 mod recipes;
+pub mod redact;
 pub mod runtime;
 pub mod store;
 pub mod sys;

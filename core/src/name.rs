@@ -8,7 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::{Error, Result};
+use crate::{Error, Result, misuse, redact};
 
 /// A valid lock name. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -40,8 +40,11 @@ impl Name {
         }
     }
 
-    /// Validates a name that a caller supplied, which must not be in the internal namespace.
+    /// Validates a name that a caller supplied, which must not be in the internal namespace, or be
+    /// one of the mistakes in [`misuse`].
     pub(crate) fn from_caller(name: impl AsRef<str>) -> Result<Self> {
+        misuse::reject_store_url("name", name.as_ref())?;
+        misuse::reject_object_text("name", name.as_ref())?;
         let name = Self::new(name)?;
         if name.0.starts_with(Self::RESERVED_PREFIX) {
             return Err(Error::invalid_input(format!(
@@ -65,6 +68,8 @@ impl Name {
 #[must_use]
 pub(crate) fn quote_truncated(text: &str) -> String {
     const MAX_CHARS: usize = 60;
+    // After truncation, a password could no longer be recognized.
+    let text = redact::value(text);
     let mut chars = text.chars();
     let start: String = chars.by_ref().take(MAX_CHARS).collect();
     let ellipsis = if chars.next().is_some() { "…" } else { "" };

@@ -45,12 +45,41 @@ fn invalid_store_urls_are_rejected() {
         }
         let mut command = fixture.command(["ls"]);
         command.env("LEASEHOLD_URL", url);
-        if !url.is_empty() {
-            assert_rejected(&crate::support::TestProcess::start(command).finish(), 64, expected);
-        }
+        assert_rejected(&crate::support::TestProcess::start(command).finish(), 64, expected);
     }
     let url = OsStr::from_bytes(b"redis://:hunter2canary\xff@host");
     assert_rejected(&fixture.run([OsStr::new("ls"), OsStr::new("--store"), url]), 64, "--store");
+}
+
+#[test]
+fn misplaced_url_is_rejected_without_its_password() {
+    let fixture = Fixture::new();
+    let long = format!("postgres://app:{PASSWORD}{}@host/db", "x".repeat(80));
+    let in_query = format!("mysql://host/db?user=app&password={PASSWORD}");
+    for url in [&format!("redis://:{PASSWORD}@host"), &long, &in_query] {
+        for line in [
+            "URL",
+            "URL ls",
+            "ls URL",
+            "ls a URL",
+            "ls --stor=URL",
+            "ls --json=URL",
+            "show URL",
+            "run URL -- true",
+            "run x URL",
+            "run x -- URL",
+            "run x --ttl URL -- true",
+            "elect URL -- true",
+            "force-release URL --reason test",
+            "force-release x --reason test --audit URL",
+            "man URL",
+        ] {
+            let output = fixture.run(line.split(' ').map(|word| word.replace("URL", url)));
+            assert_ne!(output.code(), Some(0), "{line}: {output:?}");
+            let text = output.stdout_text().to_owned() + &output.stderr;
+            assert!(!text.contains(PASSWORD), "{line}: {text}");
+        }
+    }
 }
 
 #[test]

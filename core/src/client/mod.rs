@@ -121,7 +121,7 @@ impl Client {
 
     /// Creates a client for the default store.
     ///
-    /// This is `LEASEHOLD_URL` if it is set and not empty. Otherwise it is the SQLite file
+    /// This is `LEASEHOLD_URL` if it is set. Otherwise it is the SQLite file
     /// `~/.local/state/leasehold/locks.db` of the effective user, whose locks apply only to this
     /// user on this host.
     ///
@@ -329,6 +329,7 @@ impl Client {
         after: Option<&Name>,
         limit: u32,
     ) -> Result<Vec<LockInfo>> {
+        crate::misuse::reject_store_url("prefix", prefix)?;
         let query =
             InspectQuery::Prefix { prefix: prefix.to_owned(), after: after.cloned(), limit };
         self.query(&query).await
@@ -504,18 +505,23 @@ fn shared_runtime() -> Result<Arc<Runtime>> {
 #[cfg(feature = "sqlite")]
 static DEFAULT_STORE_LOGGED: std::sync::Once = std::sync::Once::new();
 
-/// Returns `LEASEHOLD_URL` if it is set and not empty, or else [`default_sqlite_url`].
+/// Returns `LEASEHOLD_URL` if it is set, or else [`default_sqlite_url`].
 ///
 /// # Errors
-/// Fails if `LEASEHOLD_URL` is not UTF-8, or if the home directory is needed and cannot be found.
+/// Fails if `LEASEHOLD_URL` is empty or not UTF-8, or if the home directory is needed and cannot be found.
 #[cfg(feature = "sqlite")]
 pub fn default_url() -> Result<String> {
     match std::env::var("LEASEHOLD_URL") {
-        Ok(url) if !url.is_empty() => Ok(url),
-        Err(cause @ std::env::VarError::NotUnicode(_)) => {
-            Err(Error::invalid_input("LEASEHOLD_URL is not UTF-8").with_source(cause))
+        // A deployment sets it to an empty value if the variable that it copies is missing.
+        Ok(url) if url.is_empty() => Err(Error::invalid_input(
+            "LEASEHOLD_URL is empty: set it to a store URL, or unset it to lock on this host only",
+        )),
+        Ok(url) => Ok(url),
+        // The cause would show the value, which may contain a password.
+        Err(std::env::VarError::NotUnicode(_)) => {
+            Err(Error::invalid_input("LEASEHOLD_URL is not UTF-8"))
         }
-        _ => default_sqlite_url(),
+        Err(std::env::VarError::NotPresent) => default_sqlite_url(),
     }
 }
 

@@ -194,7 +194,7 @@ impl Config {
         self.check_settings("defaults", &LockConfig::default(), base, false)?;
         for (name, settings) in &self.name {
             let location = format!("name {}", quote_truncated(name));
-            Name::new(name).map_err(|error| with_location(&location, &error))?;
+            Name::from_caller(name).map_err(|error| with_location(&location, &error))?;
             self.check_settings(&location, settings, base, true)?;
         }
         for (prefix, settings) in &self.prefix {
@@ -203,7 +203,7 @@ impl Config {
                 let message = "a prefix cannot be empty; use the defaults to configure all names";
                 return Err(with_location(&location, &Error::invalid_input(message)));
             }
-            Name::new(prefix).map_err(|error| with_location(&location, &error))?;
+            Name::from_caller(prefix).map_err(|error| with_location(&location, &error))?;
             self.check_settings(&location, settings, base, true)?;
         }
         self.operations.validate(self.permissions)

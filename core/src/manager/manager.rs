@@ -153,7 +153,7 @@ impl Manager {
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if the name is invalid or has no store.
     pub fn store_of(&self, name: &str) -> Result<&str> {
-        Ok(self.shared.config.route(&Name::new(name)?, &self.shared.base)?.store)
+        Ok(self.shared.config.route(&Name::from_caller(name)?, &self.shared.base)?.store)
     }
 
     /// Writes this configuration's shard lists to the stores, and returns the sorted names of the
@@ -291,7 +291,7 @@ impl Manager {
         name: &str,
         options: &ForceReleaseOptions,
     ) -> Result<ForceReleaseResult> {
-        let name = Name::new(name)?;
+        let name = Name::from_caller(name)?;
         let store = self.store_of(name.as_str())?;
         self.check_force_release_allowed(self.client(store)?, &name, options)?;
         self.verified(store).await?.force_release(name.as_str(), options).await
@@ -310,7 +310,7 @@ impl Manager {
         name: &str,
         request: &RequestReleaseOptions,
     ) -> Result<RevokeResult> {
-        let name = Name::new(name)?;
+        let name = Name::from_caller(name)?;
         let store = self.store_of(name.as_str())?;
         let reason = ForceReleaseOptions {
             fencing_token: request.fencing_token,
@@ -442,7 +442,7 @@ impl Manager {
     }
 
     fn describe(&self, name: &str, kind: LockType) -> Result<(Lock, u32)> {
-        let name = Name::new(name)?;
+        let name = Name::from_caller(name)?;
         let Route { store, kind: configured, capacity, options } =
             self.shared.config.route(&name, &self.shared.base)?;
         if kind != configured {

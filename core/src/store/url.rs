@@ -48,6 +48,11 @@ impl StoreUrl {
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the URL is malformed, with a message that names
     /// the invalid part.
     pub fn parse(text: &str) -> Result<Self> {
+        if text.trim().is_empty() {
+            return Err(Error::invalid_input(
+                "the store URL is empty: expected a URL such as redis://host or sqlite:///path",
+            ));
+        }
         match text.split_once(':') {
             Some(("memory", rest)) => parse_memory(text, rest),
             Some(("sqlite", rest)) => parse_sqlite(text, rest),
@@ -227,6 +232,14 @@ impl fmt::Debug for StoreUrl {
 }
 
 impl StoreUrl {
+    /// Returns whether `scheme` names a store, ignoring a suffix such as `+sentinel` or `+psycopg`.
+    pub(crate) fn is_store_scheme(scheme: &str) -> bool {
+        let name = scheme.split_once('+').map_or(scheme, |(name, _)| name);
+        RedisUrl::has_scheme(name)
+            || matches!(name, "memory" | "sqlite" | "redlock" | "etcd" | "zookeeper")
+            || matches!(name, "postgres" | "postgresql" | "mysql" | "mariadb")
+    }
+
     /// Returns the store's name, which is also the name of its cargo feature.
     pub(super) fn store_name(&self) -> &'static str {
         match self {
@@ -300,7 +313,7 @@ mod tests {
     #[test]
     fn errors_name_the_invalid_part() {
         for (text, kind, fragment) in [
-            ("", ErrorKind::InvalidInput, "no scheme"),
+            ("", ErrorKind::InvalidInput, "is empty"),
             ("locks.db", ErrorKind::InvalidInput, "no scheme"),
             ("carrier-pigeon://x", ErrorKind::InvalidInput, "unknown scheme \"carrier-pigeon\""),
             ("redis://", ErrorKind::InvalidInput, "no host"),

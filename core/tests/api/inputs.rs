@@ -12,7 +12,7 @@ fn client() -> Client {
 fn invalid_url_error_names_the_invalid_part() {
     use ErrorKind::InvalidInput;
     let table: &[(&str, ErrorKind, &str)] = &[
-        ("", InvalidInput, "scheme"),
+        ("", InvalidInput, "is empty"),
         ("locks.db", InvalidInput, "locks.db"),
         ("/tmp/locks.db", InvalidInput, "scheme"),
         ("://", InvalidInput, "scheme"),

@@ -205,6 +205,7 @@ impl Cache {
     }
 
     fn slot(&self, key: &str) -> Result<Slot> {
+        crate::misuse::reject_object_text("key", key)?;
         let Shared { client, name: cache, options, local, .. } = &*self.0;
         let (prefix, len) = (Name::RESERVED_PREFIX, cache.as_str().len());
         if len + key.len() > Self::MAX_KEY {
