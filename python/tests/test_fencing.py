@@ -3,11 +3,12 @@ rules are tested in core/tests/api/fencing.rs."""
 
 from __future__ import annotations
 
+import asyncio
 import socket
 import sqlite3
 import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from importlib import import_module
@@ -209,6 +210,39 @@ def test_driver_without_rowcount_is_rejected() -> None:
         fencing.FencingTable("fences", "sqlite", "qmark").validate(NoRowCount(), "the log", 7)
 
 
+class DeferringCursor:
+    """Wraps a cursor that has just changed a row, and returns before it runs a statement."""
+
+    def __init__(self, database: sqlite3.Connection, defer: Callable[[], object]) -> None:
+        database.execute("CREATE TABLE log (fence INTEGER)")
+        self.rowcount = database.execute("INSERT INTO log VALUES (1)").rowcount
+        self._defer = defer
+
+    def execute(self, statement: str, parameters: object = ()) -> object:
+        return self._defer()
+
+
+@pytest.mark.parametrize("defer", [partial(asyncio.sleep, 0), Future, lambda: None])
+def test_row_count_of_earlier_statement_is_not_trusted(defer: Callable[[], object]) -> None:
+    with closing(sqlite3.connect(":memory:")) as database:
+        cursor = DeferringCursor(database, defer)
+        with pytest.raises(TypeError, match="result is unknown"):
+            fencing.FencingTable("fences", "sqlite").validate(cursor, "the log", 7)
+
+
+def test_cursor_can_be_reused_after_changing_a_row(database: Database) -> None:
+    dialect: Literal["postgresql", "mariadb"]
+    dialect = "postgresql" if database.name == "postgresql" else "mariadb"
+    table = fencing.FencingTable(f"fences_{database.next_id()}", dialect)
+    with closing(connection_factory(database)()) as connection:
+        cursor = connection.cursor()
+        table.create(cursor)
+        table.validate(cursor, "the log", 7)
+        table.validate(cursor, "the log", 8)
+        with pytest.raises(leasehold.LockLost):
+            table.validate(cursor, "the log", 7)
+
+
 def test_autocommit_connection_is_rejected(tmp_path: Path) -> None:
     table = fencing.FencingTable("fences", "sqlite")
     with closing(sqlite3.connect(tmp_path / "data.db", isolation_level=None)) as database:
@@ -229,13 +263,19 @@ def test_psycopg_transaction_status_is_detected() -> None:
         connection = SimpleNamespace(
             autocommit=True, info=SimpleNamespace(transaction_status=status)
         )
-        return SimpleNamespace(rowcount=1, execute=lambda *_: None, connection=connection)
+        fake = SimpleNamespace(rowcount=-1, connection=connection)
+        fake.execute = lambda *_: setattr(fake, "rowcount", 1)
+        return fake
 
     table = fencing.FencingTable("fences", "postgresql")
     idle, in_transaction = 0, 2
     table.validate(cursor(in_transaction), "the log", 7)
     with pytest.raises(leasehold.InvalidInput, match="commits each statement"):
         table.validate(cursor(idle), "the log", 7)
+    pipelined = cursor(in_transaction)
+    pipelined.connection.pgconn = SimpleNamespace(pipeline_status=1)
+    with pytest.raises(TypeError, match="pipeline mode"):
+        table.validate(pipelined, "the log", 7)
 
 
 def test_invalid_arguments_are_rejected() -> None:

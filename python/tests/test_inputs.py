@@ -13,7 +13,7 @@ from typing import Any
 import leasehold
 import pytest
 from conftest import run_script
-from leasehold import InvalidInput, StoreFailed, Unsupported
+from leasehold import InvalidInput, StoreFailed, Unsupported, fencing
 
 Action = Callable[[leasehold.Client], Any]
 
@@ -46,7 +46,7 @@ BAD_VALUES: list[tuple[str, Action, type[Exception], str]] = [
     ("owner int", lambda c: c.lock("a", owner=7), TypeError, "owner is 7"),  # type: ignore[arg-type]
     ("owner big", lambda c: leasehold.Owner(1 << 128), InvalidInput, "128 bits"),
     ("owner neg", lambda c: leasehold.Owner(-1), InvalidInput, "128 bits"),
-    ("owner bool", lambda c: leasehold.Owner(True), TypeError, "True"),
+    ("owner bool", lambda c: leasehold.Owner(True), TypeError, "is a bool"),
     (
         "prio big",
         lambda c: c.lock("a", priority=1 << 31).acquire(),
@@ -65,14 +65,14 @@ BAD_VALUES: list[tuple[str, Action, type[Exception], str]] = [
     ),
     ("note long", lambda c: c.lock("a", note="x" * 257).acquire(), InvalidInput, "257"),
     ("note surrogate", lambda c: c.lock("a", note="\ud800"), InvalidInput, "note"),
-    ("note bytes", lambda c: c.lock("a", note=b"x"), TypeError, "note is b'x'"),  # type: ignore[arg-type]
+    ("note bytes", lambda c: c.lock("a", note=b"x"), TypeError, "note is .* bytes"),  # type: ignore[arg-type]
     ("name empty", lambda c: c.lock("").acquire(), InvalidInput, "lock name is empty"),
     ("name 64K", lambda c: c.lock("n" * 65536).acquire(), InvalidInput, "65536 bytes"),
     ("name 1025", lambda c: c.lock("é" * 512 + "x").acquire(), InvalidInput, "1025 bytes"),
-    ("name surrogate", lambda c: c.lock("a\ud800b"), InvalidInput, r"'a\\ud800b'.*index 1"),
-    ("name low", lambda c: c.lock("\udfff"), InvalidInput, r"'\\udfff'"),
+    ("name surrogate", lambda c: c.lock("a\ud800b"), InvalidInput, "lock name.*index 1"),
+    ("name low", lambda c: c.lock("\udfff"), InvalidInput, "lone surrogate"),
     ("name None", lambda c: c.lock(None), TypeError, "lock name is None"),  # type: ignore[arg-type]
-    ("name bytes", lambda c: c.lock(b"\xff"), InvalidInput, "lock name is b.*UTF-8"),
+    ("name bytes", lambda c: c.lock(b"\xff"), InvalidInput, "lock name has the byte 0xff.*UTF-8"),
     ("name int", lambda c: c.lock(3), TypeError, "lock name is 3"),  # type: ignore[arg-type]
     ("inspect empty", lambda c: c.inspect(""), InvalidInput, "lock name is empty"),
     ("inspect surrogate", lambda c: c.is_locked("\udc80"), InvalidInput, "lone surrogate"),
@@ -128,7 +128,7 @@ def test_similar_names_are_distinct_locks(client: leasehold.Client) -> None:
 @pytest.mark.parametrize(
     ("url", "kind", "match"),
     [
-        ("", InvalidInput, "not a store URL"),
+        ("", InvalidInput, "store URL is empty"),
         ("locks.db", InvalidInput, "locks.db"),
         ("ftp://host", InvalidInput, 'unknown scheme "ftp"'),
         ("sqlite://", InvalidInput, "path is missing"),
@@ -138,9 +138,9 @@ def test_similar_names_are_distinct_locks(client: leasehold.Client) -> None:
         ("memory://a/b", InvalidInput, "memory"),
         ("redis://", InvalidInput, "no host"),
         ("sqlite:///\udc80", InvalidInput, "lone surrogate"),
-        (b"memory://", TypeError, "store URL is of type bytes"),
+        (b"memory://", TypeError, "store URL is a value of type bytes"),
         (None, TypeError, "store URL is None"),
-        (7, TypeError, "store URL is of type int"),
+        (7, TypeError, "store URL is 7"),
     ],
 )
 def test_invalid_url_is_rejected(url: Any, kind: type[Exception], match: str) -> None:
@@ -165,12 +165,35 @@ class Dsn:
     ],
 )
 def test_errors_do_not_contain_password(url: Any) -> None:
-    with pytest.raises((leasehold.LockError, TypeError)) as caught:
-        leasehold.connect(url)
-    error: BaseException | None = caught.value
-    while error is not None:
-        assert "canary" not in repr(error)
-        error = error.__cause__ or error.__context__
+    client = leasehold.connect("memory://")
+    calls: list[Callable[[], object]] = [
+        lambda: leasehold.connect(url),
+        lambda: leasehold.connect([url]),  # type: ignore[arg-type]
+        lambda: leasehold.connect("memory://", retry=url),
+        lambda: leasehold.connect("memory://", audit=url),
+        lambda: leasehold.connect("memory://", credentials=url),
+        lambda: leasehold.connect("memory://", metrics={"labels": url}),
+        lambda: leasehold.Manager(url),
+        lambda: leasehold.Manager.from_toml(url),
+        lambda: leasehold.Manager.from_file(url),
+        lambda: client.lock(url).acquire(),
+        lambda: client.lock("a", ttl=url).acquire(),
+        lambda: client.lock("a", on_unavailable=url).acquire(),
+        lambda: client.lock("a", owner=url),
+        lambda: client.list(url),
+        lambda: client.resume(url),
+        lambda: client.locked("a")(url),
+        lambda: client.scheduled("a", cron=url)(print).run(),
+        lambda: fencing.FencingTable(url, "sqlite"),
+        lambda: fencing.FencingTable("a", url),
+    ]
+    for call in calls:
+        with pytest.raises((leasehold.LockError, TypeError)) as caught:
+            call()
+        error: BaseException | None = caught.value
+        while error is not None:
+            assert "canary" not in repr(error) + str(error)
+            error = error.__cause__ or error.__context__
 
 
 def test_path_that_is_not_a_database_is_rejected(tmp_path: Path) -> None:
@@ -206,6 +229,9 @@ def test_default_store_comes_from_environment(
     assert "default.db" in repr(client)
     monkeypatch.setenv("LEASEHOLD_URL", "nonsense")
     with pytest.raises(InvalidInput, match="nonsense"):
+        leasehold.connect()
+    monkeypatch.setenv("LEASEHOLD_URL", "")
+    with pytest.raises(InvalidInput, match="LEASEHOLD_URL is empty"):
         leasehold.connect()
 
 

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import functools
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import PurePath
 from typing import Any
+from uuid import UUID
 
 import leasehold
 import pytest
@@ -135,6 +137,42 @@ def test_name_is_formatted_from_arguments(client: leasehold.Client) -> None:
 
     assert names(PurePath("a/b")) == ["{eu}:b:007"]
     assert names(number=42, path=PurePath("c")) == ["{eu}:c:042"]
+
+
+class User:
+    """Has only the default ``repr``."""
+
+
+class Session:
+    def __repr__(self) -> str:
+        return f"Session({id(self)})"
+
+
+@dataclasses.dataclass
+class Order:
+    buyer: object
+
+
+@pytest.mark.parametrize(
+    "value", [User(), object(), Session(), Order(Session()), [User()], lambda: 1, {"a", "b"}]
+)
+@pytest.mark.parametrize("template", ["a:{value}", "a:{value!r}", "a:{value!s:>8}"])
+def test_value_without_stable_text_is_rejected(template: str, value: object) -> None:
+    client = leasehold.connect("memory://")
+    for decorate in (client.locked(template), client.cache("c", ttl=60).cached(template)):
+        with pytest.raises((TypeError, leasehold.InvalidInput), match="identif"):
+            decorate(lambda value: pytest.fail("the function ran"))(value)
+
+
+def test_address_in_a_name_that_the_caller_formats_is_rejected() -> None:
+    with pytest.raises(leasehold.InvalidInput, match="default text"):
+        leasehold.connect("memory://").lock(f"user:{User()}").acquire()
+
+
+@pytest.mark.parametrize("value", [None, 1.5, UUID(int=7), ("a", 1), Order("a"), {"a": [None]}])
+def test_value_with_stable_text_is_formatted(value: object) -> None:
+    client = leasehold.connect("memory://")
+    assert client.locked("a:{value}")(lambda value: client.is_locked(f"a:{value}"))(value)
 
 
 @pytest.mark.parametrize("template", ["a:{typo}", "a:{}", "a:{0}", "a:{number", "a:{number!x}"])

@@ -18,6 +18,7 @@ from leasehold._options import (
     require_bool,
     require_name,
     require_str,
+    type_error,
 )
 from leasehold._source import Source
 from leasehold.events import LockEventStream
@@ -52,7 +53,7 @@ class _ClientBase(Source):
         if isinstance(audit, str | os.PathLike):
             options["audit_file"] = require_str("the path of the audit file", os.fspath(audit))
         elif not (audit is None or callable(audit)):
-            raise TypeError(f"audit is {audit!r}: expected a path or a function")
+            raise type_error("audit", audit, "a path or a function")
         _lifecycle.prepare()
         Source.__init__(self, open_handle(parent, spec(options)), object())
         self._audit_pump = (

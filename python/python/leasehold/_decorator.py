@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import functools
 import inspect
-import re
-import string
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from contextlib import _AsyncGeneratorContextManager, _GeneratorContextManager
 from typing import Any, ParamSpec, Protocol, TypeVar, overload
 
-from leasehold._options import require_name
-from leasehold.errors import InvalidInput, LockTimeout
+from leasehold._options import describe_value
+from leasehold._template import compile_template
+from leasehold.errors import LockTimeout
 from leasehold.lock import Lock
 from leasehold.types import Name
 
@@ -77,7 +76,7 @@ def is_async(function: object) -> bool:
 
 def require_function(function: Callable[..., object]) -> None:
     if isinstance(function, type) or not callable(function):
-        raise TypeError(f"cannot lock {function!r}: expected a function")
+        raise TypeError(f"cannot lock {describe_value(function)}: expected a function")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise _deferred_body(function, "is a generator", "acquire the lock inside it")
 
@@ -88,41 +87,6 @@ def require_not_awaitable(function: Callable[..., object], result: _T) -> _T:
             result.close()
         raise _deferred_body(function, "returned an awaitable", "use `async def`")
     return result
-
-
-def compile_template(template: Name, function: Callable[..., Any], what: str) -> Callable[..., str]:
-    """Returns a function that formats a name from the arguments of a call."""
-    text = require_name(template, what)
-    try:
-        fields = set(_fields(text))
-    except ValueError as error:
-        raise InvalidInput(f"{what} {text!r} is not a valid template: {error}") from None
-    if not fields:
-        constant = text.format()
-        return lambda *_, **__: constant
-    signature = inspect.signature(function)
-    if unknown := fields - signature.parameters.keys():
-        raise InvalidInput(
-            f"{what} {text!r} refers to {{{min(unknown)}}}, which is not a parameter of "
-            f"{function!r}: write a literal brace as {{{{ or }}}}"
-        )
-
-    def format_name(*args: Any, **kwargs: Any) -> str:
-        bound = signature.bind(*args, **kwargs)
-        bound.apply_defaults()
-        return text.format_map(bound.arguments)
-
-    return format_name
-
-
-def _fields(template: str) -> Iterator[str]:
-    """Yields the variable of each replacement field, such as ``order`` for ``{order.id}``."""
-    for _, field, format_spec, conversion in string.Formatter().parse(template):
-        if conversion not in (None, "r", "s", "a"):
-            raise ValueError(f"unknown conversion !{conversion}")
-        if field is not None:
-            yield re.split(r"[.\[]", field)[0]
-            yield from _fields(format_spec or "")
 
 
 def require_finished(function: Callable[..., object], result: _T) -> _T:

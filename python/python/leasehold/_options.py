@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, cast
@@ -10,7 +11,25 @@ from leasehold._protocol import LabelSpec, LockSpec, MetricsSpec, RetrySpec, Sag
 from leasehold.errors import InvalidInput
 from leasehold.types import Duration, Name, Owner
 
-_MAX_QUOTED = 80
+_PLAIN_TEXT = re.compile(r"[\w .-]{0,80}")
+
+
+def describe_value(value: object) -> str:
+    """Describes an argument of the wrong type. Text or an object may hold a password."""
+    if value is None or isinstance(value, bool | int | float | type):
+        return repr(value)
+    return f"a value of type {type(value).__name__}"
+
+
+def type_error(what: str, value: object, expected: str) -> TypeError:
+    return TypeError(f"{what} is {describe_value(value)}: expected {expected}")
+
+
+def quote(text: object) -> str:
+    """Quotes a misspelled word for an error, unless it could be a URL with a password."""
+    if not isinstance(text, str):
+        return describe_value(text)
+    return repr(text) if _PLAIN_TEXT.fullmatch(text) else "'***'"
 
 
 def duration(what: str, value: Duration) -> str:
@@ -22,7 +41,7 @@ def duration(what: str, value: Duration) -> str:
     if isinstance(value, timedelta):
         return repr(value.total_seconds())
     if isinstance(value, bool) or not hasattr(value, "__float__"):
-        raise TypeError(f"{what} is {value!r}: expected seconds, a timedelta or text such as '30s'")
+        raise type_error(what, value, "seconds, a timedelta or text such as '30s'")
     return repr(float(value))
 
 
@@ -37,30 +56,17 @@ def require_name(value: Name, what: str = "the lock name") -> str:
         return require_str(what, value)
     try:
         return value.decode()
-    except UnicodeDecodeError:
-        raise InvalidInput(f"{what} is {value[:_MAX_QUOTED]!r}: expected UTF-8") from None
+    except UnicodeDecodeError as error:
+        index = error.start
+    # Raised outside the handler, because the UnicodeDecodeError contains the whole value.
+    raise InvalidInput(f"{what} has the byte {value[index]:#x} at index {index}: expected UTF-8")
 
 
 def require_str(what: str, value: str) -> str:
     if not isinstance(value, str):
-        raise TypeError(f"{what} is {value!r}: expected a str")
-    return value if value.isascii() else require_secret(f"{what} {value[:_MAX_QUOTED]!a}", value)
-
-
-def optional_str(what: str, value: str | None) -> str | None:
-    return None if value is None else require_str(what, value)
-
-
-def require_strings(what: str, value: Iterable[str]) -> list[str]:
-    if isinstance(value, str) or not isinstance(value, Iterable):
-        raise TypeError(f"{what} is {value!r}: expected a list of strings")
-    return [require_str(f"an item of {what}", item) for item in value]
-
-
-def require_secret(what: str, value: str) -> str:
-    """Checks a string that may contain a password, which errors must not quote."""
-    if not isinstance(value, str):
-        raise TypeError(f"{what} is of type {type(value).__name__}: expected a str")
+        raise type_error(what, value, "a str")
+    if value.isascii():
+        return value
     try:
         value.encode()
         return value
@@ -70,9 +76,19 @@ def require_secret(what: str, value: str) -> str:
     raise InvalidInput(f"{what} has a lone surrogate at index {index}: expected valid Unicode")
 
 
+def optional_str(what: str, value: str | None) -> str | None:
+    return None if value is None else require_str(what, value)
+
+
+def require_strings(what: str, value: Iterable[str]) -> list[str]:
+    if isinstance(value, str) or not isinstance(value, Iterable):
+        raise type_error(what, value, "a list of strings")
+    return [require_str(f"an item of {what}", item) for item in value]
+
+
 def require_int(what: str, value: int) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
-        raise TypeError(f"{what} is {value!r}: expected an int")
+        raise type_error(what, value, "an int")
     return value
 
 
@@ -82,13 +98,13 @@ def optional_int(what: str, value: int | None) -> int | None:
 
 def require_bool(what: str, value: bool) -> bool:
     if not isinstance(value, bool):
-        raise TypeError(f"{what} is {value!r}: expected True or False")
+        raise type_error(what, value, "True or False")
     return value
 
 
 def _owner_id(what: str, value: Owner | None) -> str | None:
     if not isinstance(value, Owner | None):
-        raise TypeError(f"{what} is {value!r}: expected the result of client.new_owner()")
+        raise type_error(what, value, "the result of client.new_owner()")
     return None if value is None else f"{value.id:x}"
 
 
@@ -123,13 +139,13 @@ _SAGA_RETRY_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
 
 def _groups(what: str, value: Iterable[str]) -> list[str]:
     if isinstance(value, str) or not isinstance(value, Iterable):
-        raise TypeError(f"{what} is {value!r}: expected a list of prefixes or patterns")
+        raise type_error(what, value, "a list of prefixes or patterns")
     return [require_str(f"a group of {what}", group) for group in value]
 
 
 def _labels(what: str, value: Mapping[str, str]) -> list[LabelSpec]:
     if not isinstance(value, Mapping):
-        raise TypeError(f"{what} is {value!r}: expected a dict")
+        raise type_error(what, value, "a dict")
     return [
         {"name": require_str(f"a key of {what}", name), "value": require_str(f"{what}.{name}", it)}
         for name, it in value.items()
@@ -149,7 +165,9 @@ def lock_spec(name: Name, options: Mapping[str, object]) -> LockSpec:
     spec: LockSpec = {"name": require_name(name)}
     for option, value in options.items():
         if (convert := _CONVERTERS.get(option)) is None:
-            raise TypeError(f"unknown option {option!r}: expected one of {', '.join(_CONVERTERS)}")
+            raise TypeError(
+                f"unknown option {quote(option)}: expected one of {', '.join(_CONVERTERS)}"
+            )
         spec[option] = convert(option, value)  # type: ignore[literal-required]
     return spec
 
@@ -175,9 +193,11 @@ def _convert_dict(
     what: str, options: Mapping[str, object], converters: dict[str, Callable[[str, Any], object]]
 ) -> dict[str, object]:
     if not isinstance(options, Mapping):
-        raise TypeError(f"{what} is {options!r}: expected a dict")
+        raise type_error(what, options, "a dict")
     for key in options.keys() - converters.keys():
-        raise TypeError(f"unknown {what} option {key!r}: expected one of {', '.join(converters)}")
+        raise TypeError(
+            f"unknown {what} option {quote(key)}: expected one of {', '.join(converters)}"
+        )
     return {key: converters[key](f"{what}.{key}", value) for key, value in options.items()}
 
 

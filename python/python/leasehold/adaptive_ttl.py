@@ -6,7 +6,7 @@ from leasehold import _protocol, _tracing
 from leasehold._acquirable import _Acquirable
 from leasehold._native import Handle, LeaseHandle, Operation
 from leasehold._operation import ROOT, call_local, open_handle
-from leasehold._options import duration
+from leasehold._options import duration, type_error
 from leasehold.errors import InvalidInput
 from leasehold.lease import Lease
 from leasehold.lock import Lock
@@ -33,7 +33,7 @@ class AdaptiveTtl:
     def wrap(self, lock: Lock) -> AdaptiveLock:
         """Returns ``lock`` with the estimated ttl and wait, and records its timings."""
         if not isinstance(lock, Lock):
-            raise TypeError(f"lock is {lock!r}: expected a Lock")
+            raise type_error("lock", lock, "a Lock")
         return AdaptiveLock(lock, self._handle)
 
     def record_hold(self, hold: Duration) -> None:

@@ -11,10 +11,11 @@ from typing import Any, ParamSpec, TypeVar, cast
 
 from leasehold import _protocol
 from leasehold._claim import Claim, NotGranted, describe, spawn
-from leasehold._decorator import compile_template, is_async, require_function
+from leasehold._decorator import is_async, require_function
 from leasehold._operation import call, call_async, open_handle
 from leasehold._options import require_name
 from leasehold._source import Source
+from leasehold._template import compile_template
 from leasehold.codec import Codec, decode, encode
 from leasehold.errors import Deadlock
 from leasehold.lease import Lease
@@ -90,7 +91,8 @@ class Cache:
         ``get_or_compute``.
 
         ``key`` is a ``str.format`` template over the function's parameters, such as
-        ``"{user_id}"``, or a function of the call's arguments.
+        ``"{user_id}"``, or a function of the call's arguments. A call raises ``TypeError`` if a
+        field's text contains a memory address or depends on the order of a set.
         """
 
         def decorate(function: Callable[..., Any]) -> Callable[..., Any]:

@@ -12,12 +12,15 @@ from leasehold import _credentials, _decorator, _lifecycle, _protocol
 from leasehold._client_base import AuditSink, _ClientBase
 from leasehold._operation import ROOT, call, call_async, call_local
 from leasehold._options import (
+    describe_value,
     lock_spec,
     optional_duration,
     page,
+    quote,
     require_name,
-    require_secret,
+    require_str,
     retry_spec,
+    type_error,
 )
 from leasehold._recipes import _Recipes
 from leasehold.count_down_latch import CountDownLatch
@@ -120,7 +123,7 @@ class Client(_ClientBase, _Recipes):
             _lifecycle.prepare()
             resolved = call_local(ROOT, _protocol.default_url(ignore_environment=False))
         else:
-            resolved = require_secret("the store URL", url)
+            resolved = require_str("the store URL", url)
         parent = ROOT if credentials is None else _credentials.open_channel(credentials)
         self._open(
             parent,
@@ -232,7 +235,7 @@ class Client(_ClientBase, _Recipes):
 
         Entering it raises the errors of ``resume``.
         """
-        return DetachedLease(self, require_secret("the ticket", ticket))
+        return DetachedLease(self, require_str("the ticket", ticket))
 
     def election(self, name: Name) -> Election:
         """Returns a leader election."""
@@ -295,13 +298,15 @@ class Client(_ClientBase, _Recipes):
 
         ``name`` is a ``str.format`` template over the function's parameters, or a function of the
         call's arguments. A template with an unknown field raises ``InvalidInput`` on decoration.
+        A call raises ``TypeError`` if a field's text contains a memory address or depends on the
+        order of a set.
 
         With ``if_busy="skip"``, a call returns ``None`` without running if the lock is still busy
         after ``wait``, which then defaults to 0. The other options are those of ``lock``. Calls
         that share an ``owner`` do not exclude each other.
         """
         if if_busy not in ("wait", "skip"):
-            raise InvalidInput(f"if_busy is {if_busy!r}: expected 'wait' or 'skip'")
+            raise InvalidInput(f"if_busy is {quote(if_busy)}: expected 'wait' or 'skip'")
         if if_busy == "skip" and options.get("wait") is None:
             options["wait"] = 0
         spec = lock_spec("" if callable(name) else name, options)
@@ -344,12 +349,12 @@ class Client(_ClientBase, _Recipes):
 
     def _specs(self, locks: Iterable[Name | Lock]) -> builtins.list[_protocol.LockSpec]:
         if isinstance(locks, str | bytes):
-            raise TypeError(f"locks is {locks!r}: expected a list of names or locks")
+            raise type_error("locks", locks, "a list of names or locks")
         specs: builtins.list[_protocol.LockSpec] = []
         for item in locks:
             lock = self.lock(item) if isinstance(item, str | bytes) else item
             if not isinstance(lock, Lock):
-                raise TypeError(f"locks contains {lock!r}: expected a name or a Lock")
+                raise TypeError(f"locks contains {describe_value(lock)}: expected a name or a Lock")
             if lock._source is not self:
                 raise InvalidInput(f"lock {lock.name!r} belongs to another client or to a manager")
             specs += lock._specs

@@ -10,13 +10,15 @@ must serialize the writes.
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias
 
 from leasehold import _protocol
 from leasehold._operation import ROOT, call_local, open_handle
-from leasehold._options import require_int, require_str
+from leasehold._options import require_int, require_str, type_error
 from leasehold.errors import InvalidInput, LockLost
 from leasehold.lease import _NamedLease
 from leasehold.records import FencingHeader, LostReason
@@ -62,7 +64,7 @@ class Cursor(Protocol):
 
 
 class FencingTable:
-    """An SQL table with the highest token of each resource. It works with any DB-API driver.
+    """An SQL table with the highest token of each resource. It needs a blocking DB-API driver.
 
         tokens = fencing.FencingTable("fencing_tokens", "postgresql")
         with connection, connection.cursor() as cursor:    # one transaction
@@ -76,7 +78,7 @@ class FencingTable:
     for SQLite and ``format`` otherwise.
     """
 
-    __slots__ = ("_is_named", "create_sql", "remove_sql", "validate_sql")
+    __slots__ = ("_is_named", "_reset_sql", "create_sql", "remove_sql", "validate_sql")
 
     #: Creates the table if it does not exist.
     create_sql: str
@@ -97,23 +99,31 @@ class FencingTable:
         sql = call_local(ROOT, request)
         self.create_sql, self.validate_sql, self.remove_sql = sql.create, sql.validate, sql.remove
         self._is_named = paramstyle in ("named", "pyformat")
+        # A statement without rows to fetch, after which `rowcount` is not 1.
+        self._reset_sql = "DO 0" if dialect in ("mysql", "mariadb") else "SELECT 1 LIMIT 0"
 
     def create(self, cursor: Cursor) -> None:
         """Creates the table if it does not exist. On MySQL this commits the open transaction."""
-        cursor.execute(self.create_sql)
+        _execute(cursor, self.create_sql)
 
     def validate(self, cursor: Cursor, resource: str, fencing_token: int) -> None:
         """Records the token, or raises ``LockLost`` if ``resource`` has seen a higher one.
 
         Roll back after any error. Raises ``InvalidInput`` if the driver reports that no transaction
-        is open, as ``sqlite3`` and ``psycopg`` do.
+        is open, as ``sqlite3`` and ``psycopg`` do. Raises ``TypeError`` if the cursor does not
+        wait for each result, as an async cursor or a pipeline does not.
         """
         require_str("resource", resource)
         _require_token(fencing_token)
+        if getattr(cursor, "rowcount", None) == 1:
+            # The count of an earlier statement would look like an acceptance.
+            _execute(cursor, self._reset_sql)
+            if cursor.rowcount == 1:
+                raise _no_result("still reports the row count of an earlier statement")
         for statement in self.validate_sql:
             self._execute(cursor, statement, {"resource": resource, "fence": fencing_token})
-        if cursor.rowcount < 0:
-            raise TypeError("the driver does not report how many rows were changed: roll back")
+        if getattr(cursor, "rowcount", None) not in (0, 1):
+            raise _no_result("does not report how many rows were changed")
         if _is_committed(cursor):
             raise InvalidInput(
                 "the connection commits each statement: begin a transaction before `validate`"
@@ -128,7 +138,7 @@ class FencingTable:
         self._execute(cursor, self.remove_sql, {"resource": require_str("resource", resource)})
 
     def _execute(self, cursor: Cursor, statement: str, values: dict[str, str | int]) -> None:
-        cursor.execute(statement, values if self._is_named else tuple(values.values()))
+        _execute(cursor, statement, values if self._is_named else tuple(values.values()))
 
     def __repr__(self) -> str:
         return f"<FencingTable: {self.create_sql}>"
@@ -200,6 +210,8 @@ def redis_command(
     uses; on a cluster, all must be in one slot. ``is_stale_token_error`` recognizes a rejection.
     """
     _require_token(fencing_token)
+    if isinstance(keys, str | bytes):
+        raise type_error("keys", keys, "a list of keys")
     return ("EVAL", REDIS_SCRIPT, 1 + len(keys), token_key, *keys, fencing_token, *command)
 
 
@@ -229,15 +241,39 @@ def _require_token(token: int) -> int:
     return token
 
 
+def _execute(cursor: Cursor, statement: str, *parameters: object) -> None:
+    """Runs a statement, or raises ``TypeError`` if the cursor would not wait for its result."""
+    connection = _connection(cursor)
+    # In psycopg 3, `rowcount` can then be that of any earlier statement. 0 is PQ_PIPELINE_OFF.
+    if getattr(getattr(connection, "pgconn", None), "pipeline_status", 0) in (1, 2):
+        raise _no_result("is in pipeline mode")
+    result = cursor.execute(statement, *parameters)
+    if inspect.iscoroutine(result):
+        result.close()
+    if inspect.isawaitable(result) or isinstance(result, Future):
+        raise _no_result("is asynchronous")
+
+
+def _no_result(problem: str) -> TypeError:
+    return TypeError(
+        f"the cursor {problem}, so the statement's result is unknown: roll back, and use a "
+        "blocking DB-API cursor, or run the table's SQL yourself and check its row count"
+    )
+
+
+def _connection(cursor: Cursor) -> object:
+    # pg8000 warns if a cursor's connection is accessed.
+    if type(cursor).__module__.startswith("pg8000"):
+        return None
+    return getattr(cursor, "connection", None)
+
+
 def _is_committed(cursor: Cursor) -> bool:
     """Returns whether the driver reports that no transaction is open.
 
     ``autocommit`` does not show that, because it stays set during an explicit transaction.
     """
-    # pg8000 has no such report, and warns if a cursor's connection is accessed.
-    if type(cursor).__module__.startswith("pg8000"):
-        return False
-    connection = getattr(cursor, "connection", None)
+    connection = _connection(cursor)
     if getattr(connection, "in_transaction", None) is False:
         return True
     # In psycopg 2 and 3, 0 is libpq's PQTRANS_IDLE.

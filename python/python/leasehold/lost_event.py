@@ -8,6 +8,7 @@ from datetime import timedelta
 from leasehold._greenlets import wait_readable
 from leasehold._native import CompletionQueue, LeaseHandle
 from leasehold._operation import reject_in_loop, take
+from leasehold._options import type_error
 
 #: How often a wait checks for a release that bypassed the lease object, in seconds.
 _POLL_INTERVAL = 1.0
@@ -35,7 +36,7 @@ class LostEvent:
         """
         reject_in_loop("lost.wait()", "on_lost()")
         if type(timeout) in (bool, str):
-            raise TypeError(f"timeout is {timeout!r}: expected seconds or a timedelta")
+            raise type_error("timeout", timeout, "seconds or a timedelta")
         if isinstance(timeout, timedelta):
             timeout = timeout.total_seconds()
         remaining = math.inf if timeout is None else timeout

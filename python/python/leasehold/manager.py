@@ -12,7 +12,7 @@ from typing import Any, Unpack
 from leasehold import _protocol
 from leasehold._client_base import AuditSink, _ClientBase
 from leasehold._operation import ROOT, call, call_async, call_local, open_handle, reject_in_loop
-from leasehold._options import lock_spec, page, require_name, require_secret, require_str
+from leasehold._options import lock_spec, page, require_name, require_str
 from leasehold._source import Source
 from leasehold.lock import Lock
 from leasehold.records import (
@@ -67,7 +67,7 @@ class Manager(_ClientBase):
         audit: AuditSink | None = None,
     ) -> Manager:
         """Creates a manager from TOML text."""
-        manager, config = cls.__new__(cls), require_secret("the configuration", config)
+        manager, config = cls.__new__(cls), require_str("the configuration", config)
         manager._load("toml", config, deadlock_search_depth, audit)
         return manager
 

@@ -9,7 +9,12 @@ from leasehold import _protocol, _scope, records
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
 from leasehold._operation import call, call_async, reject_in_loop, result, result_async, subscribe
-from leasehold._options import optional_duration, optional_str, require_str
+from leasehold._options import (
+    optional_duration,
+    optional_str,
+    require_str,
+    type_error,
+)
 from leasehold._source import Source
 from leasehold.errors import InvalidInput
 from leasehold.lease import _NamedLease
@@ -178,7 +183,7 @@ class ServiceWatcher(Iterator[list[ServiceInstance]], AsyncIterator[list[Service
 
 def _entries(metadata: Mapping[str, str]) -> list[_protocol.ServiceMetadataInput]:
     if not isinstance(metadata, Mapping):
-        raise TypeError(f"metadata is {metadata!r}: expected a dict")
+        raise type_error("metadata", metadata, "a dict")
     return [
         {"key": require_str("a key of metadata", key), "value": require_str(f"metadata.{key}", it)}
         for key, it in metadata.items()

@@ -13,6 +13,7 @@ from leasehold._claim import Claim, NotGranted, describe
 from leasehold._decorator import is_async, require_function
 from leasehold._operation import call, call_async, open_handle
 from leasehold._options import (
+    describe_value,
     optional_duration,
     require_bool,
     require_str,
@@ -319,7 +320,7 @@ def _failure(error: Exception, permanent: bool) -> _Report:
 
 def _step_spec(step: SagaStep) -> _protocol.SagaStepSpec:
     if not isinstance(step, SagaStep):
-        raise TypeError(f"steps contains {step!r}: expected a SagaStep")
+        raise TypeError(f"steps contains {describe_value(step)}: expected a SagaStep")
     require_function(step.action)
     if step.compensate is not None:
         require_function(step.compensate)

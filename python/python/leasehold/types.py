@@ -37,7 +37,7 @@ class Owner:
 
     def __post_init__(self) -> None:
         if isinstance(self.id, bool) or not isinstance(self.id, int):
-            raise TypeError(f"the owner's id is {self.id!r}: expected an int")
+            raise TypeError(f"the owner's id is a {type(self.id).__name__}: expected an int")
         if not 0 <= self.id < 1 << 128:
             raise InvalidInput(f"the owner's id is {self.id:#x}: expected at most 128 bits")
 
