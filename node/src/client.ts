@@ -7,6 +7,7 @@ import type { ClientOptions, ListOptions } from "./client-base.js";
 import { CountDownLatch, type CountDownLatchOptions } from "./count-down-latch.js";
 import { DoubleBarrier } from "./double-barrier.js";
 import { Election } from "./election.js";
+import { InvalidInputError } from "./errors.js";
 import { Job, runOnce } from "./job.js";
 import type { JobCallback, JobOptions, RunOnceOptions, Tick } from "./job.js";
 import { Lease } from "./lease.js";
@@ -27,30 +28,43 @@ import { Saga, type SagaOptions, type SagaStep } from "./saga.js";
 import { forbidUsing, runWithLease, splitArguments } from "./scope.js";
 import type { ScopeArguments, TryResult } from "./scope.js";
 import { Semaphore } from "./semaphore.js";
-import { requireOptions, requireString } from "./validate.js";
+import { requireOptions, requireString, typeError } from "./validate.js";
 
 /**
  * Creates a client of the store at `url`, such as `redis://host`, `postgres://user@host/db`,
  * `sqlite:///path`, `memory://name` (shared within the process) or `memory://` (private).
  *
- * The default is `LEASEHOLD_URL`, or else the SQLite file `~/.local/state/leasehold/locks.db`, which
- * only excludes this user's processes on this host.
+ * Without arguments it uses `LEASEHOLD_URL`, or else the SQLite file `~/.local/state/leasehold/locks.db`,
+ * which only excludes this user's processes on this host. `connect(undefined)` throws `TypeError`, so
+ * that an unset variable cannot select that file.
  *
  *     await using client = connect("redis://localhost");
  *
  * The client connects on first use; call `ping()` to check the store. Throws `InvalidInputError` for
  * an invalid URL, and `UnsupportedError` for a store that this version lacks.
  */
-export function connect(url?: string, options?: ClientOptions): Client {
-  const createSpec = (client: protocol.ClientSpec): protocol.Spec => {
-    const store = url === undefined ? defaultUrl() : url;
-    return protocol.connect({ url: requireString("the store URL", store), client });
-  };
+export function connect(...args: [] | [url: string, options?: ClientOptions | undefined]): Client {
+  const [url, options] = args.length === 0 ? [defaultUrl()] : args;
+  if (typeof url !== "string") {
+    throw typeError("the store URL", url, "a string, or no argument for the default store");
+  }
+  const createSpec = (client: protocol.ClientSpec): protocol.Spec =>
+    protocol.connect({ url: requireString("the store URL", url), client });
   return new Client(openClient(ROOT, options, createSpec));
 }
 
-function defaultUrl(): string {
-  return environmentUrl() ?? callSync(ROOT, protocol.defaultUrl({ ignore_environment: true }));
+/**
+ * Returns the URL that `connect()` uses, so that it can be combined with options. Throws
+ * `InvalidInputError` if `LEASEHOLD_URL` is empty.
+ */
+export function defaultUrl(): string {
+  const url = environmentUrl();
+  if (url === "") {
+    throw new InvalidInputError(
+      "LEASEHOLD_URL is empty: set it to a store URL, or unset it to lock on this host only",
+    );
+  }
+  return url ?? callSync(ROOT, protocol.defaultUrl({ ignore_environment: true }));
 }
 
 /** A connection to one store, from `connect`. Share it within a thread; each worker needs its own. */

@@ -137,7 +137,9 @@ export function fromFailure(failure: Failure, lock?: string): LockError {
     undefined,
   );
   const errorClass = BY_CODE[code] ?? InternalError;
-  return new errorClass(message, { cause, reason: reason ?? undefined, lock, cycle });
+  // Node prints an error's properties, and the rejected name may be a URL with a password.
+  const name = code === "INVALID_INPUT" && lock?.includes("://") ? undefined : lock;
+  return new errorClass(message, { cause, reason: reason ?? undefined, lock: name, cycle });
 }
 
 /** Decodes an error that the native module threw. Other errors are returned unchanged. */

@@ -12,7 +12,13 @@ import { ROOT, callSync, open } from "./messages.js";
 import { INSPECT } from "./platform.js";
 import * as protocol from "./protocol.js";
 import type { FencingHeader } from "./records.js";
-import { requireName, requirePositive, requireString, typeError } from "./validate.js";
+import {
+  requireName,
+  requirePositive,
+  requireString,
+  requireStrings,
+  typeError,
+} from "./validate.js";
 
 export type { FencingHeader };
 
@@ -35,7 +41,7 @@ export type ParamStyle = "qmark" | "dollar" | "numeric" | "named";
 
 /**
  * The number of rows that a statement changed, as a driver returns it: a number, `rowCount` (pg),
- * `changes` (SQLite), `affectedRows` (mariadb), or an array that starts with one of these (mysql2).
+ * `changes` (SQLite), `affectedRows` (mariadb), or mysql2's `[{ affectedRows }, fields]`.
  */
 export type ExecuteResult =
   | number
@@ -86,24 +92,28 @@ export class FencingTable {
 
   /**
    * Records the token for `resource`. Rejects with `LockLostError` (`superseded`) if the table has a
-   * higher one, in which case the caller must roll back.
+   * higher one, and with `TypeError` if `execute` does not return its statement's row count. Await it
+   * before any write, and roll back after any error.
    */
   async validate(
     execute: ExecuteFn<ExecuteResult | PromiseLike<ExecuteResult>>,
     resource: string,
     fencingToken: number,
   ): Promise<void> {
-    let result: ExecuteResult = 0;
+    let count = 0;
     for (const sql of this.validateSql) {
-      result = await execute(sql, parameters(resource, fencingToken));
+      count = changedRows(await execute(sql, parameters(resource, fencingToken)));
     }
-    throwIfStale(result, resource, fencingToken);
+    throwIfStale(count, resource, fencingToken);
   }
 
   /** Validates a token with a blocking driver: `(sql, values) => db.prepare(sql).run(...values)`. */
   validateSync(execute: ExecuteFn<ExecuteResult>, resource: string, fencingToken: number): void {
-    const results = this.validateSql.map((sql) => execute(sql, parameters(resource, fencingToken)));
-    throwIfStale(results.at(-1), resource, fencingToken);
+    let count = 0;
+    for (const sql of this.validateSql) {
+      count = changedRows(execute(sql, parameters(resource, fencingToken)));
+    }
+    throwIfStale(count, resource, fencingToken);
   }
 
   /** @internal */
@@ -116,16 +126,30 @@ function parameters(resource: string, fencingToken: number): [string, number] {
   return [requireString("resource", resource), requireToken(fencingToken)];
 }
 
-function throwIfStale(result: unknown, resource: string, fencingToken: number): void {
-  const first: unknown = Array.isArray(result) ? result[0] : result;
-  const { rowCount, changes, affectedRows } = Object(first) as Record<string, unknown>;
-  const count = [first, rowCount, changes, affectedRows].find(
+/** Returns a statement's row count, or throws if `result` may be anything else. */
+function changedRows(result: unknown): number {
+  // Other arrays hold rows, a batch's results, or the id of an inserted row, as in Sequelize.
+  const isMysql2 = Array.isArray(result) && result[0]?.affectedRows !== undefined && !result[1];
+  const own: unknown = isMysql2 ? result[0] : result;
+  const { rowCount, changes, affectedRows, then, emit } = Object(own) as Record<string, unknown>;
+  // A statement of the sqlite3 package is an event emitter, and has the count of its previous run.
+  if (typeof then === "function" || typeof emit === "function") {
+    throw typeError("the statement's result", result, "its row count, after it has finished");
+  }
+  const count = [own, rowCount, changes, affectedRows].find(
     (value) => typeof value === "number" || typeof value === "bigint",
   );
-  if (count === undefined) {
+  if (!(Number(count) >= 0)) {
     throw typeError("the statement's result", result, "the number of changed rows");
   }
-  if (count < 1) {
+  return Number(count);
+}
+
+function throwIfStale(count: number, resource: string, fencingToken: number): void {
+  if (count !== 0 && count !== 1) {
+    throw typeError("the number of changed rows", count, "0 or 1, from the validating statement");
+  }
+  if (count === 0) {
     const message = `fencing token ${fencingToken} is stale: ${resource} has seen a higher one`;
     throw new LockLostError(message, { reason: "superseded" });
   }
@@ -184,7 +208,7 @@ export function redisCommand<Command extends readonly (string | number | Uint8Ar
   ...command: Command
 ): ["EVAL", ...(string | Extract<Command[number], Uint8Array>)[]] {
   const args = command.map((arg) => (typeof arg === "number" ? String(arg) : arg)) as string[];
-  const allKeys = [requireString("tokenKey", tokenKey), ...keys];
+  const allKeys = [requireString("tokenKey", tokenKey), ...requireStrings("keys", keys)];
   const token = String(requireToken(fencingToken));
   return ["EVAL", REDIS_SCRIPT, String(allKeys.length), ...allKeys, token, ...args];
 }

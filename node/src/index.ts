@@ -24,7 +24,7 @@ export type {
   ListOptions,
   LockEventStream,
 } from "./client-base.js";
-export { Client, connect } from "./client.js";
+export { Client, connect, defaultUrl } from "./client.js";
 export type { Codec } from "./codec.js";
 export type { Config, LockConfig } from "./config.js";
 export { CountDownLatch } from "./count-down-latch.js";

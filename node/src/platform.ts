@@ -112,10 +112,10 @@ export function perThread<T>(key: string, create: () => T): T {
 
 /** Returns `LEASEHOLD_URL`. Native code cannot see a worker's environment, or Jest's. */
 export function environmentUrl(): string | undefined {
-  return process.env["LEASEHOLD_URL"] || undefined;
+  return process.env["LEASEHOLD_URL"];
 }
 
-/** Formats a value on one line, for an error message. */
+/** Formats a value that the user's code threw, on one line. */
 export function formatValue(value: unknown): string {
   return inspect(value, { depth: 0, breakLength: Infinity, maxStringLength: 80 });
 }

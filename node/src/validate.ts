@@ -2,17 +2,32 @@
 
 import { InvalidInputError } from "./errors.js";
 import type { Duration } from "./options.js";
-import { formatValue } from "./platform.js";
 
 /** A smaller number is more likely to be seconds, which other languages use, than milliseconds. */
 const MIN_NUMERIC_TTL = 100;
 
-export function typeError(what: string, value: unknown, expected: string): TypeError {
-  return new TypeError(`${what} is ${formatValue(value)}: expected ${expected}`);
+/** Describes an argument of the wrong type. A string or an object may hold a password. */
+function describe(value: unknown): string {
+  if (typeof value === "object" && value !== null) {
+    const type: unknown = Object.getPrototypeOf(value)?.constructor?.name;
+    return typeof type === "string" && type !== "Object" ? `an instance of ${type}` : "an object";
+  }
+  const isOpaque = ["string", "symbol", "function"].includes(typeof value);
+  return isOpaque ? `a ${typeof value}` : `${value}${typeof value === "bigint" ? "n" : ""}`;
 }
 
-function valueError(what: string, value: unknown, expected: string): InvalidInputError {
-  return new InvalidInputError(`${what} is ${formatValue(value)}: expected ${expected}`);
+/** Quotes a misspelled word, unless it could be a URL with a password. */
+function quote(text: string): string {
+  return /^[\w .+-]{0,80}$/.test(text) ? `'${text}'` : "'***'";
+}
+
+export function typeError(what: string, value: unknown, expected: string): TypeError {
+  return new TypeError(`${what} is ${describe(value)}: expected ${expected}`);
+}
+
+function valueError(what: string, value: number | string, expected: string): InvalidInputError {
+  const shown = typeof value === "string" ? quote(value) : value;
+  return new InvalidInputError(`${what} is ${shown}: expected ${expected}`);
 }
 
 /** Applies `check` unless the value is absent. */
@@ -58,9 +73,9 @@ export function requireString(what: string, value: string): string {
     throw typeError(what, value, "a string");
   }
   if (!value.isWellFormed()) {
-    const [start, index] = [JSON.stringify(value.slice(0, 80)), value.search(/\p{Surrogate}/u)];
+    const index = value.search(/\p{Surrogate}/u);
     throw new InvalidInputError(
-      `${what} ${start} has a lone surrogate at index ${index}, so it is not valid Unicode`,
+      `${what} has a lone surrogate at index ${index}, so it is not valid Unicode`,
     );
   }
   return value;
@@ -130,12 +145,12 @@ export function requireOptions<T extends object>(
     return {} as T;
   }
   if (typeof options !== "object" || options === null) {
-    throw new TypeError(`options are ${formatValue(options)}: expected an object`);
+    throw new TypeError(`options are ${describe(options)}: expected an object`);
   }
   for (const key of Object.keys(options)) {
     if (!keys.includes(key)) {
       throw new InvalidInputError(
-        `option ${formatValue(key)} is unknown: expected one of ${keys.join(", ")}`,
+        `option ${quote(key)} is unknown: expected one of ${keys.join(", ")}`,
       );
     }
   }

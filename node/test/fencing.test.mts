@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { EventEmitter } from "node:events";
 import { createConnection } from "node:net";
 import { describe, test } from "node:test";
 import { inspect } from "node:util";
@@ -134,7 +135,7 @@ test("validateSync accepts the result formats of common drivers", () => {
     { changes: 1 },
     { changes: 1n },
     { rowCount: 1 },
-    { affectedRows: 2 },
+    { affectedRows: 1 },
   ]) {
     table.validateSync(driverReturning(changed), "a", 7);
   }
@@ -143,7 +144,11 @@ test("validateSync accepts the result formats of common drivers", () => {
   for (const unchanged of [0, 0n, { changes: 0 }, { rowCount: 0 }, { affectedRows: 0 }]) {
     assert.throws(() => table.validateSync(driverReturning(unchanged), "a", 7), superseded(7));
   }
-  for (const invalid of [undefined, null, {}, [], "1", { rowCount: null }, Promise.resolve(1)]) {
+  const withoutCount = [undefined, null, {}, [], "1", { rowCount: null }, NaN, -1];
+  const unfinished = [Promise.resolve(1), Object.assign(new EventEmitter(), { changes: 1 })];
+  // An inserted id with a count of 0, a batch's results, and a total of changes.
+  const ofOtherStatements = [[1, 0], [{ rowCount: 1 }, { rowCount: 0 }], 2];
+  for (const invalid of [...withoutCount, ...unfinished, ...ofOtherStatements]) {
     const execute = driverReturning(invalid as fencing.ExecuteResult);
     assert.throws(() => table.validateSync(execute, "a", 7), TypeError);
   }

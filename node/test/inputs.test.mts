@@ -4,8 +4,9 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
+import { inspect } from "node:util";
 
-import { InvalidInputError, Owner, StoreFailedError, connect } from "leasehold";
+import { InvalidInputError, Owner, StoreFailedError, connect, defaultUrl } from "leasehold";
 import type { Client } from "leasehold";
 
 import { STORES, tempDir } from "./helpers.mjs";
@@ -53,7 +54,7 @@ const INVALID_CALLS: readonly [string, Call, ErrorClass, RegExp][] = [
   ["ttl true", (c) => c.acquire("a", { ttl: untyped(true) }), TypeError, /ttl is true/],
   ["ttl null", (c) => c.acquire("a", { ttl: untyped(null) }), TypeError, /ttl is null/],
   ["ttl 30n", (c) => c.acquire("a", { ttl: untyped(30n) }), TypeError, /ttl is 30n/],
-  ["ttl {}", (c) => c.tryAcquire("a", { ttl: untyped({}) }), TypeError, /ttl is \{\}/],
+  ["ttl {}", (c) => c.tryAcquire("a", { ttl: untyped({}) }), TypeError, /ttl is an object/],
   ["wait -1", (c) => c.acquire("a", { wait: -1 }), InvalidInputError, /wait is -1/],
   ["wait NaN", (c) => c.acquire("a", { wait: NaN }), InvalidInputError, /wait is NaN/],
   ["wait Infinity", (c) => c.acquire("a", { wait: Infinity }), InvalidInputError, /wait is Inf/],
@@ -74,17 +75,28 @@ const INVALID_CALLS: readonly [string, Call, ErrorClass, RegExp][] = [
   ["owner 1", () => new Owner(untyped(1)), TypeError, /is 1: expected a bigint/],
   ["priority 2^31", (c) => c.acquire("a", { priority: 2 ** 31 }), InvalidInputError, /214748364/],
   ["priority 1.5", (c) => c.acquire("a", { priority: 1.5 }), InvalidInputError, /priority is 1.5/],
-  ["priority '1'", (c) => c.acquire("a", { priority: untyped("1") }), TypeError, /priority is '1'/],
+  [
+    "priority '1'",
+    (c) => c.acquire("a", { priority: untyped("1") }),
+    TypeError,
+    /priority is a string/,
+  ],
   ["note long", (c) => c.acquire("a", { note: "x".repeat(257) }), InvalidInputError, /257/],
   ["note surrogate", (c) => c.acquire("a", { note: "\ud800" }), InvalidInputError, /note/],
   ["note 1", (c) => c.acquire("a", { note: untyped(1) }), TypeError, /note is 1/],
   ["name empty", (c) => c.acquire(""), InvalidInputError, /lock name is empty/],
   ["name 64K", (c) => c.acquire("n".repeat(65536)), InvalidInputError, /65536 bytes/],
   ["name 1025", (c) => c.acquire(`${"é".repeat(512)}x`), InvalidInputError, /1025 bytes/],
-  ["name surrogate", (c) => c.acquire("a\ud800b"), InvalidInputError, /"a\\ud800b".*index 1/],
-  ["name low surrogate", (c) => c.tryAcquire("\udfff"), InvalidInputError, /"\\udfff"/],
+  ["name surrogate", (c) => c.acquire("a\ud800b"), InvalidInputError, /lock name.*index 1/],
+  ["name low surrogate", (c) => c.tryAcquire("\udfff"), InvalidInputError, /lone surrogate/],
   ["name undefined", (c) => c.acquire(untyped(undefined)), TypeError, /lock name is undefined/],
-  ["name bytes", (c) => c.acquire(untyped(Buffer.from("a"))), TypeError, /lock name is <Buffer/],
+  [
+    "name bytes",
+    (c) => c.acquire(untyped(Buffer.from("a"))),
+    TypeError,
+    /lock name is an instance of Buffer/,
+  ],
+  ["name object", (c) => c.acquire(`user:${{}}`), InvalidInputError, /default text/],
   ["name 3", (c) => c.tryAcquire(untyped(3)), TypeError, /lock name is 3/],
   ["options 5", (c) => c.acquire("a", untyped(5)), TypeError, /options are 5/],
   ["options null", (c) => c.acquire("a", untyped(null)), TypeError, /options are null/],
@@ -94,7 +106,7 @@ const INVALID_CALLS: readonly [string, Call, ErrorClass, RegExp][] = [
     InvalidInputError,
     /'tll' is unknown/,
   ],
-  ["signal {}", (c) => c.acquire("a", { signal: untyped({}) }), TypeError, /signal is \{\}/],
+  ["signal {}", (c) => c.acquire("a", { signal: untyped({}) }), TypeError, /signal is an object/],
   ["signal null", (c) => c.acquire("a", { signal: untyped(null) }), TypeError, /signal is null/],
   ["no callback", (c) => c.withLock("a", untyped({})), TypeError, /callback is undefined/],
   ["callback 5", (c) => c.withLock("a", {}, untyped(5)), TypeError, /callback is 5/],
@@ -176,7 +188,7 @@ for (const store of STORES) {
 
 describe("URLs", () => {
   const invalidUrls: readonly [unknown, ErrorClass, RegExp][] = [
-    ["", InvalidInputError, /not a store URL/],
+    ["", InvalidInputError, /store URL is empty/],
     ["locks.db", InvalidInputError, /locks\.db/],
     ["ftp://host", InvalidInputError, /unknown scheme "ftp"/],
     ["sqlite://", InvalidInputError, /path is missing/],
@@ -186,9 +198,10 @@ describe("URLs", () => {
     ["memory://a/b", InvalidInputError, /memory/],
     ["redis://", InvalidInputError, /no host/],
     ["sqlite:///\udc80", InvalidInputError, /lone surrogate/],
-    [Buffer.from("memory://"), TypeError, /store URL is <Buffer/],
+    [Buffer.from("memory://"), TypeError, /store URL is an instance of Buffer/],
     [7, TypeError, /store URL is 7/],
     [null, TypeError, /store URL is null/],
+    [undefined, TypeError, /store URL is undefined/],
   ];
   for (const [url, errorClass, pattern] of invalidUrls) {
     test(String(url), () => {
@@ -197,12 +210,34 @@ describe("URLs", () => {
     });
   }
 
-  test("an error does not contain the password", () => {
-    assert.throws(
-      () => connect("redis://user:canary@/"),
-      (error: Error) =>
-        !`${error.stack} ${JSON.stringify(error)} ${error.cause}`.includes("canary"),
-    );
+  test("an error does not contain a password, wherever it was passed", async () => {
+    const client = connect("memory://");
+    const url = "redis://user:canary@/";
+    const calls: ((value: never) => unknown)[] = [
+      (value) => connect(value),
+      (value) => connect("memory://", value),
+      (value) => connect("memory://", { credentials: value }),
+      (value) => connect("memory://", { retry: value }),
+      (value) => connect("memory://", { audit: value }),
+      (value) => client.acquire(value),
+      (value) => client.acquire("a", value),
+      (value) => client.acquire("a", { ttl: value }),
+      (value) => client.acquire("a", { onUnavailable: value }),
+      (value) => client.withLock("a", value),
+      (value) => client.list(value),
+      (value) => client.resume(value),
+    ];
+    const urlObject = new URL("redis://user:canary@host");
+    for (const value of [url, `${url}\udc80`, urlObject, [url], { url }, { password: "canary" }]) {
+      for (const call of calls) {
+        try {
+          await call(value as never);
+        } catch (error) {
+          assert.doesNotMatch(inspect(error), /canary/);
+        }
+      }
+    }
+    await client.close();
   });
 
   test("a path that is not a database is rejected", async () => {
@@ -221,9 +256,12 @@ describe("URLs", () => {
     process.env["LEASEHOLD_URL"] = url;
     const client = connect();
     assert.equal(client.url, url);
+    assert.equal(defaultUrl(), url);
     await client.withLock("a", (lease) => assert.ok(lease.isHeld));
     process.env["LEASEHOLD_URL"] = "nonsense";
     assert.throws(() => connect(), /nonsense/);
+    process.env["LEASEHOLD_URL"] = "";
+    assert.throws(() => connect(), /LEASEHOLD_URL is empty/);
     delete process.env["LEASEHOLD_URL"];
   });
 });

@@ -50,9 +50,9 @@ describe("redis", { skip: noRedis }, () => {
     body: (client: Client, other: Client) => Promise<void>,
   ): void => {
     test(name, async () => {
-      const client = connect(redis?.url);
+      const client = connect(redis!.url);
       // This client bypasses the fault proxy.
-      const other = connect(redis?.direct);
+      const other = connect(redis!.direct);
       await body(client, other);
       await redis?.command("heal");
       await redis?.command("plug");
@@ -249,7 +249,7 @@ describe("redis", { skip: noRedis }, () => {
 
   test("a connection error names the server but not the password", async () => {
     await control("unplug");
-    const client = connect(redis?.url.replace("://", "://locks:c4n4ry@"));
+    const client = connect(redis!.url.replace("://", "://locks:c4n4ry@"));
     await assert.rejects(client.acquire("a"), (error: unknown) => {
       assert.ok(error instanceof StoreUnavailableError);
       assert.match(error.message, /127\.0\.0\.1/);

@@ -16,7 +16,7 @@ public final class Client: Sendable {
     /// - Parameters:
     ///   - url: A URL such as `redis://host`, `postgres://user@host/database`, `etcd://host`,
     ///     `sqlite:///path`, `memory://` (private to the client) or `memory://name` (shared within the
-    ///     process). The default is `LEASEHOLD_URL`, or else the user's SQLite file.
+    ///     process). It is not optional, so that an unset variable cannot select the default store.
     ///   - deadlockSearchDepth: The longest chain of waits that deadlock detection follows, from 1 to
     ///     10,000. The default is 64. Clients that wait for each other should use the same value.
     ///   - auditFile: The path of a file to which each force release and release request is appended as
@@ -27,14 +27,27 @@ public final class Client: Sendable {
     /// - Throws: ``LockError/Code/invalidInput`` if the URL is invalid, or ``LockError/Code/unsupported``
     ///   if this build does not include the store, or the store cannot use `credentials`.
     public init(
-        url: String? = nil, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil,
+        url: String, deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil,
         metrics: MetricsOptions? = nil,
         credentials: CredentialsProvider? = nil
     ) throws {
-        let url = try url ?? Handle.root.callLocal(Messages.defaultURL(ignoreEnvironment: false))
         let spec = ClientSpec.swift(deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile, retry: retry, metrics: metrics)
         let connect = Messages.connect(url: url, client: spec)
         handle = try credentials.map { try Handle.root.open(connect, credentials: $0) } ?? Handle.root.open(connect)
+    }
+
+    /// Creates a client of `LEASEHOLD_URL`, or else of the user's SQLite file, which excludes no other host.
+    ///
+    /// - Throws: ``LockError/Code/invalidInput`` if `LEASEHOLD_URL` is empty or invalid.
+    public convenience init(
+        deadlockSearchDepth: Int? = nil, auditFile: String? = nil, retry: RetryPolicy? = nil,
+        metrics: MetricsOptions? = nil,
+        credentials: CredentialsProvider? = nil
+    ) throws {
+        let url: String = try Handle.root.callLocal(Messages.defaultURL(ignoreEnvironment: false))
+        try self.init(
+            url: url, deadlockSearchDepth: deadlockSearchDepth, auditFile: auditFile, retry: retry, metrics: metrics,
+            credentials: credentials)
     }
 
     init(handle: Handle) {

@@ -185,6 +185,7 @@ final class FeaturesTests: XCTestCase {
         }
         XCTAssertEqual(statements, table.validateSQL)
         try expect(await failure { try await table.validate("account", fencingToken: 1) { _, _, _ in 0 } }.reason, .superseded)
+        try expect(await failure { try await table.validate("account", fencingToken: 1) { _, _, _ in 2 } }.code, .invalidInput)
         XCTAssertTrue(try FencingColumn("token", dialect: .postgresql, placeholder: "$3").whereSQL.contains("$3"))
     }
 }

@@ -58,7 +58,8 @@ public struct FencingTable: Sendable {
     /// `execute` runs one statement in the transaction, with the resource and the token as its
     /// parameters, and returns the number of rows that it changed.
     ///
-    /// - Throws: ``LockError/Code/lockLost`` with ``LostReason/superseded`` if a higher token was recorded.
+    /// - Throws: ``LockError/Code/lockLost`` with ``LostReason/superseded`` if a higher token was recorded,
+    ///   or ``LockError/Code/invalidInput`` if the last statement's row count is neither 0 nor 1.
     public func validate(
         _ resource: String, fencingToken: Int, isolation: isolated (any Actor)? = #isolation,
         execute: (_ sql: String, _ resource: String, _ fencingToken: Int) async throws -> Int
@@ -67,7 +68,10 @@ public struct FencingTable: Sendable {
         for statement in validateSQL {
             changedRows = try await execute(statement, resource, checkedToken(fencingToken))
         }
-        guard changedRows > 0 else {
+        guard changedRows == 0 || changedRows == 1 else {
+            throw LockError(.invalidInput, "`execute` returned \(changedRows): expected its statement's row count, 0 or 1")
+        }
+        guard changedRows == 1 else {
             let message = "rejected a write to \(resource): fencing token \(fencingToken) is stale"
             throw LockError(.lockLost, message, reason: .superseded)
         }

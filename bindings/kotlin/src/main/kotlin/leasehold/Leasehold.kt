@@ -18,7 +18,8 @@ public object Leasehold {
      *
      * @param url a URL such as `redis://host`, `postgres://user@host/database`, `etcd://host`, `sqlite:///path`,
      *   `memory://` (private to the client) or `memory://name` (shared within the process). The default is
-     *   `LEASEHOLD_URL`, or else the user's SQLite file `~/.local/state/leasehold/locks.db`.
+     *   `LEASEHOLD_URL`, or else the user's SQLite file `~/.local/state/leasehold/locks.db`. An explicit `null` is an error, so
+     *   that an unset variable cannot select a store that excludes no other host.
      * @param deadlockSearchDepth the longest chain of waits that deadlock detection follows, from 1 to 10,000. The default
      *   is 64. Clients that wait for each other should use the same value.
      * @param audit a file to which each force release and release request is appended as JSON, before and after it runs.
@@ -32,7 +33,7 @@ public object Leasehold {
     @JvmStatic
     @JvmOverloads
     public fun connect(
-        url: String? = null,
+        url: String? = defaultUrl(),
         deadlockSearchDepth: Int? = null,
         audit: Path? = null,
         retry: RetryPolicy? = null,
@@ -40,14 +41,26 @@ public object Leasehold {
         credentials: CredentialsProvider? = null,
     ): Client {
         val spec = clientSpec(deadlockSearchDepth, audit, retry).copy(metrics = metrics?.toSpec())
-        val storeUrl = url ?: rootHandle.callLocal(Protocol.defaultUrl(ignoreEnvironment = false))
+        val storeUrl = url ?: throw invalidInput("the store URL is null: pass a URL, or no argument for the default store")
         val connect = Protocol.connect(storeUrl, spec)
         return Client(if (credentials == null) rootHandle.open(connect) else openWithCredentials(connect, credentials))
     }
 
     /** Creates a client with [credentials] and no other options, for Java. */
     @JvmStatic
-    public fun connect(url: String, credentials: CredentialsProvider): Client = connect(url, retry = null, credentials = credentials)
+    public fun connect(url: String?, credentials: CredentialsProvider): Client = connect(url, retry = null, credentials = credentials)
+
+    /**
+     * Returns the URL that [connect] uses by default, so that Java can combine it with other arguments.
+     *
+     * @throws InvalidInputException if `LEASEHOLD_URL` is empty.
+     */
+    @JvmStatic
+    public fun defaultUrl(): String {
+        // The core logs its choice of the SQLite file.
+        Log.forwardCoreEvents()
+        return rootHandle.callLocal(Protocol.defaultUrl(ignoreEnvironment = false))
+    }
 
     /**
      * Recommends a store and its settings, with reasons and a manager configuration. It does no I/O.

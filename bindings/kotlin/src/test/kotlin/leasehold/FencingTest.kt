@@ -1,10 +1,13 @@
 package leasehold
 
 import java.io.DataInputStream
+import java.lang.reflect.Proxy
 import java.net.Socket
 import java.net.URI
 import java.sql.Connection
 import java.sql.DriverManager
+import java.sql.PreparedStatement
+import java.sql.Statement
 import kotlin.test.assertContains
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
@@ -81,6 +84,17 @@ internal class FencingTest {
         append(first, 1)
         second.close()
     }
+
+    @Test
+    fun `a driver that does not report the row count is rejected`() {
+        val statement = fake<PreparedStatement>("executeUpdate" to Statement.SUCCESS_NO_INFO)
+        val connection = fake<Connection>("getAutoCommit" to false, "prepareStatement" to statement)
+        assertFailsWith<InvalidInputException> { FencingTable("fences", Dialect.POSTGRESQL).validate(connection, "the log", 7) }
+    }
+
+    /** Implements an interface with a fixed result for each method name, and null for the others. */
+    private inline fun <reified T> fake(vararg results: Pair<String, Any>): T =
+        Proxy.newProxyInstance(javaClass.classLoader, arrayOf(T::class.java)) { _, method, _ -> results.toMap()[method.name] } as T
 
     @ParameterizedTest
     @EnumSource

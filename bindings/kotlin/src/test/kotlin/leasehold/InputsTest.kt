@@ -2,6 +2,7 @@ package leasehold
 
 import java.math.BigInteger
 import java.nio.file.Files
+import java.nio.file.Path
 import kotlin.reflect.KClass
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
@@ -50,6 +51,7 @@ internal class InputsTest {
         Case("note 257", "257") { it.lock("a", note = "x".repeat(257)).acquire() },
         Case("note surrogate", "note") { it.lock("a", note = "\ud800").acquire() },
         Case("name empty", "lock name is empty") { it.lock("").acquire() },
+        Case("name of an object", "default text") { it.lock("user:${Any()}:${Any()}").acquire() },
         Case("name 64K", "65536 bytes") { it.lock("n".repeat(65536)).acquire() },
         Case("name 1025", "1025 bytes") { it.lock("é".repeat(512) + "x").acquire() },
         Case("name surrogate", "index 1") { it.lock("a\ud800b").acquire() },
@@ -121,7 +123,8 @@ internal class InputsTest {
 
     @TestFactory
     fun `invalid URLs are rejected`(): List<DynamicTest> = listOf(
-        "" to "not a store URL",
+        null to "store URL is null",
+        "" to "store URL is empty",
         "locks.db" to "locks.db",
         "ftp://host" to "unknown scheme \"ftp\"",
         "sqlite://" to "path is missing",
@@ -132,13 +135,23 @@ internal class InputsTest {
         "redis://" to "no host",
         "sqlite:///\udc80" to "lone surrogate",
     ).map { (url, messagePart) ->
-        dynamicTest(quote(url)) { runBlocking { assertRejected(InvalidInputException::class, messagePart) { Leasehold.connect(url) } } }
+        dynamicTest(quote("$url")) { runBlocking { assertRejected(InvalidInputException::class, messagePart) { Leasehold.connect(url) } } }
     }
 
     @Test
-    fun `errors do not contain the password`() {
-        val error = assertFailsWith<InvalidInputException> { Leasehold.connect("redis://user:canary@/") }
-        assertFalse("canary" in error.stackTraceToString())
+    fun `errors do not contain the password`() = Store.MEMORY.test { client ->
+        val url = "redis://user:canary@/"
+        val calls = listOf<suspend () -> Any?>(
+            { Leasehold.connect(url) },
+            { Leasehold.connect("memory://", audit = Path.of("$url/audit")) },
+            { client.lock(url).acquire() },
+            { client.list(url) },
+            { client.resume(url) },
+        )
+        for (call in calls) {
+            val trace = assertFailsWith<LockException> { call() }.stackTraceToString()
+            assertFalse("canary" in trace, trace)
+        }
     }
 
     @Test

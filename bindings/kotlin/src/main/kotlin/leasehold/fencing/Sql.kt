@@ -75,14 +75,20 @@ public class FencingTable @JvmOverloads constructor(
      * Records [fencingToken] for [resource] in the connection's transaction. Roll back if it throws.
      *
      * @throws LockLostException with [LostReason.SUPERSEDED] if a higher token was recorded.
-     * @throws InvalidInputException if the connection is in auto-commit mode, where the check would protect nothing.
+     * @throws InvalidInputException if the connection is in auto-commit mode, where the check would protect nothing, or
+     *   if the driver does not report the statement's row count.
      */
     public fun validate(connection: Connection, resource: String, fencingToken: Long) {
         requireToken(fencingToken)
         if (connection.autoCommit) {
             throw invalidInput("validating a fencing token requires a transaction: set `autoCommit = false`")
         }
-        if (validateSql.map { execute(connection, it, resource, fencingToken) }.last() == 0) {
+        val changedRows = validateSql.map { execute(connection, it, resource, fencingToken) }.last()
+        // A driver that defers statements returns a placeholder, such as SUCCESS_NO_INFO.
+        if (changedRows !in 0..1) {
+            throw invalidInput("the driver reported $changedRows changed rows, not 0 or 1: roll back, and turn off batching")
+        }
+        if (changedRows == 0) {
             val message = "rejected a write to $resource: fencing token $fencingToken is stale"
             throw LockLostException(message, ErrorDetails(reason = LostReason.SUPERSEDED))
         }
