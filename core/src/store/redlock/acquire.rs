@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use super::RedlockStore;
 use super::ballot::{Ballot, Tally};
+use super::lease::needs_repair;
 use super::nodes::NODE_TIMEOUT;
 use super::scripts::Reply;
 use crate::options::TOMBSTONE_TTL;
@@ -79,7 +80,8 @@ impl RedlockStore {
                 (round, token_count, millis(duration), token),
             );
             ballot = ballot.follow_up(confirm, |it| it.as_ref().is_ok_and(Reply::is_vote));
-            if ballot.tally(|tally| tally.lease().is_some()).await.lease().is_some() {
+            if let Some(held) = ballot.tally(|tally| tally.lease().is_some()).await.lease() {
+                ballot.follow_up(self.repair(&lease, held), needs_repair);
                 return Ok(TryAcquire::Granted(Grant::new(
                     Some(token),
                     self.env.now(),
@@ -90,6 +92,8 @@ impl RedlockStore {
         let result = refusal(request, &ballot.tally(|_| true).await);
         // A node that failed to respond may have voted.
         let abort = self.call(&self.scripts.abort, &lease, (round, millis(TOMBSTONE_TTL)));
+        // Unlike a confirmed key, a vote soon expires by itself.
+        let abort = if token.is_some() { self.repeated(abort, request.ttl) } else { abort };
         ballot.follow_up(abort, |it| !it.as_ref().is_ok_and(Reply::is_busy)).linger().await;
         result
     }

@@ -99,7 +99,7 @@ impl Ballot {
         let call = Arc::new(call);
         Self::start(nodes, call.role, |nodes, index| {
             let call = Arc::clone(&call);
-            async move { nodes.call(index, &call).await }
+            async move { nodes.deliver(index, &call).await }
         })
     }
 
@@ -111,7 +111,7 @@ impl Ballot {
             let (call, previous) = (Arc::clone(&call), Arc::clone(&self.responses[index]));
             async move {
                 let previous = previous.wait().await;
-                if needed(previous) { nodes.call(index, &call).await } else { previous.clone() }
+                if needed(previous) { nodes.deliver(index, &call).await } else { previous.clone() }
             }
         })
     }
@@ -170,13 +170,20 @@ impl<T> Tally<'_, T> {
 impl<'a> Tally<'a> {
     /// Returns the lease that a majority holds with the same fencing token.
     pub(super) fn lease(&self) -> Option<&'a NodeLease> {
-        let leases = self.replies.iter().filter_map(|reply| match reply {
+        let count = |token| self.copies().filter(|copy| copy.token == token).count();
+        self.copies().find(|lease| self.is_majority(count(lease.token)))
+    }
+
+    /// Returns the lease with the highest fencing token on any node.
+    pub(super) fn newest_copy(&self) -> Option<&'a NodeLease> {
+        self.copies().max_by_key(|copy| copy.token)
+    }
+
+    fn copies(&self) -> impl Iterator<Item = &'a NodeLease> {
+        self.replies.iter().filter_map(|reply| match reply {
             Reply::Held(lease) => Some(lease),
             _ => None,
-        });
-        let copies =
-            |lease: &NodeLease| leases.clone().filter(|it| it.token == lease.token).count();
-        leases.clone().find(|lease| self.is_majority(copies(lease)))
+        })
     }
 
     /// Returns whether so many nodes lack the lease that no majority can have it.

@@ -74,6 +74,8 @@ impl RedlockStore {
         // The holder reads the reason at its next renewal.
         let tombstone_ttl = if is_foreign { 0 } else { millis(store_ttl.min(MAX_TTL)) };
         let call = self.call_as(&self.scripts.force_release, name, &id, tombstone_ttl);
+        // Another library may use the same value for its next lease, which a late call would end.
+        let call = if is_foreign { call } else { self.repeated(call, store_ttl.min(MAX_TTL)) };
         let ballot = Ballot::send(&self.nodes, call);
         ballot.majority().await?;
         ballot.linger().await;

@@ -20,12 +20,15 @@ impl RedlockStore {
         let renew = self.call(&self.scripts.renew, lease, durations(lease));
         let ballot = Ballot::send(&self.nodes, Call { role, ..renew });
         let tally = ballot.tally(is_decided).await;
-        if let Some(held) = tally.lease() {
-            ballot.follow_up(Call { role, ..self.repair(lease, held) }, needs_repair);
-            return Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay });
-        }
         if !tally.is_lost() {
-            return Err(tally.error());
+            let held = tally.lease().or(tally.newest_copy()).ok_or_else(|| tally.error())?;
+            let repairs = ballot.follow_up(Call { role, ..self.repair(lease, held) }, needs_repair);
+            // If one node of a bare majority has failed, the copies make up a new majority.
+            if tally.lease().is_none() {
+                let repaired = repairs.tally(is_decided).await;
+                repaired.lease().ok_or_else(|| repaired.error())?;
+            }
+            return Ok(RenewResponse::Renewed { granted_ttl: lease.ttl + lease.lock_delay });
         }
         let reported = |reason: &LostReason| tally.replies.contains(&&Reply::Lost(*reason));
         let reason = [LostReason::Revoked, LostReason::Superseded].into_iter().find(reported);
@@ -47,13 +50,15 @@ impl RedlockStore {
         let Some(held) = tally.lease() else {
             return if tally.is_lost() { Ok(None) } else { Err(tally.error()) };
         };
+        // A node that has missed the transfer keeps the old id, which no later release names.
+        let previous = LeaseRef { attempt_id: *from, ..to.clone() };
+        ballot.follow_up(self.release_call(&previous), Result::is_err);
         ballot.follow_up(self.repair(to, held), needs_repair).linger().await;
         Ok(Some(Grant::new(Some(held.token), self.env.now(), valid_until)))
     }
 
     pub(super) async fn release_one(&self, lease: &LeaseRef) -> Result<ReleaseResponse> {
-        let release = self.call(&self.scripts.release, lease, millis(TOMBSTONE_TTL));
-        let ballot = Ballot::send(&self.nodes, release);
+        let ballot = Ballot::send(&self.nodes, self.release_call(lease));
         let was_held =
             |tally: &Tally<'_>| tally.is_majority(tally.count(|it| *it == Reply::Released));
         let was_lost =
@@ -67,12 +72,16 @@ impl RedlockStore {
         Ok(if was_lost(&tally) { ReleaseResponse::NotHeld } else { ReleaseResponse::Released })
     }
 
+    fn release_call(&self, lease: &LeaseRef) -> Call {
+        self.repeated(self.call(&self.scripts.release, lease, millis(TOMBSTONE_TTL)), lease.ttl)
+    }
+
     /// Returns the call that copies a lease to a node. Without it, a lease that was won by a bare
     /// majority would not survive the failure of one node.
     ///
     /// A delayed copy cannot revive a lease that had a successor, because a majority then stores a
     /// higher fencing token and rejects it.
-    fn repair(&self, lease: &LeaseRef, held: &NodeLease) -> Call {
+    pub(super) fn repair(&self, lease: &LeaseRef, held: &NodeLease) -> Call {
         self.call(&self.scripts.repair, lease, (durations(lease), held.token, &held.client))
     }
 }
@@ -86,6 +95,11 @@ fn is_decided(tally: &Tally<'_>) -> bool {
     tally.lease().is_some() || tally.is_lost()
 }
 
-fn needs_repair(response: &Result<Reply>) -> bool {
-    matches!(response, Ok(Reply::Lost(LostReason::Expired)))
+/// Returns whether a node lacks the lease, and its key is free or belongs to another leasehold client.
+pub(super) fn needs_repair(response: &Result<Reply>) -> bool {
+    match response {
+        Ok(Reply::Lost(reason)) => *reason != LostReason::Revoked,
+        Ok(Reply::Busy { holder, .. }) => holder.provisional || holder.fencing_token != 0,
+        _ => false,
+    }
 }

@@ -7,6 +7,8 @@
 #[cfg(feature = "redis")]
 mod acquire;
 #[cfg(feature = "redis")]
+mod backlog;
+#[cfg(feature = "redis")]
 mod ballot;
 #[cfg(feature = "redis")]
 mod diagnose;

@@ -8,13 +8,14 @@ use std::time::Duration;
 use redis::{Cmd, Value};
 
 use super::RedlockUrl;
+use super::backlog::Backlog;
 use super::scripts::Reply;
 use crate::runtime::timeout_at;
 use crate::store::redis::codec::decode;
 use crate::store::redis::scripts::{Invocation, Script};
 use crate::store::redis::transport::query;
 use crate::store::redis::{ConnectionRole, Standalone, TcpConnector, Transport};
-use crate::sys::{Env, lock};
+use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, Result};
 
 /// A node that takes longer counts as failed. This delays a caller only if the other nodes
@@ -26,6 +27,8 @@ pub(super) struct Call {
     pub(super) script: Arc<Script>,
     pub(super) invocation: Invocation,
     pub(super) role: ConnectionRole,
+    /// Until when the call is repeated on a node that has missed it.
+    pub(super) repeat_until: Option<BootTime>,
 }
 
 /// The nodes of one client, which are addressed by their index in the URL.
@@ -41,6 +44,7 @@ struct Node {
     transport: Standalone,
     /// Whether the last request got no response.
     suspect: AtomicBool,
+    backlog: Mutex<Backlog>,
 }
 
 impl Nodes {
@@ -53,6 +57,7 @@ impl Nodes {
                 &url.config(),
             ),
             suspect: AtomicBool::new(false),
+            backlog: Mutex::default(),
         });
         let run_ids = Mutex::new(vec![None; url.nodes.len()]);
         Self { env: env.clone(), nodes: nodes.collect(), run_ids }
@@ -68,6 +73,10 @@ impl Nodes {
 
     pub(super) fn transport(&self, index: usize) -> &dyn Transport {
         &self.nodes[index].transport
+    }
+
+    pub(super) fn backlog(&self, index: usize) -> &Mutex<Backlog> {
+        &self.nodes[index].backlog
     }
 
     pub(super) fn is_suspect(&self, index: usize) -> bool {
@@ -97,7 +106,8 @@ impl Nodes {
         self.with_timeout(index, query(&self.nodes[index].transport, command)).await
     }
 
-    pub(super) fn close(&self) {
+    pub(super) async fn close(&self) {
+        self.flush_backlogs().await;
         self.nodes.iter().for_each(|node| node.transport.close());
     }
 

@@ -25,6 +25,9 @@ use crate::store::{
 use crate::sys::{BoxFuture, Env};
 use crate::{Name, Result};
 
+/// A release knows only the lease's original ttl, which its holder may have extended.
+const MIN_REPEAT_PERIOD: Duration = Duration::from_secs(600);
+
 /// One client's access to the locks on a set of independent Redis servers.
 pub(in crate::store) struct RedlockStore {
     pub(super) env: Env,
@@ -94,7 +97,18 @@ impl RedlockStore {
         let LockKeys { lock, state, tombstones, .. } = self.keys.lock_keys(name);
         let invocation =
             Invocation::new(vec![lock, state, tombstones]).arg((millis(self.quarantine), id, args));
-        Call { script: Arc::clone(script), invocation, role: ConnectionRole::Requests }
+        Call {
+            script: Arc::clone(script),
+            invocation,
+            role: ConnectionRole::Requests,
+            repeat_until: None,
+        }
+    }
+
+    /// Makes a call that ends a lease of `ttl` reach the nodes that are down now.
+    pub(super) fn repeated(&self, call: Call, ttl: Duration) -> Call {
+        let period = (ttl + lock_delay(ttl)).max(self.quarantine).max(MIN_REPEAT_PERIOD);
+        Call { repeat_until: Some(self.env.now() + period), ..call }
     }
 }
 
@@ -204,7 +218,6 @@ impl Store for RedlockStore {
     }
 
     fn close(&self) -> BoxFuture<'_, ()> {
-        self.nodes.close();
-        Box::pin(std::future::ready(()))
+        Box::pin(self.nodes.close())
     }
 }

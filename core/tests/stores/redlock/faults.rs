@@ -29,7 +29,7 @@ fn survives(url: &str, fail: impl FnOnce()) {
 }
 
 /// Waits until all nodes have the lock's key with its full ttl, which is set by the confirmation.
-fn await_all_nodes(nodes: &Redlock, name: &str) {
+pub(super) fn await_all_nodes(nodes: &Redlock, name: &str) {
     let is_confirmed = |node: usize| nodes.0[node].admin(&["PTTL", name]).integer() > 5000;
     eventually("all nodes have the lease", || (0..3).all(is_confirmed));
 }

@@ -3,6 +3,7 @@
 mod deployment;
 mod faults;
 mod features;
+mod repair;
 mod setup;
 mod votes;
 
@@ -34,6 +35,13 @@ pub(crate) fn trials() -> Vec<Trial> {
         faults::renewal_copies_the_lease_to_a_node_that_lacks_it,
         faults::loss_of_the_majority_ends_leases_and_is_reported,
         faults::lease_deleted_on_a_majority_is_not_revived,
+        repair::release_reaches_a_node_that_was_down,
+        repair::force_release_reaches_a_node_that_was_down,
+        repair::transfer_leaves_nothing_on_a_node_that_was_down,
+        repair::grant_replaces_a_key_whose_release_was_missed,
+        repair::replaced_key_is_not_reported_as_a_loss,
+        repair::bare_majority_survives_the_failure_of_one_of_its_nodes,
+        repair::single_copy_does_not_displace_a_successor,
         votes::tokens_increase_across_majorities_and_restarts,
         votes::tokens_increase_after_all_nodes_lose_their_data,
         votes::failed_round_withdraws_its_votes,
