@@ -71,6 +71,8 @@ impl Failure {
             _ if says("max number of clients") => Self::Busy,
             // A script touched a key of a migrating slot.
             _ if says("non local key") => Self::Busy,
+            // With `cluster-allow-reads-when-down`, a script fails only at its first write.
+            _ if says("while the cluster is down") => Self::Busy,
             // twemproxy's replies for a server that it cannot reach.
             _ if says("Connection refused") || says("Connection timed out") => Self::Busy,
             _ if says("Connection reset") || says("Broken pipe") => Self::Busy,
