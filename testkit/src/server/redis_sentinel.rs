@@ -50,12 +50,14 @@ impl RedisSentinels {
         self.url_with(&hosts.join(","))
     }
 
-    /// Waits until each Sentinel knows the replica, which it learns from the primary.
+    /// Waits until each Sentinel knows the replica and the other Sentinels, which it learns from the
+    /// primary.
     pub fn await_discovery(&self) {
-        let knows = |it: &RedisServer| {
-            !it.admin(&["SENTINEL", "REPLICAS", Self::SERVICE]).list().is_empty()
+        let knows = |sentinel: &RedisServer| {
+            let count = |kind| sentinel.admin(&["SENTINEL", kind, Self::SERVICE]).list().len();
+            count("REPLICAS") == 1 && count("SENTINELS") == 2
         };
-        poll_until("the Sentinels know the replica", || self.sentinels.iter().all(knows));
+        poll_until("the Sentinels know all servers", || self.sentinels.iter().all(knows));
     }
 
     /// Makes the last Sentinel promote the replica, and waits until it reports the new primary.

@@ -59,6 +59,8 @@ pub enum ServerMode {
     Standalone,
     /// A Sentinel.
     Sentinel,
+    /// A replica of a primary that Sentinels monitor. It may have been promoted.
+    Replica,
     /// A node of a cluster.
     Cluster,
 }

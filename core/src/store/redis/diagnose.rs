@@ -14,7 +14,7 @@ use crate::sys::Env;
 use crate::{Name, Result};
 
 const MIN_VERSION: [u32; 3] = [6, 2, 0];
-const SKIPPED_FIX: &str =
+pub(super) const SKIPPED_FIX: &str =
     "look it up in the service's settings, or repeat the checks as a user that may run the command";
 
 /// The commands that the scripts call, with arguments for which they have no effect on a missing
@@ -92,9 +92,9 @@ async fn read_clock(transport: &dyn Transport) -> Result<u64> {
     })
 }
 
-async fn read_appendfsync(transport: &dyn Transport) -> Result<String> {
+pub(super) async fn read_setting(transport: &dyn Transport, name: &str) -> Result<String> {
     let mut get = cmd("CONFIG");
-    get.arg(("GET", "appendfsync"));
+    get.arg(("GET", name));
     decode("CONFIG GET", query(transport, get).await?, |reply| {
         text(reply.as_map_iter()?.next()?.1).map(str::to_owned)
     })
@@ -149,7 +149,7 @@ async fn persistence(transport: &dyn Transport, info: &Info) -> Option<Finding> 
     let message = match info.get("aof_enabled").map(String::as_str) {
         None => return missing_field("persistence", "aof_enabled"),
         Some("0") => "appendonly is no, so a restart can lose a held lock".to_owned(),
-        Some(_) => match read_appendfsync(transport).await {
+        Some(_) => match read_setting(transport, "appendfsync").await {
             Ok(policy) if policy == "always" => return None,
             Ok(policy) => format!("appendfsync is {policy}, so a crash can lose a held lock"),
             Err(error) => {

@@ -11,7 +11,7 @@ use crate::sys::{BoxFuture, Env};
 use crate::{Error, Result};
 
 /// Finds a failover that caused neither a notification nor a lost connection.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Shorter than the connect timeout, so that the caller gets the more specific error.
 pub(super) const REFRESH_TIMEOUT: Duration = Duration::from_millis(3500);
@@ -19,7 +19,12 @@ pub(super) const REFRESH_TIMEOUT: Duration = Duration::from_millis(3500);
 /// A deployment whose addresses can change.
 pub(super) trait Refresh: Send + Sync + 'static {
     /// Reads the current addresses from the servers.
-    fn refresh(&self) -> BoxFuture<'_, Result<()>>;
+    fn refresh(self: Arc<Self>) -> BoxFuture<'static, Result<()>>;
+
+    /// Returns the time until the next refresh, unless one is requested earlier.
+    fn interval(&self) -> Duration {
+        REFRESH_INTERVAL
+    }
 }
 
 /// Runs [`Refresh::refresh`] periodically and on request, one call at a time.
@@ -71,9 +76,9 @@ impl Discovery {
     async fn run(self: Arc<Self>, target: Arc<impl Refresh>) {
         let env = &self.env;
         loop {
-            let _previous = self.last_result.send_replace(target.refresh().await);
+            let _previous = self.last_result.send_replace(Arc::clone(&target).refresh().await);
             env.sleep_until(env.now() + MIN_REFRESH_INTERVAL).await;
-            let next = env.now() + env.jitter(REFRESH_INTERVAL);
+            let next = env.now() + env.jitter(target.interval());
             timeout_at(env, next, self.requested.notified()).await;
         }
     }

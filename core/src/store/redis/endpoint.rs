@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
-use super::{ConnectionRole, FailoverListener, Protocol, RedisConfig};
+use super::{ConnectionRole, FailoverListener, Protocol, RedisConfig, ServerMode};
 use crate::Result;
 use crate::store::Credentials;
 use crate::store::credentials::read_password_file;
@@ -62,9 +62,12 @@ impl Endpoint {
         role: ConnectionRole,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        match role {
-            ConnectionRole::Requests => self.env.spawn(Box::pin(task)),
-            ConnectionRole::Renewal => self.env.spawn_watchdog(Box::pin(task)),
+        // Renewals depend on the Sentinels and replicas that confirm their primary.
+        let confirms = matches!(self.config.mode, ServerMode::Sentinel | ServerMode::Replica);
+        if role == ConnectionRole::Renewal || confirms {
+            self.env.spawn_watchdog(Box::pin(task));
+        } else {
+            self.env.spawn(Box::pin(task));
         }
     }
 

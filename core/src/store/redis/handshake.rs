@@ -216,8 +216,11 @@ fn check_server(config: &RedisConfig, hello: &Value) -> Result<(), Rejection> {
         ServerMode::Standalone if mode == config.mode && role == Some("replica") => {
             (ErrorKind::StoreUnavailable, "is a replica: connect to the primary")
         }
+        ServerMode::Standalone if config.mode == ServerMode::Replica => return Ok(()),
         _ if mode == config.mode => return Ok(()),
-        ServerMode::Standalone => (ErrorKind::Unsupported, "is a standalone server: use redis://"),
+        ServerMode::Standalone | ServerMode::Replica => {
+            (ErrorKind::Unsupported, "is a standalone server: use redis://")
+        }
         ServerMode::Sentinel => (ErrorKind::Unsupported, "is a Sentinel: use redis+sentinel://"),
         ServerMode::Cluster => (ErrorKind::Unsupported, "is a cluster node: use redis+cluster://"),
     };

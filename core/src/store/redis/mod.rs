@@ -69,17 +69,17 @@ pub(super) fn connect(
     credentials: Option<Arc<dyn super::CredentialsProvider>>,
 ) -> Arc<dyn QueueBackend> {
     let config = RedisConfig { credentials, ..url.config() };
-    let connector: Arc<dyn Connector> = match &url.topology {
-        Topology::Single | Topology::Unix(_) => Arc::new(TcpConnector::new(url.clone())),
-        Topology::Sentinel(seeds, service) => {
-            Arc::new(sentinel::SentinelConnector::new(url, seeds, service, env))
+    match &url.topology {
+        Topology::Single | Topology::Unix(_) => {
+            let connector = Arc::new(TcpConnector::new(url.clone()));
+            open(Arc::new(Standalone::new(connector, env, &config)), env, &config)
         }
+        Topology::Sentinel(seeds, service) => sentinel::open(url, seeds, service, env, &config),
         Topology::Cluster(seeds) => {
             let transport = cluster::Cluster::new(url, &seeds.addresses, env, &config);
-            return open(Arc::new(transport), env, &config);
+            open(Arc::new(transport), env, &config)
         }
-    };
-    open(Arc::new(Standalone::new(connector, env, &config)), env, &config)
+    }
 }
 
 /// Creates the backend that `config` describes, on `transport`.

@@ -83,7 +83,7 @@ pub struct Seeds {
 }
 
 /// What to request from the Sentinels.
-#[derive(Clone, PartialEq, Eq, Hash, Default)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct SentinelService {
     /// The name under which they monitor the primary.
     pub name: String,
@@ -91,6 +91,9 @@ pub struct SentinelService {
     pub username: Option<String>,
     /// The Sentinels' own password, from `?sentinel_password=`.
     pub password: Option<String>,
+    /// Whether a lease ends at most one ttl after the Sentinels or the replicas last confirmed the
+    /// primary. It is `true` unless the URL has `?confirm_primary=no`.
+    pub confirm_primary: bool,
 }
 
 impl RedisUrl {
@@ -291,7 +294,12 @@ fn parse_path(url: &Url) -> Result<(Topology, Option<u32>)> {
         }
         "sentinel" => {
             let (name, database) = path.split_once('/').unwrap_or((path, ""));
-            let service = SentinelService { name: decode(name), ..SentinelService::default() };
+            let service = SentinelService {
+                name: decode(name),
+                username: None,
+                password: None,
+                confirm_primary: true,
+            };
             (Topology::Sentinel(Box::default(), Box::new(service)), database)
         }
         _ => (Topology::Single, path),

@@ -1,7 +1,9 @@
 //! The checks of Redis and Valkey.
 
 use leasehold_testkit::contract::MINIMAL_ACL;
-use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::server::{
+    RedisSentinels, RedisServer, RedisSetup, ServerKind, completion, on_redis,
+};
 use libtest_mimic::Trial;
 
 use super::{assert_findings, assert_skew_is_found};
@@ -34,6 +36,10 @@ pub(super) fn trials() -> Vec<Trial> {
             each_missing_permission_is_named,
         ));
     }
+    trials.push(Trial::ignorable_test("doctor::redis-sentinel::split_brain_is_found", || {
+        let servers = RedisSentinels::start(ServerKind::Redis);
+        completion("redis", servers.map(|servers| split_brain_is_found(&servers)))
+    }));
     trials
 }
 
@@ -77,6 +83,24 @@ fn replication_is_found(primary: &RedisServer) {
     });
     assert_findings(&primary.url(), &["warning ASYNC_REPLICATION: replicas (1)"]);
     assert_findings(&replica.url(), &["error READ_ONLY: is a replica"]);
+}
+
+fn split_brain_is_found(servers: &RedisSentinels) {
+    servers.await_discovery();
+    let url = servers.url_with(&servers.sentinels[0].address().to_string());
+    let assert_also_finds = |url: &str, expected: &[&str]| {
+        let general =
+            ["warning ASYNC_REPLICATION: replicas (1)", "warning NOT_DURABLE: appendonly"];
+        assert_findings(url, &[&general, expected].concat());
+    };
+    assert_also_finds(&url, &["info SPLIT_BRAIN: min-replicas-to-write is 0"]);
+    let unconfirmed = format!("{url}&confirm_primary=no");
+    assert_also_finds(&unconfirmed, &["warning SPLIT_BRAIN: grants and renews leases"]);
+    run(&servers.primary, "CONFIG SET min-replicas-to-write 1");
+    assert_also_finds(&unconfirmed, &[]);
+    servers.sentinels[1].kill();
+    let unlisted = format!("warning MEMBER_UNAVAILABLE: {}", servers.sentinels[1].address());
+    assert_also_finds(&url, &[&unlisted]);
 }
 
 fn each_missing_permission_is_named(server: &RedisServer) {

@@ -17,6 +17,7 @@ mod credentials;
 mod failover;
 mod resp2;
 mod sentinel;
+mod split_brain;
 
 use std::net::SocketAddr;
 use std::sync::mpsc::channel;
@@ -46,6 +47,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         resp2::trials(),
         sentinel::trials(),
         cluster::trials(),
+        split_brain::trials(),
     ];
     suites.into_iter().flatten().collect()
 }

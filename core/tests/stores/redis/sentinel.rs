@@ -93,8 +93,6 @@ fn waiter_outlasts_an_automatic_failover(kind: ServerKind) -> Outcome {
     servers.await_discovery();
     servers.primary.await_replica();
     for sentinel in &servers.sentinels {
-        let peers = || sentinel.admin(&["SENTINEL", "SENTINELS", RedisSentinels::SERVICE]);
-        eventually("the Sentinels know each other", || peers().list().len() == 2);
         for (option, millis) in [("down-after-milliseconds", "2000"), ("failover-timeout", "5000")]
         {
             sentinel.admin(&["SENTINEL", "SET", RedisSentinels::SERVICE, option, millis]);
@@ -110,6 +108,8 @@ fn waiter_outlasts_an_automatic_failover(kind: ServerKind) -> Outcome {
 fn stale_sentinel_is_outvoted() -> Outcome {
     let (stale, servers) =
         (RedisSentinels::start(ServerKind::Redis)?, RedisSentinels::start(ServerKind::Redis)?);
+    stale.sentinels[1..].iter().for_each(RedisServer::kill);
+    servers.await_discovery();
     servers.fail_over();
     let hosts = format!("{},{}", stale.sentinels[0].address(), servers.sentinels[2].address());
     let client = connect(&servers.url_with(&hosts));
@@ -123,7 +123,7 @@ fn stale_sentinel_is_outvoted() -> Outcome {
     };
     eventually("the newer configuration is used", reaches_new_primary);
 
-    // The stale Sentinel is no majority, even if it is the only one that responds.
+    // The stale Sentinel is no majority, even if it is the only listed one that responds.
     servers.sentinels[2].kill();
     let queries = || stale.sentinels[0].admin(&["CLIENT", "LIST"]).text();
     stale.sentinels[0].admin(&["CLIENT", "KILL", "TYPE", "pubsub"]);
@@ -140,6 +140,7 @@ fn misconfiguration_is_reported() -> Outcome {
     let error = acquire_error(&url.replace(RedisSentinels::PASSWORD, "canary"), "WRONGPASS");
     assert_eq!(error.kind(), ErrorKind::StoreFailed);
     acquire_error(&servers.sentinels[0].url(), "use redis+sentinel://");
+    servers.await_discovery();
     servers.sentinels[..2].iter().for_each(RedisServer::kill);
     assert_works(&connect(&url));
     Ok(())

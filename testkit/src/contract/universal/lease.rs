@@ -44,8 +44,10 @@ pub(super) async fn renewal_can_increase_ttl(fixture: &Fixture) {
         granted(try_one(&*fixture.a, &extended).await);
         granted(try_one(&*fixture.a, &control).await);
         let response = renew(&*fixture.a, &AcquireRequest { ttl: TTL, ..extended.clone() }).await;
+        // With Sentinel, the age of the primary's confirmation is deducted.
+        let minimum = TTL - TTL / 10 + LOCK_DELAY;
         assert!(
-            matches!(response, RenewResponse::Renewed { granted_ttl } if granted_ttl >= TTL + LOCK_DELAY)
+            matches!(response, RenewResponse::Renewed { granted_ttl } if granted_ttl >= minimum)
         );
         // A renewal for the original ttl must not shorten the lease again.
         renew(&*fixture.a, &extended).await;

@@ -188,7 +188,7 @@ impl SlotMap {
 }
 
 impl Refresh for SlotMap {
-    fn refresh(&self) -> BoxFuture<'_, Result<()>> {
+    fn refresh(self: Arc<Self>) -> BoxFuture<'static, Result<()>> {
         Box::pin(async move {
             let (env, mut candidates) = (&self.env, self.candidates().into_iter());
             let (mut queries, mut error) = (FuturesUnordered::new(), Error::no_response());

@@ -137,7 +137,13 @@ impl RedisUrl {
         match (name, &mut self.topology) {
             ("sentinel_username", Topology::Sentinel(_, it)) => it.username = Some(value.into()),
             ("sentinel_password", Topology::Sentinel(_, it)) => it.password = Some(value.into()),
-            ("sentinel_username" | "sentinel_password", _) => return needs("redis+sentinel://"),
+            ("confirm_primary", Topology::Sentinel(_, service)) => match value {
+                "yes" | "no" => service.confirm_primary = value == "yes",
+                _ => return Err(expected(name, "yes or no")),
+            },
+            ("sentinel_username" | "sentinel_password" | "confirm_primary", _) => {
+                return needs("redis+sentinel://");
+            }
             ("address_map", Topology::Sentinel(seeds, _) | Topology::Cluster(seeds)) => {
                 let entry = |text: &str| {
                     let (from, to) = text.split_once('=')?;
@@ -159,6 +165,8 @@ impl RedisUrl {
         let entry = |(from, to): &(Address, Address)| [from, to].map(format_address).join("=");
         let map = self.seeds().into_iter().flat_map(|seeds| &seeds.address_map).map(entry);
         let timeout = Some(self.wait_timeout).filter(|timeout| *timeout != DEFAULT_WAIT_TIMEOUT);
+        let is_unconfirmed =
+            matches!(&self.topology, Topology::Sentinel(_, service) if !service.confirm_primary);
         let parameters = [
             ("db", (is_socket && self.database > 0).then(|| self.database.to_string())),
             ("prefix", Some(self.prefix.clone())),
@@ -174,6 +182,7 @@ impl RedisUrl {
             ("protocol", self.protocol.map(|version| (version as u8).to_string())),
             ("wait_replicas", (self.wait_replicas > 0).then(|| self.wait_replicas.to_string())),
             ("wait_timeout_ms", timeout.map(|timeout| timeout.as_millis().to_string())),
+            ("confirm_primary", is_unconfirmed.then(|| text("no"))),
             ("address_map", Some(map.collect::<Vec<_>>().join(","))),
         ];
         let present = parameters.into_iter().filter_map(|(name, value)| {

@@ -93,6 +93,8 @@ fn errors_name_the_invalid_part() {
         ("redis+cluster://h?address_map=a:1", "HOST:PORT=HOST:PORT"),
         ("redis+cluster://h?dual=pottery", "different slots"),
         ("redis+sentinel://h", "service"),
+        ("redis+sentinel://h/main?confirm_primary=0", "yes or no"),
+        ("redis+cluster://h?confirm_primary=no", "redis+sentinel://"),
         ("unix://tmp/redis.sock", "unix:///"),
         ("unix:///", "unix:///"),
         ("redis://:%FF@h", "password"),
@@ -127,6 +129,7 @@ fn displayed_urls_round_trip() {
         "redis://h:1?password_file=f&protocol=2",
         "rediss://h:1?ssl_certfile=c&ssl_keyfile=k&ssl_cert_reqs=none",
         "rediss+sentinel://a:1,[::1]:2/my%2Fservice/3?ssl_check_hostname=false",
+        "redis+sentinel://a:1/main?confirm_primary=no",
         "redis+cluster://a:1,b:2?wait_replicas=1&wait_timeout_ms=50&address_map=a%3A1%3Dc%3A3",
     ] {
         assert_eq!(parse(text).unwrap().to_string(), text);

@@ -1,0 +1,110 @@
+//! Histories that real Sentinels on one host cannot produce, because they always reach each other.
+
+use super::*;
+
+const OLD: u16 = 6379;
+const NEW: u16 = 6380;
+
+fn address(port: u16) -> Address {
+    ("host".to_owned(), port)
+}
+
+fn at(seconds: u64) -> BootTime {
+    BootTime::default() + Duration::from_secs(100 + seconds)
+}
+
+/// Returns the view of one of three Sentinels, whose ports start at `first`.
+fn view(first: u16, epoch: u64, primary: u16) -> View {
+    View {
+        id: None,
+        primary: Primary { epoch, address: address(primary) },
+        sentinel_count: 3,
+        other_sentinels: (first..first + 3).map(address).collect(),
+        replicas: vec![address(OLD + NEW - primary)],
+        hides_replicas: false,
+        expects_failover: false,
+    }
+}
+
+/// Records a response from the Sentinel at `port`. Only port 0 is listed.
+fn report(witnesses: &mut Witnesses, port: u16, now: BootTime, view: View) {
+    let kind = if port == 0 { Witness::Listed } else { Witness::Discovered };
+    let view = View { id: view.id.or(Some(port.to_string())), ..view };
+    witnesses.record(&kind(address(port)), now, now, Ok(Some(view)));
+}
+
+/// Returns a client's knowledge after all Sentinels have named `primary` at second 0.
+fn confirmed(epoch: u64, primary: u16) -> Witnesses {
+    let mut witnesses = Witnesses::new(&[address(0)]);
+    (0..3).for_each(|port| report(&mut witnesses, port, at(0), view(0, epoch, primary)));
+    assert_eq!(witnesses.confirmed_at(at(0)), Some(at(0)));
+    witnesses
+}
+
+fn primary_port(witnesses: &Witnesses) -> Option<u16> {
+    witnesses.primary().map(|primary| primary.address.1)
+}
+
+#[test]
+fn only_listed_sentinel_cannot_undo_a_failover() {
+    let mut witnesses = confirmed(0, OLD);
+    report(&mut witnesses, 1, at(1), view(0, 1, NEW));
+    report(&mut witnesses, 0, at(10), view(0, 0, OLD));
+    assert_eq!(primary_port(&witnesses), Some(NEW));
+}
+
+#[test]
+fn sentinels_that_were_set_up_again_elsewhere_are_followed() {
+    let mut witnesses = confirmed(1, NEW);
+    report(&mut witnesses, 0, at(10), view(10, 0, OLD));
+    report(&mut witnesses, 11, at(10), view(10, 0, OLD));
+    assert_eq!(primary_port(&witnesses), Some(OLD));
+    assert_eq!(witnesses.confirmed_at(at(10)), Some(at(10)));
+    assert!(!witnesses.contains(&Witness::Discovered(address(1))));
+}
+
+#[test]
+fn sentinel_that_has_forgotten_the_others_confirms_nothing() {
+    let mut witnesses = confirmed(0, OLD);
+    let alone =
+        View { sentinel_count: 1, other_sentinels: vec![], replicas: vec![], ..view(0, 0, OLD) };
+    report(&mut witnesses, 0, at(10), alone);
+    assert_eq!(witnesses.confirmed_at(at(10)), Some(at(0)));
+}
+
+#[test]
+fn only_a_majority_can_tell_that_there_are_no_replicas() {
+    let mut witnesses = Witnesses::new(&[address(0)]);
+    let unreplicated = View { replicas: vec![], ..view(0, 0, OLD) };
+    report(&mut witnesses, 0, at(0), unreplicated.clone());
+    assert_eq!(witnesses.confirmed_at(at(0)), None);
+    report(&mut witnesses, 1, at(0), unreplicated);
+    assert_eq!(witnesses.confirmed_at(at(60)), Some(at(60)));
+}
+
+#[test]
+fn two_addresses_of_one_sentinel_count_once() {
+    let mut witnesses = Witnesses::new(&[address(0)]);
+    for port in [0, 1] {
+        report(
+            &mut witnesses,
+            port,
+            at(0),
+            View { id: Some("same".to_owned()), ..view(0, 0, OLD) },
+        );
+    }
+    assert_eq!(witnesses.confirmed_at(at(0)), None);
+}
+
+#[test]
+fn replicas_confirm_only_if_all_have_responded() {
+    for hides_replicas in [false, true] {
+        let mut witnesses = Witnesses::new(&[address(0)]);
+        let replicas = vec![address(7), address(8)];
+        report(&mut witnesses, 0, at(0), View { replicas, hides_replicas, ..view(0, 0, OLD) });
+        witnesses.record(&Witness::Replica(address(7)), at(1), at(1), Ok(None));
+        assert_eq!(witnesses.confirmed_at(at(1)), None);
+        witnesses.record(&Witness::Replica(address(8)), at(2), at(2), Ok(None));
+        assert_eq!(witnesses.confirmed_at(at(2)), (!hides_replicas).then_some(at(1)));
+    }
+}
