@@ -26,6 +26,8 @@ pub mod history;
 #[cfg(feature = "full")]
 pub mod interop;
 #[cfg(feature = "full")]
+mod manual_clock;
+#[cfg(feature = "full")]
 mod manual_poller;
 #[cfg(feature = "full")]
 pub mod model;
@@ -51,6 +53,7 @@ mod writer_lock;
 #[cfg(feature = "full")]
 pub use {
     fenced_resource::FencedResource,
+    manual_clock::ManualClock,
     manual_poller::ManualPoller,
     process::Process,
     property::property,

@@ -14,6 +14,7 @@ use super::daemon::Daemon;
 use super::ports::free_port;
 use super::trial::completion;
 use super::{certificates, locate};
+use crate::proxy::{Direction, Fault, Proxy, Selector};
 
 /// Another process can take a port between the check and the server's start.
 const MAX_START_TRIES: u32 = 5;
@@ -26,6 +27,8 @@ pub enum EtcdSetup {
     Single,
     /// Three members.
     Replicated,
+    /// Three members that reach each other through proxies, for [`EtcdCluster::isolate`].
+    Partitionable,
     /// One member that requires TLS with a client certificate.
     MutualTls,
     /// One member that raises the NOSPACE alarm once it stores 200 kB.
@@ -45,7 +48,22 @@ pub struct EtcdCluster {
 struct Member {
     client_port: u16,
     peer_port: u16,
+    peer_proxy: Option<Proxy>,
     process: Mutex<Option<Daemon>>,
+}
+
+impl Member {
+    fn new(setup: EtcdSetup) -> Self {
+        let peer_port = free_port();
+        let start_proxy = || Proxy::start((Ipv4Addr::LOCALHOST, peer_port).into());
+        let peer_proxy = (setup == EtcdSetup::Partitionable).then(start_proxy);
+        Self { client_port: free_port(), peer_port, peer_proxy, process: Mutex::default() }
+    }
+
+    /// Returns the URL at which the other members reach this one.
+    fn peer_url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.peer_proxy.as_ref().map_or(self.peer_port, Proxy::port))
+    }
 }
 
 impl EtcdCluster {
@@ -59,13 +77,9 @@ impl EtcdCluster {
     pub fn start(setup: EtcdSetup) -> Result<Self, String> {
         let mut failure = String::new();
         for _ in 0..MAX_START_TRIES {
-            let member = |_| Member {
-                client_port: free_port(),
-                peer_port: free_port(),
-                process: Mutex::default(),
-            };
-            let members =
-                (0..if setup == EtcdSetup::Replicated { 3 } else { 1 }).map(member).collect();
+            let is_replicated = matches!(setup, EtcdSetup::Replicated | EtcdSetup::Partitionable);
+            let count = if is_replicated { 3 } else { 1 };
+            let members = (0..count).map(|_| Member::new(setup)).collect();
             let dir = crate::tempdir("etcd").map_err(|error| error.to_string())?;
             let cluster = Self { members, setup, bin_dir: locate::bin_dir("etcd")?, dir };
             if setup == EtcdSetup::MutualTls {
@@ -90,20 +104,20 @@ impl EtcdCluster {
     }
 
     fn command(&self, index: usize) -> Command {
-        let peer_url = |member: &Member| format!("http://127.0.0.1:{}", member.peer_port);
         let peers = self
             .members
             .iter()
             .enumerate()
-            .map(|(index, member)| format!("m{index}={}", peer_url(member)));
-        let (client, peer) = (self.client_url(index), peer_url(&self.members[index]));
+            .map(|(index, member)| format!("m{index}={}", member.peer_url()));
+        let client = self.client_url(index);
+        let member = &self.members[index];
         let mut command = Command::new(self.bin_dir.join("etcd"));
         command.current_dir(self.dir.path()).args([
             format!("--name=m{index}"),
             format!("--listen-client-urls={client}"),
             format!("--advertise-client-urls={client}"),
-            format!("--listen-peer-urls={peer}"),
-            format!("--initial-advertise-peer-urls={peer}"),
+            format!("--listen-peer-urls=http://127.0.0.1:{}", member.peer_port),
+            format!("--initial-advertise-peer-urls={}", member.peer_url()),
             format!("--initial-cluster={}", peers.collect::<Vec<_>>().join(",")),
         ]);
         command.args([
@@ -165,7 +179,13 @@ impl EtcdCluster {
     #[must_use]
     pub fn etcdctl_command(&self) -> Command {
         let running = (0..self.members.len()).filter(|index| self.process(*index).is_some());
-        let endpoints: Vec<_> = running.map(|index| self.client_url(index)).collect();
+        self.etcdctl_command_for(running)
+    }
+
+    /// Returns an `etcdctl` command for some members.
+    #[must_use]
+    pub fn etcdctl_command_for(&self, members: impl IntoIterator<Item = usize>) -> Command {
+        let endpoints: Vec<_> = members.into_iter().map(|index| self.client_url(index)).collect();
         let mut command = Command::new(self.bin_dir.join("etcdctl"));
         command.arg(format!("--endpoints={}", endpoints.join(",")));
         command
@@ -216,6 +236,27 @@ impl EtcdCluster {
     /// Pauses a member (SIGSTOP). Its connections stay open.
     pub fn pause(&self, index: usize) {
         self.process(index).iter().for_each(Daemon::pause);
+    }
+
+    /// Resumes a paused member.
+    pub fn resume(&self, index: usize) {
+        self.process(index).iter().for_each(Daemon::resume);
+    }
+
+    /// Cuts a member off from the others. Clients still reach it.
+    ///
+    /// # Panics
+    /// Unless the cluster is [`Partitionable`](EtcdSetup::Partitionable).
+    pub fn isolate(&self, index: usize) {
+        // A member names its own URL in a header of each request to a peer.
+        let outgoing = Selector::containing(self.members[index].peer_url());
+        for (other, member) in self.members.iter().enumerate() {
+            let proxy = member.peer_proxy.as_ref().expect("a partitionable cluster");
+            let selector = if other == index { Selector::All } else { outgoing.clone() };
+            for direction in Direction::BOTH {
+                proxy.set(selector.clone(), direction, Fault::BlackHole);
+            }
+        }
     }
 }
 
