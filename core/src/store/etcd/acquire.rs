@@ -15,7 +15,7 @@ use super::connection::send_txn;
 use super::error::if_lease_exists;
 use super::keys::{Contenders, Record, reads, revision};
 use super::store::EtcdStore;
-use crate::store::session::holder_count;
+use crate::store::session::{holder_count, new_grant};
 use crate::store::{
     AcquireRequest, CurrentHolder, Grant, LeaseRef, LockMode, TryAcquire, lease_deadline,
 };
@@ -274,11 +274,8 @@ impl EtcdStore {
             attempt.granted = true;
             let token = attempt.create_revision.map(i64::cast_unsigned);
             let session = attempt.session.deadline(request.lock_delay);
-            grant = Some(Grant::new(
-                token,
-                self.env.now(),
-                session.min(lease_deadline(sent, request.ttl)),
-            ));
+            let valid_until = session.min(lease_deadline(sent, request.ttl));
+            grant = Some(new_grant(token, valid_until, request.ttl));
         });
         grant.ok_or_else(|| request.cancelled())
     }

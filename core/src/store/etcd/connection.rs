@@ -2,9 +2,10 @@
 //!
 //! tonic's balancer would keep sending requests to a member that is partitioned or paused. A [`Pool`]
 //! instead uses one member until a request fails or times out there, and then moves to the next.
+//! Once that member has responded, the client's other pool follows without a timeout of its own.
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Which thread drives a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+enum Role {
     Requests,
     /// The watchdog thread, so that other traffic cannot delay renewals.
     Renewal,
@@ -40,6 +41,8 @@ pub(super) struct Pool {
     pub(super) env: Env,
     pub(super) url: EtcdUrl,
     role: Role,
+    /// The latest generation in which either of the client's pools got a response.
+    responsive: Arc<AtomicUsize>,
     state: Mutex<State>,
 }
 
@@ -59,10 +62,19 @@ pub(super) struct Connection {
 }
 
 impl Pool {
-    /// Creates a pool that starts with the first member.
-    pub(super) fn new(url: &EtcdUrl, env: &Env, role: Role) -> Self {
+    /// Creates a client's pool for requests, which starts with the first member.
+    pub(super) fn for_requests(url: &EtcdUrl, env: &Env) -> Self {
+        Self::new(url, env, Role::Requests, Arc::default())
+    }
+
+    /// Creates the same client's pool for renewals.
+    pub(super) fn for_renewals(&self) -> Self {
+        Self::new(&self.url, &self.env, Role::Renewal, Arc::clone(&self.responsive))
+    }
+
+    fn new(url: &EtcdUrl, env: &Env, role: Role, responsive: Arc<AtomicUsize>) -> Self {
         let state = Mutex::new(State { generation: 0, connection: None, closed: false });
-        Self { env: env.clone(), url: url.clone(), role, state }
+        Self { env: env.clone(), url: url.clone(), role, responsive, state }
     }
 
     /// Sends a request that is safe to repeat, to each member in turn until one responds.
@@ -130,7 +142,10 @@ impl Pool {
                 timeout_at(&self.env, self.env.now() + timeout, &mut request).await
             {
                 let hint = if responses == 0 { tls_hint(&self.url) } else { "" };
-                connection.responses.fetch_add(u64::from(result.is_ok()), Ordering::Relaxed);
+                if result.is_ok() {
+                    connection.responses.fetch_add(1, Ordering::Relaxed);
+                    self.responsive.fetch_max(generation, Ordering::Relaxed);
+                }
                 return result.map_err(|error| convert(endpoint, hint, &error));
             }
             if connection.responses.load(Ordering::Relaxed) == responses {
@@ -150,7 +165,11 @@ impl Pool {
         if state.closed {
             return Err(Error::closed());
         }
-        let generation = state.generation;
+        let generation = state.generation.max(self.responsive.load(Ordering::Relaxed));
+        if self.endpoint(generation) != self.endpoint(state.generation) {
+            abandon(state.connection.take());
+        }
+        state.generation = generation;
         let connection = state.connection.get_or_insert_with(|| {
             let endpoint = self.endpoint(generation).to_owned();
             self.spawn(connect(self.url.clone(), endpoint, self.env.clone()))

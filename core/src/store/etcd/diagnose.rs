@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use etcd_client::{Compare, CompareOp, StatusResponse, Txn, TxnOp};
 use futures_util::future::join_all;
 
-use super::connection::{Pool, Role};
+use super::connection::Pool;
 use super::{EtcdStore, EtcdUrl};
 use crate::store::diagnosis::parse_version;
 use crate::store::{Finding, Severity, Store};
@@ -70,7 +70,7 @@ impl EtcdStore {
 
     async fn status(&self, endpoint: &str) -> Result<StatusResponse> {
         let url = EtcdUrl { endpoints: vec![endpoint.to_owned()], ..self.requests.url.clone() };
-        let pool = Pool::new(&url, &self.env, Role::Requests);
+        let pool = Pool::for_requests(&url, &self.env);
         pool.call(|mut client| async move { client.status().await }).await
     }
 

@@ -7,7 +7,7 @@
 //! | `leasehold:waits/<owner>/<attempt id>` | the name of a lock that the owner waited for |
 //! | `leasehold:kv/<name>` | a key-value entry |
 
-use etcd_client::{GetOptions, KeyValue, TxnOp, TxnOpResponse, TxnResponse};
+use etcd_client::{GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::{Deserialize, Serialize};
 
 use crate::store::client_record::ClientRecord;
@@ -54,6 +54,12 @@ impl KeyLayout {
     /// Returns the prefix of all key-value entries.
     pub(super) fn kv_prefix(&self) -> String {
         self.internal("kv", "")
+    }
+
+    /// Returns a cheap read that succeeds only on a member that is in contact with a quorum.
+    pub(super) fn quorum_read(&self) -> Txn {
+        let key = format!("{}{}", self.prefix, Name::RESERVED_PREFIX);
+        Txn::new().and_then([TxnOp::get(key, Some(GetOptions::new().with_count_only()))])
     }
 
     fn internal(&self, kind: &str, rest: &str) -> String {

@@ -9,7 +9,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::connection::Pool;
+use etcd_client::Client;
+
+use super::connection::{Pool, send_txn};
 use super::error::if_lease_exists;
 use super::store::EtcdStore;
 use crate::options::REQUEST_TIMEOUT;
@@ -73,9 +75,12 @@ pub(super) fn whole_seconds(ttl: Duration) -> i64 {
 
 /// Creates an etcd lease.
 pub(super) async fn grant(pool: Arc<Pool>, seconds: i64, shared: bool) -> Result<Arc<Session>> {
-    let sent = pool.env.now();
-    let granted =
-        pool.call(|mut client| async move { client.lease_grant(seconds, None).await }).await?;
+    let request = |mut client: Client| {
+        // The time that was lost on a failed member does not count against the session.
+        let sent = pool.env.now();
+        async move { Ok((sent, client.lease_grant(seconds, None).await?)) }
+    };
+    let (sent, granted) = pool.call(request).await?;
     Ok(Arc::new(Session {
         id: granted.id(),
         ttl: Duration::from_secs(granted.ttl().cast_unsigned()),
@@ -125,13 +130,18 @@ impl EtcdStore {
     }
 
     /// Sends a keep-alive. Returns false if the session has ended.
+    ///
+    /// A keep-alive needs no quorum, so a leader that does not know of its successor acknowledges it
+    /// (`EtcdServer.LeaseRenew`). A linearizable read on the same member comes first. It shows that
+    /// the member knows the current leader, and any later leader restarts all ttls.
     pub(super) async fn refresh(&self, pool: &Pool, session: &Session) -> Result<bool> {
         if session.ended.load(Ordering::Acquire) {
             return Ok(false);
         }
-        let (id, sent) = (session.id, self.env.now());
+        let sent = self.env.now();
         let keep_alive = pool.call(|mut client| async move {
-            if_lease_exists(client.lease_keep_alive(id).await).map(|it| it.is_some())
+            send_txn(client.clone(), self.keys.quorum_read()).await?;
+            if_lease_exists(client.lease_keep_alive(session.id).await).map(|lease| lease.is_some())
         });
         let exists = keep_alive.await?;
         if exists {

@@ -2,12 +2,11 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use etcd_client::{GetOptions, Txn, TxnOp};
 use futures_util::future::{join_all, try_join_all};
 
 use super::EtcdUrl;
 use super::attempts::Attempt;
-use super::connection::{Pool, Role};
+use super::connection::Pool;
 use super::keys::KeyLayout;
 use super::kv::KvWatches;
 use super::session::{SharedSessions, revoke};
@@ -61,11 +60,12 @@ impl EtcdStore {
                 clock_step: true,
             },
         };
+        let requests = Pool::for_requests(url, env);
         Self {
             env: env.clone(),
             keys: KeyLayout { prefix: url.prefix.clone() },
-            requests: Arc::new(Pool::new(url, env, Role::Requests)),
-            renewals: Pool::new(url, env, Role::Renewal),
+            renewals: requests.for_renewals(),
+            requests: Arc::new(requests),
             sessions: SharedSessions::default(),
             attempts: Attempts::default(),
             kv_watches: Arc::default(),
@@ -173,9 +173,7 @@ impl Store for EtcdStore {
 
     /// A linearizable read, which needs a quorum and permission for the prefix.
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        let key = format!("{}{}", self.keys.prefix, Name::RESERVED_PREFIX);
-        let txn = Txn::new().and_then([TxnOp::get(key, Some(GetOptions::new().with_count_only()))]);
-        Box::pin(async move { self.requests.txn(&txn).await.map(drop) })
+        Box::pin(async { self.requests.txn(&self.keys.quorum_read()).await.map(drop) })
     }
 
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {

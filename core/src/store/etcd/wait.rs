@@ -1,18 +1,20 @@
 //! Waits for a lock by watching older keys.
 
 use std::slice::from_ref;
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::{WatchFilterType, WatchOptions, WatchStream};
 
 use super::acquire::{Create, Position};
 use super::connection::Pool;
+use super::session::Session;
 use super::store::EtcdStore;
 use crate::runtime::{run_unless, timeout_at};
-use crate::store::session::blocker;
+use crate::store::session::{blocker, min_initial_ttl};
 use crate::store::{AcquireRequest, Grant, LeaseRef, Wait};
 use crate::sys::BootTime;
-use crate::{ErrorKind, Result};
+use crate::{Error, ErrorKind, Result};
 
 /// How often the first waiters read the lock, in case their connection has died without notice.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -64,32 +66,38 @@ impl EtcdStore {
         wait: &Wait,
     ) -> Result<Grant> {
         self.capabilities.ensure_supported(from_ref(request))?;
-        let sent = self.env.now();
+        let mut sent = self.env.now();
         let mut position = self.availability.observe(self.enqueue(request)).await?;
-        if position.fits(request)? {
-            return self.grant(request, sent);
+        let session = Arc::clone(&position.attempt.session);
+        if !position.fits(request)? {
+            let _ = wait.queued.set(());
+            let keep_alive = self.keep_alive(request, &session);
+            sent = run_unless(keep_alive, self.await_turn(request, &mut position)).await??;
         }
-        let _ = wait.queued.set(());
-        let lease = LeaseRef::of(request);
-        let session = position.attempt.session.clone();
-        let keep_alive = async {
-            loop {
-                self.env.sleep_until(session.stale_at(&lease)).await;
-                if self.env.now() >= session.stale_at(&lease) {
-                    match self.availability.observe(self.refresh(&self.requests, &session)).await {
-                        Ok(true) => {}
-                        Ok(false) => return request.cancelled(),
-                        Err(error) => return error,
-                    }
-                }
-            }
-        };
-        let sent = run_unless(keep_alive, self.await_turn(request, &mut position)).await??;
-        // A lease that is not renewed starts with its full ttl.
-        if !session.shared && !self.refresh(&self.requests, &session).await? {
+        // The attempt may also have waited in an earlier call, which ended with an outage.
+        let until = sent + min_initial_ttl(request.ttl, session.shared) + request.lock_delay;
+        if wait.queued.initialized()
+            && session.expires_at() < until
+            && !self.availability.observe(self.refresh(&self.requests, &session)).await?
+        {
             return Err(request.cancelled());
         }
         self.grant(request, sent)
+    }
+
+    /// Refreshes a waiter's session until that fails.
+    async fn keep_alive(&self, request: &AcquireRequest, session: &Session) -> Error {
+        let lease = LeaseRef::of(request);
+        loop {
+            self.env.sleep_until(session.stale_at(&lease)).await;
+            if self.env.now() >= session.stale_at(&lease) {
+                match self.availability.observe(self.refresh(&self.requests, session)).await {
+                    Ok(true) => {}
+                    Ok(false) => return request.cancelled(),
+                    Err(error) => return error,
+                }
+            }
+        }
     }
 
     /// Creates the attempt's key. If the request is rejected, it leaves none.

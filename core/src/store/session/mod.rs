@@ -9,12 +9,14 @@
 
 mod attempts;
 
+use std::time::Duration;
+
 use futures_util::FutureExt;
 use futures_util::future::{Shared, join_all};
 use tokio::sync::oneshot;
 
-use super::{LockMode, TryAcquire};
-use crate::sys::BoxFuture;
+use super::{Grant, LockMode, TryAcquire};
+use crate::sys::{BootTime, BoxFuture};
 use crate::{Error, ErrorKind, Result};
 
 pub(super) use attempts::Attempts;
@@ -43,6 +45,19 @@ pub(super) async fn try_each(
         false => Err(error),
     };
     join_all(requests).await.into_iter().map(|result| result.or_else(own_error)).collect()
+}
+
+/// Returns how much of its ttl a lease must have left when its wait ends. With less, its session is
+/// refreshed first. The slack lets the hand-offs of a busy lock share a refresh.
+pub(super) fn min_initial_ttl(ttl: Duration, auto_renew: bool) -> Duration {
+    if auto_renew { ttl - ttl / 10 } else { ttl }
+}
+
+/// Returns a grant whose session may have been refreshed some time ago. Its renewal is due when two
+/// thirds of `ttl` are left, so that it survives the same outage as any other lease.
+pub(super) fn new_grant(fencing_token: Option<u64>, valid_until: BootTime, ttl: Duration) -> Grant {
+    let renew_by = valid_until.before(ttl * 2 / 3);
+    Grant { fencing_token, valid_until, renew_by, in_doubt: false }
 }
 
 /// Returns how many of the oldest contenders hold the lock. `modes` is in order of creation.

@@ -4,19 +4,21 @@
 use std::time::Duration;
 
 use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
-use leasehold_testkit::ManualPoller;
-use leasehold_testkit::proxy::{Action, Direction, Proxy, Selector};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::EtcdCluster;
+use leasehold_testkit::{ManualClock, ManualPoller};
 
 use super::{
     LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually, is_busy,
-    keys, tests,
+    keys, lease_id, tests,
 };
 
 tests![
     Replicated: killed_leader_costs_no_lease_and_no_queue_position,
     Replicated: paused_member_is_avoided,
     Replicated: holder_without_a_quorum_loses_its_lease,
+    Partitionable: keep_alive_on_a_deposed_leader_does_not_count,
+    Single: renewals_avoid_a_member_that_requests_have_left,
     Single: restart_keeps_leases_and_token_order,
     Single: waiter_survives_compaction_of_the_release,
     Single: lost_response_leaves_one_key,
@@ -71,6 +73,57 @@ fn holder_without_a_quorum_loses_its_lease(cluster: &EtcdCluster) {
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error}");
     cluster.restart();
     assert!(acquire(&client, "x", LONG).fencing_token() > lease.fencing_token());
+}
+
+/// The old leader was paused during the election, and acknowledges keep-alives for another second.
+fn keep_alive_on_a_deposed_leader_does_not_count(cluster: &EtcdCluster) {
+    const TTL: Duration = Duration::from_secs(20);
+    let leader = cluster.leader();
+    let client = connect(&cluster.url_from(leader));
+    let lease = client.lock("x").ttl(TTL).auto_renew(false).acquire_blocking().expect("free");
+    let key = keys(cluster, "x/").remove(0);
+    // Without a leader, there is no response.
+    let ttl_in_majority = || {
+        let mut command = cluster.etcdctl_command_for([(leader + 1) % 3]);
+        command.args(["--command-timeout=1s", "lease", "timetolive", lease_id(&key)]);
+        let output = String::from_utf8(command.output().ok()?.stdout).ok()?;
+        let seconds = output.split_once("remaining(")?.1.split_once('s')?.0;
+        seconds.parse().ok().map(Duration::from_secs)
+    };
+    cluster.pause(leader);
+    cluster.isolate(leader);
+    eventually("the new leader has counted down", || {
+        std::thread::sleep(Duration::from_millis(250));
+        ttl_in_majority().is_some_and(|left| left <= TTL - Duration::from_secs(2))
+    });
+    cluster.resume(leader);
+    eventually("the old leader runs again", || {
+        let mut command = cluster.etcdctl_command_for([leader]);
+        command.args(["endpoint", "status"]).output().is_ok_and(|output| output.status.success())
+    });
+    // A leader that has just resumed asks for a quorum until its next tick.
+    std::thread::sleep(Duration::from_millis(200));
+    eventually("the lease is extended", || block_on(lease.extend(TTL)).is_ok());
+    let left = ttl_in_majority().expect("a response");
+    assert!(lease.remaining() <= left, "{:?} of {left:?}", lease.remaining());
+}
+
+fn renewals_avoid_a_member_that_requests_have_left(cluster: &EtcdCluster) {
+    for renewed_before in [false, true] {
+        let first = Proxy::start(cluster.address(0));
+        let url = format!("etcd://{},{}", first.address(), cluster.address(0));
+        let (clock, client) = ManualClock::with_client(&url);
+        let lease = acquire(&client, &format!("x-{renewed_before}"), LONG);
+        let renew = || clock.run_frozen(&mut ManualPoller::new(lease.extend(LONG)));
+        if renewed_before {
+            renew().expect("renewed");
+        }
+        first.set_all(Fault::BlackHole);
+        eventually("requests have moved", || {
+            clock.run(&mut ManualPoller::new(client.ping())).is_ok()
+        });
+        renew().expect("renewed without a timeout");
+    }
 }
 
 fn behind_proxy(cluster: &EtcdCluster) -> (Proxy, leasehold::Client) {

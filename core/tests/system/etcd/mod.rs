@@ -62,7 +62,7 @@ fn lease_id(key: &str) -> &str {
 }
 
 /// Polls for a condition that has no event.
-fn eventually(what: &str, condition: impl Fn() -> bool) {
+fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
         assert!(Instant::now() < deadline, "timed out until {what}");

@@ -6,6 +6,7 @@ use std::time::Duration;
 use leasehold::store::ForceReleaseOptions;
 use leasehold::{ErrorKind, LostReason, Owner, ReleaseStatus, block_on};
 use leasehold_testkit::server::EtcdCluster;
+use leasehold_testkit::{ManualClock, ManualPoller};
 
 use super::{
     LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually, is_busy,
@@ -14,6 +15,8 @@ use super::{
 
 tests![
     Single: an_uncontended_pair_is_two_writes_on_a_shared_lease,
+    Single: a_waiter_starts_with_a_fresh_session,
+    Single: a_lease_on_an_old_session_is_renewed_at_two_thirds_of_its_ttl,
     Single: a_revoked_lease_ends_all_its_locks_and_waits,
     Single: a_force_release_is_noticed_while_the_session_lives,
     Single: a_ttl_below_the_minimum_ends_at_its_deadline,
@@ -43,6 +46,31 @@ fn an_uncontended_pair_is_two_writes_on_a_shared_lease(cluster: &EtcdCluster) {
         block_on(acquire(&client, "pair", LONG).release());
     }
     assert_eq!(raft_index(), Some(before + 2 * 10));
+}
+
+fn a_waiter_starts_with_a_fresh_session(cluster: &EtcdCluster) {
+    let (clock, client) = ManualClock::with_client(&cluster.url());
+    let holder = connect(&cluster.url());
+    let ahead = acquire(&holder, "x", LONG);
+    let mut waiter = ManualPoller::new(client.lock("x").ttl(LONG).acquire());
+    eventually("the waiter is queued", || {
+        assert!(waiter.poll().is_pending());
+        keys(cluster, "x/").len() == 2
+    });
+    clock.advance(LONG / 4);
+    assert!(waiter.poll().is_pending());
+    block_on(ahead.release());
+    let lease = clock.run(&mut waiter).expect("granted");
+    assert!(lease.remaining() > LONG * 9 / 10, "{:?}", lease.remaining());
+}
+
+fn a_lease_on_an_old_session_is_renewed_at_two_thirds_of_its_ttl(cluster: &EtcdCluster) {
+    let (clock, client) = ManualClock::with_client(&cluster.url());
+    block_on(acquire(&client, "first", LONG).release());
+    clock.advance(LONG / 4);
+    let lease = acquire(&client, "second", LONG);
+    clock.advance(LONG / 10);
+    eventually("the lease is renewed", || lease.remaining() > LONG * 2 / 3);
 }
 
 fn a_revoked_lease_ends_all_its_locks_and_waits(cluster: &EtcdCluster) {
