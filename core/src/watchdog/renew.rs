@@ -282,7 +282,14 @@ impl Watchdog {
                     if next_renewal.0 != request.ttl {
                         next_renewal = (request.ttl, self.next_renewal(sent, request.ttl));
                     }
-                    next_renewal.1.min(now + lease.ttl_deadline().since(now) / 2)
+                    let remaining = lease.ttl_deadline().since(now);
+                    let mut delay = remaining / 2;
+                    if ttl < request.ttl {
+                        // A shortened lease must regain its reserve for an outage soon.
+                        let surplus = remaining.saturating_sub(request.ttl * 2 / 3);
+                        delay = delay.min(surplus.max(request.ttl / 12));
+                    }
+                    next_renewal.1.min(now + delay)
                 }
                 Some(RenewResponse::Lost(_)) => continue,
                 Some(RenewResponse::Failed) | None => {

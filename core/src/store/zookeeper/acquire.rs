@@ -4,7 +4,6 @@
 //! lost, the attempt looks for a node with its id before it creates another.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::join;
 use zookeeper_client as zk;
@@ -15,6 +14,7 @@ use super::keys::{Contenders, Record};
 use super::session::Session;
 use super::store::ZooKeeperStore;
 use crate::store::client_record::ClientRecord;
+use crate::store::session::{min_initial_ttl, new_grant};
 use crate::store::{
     AcquireRequest, CurrentHolder, Grant, LeaseRef, LockMode, TryAcquire, lease_deadline,
 };
@@ -85,6 +85,7 @@ impl ZooKeeperStore {
         let connection = attempt.session.connection().ok_or_else(|| request.cancelled())?;
         let mut contenders = None;
         if attempt.node.is_none() {
+            let reported_at = attempt.session.heartbeat.reported_at();
             let mut node = self.find_node(&connection, &attempt, name, id).await?;
             if node.is_none() {
                 // `join` polls in order, so the listing follows the create unless that is repeated.
@@ -93,7 +94,7 @@ impl ZooKeeperStore {
                 node = Some(created?);
                 contenders = listed.ok().filter(|it| it.position(id).is_some());
             }
-            attempt.session.record_write(sent);
+            attempt.session.confirm(reported_at);
             self.attempts.update(id, |attempt| attempt.node = node);
         }
         let mut contenders = match contenders {
@@ -206,12 +207,9 @@ impl ZooKeeperStore {
         position: &Position,
     ) -> Result<Grant> {
         let Position { session, sent, .. } = position;
-        // A renewed lease starts with most of its ttl, and any other with all of it.
-        let max_age = match request.auto_renew {
-            true => request.ttl.min(session.ttl) / 4,
-            false => Duration::ZERO,
-        };
-        if session.refreshed_at() + max_age < *sent && !session.refresh().await? {
+        let ttl = request.ttl.min(session.ttl.saturating_sub(request.lock_delay));
+        let until = *sent + min_initial_ttl(ttl, request.auto_renew) + request.lock_delay;
+        if session.expires_at() < until && !session.refresh(until).await? {
             return Err(request.cancelled());
         }
         let mut token = None;
@@ -219,8 +217,9 @@ impl ZooKeeperStore {
             attempt.granted = true;
             token = attempt.node.as_ref().map(|node| node.fencing_token);
         });
-        let until = session.deadline(request.lock_delay).min(lease_deadline(*sent, request.ttl));
-        Ok(Grant::new(Some(token.ok_or_else(|| request.cancelled())?), self.env.now(), until))
+        let token = token.ok_or_else(|| request.cancelled())?;
+        let granted_ttl = session.granted_ttl(*sent).saturating_sub(request.lock_delay);
+        Ok(new_grant(Some(token), lease_deadline(*sent, granted_ttl.min(ttl)), ttl))
     }
 
     /// Turns a writer into a reader. A node cannot be renamed, so only its data changes.

@@ -17,8 +17,7 @@ use crate::runtime::timeout_at;
 use crate::sys::{Env, fork};
 use crate::{Error, ErrorKind, Result};
 
-/// How long a server may be silent before the next one is tried. It also makes the crate ping an idle
-/// session at least once a second.
+/// How long a server may be silent before the next one is tried.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The fork generation in which the crate's reactor was started.

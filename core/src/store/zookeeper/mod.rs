@@ -19,6 +19,8 @@ mod error;
 #[cfg(any(test, leasehold_fuzz))]
 pub(crate) mod fuzz;
 #[cfg(feature = "zookeeper")]
+mod heartbeat;
+#[cfg(feature = "zookeeper")]
 mod inspect;
 #[cfg(feature = "zookeeper")]
 mod keys;

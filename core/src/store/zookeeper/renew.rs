@@ -10,25 +10,33 @@ use super::attempts::Attempt;
 use super::connection::Connection;
 use super::store::ZooKeeperStore;
 use crate::store::{LeaseRef, ReleaseResponse, RenewResponse};
+use crate::sys::BootTime;
 use crate::{LostReason, Result};
 
 impl ZooKeeperStore {
     /// Refreshes the sessions, and then checks that each node still exists. A refresh alone proves
     /// nothing, because a node can be deleted while its session lives on.
     pub(super) async fn renew_all(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
-        let (mut attempts, mut sessions) = (Vec::new(), BTreeMap::new());
+        let sent = self.env.now();
+        let mut attempts = Vec::new();
+        let mut sessions = BTreeMap::new();
         for lease in leases {
             let attempt = self.attempts.get(lease.attempt_id).filter(|attempt| attempt.granted);
             if let Some(Attempt { session, auto_renew, .. }) = &attempt {
                 // A node cannot move to a longer session.
                 session.ensure_covers(lease, *auto_renew)?;
-                sessions.insert(Arc::as_ptr(session).addr(), Arc::clone(session));
+                let entry = sessions.entry(Arc::as_ptr(session).addr());
+                let (_, until) = entry.or_insert((Arc::clone(session), BootTime::default()));
+                // After an outage, a renewed lease takes what it can get now, and renews again sooner.
+                if !auto_renew {
+                    *until = (*until).max(sent + lease.ttl + lease.lock_delay);
+                }
             }
             attempts.push(attempt);
         }
-        let refreshes: Vec<_> = sessions.values().map(|session| session.refresh()).collect();
-        try_join_all(refreshes).await?;
-        try_join_all(attempts.into_iter().map(check)).await
+        let refreshes = sessions.values().map(|(session, until)| session.refresh(*until));
+        try_join_all(refreshes.collect::<Vec<_>>()).await?;
+        try_join_all(attempts.into_iter().map(|attempt| check(attempt, sent))).await
     }
 
     /// Deletes the nodes of an attempt, and forgets it.
@@ -71,7 +79,7 @@ impl ZooKeeperStore {
 }
 
 /// Checks the node of an attempt whose session has just been refreshed, or has ended.
-async fn check(attempt: Option<Attempt>) -> Result<RenewResponse> {
+async fn check(attempt: Option<Attempt>, sent: BootTime) -> Result<RenewResponse> {
     let Some(Attempt { session, node: Some(node), .. }) = attempt else {
         return Ok(RenewResponse::Lost(LostReason::Revoked));
     };
@@ -79,7 +87,7 @@ async fn check(attempt: Option<Attempt>) -> Result<RenewResponse> {
         return Ok(RenewResponse::Lost(LostReason::SessionExpired));
     };
     Ok(match connection.call(connection.client.check_stat(&node.path)).await? {
-        Some(_) => RenewResponse::Renewed { granted_ttl: session.ttl },
+        Some(_) => RenewResponse::Renewed { granted_ttl: session.granted_ttl(sent) },
         None => RenewResponse::Lost(LostReason::Revoked),
     })
 }

@@ -9,23 +9,19 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use zookeeper_client as zk;
 
 use super::connection::Connection;
 use super::error::unavailable;
+use super::heartbeat::{Heartbeat, REPORT_LAG};
 use super::store::ZooKeeperStore;
 use crate::options::{DEFAULT_TTL, REQUEST_TIMEOUT, lock_delay};
-use crate::runtime::timeout_at;
+use crate::runtime::{run_unless, timeout_at};
+use crate::store::LeaseRef;
 use crate::store::session::{Task, spawn_shared};
-use crate::store::{LeaseRef, lease_deadline};
 use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, LostReason, Result};
 
-/// The part of a session's timeout that no lease relies on.
-///
-/// The leader expires sessions, but a follower reports their activity only every half tick, which is
-/// 1 s by default. If the follower fails first, the leader counts from an earlier ping, which can be
-/// another second older.
-const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 /// The protocol has 31 bits for the timeout in milliseconds.
 const MAX_TIMEOUT_SECONDS: u64 = i32::MAX as u64 / 1000;
 
@@ -34,8 +30,9 @@ pub(super) type Sessions = Mutex<Option<HashMap<u64, Task<Arc<Session>>>>>;
 
 /// One ZooKeeper session.
 pub(super) struct Session {
-    /// How long ZooKeeper certainly keeps the session after a refresh.
+    /// How long a refresh keeps the session, unless heartbeats were missed.
     pub(super) ttl: Duration,
+    pub(super) heartbeat: Heartbeat,
     env: Env,
     state: Mutex<State>,
 }
@@ -44,8 +41,7 @@ struct State {
     /// `None` once the session has ended.
     connection: Option<Connection>,
     used_at: BootTime,
-    /// When the last acknowledged write was sent.
-    refreshed_at: BootTime,
+    expires_at: BootTime,
 }
 
 impl Session {
@@ -56,31 +52,39 @@ impl Session {
         state.connection.clone().filter(|it| !it.client.state().is_terminated())
     }
 
-    /// Commits a write, so that leases can count from now. Returns false if the session has ended.
-    pub(super) async fn refresh(&self) -> Result<bool> {
-        let sent = self.env.now();
+    /// Commits a write, which confirms the last reported heartbeat. If that would not keep the session
+    /// until `until`, it waits for a later one. Returns false if the session has ended.
+    pub(super) async fn refresh(&self, until: BootTime) -> Result<bool> {
         let Some(connection) = self.connection() else { return Ok(false) };
-        match connection.barrier().await {
-            Err(_) if connection.client.state().is_terminated() => return Ok(false),
-            result => result?,
+        let refresh = async {
+            connection.response(self.heartbeat.await_report(until.before(self.timeout()))).await?;
+            let reported_at = self.heartbeat.reported_at();
+            connection.barrier().await.map(|()| self.confirm(reported_at))
+        };
+        match refresh.await {
+            Err(_) if connection.client.state().is_terminated() => Ok(false),
+            result => result.map(|()| true),
         }
-        self.record_write(sent);
-        Ok(true)
     }
 
-    /// Records that a write was committed. `sent` must precede the call that returned its connection.
-    pub(super) fn record_write(&self, sent: BootTime) {
+    /// Records that a write was committed. `reported_at` must have been read before it was sent.
+    pub(super) fn confirm(&self, reported_at: BootTime) {
         let mut state = lock(&self.state);
-        state.refreshed_at = state.refreshed_at.max(sent);
+        state.expires_at = state.expires_at.max(reported_at + self.timeout());
     }
 
-    pub(super) fn refreshed_at(&self) -> BootTime {
-        lock(&self.state).refreshed_at
+    /// Returns the time until which the leader certainly keeps the session.
+    pub(super) fn expires_at(&self) -> BootTime {
+        lock(&self.state).expires_at
     }
 
-    /// Returns the deadline that the last refresh gives to a lease on this session.
-    pub(super) fn deadline(&self, lock_delay: Duration) -> BootTime {
-        lease_deadline(self.refreshed_at(), self.ttl.saturating_sub(lock_delay))
+    /// Returns how much of the session's lifetime after `sent` a lease may rely on.
+    pub(super) fn granted_ttl(&self, sent: BootTime) -> Duration {
+        self.expires_at().since(sent).min(self.ttl)
+    }
+
+    fn timeout(&self) -> Duration {
+        self.ttl + REPORT_LAG
     }
 
     /// Checks that the session can carry `lease`. Renewals make up for a shorter timeout, as long as
@@ -95,7 +99,7 @@ impl Session {
              has {:?}: acquire the lock with a shorter ttl and automatic renewal, or with its longest \
              ttl after raising the servers' maxSessionTimeout",
             timeout_seconds(*ttl + *lock_delay),
-            self.ttl + EXPIRY_MARGIN,
+            self.timeout(),
         );
         Err(Error::new(ErrorKind::Unsupported, message))
     }
@@ -105,17 +109,29 @@ impl Session {
         let _connection = lock(&self.state).connection.take();
     }
 
+    /// Sends heartbeats until the session has ended, or has been unused for too long.
+    async fn keep_open(&self, mut states: zk::StateWatcher) {
+        let closed = async {
+            while let Some(until) = self.close_if_unused() {
+                timeout_at(&self.env, until, states.changed()).await;
+            }
+        };
+        // A heartbeat does not count as a use.
+        let heartbeats = self.heartbeat.run(&self.env, || lock(&self.state).connection.clone());
+        let _ = run_unless(closed, heartbeats).await;
+    }
+
     /// Returns when to check again, or closes the session if it has ended or been unused for too long.
     fn close_if_unused(&self) -> Option<BootTime> {
         let mut state = lock(&self.state);
-        let until = state.used_at + self.ttl + EXPIRY_MARGIN;
+        let until = state.used_at + self.timeout();
         state.connection.take_if(|it| it.client.state().is_terminated() || until <= self.env.now());
         state.connection.as_ref().map(|_| until)
     }
 }
 
 fn timeout_seconds(ttl: Duration) -> u64 {
-    let timeout = ttl + EXPIRY_MARGIN;
+    let timeout = ttl + REPORT_LAG;
     timeout.as_secs() + u64::from(timeout.subsec_nanos() > 0)
 }
 
@@ -150,7 +166,7 @@ impl ZooKeeperStore {
         Ok(task)
     }
 
-    /// Creates a session, and a task that closes it and then reports the loss of its leases.
+    /// Creates a session, and a task that keeps it open and then reports the loss of its leases.
     fn open_session(
         &self,
         timeout: Duration,
@@ -158,17 +174,19 @@ impl ZooKeeperStore {
         let (url, env) = (Arc::clone(&self.url), self.env.clone());
         let (attempts, listener) = (Arc::clone(&self.attempts), self.listener.get().cloned());
         async move {
+            let heartbeat = Heartbeat::new(env.now());
             let connection = Connection::open(url, env.clone(), timeout).await?;
-            let ttl = connection.client.session_timeout().saturating_sub(EXPIRY_MARGIN);
-            let mut states = connection.client.state_watcher();
-            let (used_at, refreshed_at) = (env.now(), BootTime::default());
-            let state = Mutex::new(State { connection: Some(connection), used_at, refreshed_at });
-            let session = Arc::new(Session { ttl, env: env.clone(), state });
+            let ttl = connection.client.session_timeout().saturating_sub(REPORT_LAG);
+            let states = connection.client.state_watcher();
+            let state = Mutex::new(State {
+                connection: Some(connection),
+                used_at: env.now(),
+                expires_at: BootTime::default(),
+            });
+            let session = Arc::new(Session { ttl, heartbeat, env: env.clone(), state });
             let watched = Arc::clone(&session);
             env.spawn(Box::pin(async move {
-                while let Some(until) = watched.close_if_unused() {
-                    timeout_at(&watched.env, until, states.changed()).await;
-                }
+                watched.keep_open(states).await;
                 let lost = attempts.select(|attempt| Arc::ptr_eq(&attempt.session, &watched));
                 if let Some(listener) = listener.as_ref().and_then(Weak::upgrade) {
                     listener.on_lease_lost(&lost, LostReason::SessionExpired);

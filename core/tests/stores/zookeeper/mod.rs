@@ -3,6 +3,7 @@
 mod connecting;
 mod faults;
 mod interop;
+mod pauses;
 mod sessions;
 
 use std::net::SocketAddr;
@@ -31,6 +32,11 @@ pub(crate) fn trials() -> Vec<Trial> {
         faults::lost_create_response_leaves_one_node,
         faults::cancelled_attempt_without_a_response_leaves_no_node,
         faults::waiter_reports_an_outage_instead_of_a_busy_lock,
+        pauses::renewal_counts_from_before_the_pause_until_it_is_reported,
+        pauses::short_renewal_after_a_pause_is_repeated_early,
+        pauses::grant_after_a_pause_waits_for_a_report,
+        pauses::hand_off_after_a_pause_waits_for_a_report,
+        pauses::manual_extension_after_a_pause_waits_for_a_report,
         sessions::locks_share_a_session_that_outlives_an_expired_lease,
         sessions::renewals_make_up_for_a_capped_session_timeout,
         sessions::unsupported_operations_are_rejected,

@@ -31,8 +31,8 @@ pub(super) fn locks_share_a_session_that_outlives_an_expired_lease(servers: &Zoo
 pub(super) fn renewals_make_up_for_a_capped_session_timeout(servers: &ZooKeeperEnsemble) {
     let client = connect(&servers.url());
     let lease = acquire(&client, "capped", LONG_TTL);
-    // The granted 70 s, without the margin of 2 s and the lock-delay of 10 s.
-    let usable = Duration::from_secs(58);
+    // The granted 70 s, without the margin of 3 s and the lock-delay of 10 s.
+    let usable = Duration::from_secs(57);
     assert!(usable / 2 < lease.remaining() && lease.remaining() < usable);
     block_on(lease.extend(LONG_TTL)).expect("renewed");
     assert!(usable / 2 < lease.remaining() && lease.remaining() < usable);
