@@ -95,6 +95,7 @@ fn close_ends_sessions_and_connections(cluster: &EtcdCluster) {
     let lease = acquire(&client, "x", LONG);
     block_on(lease.extend(LONG)).expect("renewed");
     assert_eq!(proxy.stats().open(), 2, "one connection for requests and one for renewals");
+    block_on(lease.release());
     assert!(block_on(client.close(LONG)));
     proxy.wait_for(|stats| stats.open() == 0);
     assert_eq!(cluster.etcdctl(&["lease", "list"]), "found 0 leases");
