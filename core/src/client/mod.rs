@@ -169,7 +169,7 @@ impl Client {
         options: ClientOptions,
     ) -> Result<Self> {
         let runtime = options.runtime.clone().map_or_else(shared_runtime, Ok)?;
-        Self::from_store(Arc::new(QueueStore::new(backend, &runtime.env)), options)
+        Self::from_store(Arc::new(QueueStore::new(backend, &runtime.env.for_store())), options)
     }
 
     fn from_source(
@@ -468,13 +468,12 @@ impl Client {
 
     fn open(&self) -> Result<Arc<Acquirer>> {
         let runtime = self.shared.runtime.clone().map_or_else(shared_runtime, Ok)?;
+        let env = runtime.env.for_store();
         let store = match &self.shared.source {
             Source::Url(url) if let Some(provider) = &self.shared.credentials => {
-                store::open_with_credentials(url, &runtime.env, provider)?
+                store::open_with_credentials(url, &env, provider)?
             }
-            Source::Url(url) => {
-                store::open(url, &runtime.env, self.shared.redis_transport.as_deref())?
-            }
+            Source::Url(url) => store::open(url, &env, self.shared.redis_transport.as_deref())?,
             Source::Custom(store) if store.forked() => {
                 let message = "the client's store was created before the fork";
                 return Err(Error::new(ErrorKind::Forked, message));

@@ -127,7 +127,7 @@ impl Batcher {
                 WaitTimeout::After(timeout) => env.now() < started + timeout,
                 other => other == WaitTimeout::Unbounded,
             };
-            wait_left && attempt.store.availability().was_reached()
+            wait_left && attempt.store.availability().has_replied()
         };
         let result = timeout_at(&env, deadline, self.try_acquire(lock.clone())).await;
         match result {

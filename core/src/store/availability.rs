@@ -1,8 +1,8 @@
 //! How a client behaves while its store is unavailable.
 //!
 //! A call that is willing to wait for a lock also waits for the store: it retries transient errors
-//! with backoff until its wait expires. The exception is a client that has never had a successful
-//! response. Its URL may simply be wrong, so it fails quickly instead of waiting forever.
+//! with backoff until its wait expires. The exception is a client to which no server has ever
+//! replied. Its URL may simply be wrong, so it fails quickly instead of waiting forever.
 
 use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,6 +15,9 @@ use crate::{Error, ErrorKind, Name, OnUnavailable, Result, RetryPolicy};
 
 /// How long a call without a wait of its own, such as a latch's count-down, retries.
 pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(15);
+/// How long an unbounded wait lasts if servers reply, but no request has ever succeeded. That may be a
+/// failover, or a URL that names only a replica.
+const MAX_FIRST_FAILOVER: Duration = Duration::from_secs(60);
 /// Failures further apart than this belong to separate outages. The machine may have been
 /// suspended between them.
 const MAX_FAILURE_GAP: Duration = Duration::from_secs(20);
@@ -147,6 +150,11 @@ impl Availability {
         self.state().reached
     }
 
+    /// Whether a server has shown that the client's URL leads to a store.
+    pub(crate) fn has_replied(&self) -> bool {
+        self.was_reached() || self.env.has_server_replied()
+    }
+
     /// Whether a request has failed since the last response, or has been unanswered for `silence`.
     pub(crate) fn is_failing(&self, silence: Duration) -> bool {
         let now = self.env.now();
@@ -193,6 +201,15 @@ impl Unanswered {
     }
 }
 
+/// Records a reply unless `result` is a transport's failure. Only such an error has a cause, whereas
+/// a server's own message, for example that it has no leader, is complete.
+#[cfg(any(feature = "sql", feature = "etcd"))]
+pub(super) fn record_if_reply<T>(env: &Env, result: &Result<T>) {
+    if result.as_ref().err().is_none_or(|error| error.causes().is_empty()) {
+        env.record_server_reply();
+    }
+}
+
 fn expired_in_outage(name: &Name) -> Error {
     let message = format!("the store was unavailable when the wait for {name} expired");
     Error::new(ErrorKind::StoreUnavailable, message)
@@ -204,6 +221,8 @@ pub(crate) struct Retry {
     deadline: Option<BootTime>,
     /// Whether the call waits for the store until `deadline`.
     waits: bool,
+    /// When an unbounded wait ends, unless a request of the client has ever succeeded.
+    first_failover_ends: BootTime,
     /// When the first request was sent, until the first retry.
     first_sent: Option<BootTime>,
     backoff: Backoff,
@@ -214,6 +233,7 @@ impl Retry {
         Self {
             deadline,
             waits: deadline.is_some(),
+            first_failover_ends: env.now() + MAX_FIRST_FAILOVER,
             first_sent: Some(env.now()),
             backoff: Backoff::new(policy.initial_delay, policy.max_delay),
         }
@@ -232,12 +252,18 @@ impl Retry {
         error: Error,
     ) -> Result<()> {
         let (env, first_sent) = (&availability.env, self.first_sent.take());
-        let waits = self.waits && availability.was_reached();
         let stale = first_sent.is_some_and(|sent| env.now().since(sent) < STALE_CONNECTION_WINDOW);
         let deadline = self.deadline.unwrap_or(BootTime::NEVER);
+        let is_patient = deadline != BootTime::NEVER || env.now() < self.first_failover_ends;
+        let waits = self.waits
+            && (availability.was_reached() || (availability.has_replied() && is_patient));
         let may_retry = (waits || stale) && env.now() < deadline;
         if error.kind() != ErrorKind::StoreUnavailable || !may_retry {
             return Err(error);
+        }
+        if first_sent.is_some() && waits && !availability.was_reached() {
+            // The URL may be wrong, and this call will not say so for a while.
+            tracing::warn!(%name, %error, "the store is unavailable; waiting for a failover");
         }
         tracing::debug!(%name, %error, "the store is unavailable; retrying");
         let latest =

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::{AttemptId, BootTime, Clock, Executor, Rng, Timestamp};
@@ -14,6 +14,8 @@ pub struct Env {
     random: Arc<dyn Rng>,
     executor: Arc<dyn Executor>,
     jitter: Arc<AtomicU64>,
+    /// It is here because the environment is the one object that all connections of a store share.
+    server_replied: Arc<AtomicBool>,
 }
 
 impl Env {
@@ -23,7 +25,22 @@ impl Env {
         let mut seed = [0; 8];
         random.fill(&mut seed);
         let jitter = Arc::new(AtomicU64::new(u64::from_le_bytes(seed)));
-        Self { clock, random, executor, jitter }
+        Self { clock, random, executor, jitter, server_replied: Arc::default() }
+    }
+
+    /// Returns this environment for a new store, none of whose servers has replied yet.
+    pub(crate) fn for_store(&self) -> Self {
+        Self { server_replied: Arc::default(), ..self.clone() }
+    }
+
+    /// Records that a server of the store has replied, even if only that it cannot serve requests.
+    #[cfg_attr(not(feature = "net"), allow(dead_code, reason = "only some stores have servers"))]
+    pub(crate) fn record_server_reply(&self) {
+        self.server_replied.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_server_replied(&self) -> bool {
+        self.server_replied.load(Ordering::Relaxed)
     }
 
     /// Returns the boot time.

@@ -114,7 +114,7 @@ impl Member {
         let context = self.client.kv_client()?;
         self.read().await.map_err(|error| {
             if error.kind() != ErrorKind::StoreUnavailable
-                || context.store.availability().was_reached()
+                || context.store.availability().has_replied()
             {
                 return error;
             }

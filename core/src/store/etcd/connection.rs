@@ -17,6 +17,7 @@ use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 use super::error::{convert, root_cause};
 use super::{EtcdTls, EtcdUrl};
 use crate::runtime::timeout_at;
+use crate::store::availability::record_if_reply;
 use crate::store::session::{Task, spawn_shared};
 use crate::sys::{Env, lock};
 use crate::{Error, ErrorKind, Result};
@@ -146,7 +147,9 @@ impl Pool {
                     connection.responses.fetch_add(1, Ordering::Relaxed);
                     self.responsive.fetch_max(generation, Ordering::Relaxed);
                 }
-                return result.map_err(|error| convert(endpoint, hint, &error));
+                let result = result.map_err(|error| convert(endpoint, hint, &error));
+                record_if_reply(&self.env, &result);
+                return result;
             }
             if connection.responses.load(Ordering::Relaxed) == responses {
                 break;

@@ -104,6 +104,7 @@ impl Handshake<'_> {
         let pipeline = self.commands(protocol, subscription);
         let replies = redis.send_packed_commands(&pipeline, 0, pipeline.len()).await;
         let replies = replies.map_err(|error| self.rejection(&error))?;
+        env.record_server_reply();
         // With RESP3, the handshake has taken two round trips.
         connection.set_round_trip_time(env.now().since(sent) / (protocol as u32 - 1));
         for (index, reply) in replies.iter().enumerate() {
@@ -153,6 +154,7 @@ impl Handshake<'_> {
     }
 
     fn server_rejection(&self, reply: &ServerError) -> Rejection {
+        self.endpoint.env.record_server_reply();
         let error = server_error(reply, self.credentials.as_ref().map(|it| &*it.password));
         match Failure::classify(reply) {
             Failure::NoResp3 | Failure::UnknownCommand => Rejection::Unsupported(error),

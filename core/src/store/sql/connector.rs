@@ -18,6 +18,7 @@ use super::{SqlDialect, SqlUrl};
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
 use crate::store::CredentialsProvider;
+use crate::store::availability::record_if_reply;
 use crate::store::provider_cache::ProviderCache;
 use crate::sys::{BoxFuture, Env};
 use crate::{Error, ErrorKind, Result};
@@ -201,7 +202,9 @@ impl Connector {
         host: usize,
         on_notification: Option<OnNotification>,
     ) -> Result<Box<dyn Connection>> {
-        let mut connection = self.driver.connect(url, host, on_notification).await?;
+        let connection = self.driver.connect(url, host, on_notification).await;
+        record_if_reply(&self.env, &connection);
+        let mut connection = connection?;
         // Reads would succeed on a replica, and MySQL even lets an administrator write to one.
         if connection.run(self.sql.if_writable()).await.map_err(|failed| failed.error)?.is_empty() {
             let message = format!("{} is read-only: connect to the primary", self.sql.url);

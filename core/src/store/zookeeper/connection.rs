@@ -12,6 +12,7 @@ use zookeeper_client as zk;
 
 use super::ZooKeeperUrl;
 use super::error::{convert, convert_connect, unavailable};
+use super::probe::any_replies;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
 use crate::sys::{Env, fork};
@@ -19,6 +20,9 @@ use crate::{Error, ErrorKind, Result};
 
 /// How long a server may be silent before the next one is tried.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a first connection may take before the servers are probed, and how long that may take.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The fork generation in which the crate's reactor was started.
 static REACTOR_GENERATION: AtomicU64 = AtomicU64::new(NOT_STARTED);
@@ -51,8 +55,8 @@ impl Connection {
         REACTOR_GENERATION.store(fork::generation(), Ordering::Release);
         let (servers, spawner) = (servers.join(","), Spawner(env.clone()));
         let mut connect = pin!(async {
-            // Each server is tried twice, because callers do not retry a store that they never reached.
             match connector.clone().connect(&servers).await {
+                // A caller does not retry if no server has replied, so each is tried twice.
                 Err(zk::Error::NoHosts | zk::Error::Timeout) => connector.connect(&servers).await,
                 result => result,
             }
@@ -61,7 +65,19 @@ impl Connection {
             let _scope = spawns_core::enter(&spawner);
             connect.as_mut().poll(context)
         });
-        Ok(Self { client: client.await.map_err(|error| convert_connect(&url, error))?, url, env })
+        let mut client = pin!(client);
+        let quick = timeout_at(&env, env.now() + PROBE_TIMEOUT, &mut client).await;
+        if !matches!(quick, Some(Ok(_))) && !env.has_server_replied() {
+            let probe = timeout_at(&env, env.now() + PROBE_TIMEOUT, any_replies(&url.endpoints));
+            if probe.await == Some(true) {
+                env.record_server_reply();
+            }
+        }
+        let client = match quick {
+            Some(result) => result,
+            None => client.await,
+        };
+        Ok(Self { client: client.map_err(|error| convert_connect(&url, error))?, url, env })
     }
 
     /// Waits for the response to a request.

@@ -27,6 +27,7 @@ mod keys;
 #[cfg(feature = "zookeeper")]
 mod kv;
 #[cfg(feature = "zookeeper")]
+mod probe;
 mod renew;
 #[cfg(feature = "zookeeper")]
 mod session;

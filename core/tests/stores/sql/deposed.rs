@@ -86,7 +86,6 @@ fn follow_promotion(primary: &SqlServer) {
     eventually("a renewal succeeds", || block_on(lease.extend(TIMEOUT)).is_ok());
     // On the old primary, this client finds the row locked by the renewal.
     let other = connect(&url);
-    block_on(other.ping()).expect("reads succeed");
     std::thread::scope(|scope| {
         let successor = scope.spawn(|| acquire(&other, "x", TTL));
         assert!(is_busy(&connect(&standby.url()), "x"));

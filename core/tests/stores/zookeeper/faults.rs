@@ -112,6 +112,10 @@ pub(super) fn leases_survive_a_killed_leader_but_not_a_lost_quorum(servers: &Zoo
     servers.kill(3 - first_leader - leader);
     assert!(block_on(lease.extend(SHORT_TTL)).is_err());
     assert_eq!(block_on(lease.lost()), LostReason::StoreUnreachable);
+    // The server that is left tells a new client that the URL is right.
+    let newcomer = connect(&servers.url());
+    let error = newcomer.lock("z").wait(Duration::from_secs(6)).acquire_blocking().unwrap_err();
+    assert!(error.message().contains("when the wait for"), "{error:?}");
     servers.restart_killed();
     assert!(acquire(&holder, "z", TTL).fencing_token() > lease.fencing_token());
 }

@@ -71,6 +71,10 @@ fn holder_without_a_quorum_loses_its_lease(cluster: &EtcdCluster) {
     assert_eq!(block_on(lease.lost()), LostReason::StoreUnreachable);
     let error = client.lock("y").wait(SHORT).acquire_blocking().expect_err("no quorum");
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error}");
+    // The member that is left tells a new client that the URL is right.
+    let newcomer = connect(&cluster.url_from(leader));
+    let error = newcomer.lock("y").wait(Duration::from_secs(6)).acquire_blocking().unwrap_err();
+    assert!(error.message().contains("when the wait for"), "{error:?}");
     cluster.restart();
     assert!(acquire(&client, "x", LONG).fencing_token() > lease.fencing_token());
 }

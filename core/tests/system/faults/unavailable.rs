@@ -21,7 +21,7 @@ pub(super) const TESTS: &[Test] = &[
     test("replica_grants_nothing", replica_grants_nothing),
     test("replica_is_retried_with_backoff", replica_is_retried_with_backoff),
     test("acquire_waits_for_promotion", acquire_waits_for_promotion),
-    test("replica_at_startup_is_an_error", replica_at_startup_is_an_error),
+    test("new_client_waits_for_promotion", new_client_waits_for_promotion),
     test("acquire_replaces_dead_connection", acquire_replaces_dead_connection),
     test("renewals_follow_failover", renewals_follow_failover),
     test("connection_limit_reports_unavailable", connection_limit_reports_unavailable),
@@ -92,17 +92,24 @@ fn acquire_waits_for_promotion(fixture: &Fixture<'_>) {
     drop(waiter.join().expect("join").expect("granted after the failover"));
 }
 
-/// A replica serves reads, but that must not make a client wait for it forever.
-fn replica_at_startup_is_an_error(fixture: &Fixture<'_>) {
+/// The replica may be about to be promoted, so only the end of the wait is an error.
+fn new_client_waits_for_promotion(fixture: &Fixture<'_>) {
     demote(fixture);
+    let lock = fixture.client.lock("a");
     let errors = [
         block_on(fixture.client.ping()).err(),
-        block_on(fixture.client.election("a").campaign().acquire()).err(),
-        fixture.client.lock("a").acquire_blocking().err(),
+        lock.clone().wait(Duration::from_millis(300)).acquire_blocking().err(),
     ];
     for error in errors.map(|error| error.expect("rejected")) {
-        assert!(error.message().contains("is a replica"), "{error:?}");
+        assert!(format!("{error:?}").contains("is a replica"), "{error:?}");
     }
+    let connections = fixture.proxy.stats().accepted;
+    let waiter = thread::spawn(move || lock.wait(TIMEOUT).acquire_blocking());
+    eventually("the client retries", || {
+        fixture.proxy.stats().accepted >= connections + 3 || waiter.is_finished()
+    });
+    promote(fixture);
+    drop(waiter.join().expect("join").expect("granted after the failover"));
 }
 
 fn acquire_replaces_dead_connection(fixture: &Fixture<'_>) {
