@@ -153,6 +153,11 @@ impl Error {
         Self::new(ErrorKind::ShutDown, "the client was shut down")
     }
 
+    /// Returns whether a lease was lost only because it was not renewed in time.
+    pub(crate) fn is_lapse(&self) -> bool {
+        matches!(self.lost_reason(), Some(LostReason::Expired | LostReason::StoreUnreachable))
+    }
+
     /// Creates the error for an acquire that a closing client takes for new work.
     pub(crate) fn closing() -> Self {
         let message = "the client is closing, so only work that holds a lease may acquire a lock: \

@@ -184,7 +184,7 @@ impl Campaign {
     ///   the name.
     /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support, or the options
     ///   specify an owner, `fair = false` or [`Local`](crate::OnUnavailable::Local).
-    /// * [`Lost`](ErrorKind::Lost) if the lease was lost before the value was proclaimed.
+    /// * [`Lost`](ErrorKind::Lost) if the lease was revoked before the value was proclaimed.
     pub async fn acquire(self) -> Result<Leadership> {
         let name = self.election.name.clone();
         match self.run(false).await? {
@@ -206,7 +206,7 @@ impl Campaign {
     }
 
     async fn run(mut self, no_wait: bool) -> Result<Option<Leadership>> {
-        let name = self.election.name.map_err(Error::invalid_input)?;
+        let name = self.election.name.clone().map_err(Error::invalid_input)?;
         check_value_len(&name, &self.value)?;
         if no_wait {
             self.lock = self.lock.wait(Duration::ZERO);
@@ -220,13 +220,30 @@ impl Campaign {
         let policy = self.lock.get_options().on_unavailable;
         let entry = attempt.fail_fast(policy, &name, Box::pin(reader.get(&name))).await?;
         record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
-        let acquire = async {
-            if no_wait {
-                return self.lock.try_acquire().await;
+        if no_wait {
+            let lease = kv_client.unless_closing(self.lock.clone().try_acquire()).await?;
+            let Some(lease) = lease else { return Ok(None) };
+            return self.take_office(lease, &kv_client, until).await.map(Some);
+        }
+        loop {
+            let acquire = self.lock.clone().with_remaining_wait(until, env).acquire();
+            let lease = kv_client.unless_closing(acquire).await?;
+            match self.take_office(lease, &kv_client, until).await {
+                // The caller never led, and its wait covers the outage.
+                Err(error) if error.is_lapse() && env.now() < until => {}
+                result => return result.map(Some),
             }
-            self.lock.with_remaining_wait(until, env).acquire().await.map(Some)
-        };
-        let Some(lease) = kv_client.unless_closing(acquire).await? else { return Ok(None) };
+        }
+    }
+
+    /// Proclaims the first value, at the latest by `until`.
+    async fn take_office(
+        &self,
+        lease: Lease,
+        kv_client: &KvClient,
+        until: BootTime,
+    ) -> Result<Leadership> {
+        let (name, kv_client) = (lease.name().clone(), kv_client.clone());
         lease.on_close(OnClose::Stop);
         // If the lease is lost, for example at shutdown, mark the record so that observers do not
         // have to wait for the lease to expire.
@@ -243,7 +260,7 @@ impl Campaign {
         let first_write = leadership.kv_client.until(until);
         leadership.write(&first_write, &self.value).await?;
         leadership.keep_record_alive();
-        Ok(Some(leadership))
+        Ok(leadership)
     }
 }
 

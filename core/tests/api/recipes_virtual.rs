@@ -218,3 +218,29 @@ fn barrier_ignores_default_lock_options() {
     );
     drop(fixture.runtime.run(first).expect("barrier is full"));
 }
+
+/// The caller never had the lease, so its wait must cover the outage.
+#[test]
+fn campaign_and_registration_start_over_if_the_lease_lapses_before_the_first_write() {
+    for is_campaign in [true, false] {
+        let (runtime, _, client) = instrumented_client();
+        let mut is_held = Box::pin(async {
+            if is_campaign {
+                return client
+                    .election("a")
+                    .campaign()
+                    .ttl(seconds(2))
+                    .await
+                    .map(|won| won.is_leader());
+            }
+            let registration = client.service("a").register().ttl(seconds(2)).await;
+            registration.map(|registration| registration.lease().is_held())
+        });
+        while client.stats().expect("the client is open").total.acquires == 0 {
+            runtime.advance(millis(1));
+            assert!(runtime.poll_once(is_held.as_mut()).is_pending());
+        }
+        runtime.pause(seconds(5));
+        assert!(runtime.run(is_held).expect("it starts over"));
+    }
+}

@@ -107,22 +107,16 @@ impl RegistrationBuilder {
         let lock = self.service.client.lock(lock_name(&service, &id)?).options(self.options);
         let until = lock.wait_deadline(&env);
         let ended = self.service.watch().find_ended(&kv_client.until(until)).await?;
-        let lease =
-            kv_client.unless_closing(lock.with_remaining_wait(until, &env).acquire()).await?;
-        lease.on_close(OnClose::Release);
-
-        let (token, metadata) = (lease.fencing_token(), Mutex::new(Some(Metadata::new())));
-        let publisher = Arc::new(Publisher { kv_client, service, id, token, metadata });
-        let on_lost = Arc::clone(&publisher);
-        lease.on_lost(move |reason| drop(on_lost.spawn_remove(reason == LostReason::Shutdown)));
-        let registration = Registration { lease, publisher };
-        registration.publish(self.metadata, &ended).await?;
-        let publisher = Arc::clone(&registration.publisher);
-        let service = publisher.service.clone();
-        record::refresh_while_held(&registration.lease, service, move |lease_ttl, current| {
-            publisher.refresh(lease_ttl, current)
-        });
-        Ok(registration)
+        loop {
+            let acquire = lock.clone().with_remaining_wait(until, &env).acquire();
+            let lease = kv_client.unless_closing(acquire).await?;
+            let registration = Registration::new(lease, &kv_client, &service, &id);
+            match registration.publish(self.metadata.clone(), &ended).await {
+                // The instance was never listed, and the wait covers the outage.
+                Err(error) if error.is_lapse() && env.now() < until => {}
+                result => return result.map(|()| registration.refreshed()),
+            }
+        }
     }
 }
 
@@ -135,6 +129,30 @@ impl IntoFuture for RegistrationBuilder {
 }
 
 impl Registration {
+    fn new(lease: Lease, kv_client: &KvClient, service: &Name, id: &str) -> Self {
+        lease.on_close(OnClose::Release);
+        let publisher = Arc::new(Publisher {
+            kv_client: kv_client.clone(),
+            service: service.clone(),
+            id: id.to_owned(),
+            token: lease.fencing_token(),
+            metadata: Mutex::new(Some(Metadata::new())),
+        });
+        let on_lost = Arc::clone(&publisher);
+        lease.on_lost(move |reason| drop(on_lost.spawn_remove(reason == LostReason::Shutdown)));
+        Self { lease, publisher }
+    }
+
+    /// Keeps the published entry from expiring.
+    fn refreshed(self) -> Self {
+        let publisher = Arc::clone(&self.publisher);
+        let service = publisher.service.clone();
+        record::refresh_while_held(&self.lease, service, move |lease_ttl, current| {
+            publisher.refresh(lease_ttl, current)
+        });
+        self
+    }
+
     /// Returns the instance's id.
     #[must_use]
     pub fn id(&self) -> &str {
