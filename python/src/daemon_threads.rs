@@ -78,6 +78,7 @@ mod glibc {
     }
 
     /// Lets any other `pthread_exit` proceed, such as that of a C library's own thread.
+    #[allow(clippy::disallowed_methods, reason = "the thread must never run again")]
     extern "C" fn sleep_if_finalizing(_: *mut c_void) {
         // SAFETY: this function may be called without the GIL, and at any time. `Py_FinalizeEx` clears
         // its flag at the point from which it ends other threads.

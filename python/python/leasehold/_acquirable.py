@@ -144,6 +144,7 @@ class _Acquirable(ContextManager, Generic[_L]):
             lease = self._wait(operation, True)
             assert lease is not None, "a blocking acquisition returns a lease or raises"
             self._entries.append(Entry(lease, operation, sys._getframe(1)))
+            lease._delivered = True
             _scope.enter(lease)
             return lease
         except BaseException:
@@ -160,6 +161,7 @@ class _Acquirable(ContextManager, Generic[_L]):
             entry = Entry(lease, operation, sys._getframe(1))
             entry.scope = _open_scope(lease)
             self._entries.append(entry)
+            lease._delivered = True
             _scope.enter(lease)
             return lease
         except BaseException:
@@ -231,6 +233,7 @@ class _Acquirable(ContextManager, Generic[_L]):
             if is_obsolete or (is_full and not old._native.any_held()):
                 self._acquired.pop(old, None)
         self._acquired[lease] = caller
+        lease._delivered = True
         _scope.record_acquirer(lease, caller)
         return lease
 

@@ -27,7 +27,7 @@ _EXPIRE_AT_EXIT = _protocol.expire_at_exit()
 class _LeaseBase:
     """The methods that a single lease and the leases of a multi-lock have in common."""
 
-    __slots__ = ("__weakref__", "_listeners", "_lost", "_native", "_operation", "_released")
+    __slots__ = ("__weakref__", "_delivered", "_listeners", "_lost", "_native", "_operation", "_released")
 
     def __init__(self, native: LeaseHandle, operation: Operation | None) -> None:
         self._native = native
@@ -36,6 +36,8 @@ class _LeaseBase:
         self._listeners: list[Listener] = []
         self._lost: LostEvent | None = None
         self._released = False
+        # Until then, an interrupt may drop the lease just before its acquisition is cancelled.
+        self._delivered = False
         if operation is not None and _lifecycle.in_daemon_thread():
             # The thread may be in the middle of a blocking call when the process exits.
             native.handle().start(_EXPIRE_AT_EXIT.name, _EXPIRE_AT_EXIT.json)
@@ -159,7 +161,7 @@ class _LeaseBase:
         )
 
     def __del__(self) -> None:
-        if getattr(self, "_released", True) or self._operation is None:
+        if not getattr(self, "_delivered", False) or self._released:
             return
         if not sys.is_finalizing() and self._native.any_held():
             # Not a ResourceWarning, which Python hides by default.
