@@ -33,8 +33,8 @@ impl ManualClock {
         let random = Arc::new(SeededRandom::new(real.now().as_nanos()));
         let clock = Arc::new(Self { now: watch::Sender::new(real.now()), real });
         let env = Env::new(clock.clone(), random, clock.clone());
-        let mut options = ClientOptions::default();
-        options.runtime = Some(Arc::new(Runtime::new(env)));
+        let runtime = Some(Arc::new(Runtime::new(env)));
+        let options = ClientOptions { runtime, ..ClientOptions::default() };
         (clock, Client::with_options(url, options).expect("a client"))
     }
 

@@ -28,6 +28,7 @@ mod keys;
 mod kv;
 #[cfg(feature = "zookeeper")]
 mod probe;
+#[cfg(feature = "zookeeper")]
 mod renew;
 #[cfg(feature = "zookeeper")]
 mod session;
