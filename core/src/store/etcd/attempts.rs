@@ -12,7 +12,8 @@ pub(super) struct Attempt {
     pub(super) wait_key: Option<String>,
     /// The session with which the key is created.
     pub(super) origin: Arc<Session>,
-    /// The session that renewals attach the key to. It changes if the ttl is extended.
+    /// The session that renewals attach the key to. It changes if the ttl is extended, and after
+    /// an election.
     pub(super) session: Arc<Session>,
     /// Known once the key has been seen.
     pub(super) create_revision: Option<i64>,

@@ -19,9 +19,23 @@ use crate::sys::AttemptId;
 use crate::{LostReason, Result};
 
 impl EtcdStore {
+    /// Renews leases. If that reveals an election, it also moves them to new sessions at once.
+    pub(super) async fn renew_all(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
+        let responses = self.renew_once(leases).await?;
+        let must_move = |(lease, response): (&LeaseRef, &RenewResponse)| {
+            let attempt = self.attempts.get(lease.attempt_id);
+            matches!(response, RenewResponse::Renewed { .. })
+                && attempt.is_some_and(|attempt| attempt.session.has_outlived_leader())
+        };
+        if leases.iter().zip(&responses).any(must_move) {
+            return self.renew_once(leases).await;
+        }
+        Ok(responses)
+    }
+
     /// Refreshes the sessions, and checks that each key still exists. A keep-alive alone proves
     /// nothing, because a key can be deleted while its session lives on.
-    pub(super) async fn renew_all(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
+    async fn renew_once(&self, leases: &[LeaseRef]) -> Result<Vec<RenewResponse>> {
         for lease in leases {
             self.fit_session(lease).await?;
         }
@@ -48,18 +62,24 @@ impl EtcdStore {
             .collect())
     }
 
-    /// Chooses a longer session for a lease whose ttl was extended.
+    /// Chooses another session for a lease whose ttl was extended, or whose session predates an
+    /// election.
     ///
     /// The choice is never undone. A request that moves the key may arrive late, so every later
     /// renewal must complete the move.
     async fn fit_session(&self, lease: &LeaseRef) -> Result<()> {
-        let is_short = |attempt: &Attempt| attempt.session.ttl < lease.ttl + lease.lock_delay;
-        let Some(attempt) = self.attempts.get(lease.attempt_id).filter(is_short) else {
+        let is_unfit = |Attempt { session, .. }: &Attempt| {
+            session.ttl < lease.ttl + lease.lock_delay || session.has_outlived_leader()
+        };
+        let Some(attempt) = self.attempts.get(lease.attempt_id).filter(is_unfit) else {
             return Ok(());
         };
-        let session = self.session_for(lease, attempt.session.shared).await?;
+        // The holder's deadline may follow from an earlier and longer ttl.
+        let ttl = lease.ttl.max(attempt.session.ttl.saturating_sub(lease.lock_delay));
+        let longest = LeaseRef { ttl, ..lease.clone() };
+        let session = self.session_for(&longest, attempt.session.shared).await?;
         self.attempts.update(lease.attempt_id, |attempt| {
-            if is_short(attempt) {
+            if is_unfit(attempt) {
                 attempt.session = session;
             }
         });

@@ -3,13 +3,18 @@
 //! Renewed locks whose ttls round up to the same second share a session, so one keep-alive covers
 //! them all. There is no keep-alive task. A session is refreshed by the renewals and waits that use
 //! it, and expires when they stop.
+//!
+//! A leader that is frozen for longer than a session's ttl can revoke the session when it resumes,
+//! although its successor has kept it alive. The fix for etcd#15247 leaves a window for that, which
+//! 3.5.30 still has. After an election, renewals therefore move their keys to a new session, of which
+//! the former leader knows nothing.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use etcd_client::Client;
+use etcd_client::{Client, ResponseHeader};
 
 use super::connection::{Pool, send_txn};
 use super::error::if_lease_exists;
@@ -28,6 +33,10 @@ pub(super) struct Session {
     pub(super) ttl: Duration,
     /// False if the session belongs to one lease that is not renewed.
     pub(super) shared: bool,
+    /// The Raft term in which it was granted.
+    term: u64,
+    /// Whether a refresh has seen a later term.
+    outlived_leader: AtomicBool,
     /// When the last acknowledged grant or keep-alive was sent, in nanoseconds.
     refreshed_at: AtomicU64,
     /// Whether new attempts must use another session.
@@ -59,6 +68,10 @@ impl Session {
         BootTime::from_nanos(self.refreshed_at.load(Ordering::Acquire))
     }
 
+    pub(super) fn has_outlived_leader(&self) -> bool {
+        self.outlived_leader.load(Ordering::Acquire)
+    }
+
     pub(super) fn retire(&self) {
         self.retired.store(true, Ordering::Release);
     }
@@ -85,6 +98,8 @@ pub(super) async fn grant(pool: Arc<Pool>, seconds: i64, shared: bool) -> Result
         id: granted.id(),
         ttl: Duration::from_secs(granted.ttl().cast_unsigned()),
         shared,
+        term: granted.header().map_or(0, ResponseHeader::raft_term),
+        outlived_leader: AtomicBool::new(false),
         refreshed_at: AtomicU64::new(sent.as_nanos()),
         retired: AtomicBool::new(false),
         ended: AtomicBool::new(false),
@@ -140,7 +155,11 @@ impl EtcdStore {
         }
         let sent = self.env.now();
         let keep_alive = pool.call(|mut client| async move {
-            send_txn(client.clone(), self.keys.quorum_read()).await?;
+            let read = send_txn(client.clone(), self.keys.quorum_read()).await?;
+            if read.header().is_some_and(|header| header.raft_term() > session.term) {
+                session.retire();
+                session.outlived_leader.store(true, Ordering::Release);
+            }
             if_lease_exists(client.lease_keep_alive(session.id).await).map(|lease| lease.is_some())
         });
         let exists = keep_alive.await?;

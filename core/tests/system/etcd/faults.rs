@@ -17,6 +17,7 @@ tests![
     Replicated: killed_leader_costs_no_lease_and_no_queue_position,
     Replicated: paused_member_is_avoided,
     Replicated: holder_without_a_quorum_loses_its_lease,
+    Replicated: former_leader_cannot_revoke_a_renewed_lease,
     Partitionable: keep_alive_on_a_deposed_leader_does_not_count,
     Single: renewals_avoid_a_member_that_requests_have_left,
     Single: restart_keeps_leases_and_token_order,
@@ -77,6 +78,20 @@ fn holder_without_a_quorum_loses_its_lease(cluster: &EtcdCluster) {
     assert!(error.message().contains("when the wait for"), "{error:?}");
     cluster.restart();
     assert!(acquire(&client, "x", LONG).fencing_token() > lease.fencing_token());
+}
+
+/// A leader that resumes after a long freeze sometimes revokes the sessions that it knows.
+fn former_leader_cannot_revoke_a_renewed_lease(cluster: &EtcdCluster) {
+    let leader = cluster.leader();
+    let client = connect(&cluster.url_from((leader + 1) % 3));
+    let lease = acquire(&client, "x", LONG);
+    let key = keys(cluster, "x/").remove(0);
+    cluster.kill(leader);
+    eventually("the lease is renewed", || block_on(lease.extend(LONG)).is_ok());
+    cluster.restart();
+    cluster.etcdctl(&["lease", "revoke", lease_id(&key)]);
+    assert!(is_busy(&client, "x"));
+    block_on(lease.extend(LONG)).expect("still held");
 }
 
 /// The old leader was paused during the election, and acknowledges keep-alives for another second.

@@ -16,6 +16,8 @@ use crate::{holds_within, wait_for};
 const VICTIM: Host = CLIENTS[0];
 /// Longer than the default ttl, so that a lease which is not renewed during a fault is lost.
 const FAULT_DURATION: Duration = Duration::from_secs(35);
+/// That of the default ttl, with its jitter.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(12);
 const CLIENT_FAULT_DURATION: Duration = Duration::from_secs(12);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -111,6 +113,8 @@ impl Run {
         self.repair(fault);
         let repaired = now();
         let is_served = holds_within(FAULT_DURATION, || self.serves_after(repaired));
+        // A lease that the repair has ended is found at its next renewal.
+        sleep((repaired + RENEWAL_INTERVAL).saturating_sub(now()));
 
         let history = self.history();
         let healthy = || history.tenures.iter().filter(|tenure| tenure.client != VICTIM);
