@@ -111,7 +111,9 @@ impl Pool {
             let (error, sent) = match connecting.await {
                 Err(error) => (error, false),
                 Ok(connection) => {
-                    let request = request(connection.client.clone());
+                    // A gRPC call's future is large. Nested in those of its callers, it can
+                    // overflow the stack of a binding's thread.
+                    let request = Box::pin(request(connection.client.clone()));
                     match self.response(generation, &connection, timeout, request).await {
                         Err(error) if error.kind() == ErrorKind::StoreUnavailable => (error, true),
                         result => return result,
