@@ -47,7 +47,7 @@ fn has_python_address(text: &str) -> bool {
 }
 
 /// Recognizes `com.example.User@1b6d3586`. It requires a package and a capitalized class, so that an
-/// email address or `repository@commit` does not match.
+/// email address or `repository@commit` does not match. An array looks like `[B@1b6d3586`.
 fn has_jvm_identity(text: &str) -> bool {
     text.match_indices('@').any(|(at, _)| {
         let (digits, after) = split_hex(&text[at + 1..]);
@@ -56,7 +56,9 @@ fn has_jvm_identity(text: &str) -> bool {
         let mut segments = path.unwrap_or_default().rsplit('.');
         let is_class = segments.next().is_some_and(|class| class.starts_with(char::is_uppercase));
         let has_package = segments.next().is_some_and(|name| name.starts_with(char::is_lowercase));
-        (6..=8).contains(&digits) && !continues && is_class && has_package
+        let is_array = ["[B", "[C", "[I", "[J"].iter().any(|code| text[..at].ends_with(code))
+            || (text[..at].ends_with(';') && text[..at].contains("[L"));
+        (6..=8).contains(&digits) && !continues && (is_array || (is_class && has_package))
     })
 }
 
@@ -84,6 +86,7 @@ mod tests {
             ("user:<app.User object at 0x7f3a5c1d2e50>", "default text"),
             ("[<function pay at 0x7f3a5c1d2e50>]", "default text"),
             ("user:com.example.Shop$User@1b6d3586:cart", "default text"),
+            ("key:[B@2fea7088", "default text"),
             ("user:[object Object]", "default text"),
             ("user:[object Promise]", "default text"),
         ] {

@@ -107,7 +107,8 @@ impl SqlUrl {
             .or_else(|| environment.get("PGUSER"))
             .ok_or_else(|| invalid(format!("has no user: write {store}://user@host/database")))?;
         let database = percent_decode_str(url.path().trim_start_matches('/')).decode_utf8_lossy();
-        if database.is_empty() || url.fragment().is_some() {
+        // After a mistyped `?`, the name would include the parameters, and any password with them.
+        if database.is_empty() || url.path().contains('=') || url.fragment().is_some() {
             return Err(invalid(format!(
                 "must end with the database: write {store}://user@host/database"
             )));
@@ -354,6 +355,7 @@ mod tests {
         for (text, fragment) in [
             ("postgres://h/d", "no user"),
             ("mysql://u@h", "database"),
+            ("postgres://u@h/d&password=secret", "database"),
             ("postgres://u@h/d?sslmode=yes", "TLS mode"),
             ("postgres://u@h/d?sslmode=verify-ca", "no CA file"),
             ("postgres://u@h/d?sslcert=c", "its key"),
