@@ -267,7 +267,10 @@ export function ping(): Request<void> {
   return { kind: "Request", name: "Ping", json: "{}", convert: (v) => void v };
 }
 
-/** Closes a client or a manager, and returns whether its leases were released in time. */
+/**
+ * Closes a client or a manager, and returns whether its leases were released in time. It does not
+ * wait for the leases of the handle, which are the caller's own.
+ */
 export function close(fields: { timeout: string }): Request<boolean> {
   return { kind: "Request", name: "Close", json: JSON.stringify(fields), convert: (v) => v };
 }

@@ -209,6 +209,10 @@ export class Saga<I = unknown> {
         runWithContext(leases, signal, (context) => callback({ ...details, ...context })),
       );
       const value = await untilLost(leases, work);
+      if (leases.lostReason === "shutdown") {
+        // A closed client has left the locks held, and releasing them would free them.
+        await work.catch(() => undefined);
+      }
       if (!leases.isHeld) {
         return;
       }

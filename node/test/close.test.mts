@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { LockLostError, ShutDownError, connect } from "leasehold";
 
@@ -32,4 +33,19 @@ test("the caller's own leases are not waited for", async () => {
   const client = connect("memory://");
   const work = client.withLock("outer", () => client.withLock("inner", () => client.close("1h")));
   await assert.rejects(work, LockLostError);
+});
+
+test("a saga's step keeps its lock until it returns", async () => {
+  const [client, other] = [connect("memory://close-saga"), connect("memory://close-saga")];
+  let wasLocked = false;
+  const action = async (): Promise<void> => {
+    await client.close(0);
+    // There is no event for a release that does not happen.
+    await sleep(100);
+    wasLocked = await other.isLocked("stock");
+  };
+  await assert.rejects(
+    client.saga("order", [{ name: "a", locks: ["stock"], action }]).run("1", {}),
+  );
+  assert.deepEqual([wasLocked, await other.isLocked("stock")], [true, false]);
 });

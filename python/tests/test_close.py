@@ -66,3 +66,27 @@ def test_callers_own_leases_are_not_waited_for() -> None:
     with pytest.raises(leasehold.LockLost), client.lock("outer"), client.lock("inner"):
         assert not client.close(timeout=3600)
     assert acquired.lost_reason is LostReason.SHUTDOWN
+
+
+def test_function_in_a_thread_keeps_its_lock_however_often_its_task_is_cancelled() -> None:
+    client, other = (leasehold.connect("memory://close-thread") for _ in range(2))
+    started, may_return = threading.Event(), threading.Event()
+
+    def action(_: object) -> None:
+        started.set()
+        may_return.wait(TIMEOUT)
+
+    async def main() -> None:
+        saga = client.saga("order", [leasehold.SagaStep("a", action, locks=["stock"])])
+        task = asyncio.create_task(saga.run_async("1", {}))
+        await asyncio.to_thread(started.wait, TIMEOUT)
+        await client.close_async(0)
+        for _ in range(3):
+            task.cancel()
+            await asyncio.wait([task], timeout=0.05)
+        was_locked = other.is_locked("stock")
+        may_return.set()
+        await asyncio.wait([task])
+        assert was_locked
+
+    asyncio.run(main())

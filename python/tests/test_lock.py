@@ -414,7 +414,7 @@ def test_client_context_manager_closes_client(url: str) -> None:
 
     async def main() -> Lease:
         async with leasehold.connect(url) as client:
-            return await client.lock("a", wait=30).acquire_async()
+            return await client.lock("b").acquire_async()
 
     assert first.lost_reason is asyncio.run(main()).lost_reason is LostReason.SHUTDOWN
 

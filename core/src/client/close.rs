@@ -49,6 +49,10 @@ pub(crate) async fn close_together(clients: &[&Client], timeout: Duration) -> bo
     if was_open {
         group.begin(deadline, &own);
         timeout_at(env, deadline, group.work_finished(&own)).await;
+        for context in &group.contexts {
+            // A lease that is being detached has ended here, but its transfer must not be cancelled.
+            runtime.reaper.idle(Some(&context.store), deadline).await;
+        }
         group.reject_all();
         // A lease may have been delivered just before that.
         timeout_at(env, deadline, group.work_finished(&own)).await;

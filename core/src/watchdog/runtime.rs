@@ -81,6 +81,8 @@ impl Runtime {
             client.cancel_all(permanent);
         }
         for lease in self.watchdog.leases(|lease| !lease.expires_at_exit()) {
+            // A closed client waits for this loss, and must then find the release in flight.
+            let _in_flight = self.reaper.track_in_flight(lease.store());
             // The holder must learn of the loss before the next one can be granted the lock.
             self.watchdog.lose(&lease, LostReason::Shutdown);
             self.watchdog.release_in_background(&lease);

@@ -186,3 +186,13 @@ fn dropping_the_future_skips_the_wait() {
     let mut acquire = Box::pin(fixture.client.lock("new").acquire());
     assert!(matches!(fixture.runtime.poll_once(acquire.as_mut()), Poll::Ready(Err(_))));
 }
+
+#[test]
+fn running_work_may_detach_its_lease() {
+    let fixture = Fixture::simulated_redis();
+    let lease = hold(&fixture, "work");
+    let close = start_closing(&fixture, seconds(60));
+    let (closed, ticket) = fixture.runtime.run(futures_util::future::join(close, lease.detach()));
+    assert!(closed);
+    drop(fixture.runtime.run(fixture.other.resume(&ticket.unwrap())).expect("the ticket is valid"));
+}

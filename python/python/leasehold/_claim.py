@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import functools
 import inspect
@@ -116,7 +117,9 @@ async def _call_in_thread(function: Callable[[], Any]) -> Any:
         return await asyncio.shield(future)
     finally:
         # A thread cannot be cancelled, so the lease must be held until the function returns.
-        await asyncio.gather(future, return_exceptions=True)
+        while not future.done():
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.wait([future])
 
 
 def describe(error: BaseException) -> str:

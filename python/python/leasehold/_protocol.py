@@ -274,7 +274,8 @@ def ping() -> Request[None]:
 
 
 def close(*, timeout: str) -> Request[bool]:
-    """Closes a client or a manager, and returns whether its leases were released in time."""
+    """Closes a client or a manager, and returns whether its leases were released in time. It does not
+    wait for the leases of the handle, which are the caller's own."""
     return Request("Close", {"timeout": timeout}, lambda v: v)
 
 

@@ -27,7 +27,15 @@ _EXPIRE_AT_EXIT = _protocol.expire_at_exit()
 class _LeaseBase:
     """The methods that a single lease and the leases of a multi-lock have in common."""
 
-    __slots__ = ("__weakref__", "_delivered", "_listeners", "_lost", "_native", "_operation", "_released")
+    __slots__ = (
+        "__weakref__",
+        "_delivered",
+        "_listeners",
+        "_lost",
+        "_native",
+        "_operation",
+        "_released",
+    )
 
     def __init__(self, native: LeaseHandle, operation: Operation | None) -> None:
         self._native = native

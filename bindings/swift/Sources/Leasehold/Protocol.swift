@@ -263,7 +263,8 @@ enum Messages {
         Request(name: "Ping", json: object([:]))
     }
 
-    /// Closes a client or a manager, and returns whether its leases were released in time.
+    /// Closes a client or a manager, and returns whether its leases were released in time. It does not
+    /// wait for the leases of the handle, which are the caller's own.
     static func close(timeout: String) -> Request<Bool> {
         Request(name: "Close", json: object(["timeout": timeout.json]))
     }

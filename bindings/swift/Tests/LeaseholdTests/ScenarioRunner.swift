@@ -186,7 +186,7 @@ actor Runner {
         case "detach": tickets[who] = try await lease(who).detach()
         case "resize":
             try await client(step).semaphore(step.lock ?? "", capacity: step.capacity ?? 0).resize(to: step.permits ?? 0)
-        case "connect": _ = try Client(url: step.url)
+        case "connect": _ = try Client(url: XCTUnwrap(step.url))
         default: throw TestFailure("unknown step")
         }
     }

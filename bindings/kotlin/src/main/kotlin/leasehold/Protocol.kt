@@ -275,7 +275,10 @@ internal object Protocol {
     fun ping(): Request<Unit> =
         Request("Ping", fields().toString()) {}
 
-    /** Closes a client or a manager, and returns whether its leases were released in time. */
+    /**
+     * Closes a client or a manager, and returns whether its leases were released in time. It does not
+     * wait for the leases of the handle, which are the caller's own.
+     */
     fun close(timeout: String): Request<Boolean> =
         Request("Close", fields("timeout" to JsonPrimitive(timeout)).toString()) { v -> v.jsonPrimitive.boolean }
 

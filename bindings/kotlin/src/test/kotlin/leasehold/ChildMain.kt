@@ -27,7 +27,7 @@ internal fun main(arguments: Array<String>): Unit = runBlocking(Dispatchers.Defa
             val lease = client.lock("a", ttl = 1.hours).acquire()
             // The hook waits for a request that is still in progress.
             lease.onReleaseRequested { runBlocking { lease.release() } }
-            onExit { runBlocking { client.close(HANG_TIMEOUT) } }
+            onExit { runBlocking { client.close(1.hours) } }
             exitProcess(4)
         }
         "signal-with-waiters" -> client.withLock("a", ttl = 1.hours) {
