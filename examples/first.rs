@@ -7,7 +7,7 @@ fn main() -> leasehold::Result<()> {
         let client = leasehold::Client::connect_default()?;
         let lock = client.lock("invoice:42").ttl(Duration::from_secs(30));
         let lease = lock.wait(Duration::from_secs(5)).await?;
-        println!("holding {} with fencing token {}", lease.name().as_str(), lease.fencing_token());
+        println!("holding {} with fencing token {}", lease.name().as_str(), lease.fencing_token()?);
         lease.release().await;
         Ok(())
     })

@@ -124,7 +124,7 @@ jobs:
       - uses: rust-lang/crates-io-auth-action@v1
         id: auth
       # The token is short-lived, and the test job has compiled both crates.
-      - run: cargo publish --locked --no-verify -p leasehold -p leasehold-cli
+      - run: cargo publish --locked --no-verify -p leasehold -p leasehold-process -p leasehold-cli
         env:
           CARGO_REGISTRY_TOKEN: ${{ steps.auth.outputs.token }}
 

@@ -57,7 +57,8 @@ export function confirmAction(action, { name, fencing_token, mode, client }) {
     cancel.textContent = "Close";
     show(isRequest ? "Waiting for the holder…" : "Releasing…");
     const grace_period_ms = isRequest ? grace.valueAsNumber * 1000 : undefined;
-    const body = { name, fencing_token, reason: reason.value, grace_period_ms };
+    // Readers that no writer has preceded have no token, and are addressed by their epoch, 0.
+    const body = { name, fencing_token: fencing_token ?? 0, reason: reason.value, grace_period_ms };
     const { outcome, error } = await post(action, token.value.trim(), body).catch((error) => ({
       error,
     }));

@@ -126,7 +126,7 @@ function holderCard(name, holder, { can_request_release, can_force_release }) {
   const button = (action, text, style) =>
     h("button", { class: style, "data-action": action, "data-lease": lease }, text);
   // Without a token, an action could not be limited to this lease.
-  const isAddressable = fencing_token !== 0 || lockMode === "shared";
+  const isAddressable = fencing_token !== null || lockMode === "shared";
   return h(
     "li",
     {},

@@ -113,7 +113,7 @@ fn usage_error(kind: ErrorKind) -> String {
 
 fn redact_argument(argument: OsString) -> OsString {
     let text = argument.to_string_lossy();
-    let redacted = leasehold::redact::value(&text);
+    let redacted = leasehold::internal::redact::value(&text);
     if redacted == text { argument } else { redacted.into() }
 }
 
@@ -139,5 +139,5 @@ pub(crate) fn permits() -> impl TypedValueParser<Value = (u32, u32)> {
 
 /// Parses a duration, such as `30s` or `1h 5m`.
 pub(crate) fn duration() -> impl TypedValueParser<Value = std::time::Duration> {
-    text().try_map(|value| leasehold::options::parse_duration("the duration", &value))
+    text().try_map(|value| leasehold::internal::parse_duration("the duration", &value))
 }

@@ -57,7 +57,7 @@ impl Exit {
         match self {
             Self::Code(code) => ExitCode::from(code),
             Self::Interrupted { group } => {
-                leasehold::sys::child::restore_default(Signal::INT);
+                leasehold_process::restore_default(Signal::INT);
                 // A process can always signal itself. The exit code below is an equivalent
                 // fallback.
                 let _ = if group {

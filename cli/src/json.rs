@@ -5,8 +5,7 @@
 
 use std::io::{self, Write};
 
-use leasehold::ClientInfo;
-use leasehold::store::{Finding, HolderInfo, LockInfo, WaiterInfo};
+use leasehold::{ClientInfo, Finding, HolderInfo, LockInfo, WaiterInfo};
 use serde::Serialize;
 use serde_json::ser::{CompactFormatter, Formatter, Serializer};
 
@@ -63,7 +62,7 @@ struct Leader<'a> {
 
 #[derive(Serialize)]
 struct Holder<'a> {
-    fencing_token: u64,
+    fencing_token: Option<u64>,
     client: ClientJson<'a>,
     provisional: bool,
     remaining_ttl_ms: u64,
@@ -115,7 +114,7 @@ impl<'a> Lock<'a> {
 }
 
 impl<'a> LeaderJson<'a> {
-    pub(crate) fn new(name: &'a str, leader: Option<&'a leasehold::Leader>) -> Self {
+    pub(crate) fn new(name: &'a str, leader: Option<&'a leasehold::recipes::Leader>) -> Self {
         let leader = leader.map(|leader| {
             let value = std::str::from_utf8(&leader.value).ok();
             let hex = || leader.value.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -151,8 +150,7 @@ impl<'a> Waiter<'a> {
 impl<'a> ClientJson<'a> {
     pub(crate) fn new(client: &'a ClientInfo) -> Self {
         let ClientInfo { host, pid, language, note, .. } = client;
-        let since = crate::table::has_details(client)
-            .then(|| crate::table::format_timestamp(client.since_us));
+        let since = client.since.map(crate::table::format_timestamp);
         Self { host, pid: *pid, language, since, note }
     }
 }

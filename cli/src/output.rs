@@ -65,7 +65,7 @@ pub(crate) fn write_stderr(text: &str) {
 
 /// Escapes `message`, hides any credentials, and writes it to stderr after the command's name.
 pub(crate) fn print_error(message: &str) {
-    write_stderr(&format!("leasehold: {}", escape(&leasehold::redact::message(message))));
+    write_stderr(&format!("leasehold: {}", escape(&leasehold::internal::redact::message(message))));
 }
 
 #[cfg(test)]

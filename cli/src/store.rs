@@ -4,7 +4,8 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use leasehold::{AuditFile, Client, ClientOptions, StoreUrl};
+use leasehold::observability::AuditFile;
+use leasehold::{Client, ClientOptions, StoreUrl};
 
 use crate::exit::{Failure, code};
 
@@ -87,20 +88,20 @@ pub(crate) fn url(store: Option<&OsStr>) -> Result<String, Failure> {
 
 /// Parses the URL of a store that other processes can use too.
 pub(crate) fn parse_shared(url: &str) -> Result<StoreUrl, Failure> {
-    match StoreUrl::parse(url)? {
-        memory @ StoreUrl::Memory { .. } => Err(Failure::new(
-            code::USAGE,
-            format!(
-                "the store {memory} is private to this process and cannot exclude others: use \
-                 sqlite:///path or redis://host"
-            ),
-        )),
-        url => Ok(url),
+    let url = StoreUrl::parse(url)?;
+    if url.store() == "memory" {
+        let message = format!(
+            "the store {url} is private to this process and cannot exclude others: use \
+             sqlite:///path or redis://host"
+        );
+        return Err(Failure::new(code::USAGE, message));
     }
+    Ok(url)
 }
 
 /// Returns the options of this command's clients.
 pub(crate) fn client_options(audit: Option<&Path>) -> Result<ClientOptions, Failure> {
-    let audit = audit.map(AuditFile::open).transpose()?.map(|file| Arc::new(file) as _);
-    Ok(ClientOptions { language: Some("cli".to_owned()), audit, ..ClientOptions::default() })
+    let mut options = ClientOptions::default().language("cli");
+    options.audit = audit.map(AuditFile::open).transpose()?.map(|file| Arc::new(file) as _);
+    Ok(options)
 }

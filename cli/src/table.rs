@@ -1,20 +1,19 @@
 //! Text output for `ls` and `show`: padded columns without colours.
 
 use std::fmt::Write;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
-use leasehold::ClientInfo;
-use leasehold::store::LockInfo;
+use leasehold::{ClientInfo, LockInfo};
 use unicode_width::UnicodeWidthStr;
 
 use crate::duration::format_duration;
 use crate::output::quote;
 
-/// Formats a table with one row per lock. `now_us` is the Unix time in microseconds.
-pub(crate) fn format_list(infos: &[LockInfo], now_us: u64) -> String {
+/// Formats a table with one row per lock.
+pub(crate) fn format_list(infos: &[LockInfo], now: SystemTime) -> String {
     let header = ["NAME", "HOLDER", "TOKEN", "HELD FOR", "TTL", "WAITERS", "NOTE"];
     let mut rows = vec![header.map(str::to_owned)];
-    rows.extend(infos.iter().map(|info| row(info, now_us)));
+    rows.extend(infos.iter().map(|info| row(info, now)));
     let width = |column: usize| rows.iter().map(|row| row[column].width()).max().unwrap_or(0);
     let widths: [usize; 7] = std::array::from_fn(width);
     let mut out = String::new();
@@ -30,7 +29,7 @@ pub(crate) fn format_list(infos: &[LockInfo], now_us: u64) -> String {
     out
 }
 
-fn row(info: &LockInfo, now_us: u64) -> [String; 7] {
+fn row(info: &LockInfo, now: SystemTime) -> [String; 7] {
     let dash = || "-".to_owned();
     let waiter_count = info.waiter_count.to_string();
     let Some(holder) = &info.holder else {
@@ -43,8 +42,8 @@ fn row(info: &LockInfo, now_us: u64) -> [String; 7] {
             0 | 1 => client_name(client),
             count => format!("{} and {} more", client_name(client), count - 1),
         },
-        holder.fencing_token.to_string(),
-        if has_details(client) { format_duration(age(client, now_us)) } else { dash() },
+        format_token(holder.fencing_token),
+        if has_details(client) { format_duration(age(client, now)) } else { dash() },
         format_duration(holder.remaining_ttl),
         waiter_count,
         if client.note.is_empty() { dash() } else { quote(&client.note) },
@@ -53,7 +52,7 @@ fn row(info: &LockInfo, now_us: u64) -> [String; 7] {
 
 /// Formats the details of one lock. The output includes `store`, because a lock may appear free
 /// only because the user selected the wrong store.
-pub(crate) fn format_details(info: &LockInfo, store: &str, now_us: u64) -> String {
+pub(crate) fn format_details(info: &LockInfo, store: &str, now: SystemTime) -> String {
     let mut out = String::new();
     let mut add_line = |label: &str, value: &str| {
         // Writing to a `String` cannot fail.
@@ -66,11 +65,11 @@ pub(crate) fn format_details(info: &LockInfo, store: &str, now_us: u64) -> Strin
         Some(holder) => {
             let client = &holder.client_info;
             add_line("held by", &client_name(client));
-            if has_details(client) {
-                let age = format_duration(age(client, now_us));
-                add_line("since", &format!("{} ({age} ago)", format_timestamp(client.since_us)));
+            if let Some(since) = client.since {
+                let age = format_duration(age(client, now));
+                add_line("since", &format!("{} ({age} ago)", format_timestamp(since)));
             }
-            add_line("token", &holder.fencing_token.to_string());
+            add_line("token", &format_token(holder.fencing_token));
             let state = if holder.provisional { " (provisional)" } else { "" };
             let (remaining, store_ttl) =
                 (format_duration(holder.remaining_ttl), format_duration(holder.store_ttl));
@@ -85,10 +84,14 @@ pub(crate) fn format_details(info: &LockInfo, store: &str, now_us: u64) -> Strin
     }
     for other in &info.others {
         let client = &other.client_info;
-        let age = format_duration(age(client, now_us));
+        let age = format_duration(age(client, now));
         add_line(
             "and by",
-            &format!("{}, for {age}, token {}", client_name(client), other.fencing_token),
+            &format!(
+                "{}, for {age}, token {}",
+                client_name(client),
+                format_token(other.fencing_token)
+            ),
         );
     }
     let omitted = info.holder_count.saturating_sub(info.others.len() as u64 + 1);
@@ -103,7 +106,7 @@ pub(crate) fn format_details(info: &LockInfo, store: &str, now_us: u64) -> Strin
         } else {
             format!(", {}", quote(&client.note))
         };
-        let age = format_duration(age(client, now_us));
+        let age = format_duration(age(client, now));
         add_line("", &format!("{}. {}, for {age}{note}", index + 1, client_name(client)));
     }
     let omitted = info.waiter_count.saturating_sub(info.waiters.len() as u64);
@@ -115,7 +118,7 @@ pub(crate) fn format_details(info: &LockInfo, store: &str, now_us: u64) -> Strin
 
 /// Returns whether the store recorded the client's details. Other libraries' locks have none.
 pub(crate) fn has_details(client: &ClientInfo) -> bool {
-    client.since_us > 0
+    client.since.is_some()
 }
 
 /// Returns `language@host:pid`, or "unknown" for the holder of another library's lock.
@@ -126,57 +129,48 @@ pub(crate) fn client_name(client: &ClientInfo) -> String {
     format!("{}@{}:{}", quote(&client.language), quote(&client.host), client.pid)
 }
 
-fn age(client: &ClientInfo, now_us: u64) -> Duration {
-    Duration::from_micros(now_us.saturating_sub(client.since_us))
+fn age(client: &ClientInfo, now: SystemTime) -> Duration {
+    client.since.and_then(|since| now.duration_since(since).ok()).unwrap_or_default()
 }
 
-/// Formats a Unix time in microseconds as RFC 3339, in UTC. The value comes from another client, so
-/// it is clamped to the valid range.
-pub(crate) fn format_timestamp(since_us: u64) -> String {
-    /// The end of the year 9999.
-    const MAX_RFC3339_SECS: u64 = 253_402_300_799;
-    let duration = Duration::from_micros(since_us).min(Duration::from_secs(MAX_RFC3339_SECS));
-    humantime::format_rfc3339_millis(UNIX_EPOCH + duration).to_string()
+pub(crate) fn format_token(fencing_token: Option<u64>) -> String {
+    fencing_token.map_or_else(|| "none".to_owned(), |token| token.to_string())
+}
+
+/// Formats a time as RFC 3339, in UTC. The library clamps other clients' times to the valid range.
+pub(crate) fn format_timestamp(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time).to_string()
 }
 
 #[cfg(test)]
 mod tests {
-    use leasehold::Name;
-    use leasehold::store::{HolderInfo, LockMode};
+    use leasehold::internal::from_micros;
+    use leasehold::{HolderInfo, Name};
 
     use super::*;
 
     #[test]
     fn foreign_holder_is_shown_as_unknown() {
-        let client =
-            ClientInfo { note: "held by another library".to_owned(), ..ClientInfo::default() };
-        let holder = HolderInfo {
-            mode: LockMode::Exclusive,
-            fencing_token: 0,
-            remaining_ttl: Duration::MAX,
-            store_ttl: Duration::MAX,
-            provisional: false,
-            owner: None,
-            client_info: client.into(),
-        };
-        let info = LockInfo {
-            name: Name::new("x").unwrap(),
-            holder: Some(holder),
-            others: Vec::new(),
-            holder_count: 1,
-            waiters: Vec::new(),
-            waiter_count: 0,
-        };
-        let row = "x     unknown  0      -         forever  0        \"held by another library\"\n";
-        let list = format_list(std::slice::from_ref(&info), 1_800_000_000_000_000);
+        let mut client = ClientInfo::default();
+        client.note = "held by another library".to_owned();
+        let mut holder = HolderInfo::default();
+        holder.remaining_ttl = Duration::MAX;
+        holder.store_ttl = Duration::MAX;
+        holder.client_info = client.into();
+        let mut info = LockInfo::free(&Name::new("x").unwrap());
+        info.holder = Some(holder);
+        info.holder_count = 1;
+        let now = from_micros(1_800_000_000_000_000);
+        let row = "x     unknown  none   -         forever  0        \"held by another library\"\n";
+        let list = format_list(std::slice::from_ref(&info), now);
         assert!(list.ends_with(row), "{list}");
-        let details = format_details(&info, "redis://host", 1_800_000_000_000_000);
-        assert!(details.contains("held by  unknown\ntoken    0\n"), "{details}");
+        let details = format_details(&info, "redis://host", now);
+        assert!(details.contains("held by  unknown\ntoken    none\n"), "{details}");
     }
 
     #[test]
     fn out_of_range_timestamp_is_clamped() {
-        assert_eq!(format_timestamp(0), "1970-01-01T00:00:00.000Z");
-        assert_eq!(format_timestamp(u64::MAX), "9999-12-31T23:59:59.000Z");
+        assert_eq!(format_timestamp(from_micros(0)), "1970-01-01T00:00:00.000Z");
+        assert_eq!(format_timestamp(from_micros(u64::MAX)), "9999-12-31T23:59:59.999Z");
     }
 }

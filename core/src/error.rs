@@ -13,8 +13,6 @@ use crate::LostReason;
 /// A result whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-type Cause = Box<dyn StdError + Send + Sync + 'static>;
-
 /// The category of an [`Error`], which determines how to handle it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
@@ -102,26 +100,32 @@ impl ErrorKind {
 }
 
 /// An error with a kind, a one-line message and an optional cause.
-#[derive(Clone, thiserror::Error)]
-#[error(transparent)]
+///
+/// ```
+/// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
+/// use leasehold::{Client, ErrorKind};
+/// let client = Client::connect("memory://")?;
+/// let holder = client.lock("report").await?;
+/// match client.lock("report").wait(std::time::Duration::from_millis(10)).await {
+///     Ok(lease) => unreachable!("{lease:?} was granted twice"),
+///     Err(error) if error.kind() == ErrorKind::Timeout => println!("{error}"),
+///     Err(error) => return Err(error),
+/// }
+/// # Ok(()) }) }
+/// ```
+#[derive(Clone)]
 pub struct Error(Box<Inner>);
 
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{message}")]
+#[derive(Clone)]
 struct Inner {
     kind: ErrorKind,
     message: String,
     lost: Option<LostReason>,
     cycle: Vec<String>,
-    #[source]
-    cause: Option<SharedCause>,
+    /// Shared, so that one failure can be reported to several callers.
+    cause: Option<Arc<dyn StdError + Send + Sync>>,
     transient: bool,
 }
-
-/// Shared, so that one failure can be reported to several callers.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error(transparent)]
-struct SharedCause(Arc<dyn StdError + Send + Sync>);
 
 impl Error {
     /// Creates an error. `message` should name the input or operation that failed.
@@ -207,8 +211,8 @@ impl Error {
 
     /// Attaches the underlying cause.
     #[must_use]
-    pub fn with_source(mut self, cause: impl Into<Cause>) -> Self {
-        self.0.cause = Some(SharedCause(cause.into().into()));
+    pub fn with_source(mut self, cause: impl Into<Box<dyn StdError + Send + Sync>>) -> Self {
+        self.0.cause = Some(cause.into().into());
         self
     }
 
@@ -252,6 +256,19 @@ impl Error {
     }
 }
 
+impl StdError for Error {
+    /// Returns the cause itself, so that it can be downcast.
+    fn source(&self) -> Option<&(dyn StdError + 'static)> {
+        self.0.cause.as_deref().map(|cause| cause as _)
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.message)
+    }
+}
+
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.0.kind.code(), self.0.message)?;
@@ -271,5 +288,18 @@ impl From<Error> for std::io::Error {
             _ => std::io::ErrorKind::Other,
         };
         Self::new(kind, error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cause_can_be_downcast() {
+        let cause = std::io::Error::from(std::io::ErrorKind::NotFound);
+        let error = Error::invalid_input("cannot read the file").with_source(cause);
+        let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
+        assert_eq!(cause.map(std::io::Error::kind), Some(std::io::ErrorKind::NotFound));
     }
 }

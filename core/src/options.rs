@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use derive_setters::Setters;
+
 use crate::sys::{BootTime, Env};
 use crate::{ClientInfo, Error, OnUnavailable, Owner, Result};
 
 /// The minimum ttl. The safety margins for clock error would use up a shorter lease.
-pub const MIN_TTL: Duration = Duration::from_millis(10);
+pub(crate) const MIN_TTL: Duration = Duration::from_millis(10);
 /// The maximum ttl.
 pub const MAX_TTL: Duration = Duration::from_secs(365 * 24 * 3600);
 /// The maximum finite wait.
-pub const MAX_WAIT: Duration = Duration::from_secs(365 * 24 * 3600);
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(365 * 24 * 3600);
 /// The default ttl.
 pub const DEFAULT_TTL: Duration = Duration::from_secs(30);
 /// How often a waiter sends a heartbeat to keep its position in the queue.
@@ -20,14 +22,14 @@ pub const WAITER_TTL: Duration = Duration::from_millis(2500);
 /// How long a waiter has to confirm a hand-off.
 pub const HANDOFF_TTL: Duration = Duration::from_millis(1500);
 /// The default of [`LockOptions::max_queue`].
-pub const DEFAULT_MAX_WAITERS: u32 = 10_000;
+pub(crate) const DEFAULT_MAX_WAITERS: u32 = 10_000;
 /// The default of [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth).
-pub const DEFAULT_DEADLOCK_SEARCH_DEPTH: u32 = 64;
+pub(crate) const DEFAULT_DEADLOCK_SEARCH_DEPTH: u32 = 64;
 /// How long to wait for the response to a request. An acquire request times out only if the store
 /// responds to none of the client's requests for this long.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the store rejects delayed requests of an attempt that has ended.
-pub const TOMBSTONE_TTL: Duration = Duration::from_secs(10);
+pub(crate) const TOMBSTONE_TTL: Duration = Duration::from_secs(10);
 
 /// How long to wait for a busy lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -53,7 +55,20 @@ impl WaitTimeout {
 }
 
 /// Options for acquiring a lock. The defaults are a renewed 30 s lease and an unbounded wait.
-#[derive(Clone, PartialEq, Eq, Debug)]
+///
+/// A [`Lock`](crate::Lock) has a setter for each option. This type is for options that several locks
+/// share, such as a [client's defaults](crate::ClientOptions::defaults).
+///
+/// ```
+/// use std::time::Duration;
+/// use leasehold::{Client, LockOptions, WaitTimeout};
+/// let nightly = LockOptions::default().wait(WaitTimeout::NoWait).max_hold(Duration::from_secs(600));
+/// let lock = Client::connect("memory://")?.lock("backup").with_options(nightly);
+/// # Ok::<(), leasehold::Error>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug, Setters)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct LockOptions {
     /// How long the lease lasts without a renewal. Default 30 s; 10 ms to 365 days.
     pub ttl: Duration,
@@ -74,6 +89,7 @@ pub struct LockOptions {
     /// The identity for reentrancy and deadlock detection. Default: none.
     pub owner: Option<Owner>,
     /// Free text that is shown when the lock is inspected, at most 256 bytes. Default empty.
+    #[setters(into)]
     pub note: String,
     /// The priority in the queue. Higher priorities are granted first. Default 0.
     pub priority: i32,
@@ -164,7 +180,7 @@ impl LockOptions {
 /// # Errors
 /// [`InvalidInput`](crate::ErrorKind::InvalidInput) unless it is between [`MIN_TTL`] and
 /// [`MAX_TTL`].
-pub fn validate_ttl(ttl: Duration) -> Result<()> {
+pub(crate) fn validate_ttl(ttl: Duration) -> Result<()> {
     if (MIN_TTL..=MAX_TTL).contains(&ttl) {
         return Ok(());
     }

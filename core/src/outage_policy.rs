@@ -4,6 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use derive_setters::Setters;
+
 use crate::name::quote_truncated;
 use crate::{Error, Result};
 
@@ -14,6 +16,7 @@ use crate::{Error, Result};
 /// a wrong password.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[non_exhaustive]
 pub enum OnUnavailable {
     /// Retry until the wait expires.
     #[default]
@@ -76,7 +79,8 @@ impl fmt::Display for OnUnavailable {
 ///
 /// A call's wait limits its retries. Renewals, releases and the heartbeats of queued waiters have
 /// their own schedules, and ignore both this policy and the circuit breaker.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Setters)]
+#[non_exhaustive]
 pub struct RetryPolicy {
     /// The delay before the first retry. Each further delay is twice as long, with 10 % of jitter.
     /// Default 50 ms; 1 ms to 1 hour.

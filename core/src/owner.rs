@@ -1,11 +1,12 @@
 //! The identity of holders and waiters, for diagnostics and deadlock detection.
 
 use std::fmt;
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
 use crate::LockOptions;
-use crate::sys::Timestamp;
+use crate::sys::{Timestamp, wall_time};
 
 /// An explicit identity that all locks of one unit of work share. Reentrancy and deadlock detection
 /// use only this identity, never the thread, the task or an inherited context.
@@ -35,6 +36,7 @@ impl fmt::Debug for Owner {
 /// Diagnostic information about a holder or waiter, stored with its lease or queue entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct ClientInfo {
     /// The host name.
     pub host: String,
@@ -42,9 +44,10 @@ pub struct ClientInfo {
     pub pid: u32,
     /// The caller's language, such as `rust`, `python` or `cli`.
     pub language: String,
-    /// When the attempt started, in microseconds since the Unix epoch by the caller's wall clock.
-    /// It is used for display and to break ties between deadlock victims.
-    pub since_us: u64,
+    /// When the attempt started, by the caller's wall clock, or `None` if another library
+    /// did not record that. It is used for display and to break ties between deadlock victims.
+    #[serde(rename = "since_us", with = "wall_time::optional")]
+    pub since: Option<SystemTime>,
     /// The caller's free-text note, at most 256 bytes.
     pub note: String,
     /// The wait's [`deadlock_priority`](LockOptions::deadlock_priority), or `None` to use its queue
@@ -71,7 +74,7 @@ impl ProcessInfo {
             host: self.host.clone(),
             pid: self.pid,
             language: self.language.clone(),
-            since_us: now.wall_us,
+            since: Some(now.wall()),
             note: options.note.clone(),
             deadlock_priority: options.deadlock_priority,
             traceparent: None,

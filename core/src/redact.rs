@@ -14,7 +14,7 @@ const EXAMPLES: [&str; 3] = ["://user@host", "://:password@host", "://user:passw
 /// Returns one argument with `***` in place of the credentials of any URL in it.
 ///
 /// ```
-/// assert_eq!(leasehold::redact::value("redis://app:hunter2@host"), "redis://***@host");
+/// assert_eq!(leasehold::internal::redact::value("redis://app:hunter2@host"), "redis://***@host");
 /// ```
 #[must_use]
 pub fn value(text: &str) -> String {

@@ -8,8 +8,8 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use leasehold::store::redis::Dialect;
-use leasehold::store::{Capabilities, FaultTolerance, SupportedModes, TokenSource};
+use leasehold::internal::redis::Dialect;
+use leasehold::{Capabilities, FaultTolerance, TokenSource};
 use leasehold_testkit::contract::{
     ClientId, HarnessFactory, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant,
     SimRedisHarness, SqlHarness, SqliteHarness, StoreHarness, UNIVERSAL_CASES, UniversalCase,
@@ -238,44 +238,28 @@ fn prefixed(store: &str, server: &'static str, skipped: &[&str], with_url: WithU
 /// Checks each store's capabilities. Cases for unsupported features pass trivially, so the rest of
 /// the suite would not notice if a store dropped a capability.
 fn check_capabilities() -> Result<(), Failed> {
-    let memory = Capabilities {
-        store: "memory",
-        modes: SupportedModes { exclusive: true, shared: true, permits: true },
-        token_source: TokenSource::Clock,
-        push: true,
-        queue: true,
-        priorities: true,
-        upgrade: true,
-        transfer: true,
-        tombstones: true,
-        max_atomic_batch: usize::MAX,
-        max_ttl: None,
-        unrenewed_leases_expire: true,
-        local_clock: true,
-        fault_tolerance: FaultTolerance {
-            holder_crash: true,
-            store_restart: false,
-            clock_step: true,
-        },
-    };
-    let fault_tolerance = FaultTolerance { store_restart: true, ..memory.fault_tolerance };
-    let sqlite = Capabilities { store: "sqlite", fault_tolerance, ..memory };
-    let fault_tolerance = FaultTolerance { clock_step: false, ..memory.fault_tolerance };
-    let redis = Capabilities { store: "redis", local_clock: false, fault_tolerance, ..memory };
-    let modes = SupportedModes { exclusive: true, shared: false, permits: false };
-    let dual = Capabilities { modes, ..redis };
-    let basic = Capabilities {
-        store: "redis-without-lua",
-        token_source: TokenSource::None,
-        push: false,
-        queue: false,
-        tombstones: false,
-        priorities: false,
-        upgrade: false,
-        transfer: false,
-        max_atomic_batch: 1,
-        ..dual
-    };
+    let mut fault_tolerance = FaultTolerance::default();
+    fault_tolerance.holder_crash = true;
+    fault_tolerance.clock_step = true;
+    let memory = Capabilities::of_queue_store("memory", true, fault_tolerance);
+    let mut sqlite = memory.clone();
+    sqlite.store = "sqlite";
+    sqlite.fault_tolerance.store_restart = true;
+    fault_tolerance.clock_step = false;
+    let redis = Capabilities::of_queue_store("redis", false, fault_tolerance);
+    let mut dual = redis.clone();
+    dual.modes.shared = false;
+    dual.modes.permits = false;
+    let mut basic = dual.clone();
+    basic.store = "redis-without-lua";
+    basic.token_source = TokenSource::None;
+    basic.push = false;
+    basic.queue = false;
+    basic.tombstones = false;
+    basic.priorities = false;
+    basic.upgrade = false;
+    basic.transfer = false;
+    basic.max_atomic_batch = 1;
     let harnesses: [(Box<dyn StoreHarness>, Capabilities); 5] = [
         (Box::new(MemoryHarness::new(1)), memory),
         (Box::new(SqliteHarness::new(1)?), sqlite),

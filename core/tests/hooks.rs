@@ -28,7 +28,7 @@ fn client() -> Client {
 /// Acquires a lease that expires after `millis` milliseconds.
 fn expiring_lease(client: &Client, millis: u64) -> Lease {
     let lock = client.lock(format!("short-{millis}")).ttl(Duration::from_millis(millis));
-    lock.auto_renew(false).acquire_blocking().expect("lock is free")
+    lock.renew(false).acquire_blocking().expect("lock is free")
 }
 
 /// A logger that panics, for example because its disk is full and stderr is closed.

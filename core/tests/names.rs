@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use common::{eventually, seconds, seed};
-use leasehold::store::redis::{Dialect, LockKeys};
+use leasehold::internal::redis::{Dialect, LockKeys};
 use leasehold::{Client, Lease, Name, ReleaseStatus, Result, block_on};
 use leasehold_testkit::server::{RedisServer, RedisSetup, Reply, ServerKind, on_redis};
 use leasehold_testkit::{SeededRandom, scaled, tempdir};
@@ -201,7 +201,7 @@ fn check_token_ahead_of_clock_is_kept(server: &RedisServer) {
         }
         let last = set_ahead("uncontended");
         let lease = acquire("uncontended").await;
-        assert!(lease.fencing_token() > last);
+        assert!(lease.fencing_token().unwrap() > last);
         release(lease).await;
 
         let lease = acquire("handed off").await;
@@ -212,13 +212,13 @@ fn check_token_ahead_of_clock_is_kept(server: &RedisServer) {
             release(lease).await;
         });
         let next = next.expect("handed off");
-        assert!(next.fencing_token() > last);
+        assert!(next.fencing_token().unwrap() > last);
         release(next).await;
 
         let last = set_ahead("two");
         let both = client.multi_lock([client.lock("one"), client.lock("two")]);
         let leases = both.acquire().await.expect("both locks are free");
-        assert!(leases[1].fencing_token() > last);
+        assert!(leases[1].fencing_token().unwrap() > last);
         leases.release().await;
     });
     for name in ["uncontended", "handed off", "two"] {

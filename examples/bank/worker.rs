@@ -40,12 +40,12 @@ pub(crate) fn account_locks(client: &Client, accounts: [u32; 2]) -> MultiLock {
 
 async fn handle(client: &Client, ledger: &mut Ledger, request: &Request) -> Result<Response> {
     let Transfer { source, target, .. } = request.transfer;
-    let env = leasehold::runtime::default_env()?;
+    let env = leasehold::raw::default_env()?;
     let started = env.now();
     let leases = account_locks(client, [source, target]).acquire().await?;
     let acquire_seconds = env.now().since(started).as_secs_f64();
 
-    let result = execute(ledger, request, [leases[0].fencing_token(), leases[1].fencing_token()]);
+    let result = execute(ledger, request, [leases[0].fencing_token()?, leases[1].fencing_token()?]);
 
     let started = env.now();
     leases.release().await;
@@ -70,7 +70,7 @@ pub(crate) fn execute(ledger: &mut Ledger, request: &Request, tokens: [u64; 2]) 
         tokens,
         decision,
         reportable: risk::is_reportable(transfer.amount),
-        unix_ms: leasehold::runtime::default_env()?.timestamp().wall_us / 1000,
+        unix_ms: leasehold::raw::default_env()?.timestamp().wall_us / 1000,
     };
     ledger.write(&record, [source - moved, target + moved])
 }

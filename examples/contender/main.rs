@@ -25,8 +25,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     while commands.next().transpose()?.as_deref() == Some("take") {
         report("waits")?;
         let lease = client.lock(lock).ttl(TTL).acquire_blocking()?;
-        let section = log.enter(lease.fencing_token())?;
-        report(&format!("held {}", lease.fencing_token()))?;
+        let section = log.enter(lease.fencing_token()?)?;
+        report(&format!("held {}", lease.fencing_token()?))?;
 
         if commands.next().transpose()?.as_deref() != Some("write") {
             break;
@@ -34,10 +34,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         // The process may have been paused while it waited for the command, so check the lease first.
         if lease.is_held() {
             section.leave()?;
-            report(&format!("wrote {}", lease.fencing_token()))?;
+            report(&format!("wrote {}", lease.fencing_token()?))?;
         } else {
             let reason = lease.lost_reason().map_or("unknown", |reason| reason.code());
-            report(&format!("refused {} {reason}", lease.fencing_token()))?;
+            report(&format!("refused {} {reason}", lease.fencing_token()?))?;
         }
         leasehold::block_on(lease.release());
     }

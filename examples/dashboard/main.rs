@@ -45,7 +45,7 @@ async fn demo(serve_arguments: &[String]) -> Result<(), Box<dyn Error>> {
     let url = format!("sqlite://{}/locks.db", dir.path().display());
     let config = dir.path().join("locks.toml");
     std::fs::write(&config, format!("stores.demo.url = {url:?}\n{POLICIES}"))?;
-    let random = leasehold::runtime::default_env()?.attempt_id();
+    let random = leasehold::raw::default_env()?.attempt_id();
     let token = format!("{:032x}", u128::from_be_bytes(*random.as_bytes()));
 
     let this_program = std::env::current_exe()?;

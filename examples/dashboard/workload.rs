@@ -70,7 +70,7 @@ async fn report(lock: Lock) -> Result<()> {
 
 /// Works for longer than its lease, which is not renewed.
 async fn import(lock: Lock) -> Result<()> {
-    let _lease = lock.ttl(Duration::from_secs(4)).auto_renew(false).await?;
+    let _lease = lock.ttl(Duration::from_secs(4)).renew(false).await?;
     sleep(Duration::from_secs(6)).await;
     Ok(())
 }
@@ -91,6 +91,6 @@ async fn work(max_millis: u64) -> Result<()> {
 }
 
 fn random(bound: u64) -> Result<u64> {
-    let id = leasehold::runtime::default_env()?.attempt_id();
+    let id = leasehold::raw::default_env()?.attempt_id();
     Ok(u128::from_be_bytes(*id.as_bytes()) as u64 % bound)
 }

@@ -114,7 +114,7 @@ impl Contender {
         if let Some(search_path) = &program.search_path {
             command.env("PATH", search_path);
         }
-        leasehold::sys::child::bind_to_parent(&mut command);
+        leasehold_process::bind_to_parent(&mut command);
         let mut child = tokio::process::Command::from(command).spawn()?;
         let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         let stdin = child.stdin.take();

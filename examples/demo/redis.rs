@@ -20,7 +20,7 @@ impl Redis {
         let mut command =
             Command::new(if fetched.exists() { fetched } else { "redis-server".into() });
         command.args(["--bind", "127.0.0.1", "--port", &port, "--save", ""]);
-        leasehold::sys::child::bind_to_parent(command.stdin(Stdio::null()).stdout(Stdio::piped()));
+        leasehold_process::bind_to_parent(command.stdin(Stdio::null()).stdout(Stdio::piped()));
         let mut server =
             Self { process: command.spawn()?, url: format!("redis://127.0.0.1:{port}") };
         let log = server.process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;

@@ -66,7 +66,7 @@ fn spawn(number: usize, fault: Option<Fault>, urls: &[String], logs: &Path) -> R
     if let Some(fault) = fault.and_then(|fault| fault.to_possible_value()) {
         command.args(["--fault", fault.get_name()]);
     }
-    leasehold::sys::child::bind_to_parent(command.as_std_mut());
+    leasehold_process::bind_to_parent(command.as_std_mut());
     Ok(command.stdout(File::create(logs.join(number.to_string()))?).kill_on_drop(true).spawn()?)
 }
 

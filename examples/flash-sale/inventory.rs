@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use leasehold::Result;
-use leasehold::sys::BoxFuture;
+use leasehold::{BoxFuture, Result};
 
 use crate::shard::Shard;
 use crate::sharded::Sharded;

@@ -45,7 +45,7 @@ enum Role {
 }
 
 fn parse_duration(text: &str) -> leasehold::Result<Duration> {
-    leasehold::options::parse_duration("the duration", text)
+    leasehold::internal::parse_duration("the duration", text)
 }
 
 // Child processes die with the thread that starts them, so they must be started on the main thread.

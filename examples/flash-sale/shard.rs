@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::{KvStore, Store, TokenSource};
-use leasehold::{AdaptiveTtl, Client, ClientOptions, Error, ErrorKind, Lease, Name};
-use leasehold::{Result, StoreUrl};
+use leasehold::raw::{KvStore, Store};
+use leasehold::recipes::AdaptiveTtl;
+use leasehold::{
+    Client, ClientOptions, Error, ErrorKind, Lease, Name, Result, StoreUrl, TokenSource,
+};
 use tokio::time::Instant;
 
 use crate::fault::Fault;
@@ -19,8 +21,8 @@ pub(crate) struct Shard {
 
 impl Shard {
     pub(crate) fn connect(url: &str) -> Result<Self> {
-        let env = leasehold::runtime::default_env()?;
-        let store = leasehold::store::open(&StoreUrl::parse(url)?, &env, None)?;
+        let env = leasehold::raw::default_env()?;
+        let store = leasehold::raw::open(&StoreUrl::parse(url)?, &env)?;
         let mut options = ClientOptions::default();
         // Where the store allows it, hand a lock from buyer to buyer within the process.
         options.defaults.fair = store.capabilities().token_source != TokenSource::Clock;

@@ -5,8 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use leasehold::Result;
-use leasehold::sys::BoxFuture;
+use leasehold::{BoxFuture, Result};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 

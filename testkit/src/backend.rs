@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use leasehold::StoreUrl;
-use leasehold::store::queue::QueueBackend;
-use leasehold::store::redis::{self, Connector, RedisConfig, RedisUrl, Standalone, TcpConnector};
-use leasehold::sys::Env;
+use leasehold::internal::redis::{self, Connector, RedisConfig, Standalone, TcpConnector};
+use leasehold::raw::Env;
+use leasehold::raw::queue::QueueBackend;
+use leasehold::raw::redis::RedisUrl;
 
 /// Creates a Redis backend whose connections come from `connector`.
 #[must_use]
@@ -22,12 +23,21 @@ pub fn redis_on(
 /// # Panics
 /// If `url` is not a Redis URL.
 pub fn redis_at(url: &str, adjust: impl FnOnce(&mut RedisConfig)) -> Arc<dyn QueueBackend> {
-    let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(url) else { panic!("not a Redis URL") };
+    let url = redis_url(url);
     let mut config = RedisUrl::config(&url);
     adjust(&mut config);
     redis_on(
         TcpConnector::new(url),
-        &leasehold::runtime::default_env().expect("start the runtime"),
+        &leasehold::raw::default_env().expect("start the runtime"),
         &config,
     )
+}
+
+/// Parses a Redis URL.
+///
+/// # Panics
+/// If `url` is not one.
+#[must_use]
+pub fn redis_url(url: &str) -> RedisUrl {
+    StoreUrl::parse(url).expect("a URL").downcast::<RedisUrl>().expect("a Redis URL").clone()
 }

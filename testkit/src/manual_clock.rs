@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Timestamp};
-use leasehold::{Client, ClientOptions, Runtime};
+use leasehold::raw::{BootTime, Clock, Env, Executor, Runtime, Timestamp};
+use leasehold::{BoxFuture, Client, ClientOptions};
 use tokio::sync::watch;
 
 use crate::{ManualPoller, SeededRandom};
@@ -29,12 +29,12 @@ impl ManualClock {
     /// If the URL is invalid.
     #[must_use]
     pub fn with_client(url: &str) -> (Arc<Self>, Client) {
-        let real = leasehold::runtime::default_env().expect("the runtime starts");
+        let real = leasehold::raw::default_env().expect("the runtime starts");
         let random = Arc::new(SeededRandom::new(real.now().as_nanos()));
         let clock = Arc::new(Self { now: watch::Sender::new(real.now()), real });
         let env = Env::new(clock.clone(), random, clock.clone());
-        let runtime = Some(Arc::new(Runtime::new(env)));
-        let options = ClientOptions { runtime, ..ClientOptions::default() };
+        let runtime = Arc::new(Runtime::new(env));
+        let options = ClientOptions::default().runtime(runtime);
         (clock, Client::with_options(url, options).expect("a client"))
     }
 

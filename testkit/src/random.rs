@@ -57,7 +57,7 @@ impl SeededRandom {
     }
 }
 
-impl leasehold::sys::Rng for SeededRandom {
+impl leasehold::raw::Rng for SeededRandom {
     fn fill(&self, bytes: &mut [u8]) {
         self.rng().fill(bytes);
     }

@@ -18,7 +18,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Timestamp};
+use leasehold::BoxFuture;
+use leasehold::raw::{BootTime, Clock, Env, Executor, Timestamp};
 
 use crate::SeededRandom;
 

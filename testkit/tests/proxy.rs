@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use leasehold::sys::{BootClock, Clock};
+use leasehold::raw::{BootClock, Clock};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{
     RedisConnection, RedisServer, RedisSetup, Reply, ServerKind, on_redis,

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use leasehold::sys::fork::generation;
+use leasehold::internal::fork_generation;
 
 use crate::lock;
 #[cfg(feature = "native")]
@@ -36,13 +36,13 @@ impl CompletionQueue {
     }
 
     fn with_signal(signal: Signal) -> Self {
-        Self(Arc::new(Shared { ids: Mutex::default(), signal, generation: generation() }))
+        Self(Arc::new(Shared { ids: Mutex::default(), signal, generation: fork_generation() }))
     }
 
     /// Returns whether this process inherited the queue through a fork, so that nothing will arrive.
     #[must_use]
     pub fn is_inherited(&self) -> bool {
-        self.0.generation != generation()
+        self.0.generation != fork_generation()
     }
 
     /// Appends an id.

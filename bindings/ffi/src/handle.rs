@@ -3,7 +3,8 @@
 use std::any::{Any, type_name};
 use std::sync::Arc;
 
-use leasehold::{Error, ErrorKind, Result, Scope};
+use leasehold::internal::Scope;
+use leasehold::{Error, ErrorKind, Result};
 
 use crate::message::{Acquisition, Input, Request, Spec, Topic, Visitor};
 use crate::operation::Output;

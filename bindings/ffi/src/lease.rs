@@ -98,7 +98,7 @@ impl LeaseHandle {
     /// # Errors
     /// `UNSUPPORTED` if the lease has none; `INVALID_INPUT` for multiple leases.
     pub fn fencing_token(&self) -> Result<u64> {
-        self.single()?.try_fencing_token()
+        self.single()?.fencing_token()
     }
 
     /// Returns whether all leases are held, judging by their local deadlines.

@@ -38,7 +38,8 @@ pub use handle::Handle;
 pub use lease::LeaseHandle;
 pub use leasehold::Error;
 #[cfg(feature = "native")]
-pub use leasehold::{release_all, shutdown, stop_renewing};
+pub use leasehold::internal::stop_renewing;
+pub use leasehold::{release_all, shutdown};
 pub use operation::{Operation, Output};
 pub use subscription::Subscription;
 

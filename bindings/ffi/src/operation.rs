@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use leasehold::sys::fork::ForkLocal;
+use leasehold::internal::ForkLocal;
 use leasehold::{Error, ErrorKind, Result};
 
 use crate::error::inherited;
@@ -83,7 +83,7 @@ impl Operation {
         if shared.poll(&mut Context::from_waker(Waker::noop())).is_pending() {
             let task = Arc::clone(&shared);
             if let Err(error) =
-                leasehold::runtime::spawn(poll_fn(move |context| task.poll(context)))
+                leasehold::internal::spawn(poll_fn(move |context| task.poll(context)))
             {
                 shared.abort(error);
             }

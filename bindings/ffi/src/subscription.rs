@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::future::BoxFuture;
 use leasehold::Result;
-use leasehold::sys::ForkSafeOnce;
-use leasehold::sys::fork::ForkLocal;
+use leasehold::internal::{ForkLocal, ForkSafeOnce};
 use tokio::sync::Notify;
 
 use crate::error::inherited;

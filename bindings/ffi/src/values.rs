@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::options::parse_duration;
+use leasehold::internal::parse_duration;
 use leasehold::{Error, ErrorKind, Result};
 use macro_rules_attribute::apply;
 use schemars::JsonSchema;
@@ -39,15 +39,21 @@ impl From<Duration> for Seconds {
 #[apply(record)]
 pub(crate) struct Timestamp(f64);
 
-impl Timestamp {
-    pub(crate) fn from_micros(micros: u64) -> Self {
-        Self(micros as f64 / 1e6)
+impl From<std::time::SystemTime> for Timestamp {
+    fn from(time: std::time::SystemTime) -> Self {
+        Self(leasehold::internal::to_micros(time) as f64 / 1e6)
     }
 }
 
 /// A byte string.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
+
+/// The last arm of a `match` on one of the core's non-exhaustive enums. It is unreachable, because
+/// Clippy rejects a wildcard that covers a known variant: see `features/mod.rs`.
+pub(crate) fn unknown_variant(variant: impl std::fmt::Debug) -> ! {
+    unreachable!("the bindings do not know {variant:?}")
+}
 
 pub(crate) fn to_json(value: &impl Serialize) -> Result<String> {
     serde_json::to_string(value).map_err(|cause| {

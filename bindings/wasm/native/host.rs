@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use js_sys::{Function, Promise};
-use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Rng, Timestamp};
+use leasehold::BoxFuture;
+use leasehold::raw::{BootTime, Clock, Env, Executor, Rng, Timestamp};
 use send_wrapper::SendWrapper;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};

@@ -11,7 +11,7 @@ mod transport;
 use std::sync::Arc;
 
 use js_sys::Function;
-use leasehold::store::redis::TransportFactory;
+use leasehold::raw::redis::TransportFactory;
 use leasehold_ffi as ffi;
 use send_wrapper::SendWrapper;
 use wasm_bindgen::prelude::*;
@@ -25,7 +25,7 @@ fn throw(error: ffi::Error) -> JsError {
 #[wasm_bindgen(start)]
 pub fn start() {
     std::panic::set_hook(Box::new(|panic| host::report_panic(&panic.to_string())));
-    leasehold::runtime::set_default_env(host::env);
+    leasehold::raw::set_default_env(host::env);
 }
 
 #[wasm_bindgen]

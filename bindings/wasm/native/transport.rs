@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use js_sys::{Array, Number, Reflect, Uint8Array};
-use leasehold::store::redis::{
+use leasehold::raw::redis::{
     ConnectionRole, PubSub, RedisUrl, Subscriber, Transport, TransportFactory,
 };
-use leasehold::sys::{BootTime, BoxFuture, Env};
-use leasehold::{Error, ErrorKind, Result};
+use leasehold::raw::{BootTime, Env};
+use leasehold::{BoxFuture, Error, ErrorKind, Result};
 use redis::{Arg, Cmd, Value};
 use send_wrapper::SendWrapper;
 use wasm_bindgen::prelude::*;
@@ -58,7 +58,7 @@ impl TransportFactory for Factory {
         let connection = connection.map_err(|thrown| to_error(&thrown))?;
         Ok(Arc::new(JsTransport {
             connection: SendWrapper::new(connection),
-            env: leasehold::runtime::default_env()?,
+            env: leasehold::raw::default_env()?,
             last_response_nanos: AtomicU64::new(0),
         }))
     }

@@ -53,18 +53,18 @@ pub(crate) struct AdviseArgs {
 }
 
 pub(crate) fn execute(args: AdviseArgs) -> Result<Exit, Failure> {
-    let advice = advise(&Requirements {
-        concurrency: args.concurrency,
-        consistency: args.consistency,
-        criticality: args.criticality,
-        geography: args.geography,
-        latency: args.latency,
-        failure_tolerance: args.failure_tolerance,
-        compliance: args.compliance,
-        cost: args.cost,
-        holders: args.holders,
-        read_mostly: args.read_mostly,
-    })?;
+    let mut requirements = Requirements::default()
+        .concurrency(args.concurrency)
+        .consistency(args.consistency)
+        .criticality(args.criticality)
+        .geography(args.geography)
+        .failure_tolerance(args.failure_tolerance)
+        .compliance(args.compliance)
+        .cost(args.cost)
+        .holders(args.holders)
+        .read_mostly(args.read_mostly);
+    requirements.latency = args.latency;
+    let advice = advise(&requirements)?;
     if args.json {
         json::print(&advice)?;
     } else {

@@ -4,8 +4,9 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
-use leasehold::options::{DEFAULT_TTL, LockOptions};
-use leasehold::{JobRun, Schedule, block_on};
+use leasehold::internal::DEFAULT_TTL;
+use leasehold::recipes::{JobRun, Schedule};
+use leasehold::{LockOptions, block_on};
 
 use super::run::kill_after;
 use crate::exit::{Exit, Failure};
@@ -108,7 +109,8 @@ pub(crate) fn execute(args: CronArgs, store: Option<&OsStr>) -> Result<Exit, Fai
     job.validate()?;
     // Store outages are retried forever, so check the store once at startup.
     block_on(client.last_run(&args.name))?;
-    let options = LockOptions { ttl, max_hold: args.max_hold, ..LockOptions::default() };
+    let mut options = LockOptions::default().ttl(ttl);
+    options.max_hold = args.max_hold;
     let target = LockTarget::Job(Box::new(job));
     run(RunConfig { target, options, kill_after, command: args.command, startup_check: None })
 }
@@ -117,9 +119,9 @@ fn run_json(run: JobRun) -> serde_json::Value {
     serde_json::json!({
         "status": run.status,
         "error": run.error,
-        "scheduled_at": format_timestamp(run.scheduled_us),
-        "started_at": format_timestamp(run.started_us),
-        "finished_at": run.finished_us.map(format_timestamp),
+        "scheduled_at": format_timestamp(run.scheduled_at),
+        "started_at": format_timestamp(run.started_at),
+        "finished_at": run.finished_at.map(format_timestamp),
         "fencing_token": run.fencing_token,
         "host": run.client_info.host,
         "pid": run.client_info.pid,

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 
 use clap::Args;
-use leasehold::store::{Finding, Severity};
+use leasehold::{Finding, Severity};
 
 use crate::exit::{Exit, Failure};
 use crate::{json, output};

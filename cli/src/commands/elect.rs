@@ -4,8 +4,9 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::LeaderObserver;
-use leasehold::options::{DEFAULT_TTL, LockOptions, WaitTimeout};
+use leasehold::internal::DEFAULT_TTL;
+use leasehold::recipes::LeaderObserver;
+use leasehold::{LockOptions, WaitTimeout};
 
 use super::run::kill_after;
 use crate::exit::{Exit, Failure};
@@ -90,8 +91,8 @@ pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Fa
         Some(Duration::ZERO) => WaitTimeout::NoWait,
         Some(limit) => WaitTimeout::After(limit),
     };
-    let options = LockOptions { ttl, wait, note: args.note, ..LockOptions::default() };
-    let campaign = election.campaign().value(args.value).options(options.clone());
+    let options = LockOptions::default().ttl(ttl).wait(wait).note(args.note);
+    let campaign = election.campaign().value(args.value).with_options(options.clone());
     // Without `--wait`, store outages are retried forever, so check the store once at startup.
     let startup_check = args.wait.is_none().then_some(election);
     let target = LockTarget::Election(Box::new(campaign));
@@ -101,7 +102,7 @@ pub(crate) fn execute(args: ElectArgs, store: Option<&OsStr>) -> Result<Exit, Fa
 async fn observe(name: &str, mut observer: LeaderObserver) -> Result<Exit, Failure> {
     let mut has_reported = false;
     loop {
-        match observer.next().await {
+        match observer.recv().await {
             Ok(leader) => {
                 has_reported = true;
                 if !json::print(&json::LeaderJson::new(name, leader.as_ref()))? {

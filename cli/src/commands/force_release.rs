@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use clap::Args;
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
+use leasehold::{ForceReleaseOptions, ForceReleaseResult};
 
 use crate::exit::{Exit, Failure};
 use crate::{cli, output, table};
@@ -35,16 +35,14 @@ pub(crate) struct ForceReleaseArgs {
 
 pub(crate) fn execute(args: ForceReleaseArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client_with_audit(store, args.audit)?;
-    let options = ForceReleaseOptions {
-        reason: args.reason,
-        fencing_token: args.fencing_token,
-        foreign: args.foreign,
-    };
+    let mut options = ForceReleaseOptions::because(args.reason).foreign(args.foreign);
+    options.fencing_token = args.fencing_token;
     match leasehold::block_on(client.force_release(&args.name, &options))? {
-        ForceReleaseResult::Released { fencing_token, client_info } => {
+        ForceReleaseResult::Released { fencing_token, client_info, .. } => {
             let line = output::escape(&format!(
-                "force-released the lease of {} (fencing token {fencing_token})",
-                table::client_name(&client_info)
+                "force-released the lease of {} (fencing token {})",
+                table::client_name(&client_info),
+                table::format_token(fencing_token)
             ));
             output::write_stdout(format!("{line}\n").as_bytes())?;
             Ok(Exit::Code(0))
@@ -53,5 +51,6 @@ pub(crate) fn execute(args: ForceReleaseArgs, store: Option<&OsStr>) -> Result<E
             output::print_error(&crate::store::not_held_message(&client, &args.name));
             Ok(Exit::Code(1))
         }
+        other => unreachable!("unknown result {other:?}"),
     }
 }

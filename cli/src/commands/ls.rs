@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 
 use clap::Args;
-use leasehold::store::LockInfo;
+use leasehold::LockInfo;
 
 use crate::exit::{Exit, Failure};
 use crate::{cli, json, output, table};
@@ -44,7 +44,7 @@ pub(crate) fn execute(args: &LsArgs, store: Option<&OsStr>) -> Result<Exit, Fail
         let location = client.url().map(|url| format!(" in {url}")).unwrap_or_default();
         output::print_error(&format!("no locks have holders or waiters{location}"));
     } else {
-        output::write_stdout(table::format_list(&infos, super::show::now_us()?).as_bytes())?;
+        output::write_stdout(table::format_list(&infos, super::show::now()?).as_bytes())?;
     }
     Ok(Exit::Code(0))
 }

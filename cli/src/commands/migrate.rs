@@ -4,6 +4,7 @@ use std::ffi::{OsStr, OsString};
 
 use clap::Args;
 use leasehold::StoreUrl;
+use leasehold::internal::SqlUrl;
 
 use crate::exit::{Exit, Failure, code};
 use crate::output;
@@ -23,7 +24,7 @@ pub(crate) struct MigrateArgs {
 
 pub(crate) fn execute(args: &MigrateArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client(crate::store::select(args.url.as_deref(), store)?)?;
-    let Some(StoreUrl::Sql(url)) = client.url() else {
+    let Some(url) = client.url().and_then(StoreUrl::downcast::<SqlUrl>) else {
         let message = "only postgres:// and mysql:// stores need tables: give the URL of one";
         return Err(Failure::new(code::USAGE, message));
     };

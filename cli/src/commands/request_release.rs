@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::{RequestReleaseOptions, RequestReleaseResult};
+use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
 
 use crate::exit::{Exit, Failure, code};
 use crate::{cli, output, table};
@@ -38,16 +38,14 @@ pub(crate) struct RequestReleaseArgs {
 
 pub(crate) fn execute(args: RequestReleaseArgs, store: Option<&OsStr>) -> Result<Exit, Failure> {
     let client = crate::store::client_with_audit(store, args.audit)?;
-    let options = RequestReleaseOptions {
-        reason: args.reason,
-        grace_period: args.grace_period,
-        fencing_token: args.fencing_token,
-    };
+    let mut options = RequestReleaseOptions::new(args.reason, args.grace_period);
+    options.fencing_token = args.fencing_token;
     match leasehold::block_on(client.request_release(&args.name, &options))? {
-        RequestReleaseResult::Released { fencing_token, client_info } => {
+        RequestReleaseResult::Released { fencing_token, client_info, .. } => {
             let line = output::escape(&format!(
-                "released by {} (fencing token {fencing_token})",
-                table::client_name(&client_info)
+                "released by {} (fencing token {})",
+                table::client_name(&client_info),
+                table::format_token(fencing_token)
             ));
             output::write_stdout(format!("{line}\n").as_bytes())?;
             Ok(Exit::Code(0))
@@ -58,12 +56,14 @@ pub(crate) fn execute(args: RequestReleaseArgs, store: Option<&OsStr>) -> Result
         }
         RequestReleaseResult::StillHeld { fencing_token, client_info, .. } => {
             let message = format!(
-                "lock {:?} is still held by {} (fencing token {fencing_token})",
+                "lock {:?} is still held by {} (fencing token {})",
                 args.name,
-                table::client_name(&client_info)
+                table::client_name(&client_info),
+                table::format_token(fencing_token)
             );
             output::print_error(&message);
             Ok(Exit::Code(code::TEMPORARY_FAILURE))
         }
+        other => unreachable!("unknown result {other:?}"),
     }
 }

@@ -4,7 +4,8 @@ use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
 use clap::Args;
-use leasehold::options::{DEFAULT_TTL, LockOptions, MAX_TTL, WaitTimeout};
+use leasehold::internal::{DEFAULT_TTL, MAX_TTL};
+use leasehold::{LockOptions, WaitTimeout};
 
 use crate::cli;
 use crate::exit::{Exit, Failure, code};
@@ -115,21 +116,19 @@ pub(crate) fn execute(args: RunArgs, store: Option<&OsStr>) -> Result<Exit, Fail
         Some(Duration::ZERO) => WaitTimeout::NoWait,
         Some(limit) => WaitTimeout::After(limit),
     };
-    let options = LockOptions {
-        ttl,
-        wait,
-        max_hold: args.max_hold,
-        min_hold,
-        note: args.note,
-        on_unavailable: args.on_unavailable.parse()?,
-        ..LockOptions::default()
-    };
+    let mut options = LockOptions::default()
+        .ttl(ttl)
+        .wait(wait)
+        .min_hold(min_hold)
+        .note(args.note)
+        .on_unavailable(args.on_unavailable.parse()?);
+    options.max_hold = args.max_hold;
     let lock = match args.permits {
         Some((count, capacity)) => client.semaphore(&args.name, capacity).permits(count),
         None if args.shared => client.rwlock(&args.name).read(),
         None => client.lock(&args.name),
     };
-    let target = LockTarget::Lock(lock.options(options.clone()));
+    let target = LockTarget::Lock(lock.with_options(options.clone()));
     run(RunConfig { target, options, kill_after, command: args.command, startup_check: None })
 }
 

@@ -1,6 +1,7 @@
 //! `leasehold show`: prints one lock's holders and waiters.
 
 use std::ffi::OsStr;
+use std::time::SystemTime;
 
 use clap::Args;
 
@@ -27,7 +28,7 @@ JSON output:
   held          whether the lock is held
   holder_count  the number of holders; readers and permit holders can be many
   holders       the first 100 holders:
-    fencing_token     the lease's fencing token
+    fencing_token     the lease's fencing token, or null if it has none
     client            host, pid, language, note, and since: the time of the acquire request
                       (RFC 3339, by the client's clock; null for another library's lock)
     provisional       true for a hand-off that the holder has not confirmed yet
@@ -46,13 +47,13 @@ pub(crate) fn execute(args: &ShowArgs, store: Option<&OsStr>) -> Result<Exit, Fa
     } else {
         let store = client.url().map(ToString::to_string).unwrap_or_default();
         output::write_stdout(
-            table::format_details(&info, &output::escape(&store), now_us()?).as_bytes(),
+            table::format_details(&info, &output::escape(&store), now()?).as_bytes(),
         )?;
     }
     Ok(Exit::Code(0))
 }
 
 /// Returns the Unix time in microseconds.
-pub(super) fn now_us() -> Result<u64, Failure> {
-    Ok(leasehold::runtime::default_env()?.timestamp().wall_us)
+pub(super) fn now() -> Result<SystemTime, Failure> {
+    Ok(leasehold::raw::default_env()?.timestamp().wall())
 }

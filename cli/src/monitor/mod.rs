@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::Args;
 use leasehold::manager::{Config, Manager, Permissions, StoreLockInfo};
-use leasehold::sys::Env;
+use leasehold::raw::Env;
 
 use crate::exit::{Failure, code};
 use crate::{cli, store};
@@ -51,7 +51,7 @@ impl MonitorArgs {
             (Some(path), None) => Ok(Config::from_file(path)?),
             (None, _) => Ok(Config::new()
                 .store("default", store::url(store)?)?
-                .permissions(Permissions { force_release: true })),
+                .permissions(Permissions::default().force_release(true))),
         }
     }
 }
@@ -90,7 +90,7 @@ impl Monitor {
             manager,
             stores,
             interval,
-            env: leasehold::runtime::default_env()?,
+            env: leasehold::raw::default_env()?,
             prefix,
             tracker: Tracker::default(),
             last_scan_duration: Duration::ZERO,
@@ -112,9 +112,10 @@ impl Monitor {
             }
         }
         locks.retain(|found| found.lock.name.as_str() != LEADER_LOCK);
-        let (finished, wall_us) = (self.env.now(), self.env.timestamp().wall_us);
-        self.last_scan_duration = finished.since(started);
-        Ok(self.tracker.observe(locks, started..finished, wall_us))
+        let finished = self.env.timestamp();
+        self.last_scan_duration = finished.now.since(started);
+        let locks = locks.into_iter().map(|found| (found.store, found.lock));
+        Ok(self.tracker.observe(locks, started..finished.now, finished.wall()))
     }
 
     /// Waits until the next scan is due.

@@ -1,15 +1,14 @@
 //! The result of one scan.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use leasehold::Name;
-use leasehold::store::{HolderInfo, LockMode, WaiterInfo};
+use leasehold::{HolderInfo, LockMode, Name, WaiterInfo};
 
 /// The locks that have holders or waiters. Each lock is consistent, but they are read in turn.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Snapshot {
-    /// The end of the scan, in microseconds since the Unix epoch.
-    pub(crate) at_us: u64,
+    /// The end of the scan.
+    pub(crate) at: SystemTime,
     /// Sorted by name.
     pub(crate) locks: Vec<LockState>,
 }
@@ -53,6 +52,12 @@ pub(crate) struct Totals {
     pub(crate) longest_queue: u64,
     pub(crate) longest_hold: Duration,
     pub(crate) longest_wait: Duration,
+}
+
+impl Default for Snapshot {
+    fn default() -> Self {
+        Self { at: SystemTime::UNIX_EPOCH, locks: Vec::new() }
+    }
 }
 
 impl Snapshot {

@@ -7,18 +7,16 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use leasehold::Name;
-use leasehold::manager::StoreLockInfo;
-use leasehold::store::HolderInfo;
-use leasehold::sys::BootTime;
+use leasehold::internal::from_micros;
+use leasehold::raw::BootTime;
+use leasehold::{HolderInfo, LockInfo, Name};
 
 use super::{Holder, LockState, Snapshot, Waiter};
-use crate::table::has_details;
 
 /// Identifies a lease by lock, fencing token and request time. Readers share a token.
-type LeaseKey = (Name, u64, u64);
+type LeaseKey = (Name, Option<u64>, Option<SystemTime>);
 
 #[derive(Clone, Copy)]
 struct Sighting {
@@ -36,20 +34,20 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// Creates the snapshot of `locks`, which were read during `scan`. It ended at `wall_us`.
+    /// Creates the snapshot of `locks`, each with its store, which were read during `scan`. It ended at `wall`.
     pub(super) fn observe(
         &mut self,
-        locks: Vec<StoreLockInfo>,
+        locks: impl IntoIterator<Item = (String, LockInfo)>,
         scan: Range<BootTime>,
-        wall_us: u64,
+        wall: SystemTime,
     ) -> Snapshot {
         let previous = std::mem::take(&mut self.leases);
         // A lease that the previous scan did not find was granted after that scan started.
         let max_age = self.previous_scan_start.replace(scan.start).map(|it| scan.end.since(it));
         let mut holder = |name: &Name, info: HolderInfo| {
-            let key = (name.clone(), info.fencing_token, info.client_info.since_us);
+            let key = (name.clone(), info.fencing_token, info.client_info.since);
             let known = previous.get(&key).copied();
-            let mut seen = known.unwrap_or_else(|| sight(&info, scan.end, wall_us, max_age));
+            let mut seen = known.unwrap_or_else(|| sight(&info, scan.end, wall, max_age));
             seen.ttl = seen.ttl.max(info.remaining_ttl);
             self.leases.insert(key, seen);
             Holder {
@@ -59,15 +57,14 @@ impl Tracker {
                 ttl: seen.ttl,
             }
         };
-        let locks = locks.into_iter().map(|StoreLockInfo { store, lock }| {
+        let locks = locks.into_iter().map(|(store, lock)| {
             let holders = lock.holder.into_iter().chain(lock.others);
             let mut holders: Vec<_> = holders.map(|info| holder(&lock.name, info)).collect();
             holders.sort_by_key(|holder| Reverse(holder.held_for));
-            let waiters = lock.waiters.into_iter().map(|info| {
-                let client = &info.client_info;
-                let since_us = if has_details(client) { client.since_us } else { wall_us };
-                Waiter { waiting_for: elapsed(since_us, wall_us), info }
-            });
+            let waiters = lock
+                .waiters
+                .into_iter()
+                .map(|info| Waiter { waiting_for: elapsed(info.client_info.since, wall), info });
             LockState {
                 store,
                 name: lock.name,
@@ -77,30 +74,33 @@ impl Tracker {
                 waiter_count: lock.waiter_count,
             }
         });
-        Snapshot { at_us: wall_us, locks: locks.collect() }
+        Snapshot { at: wall, locks: locks.collect() }
     }
 }
 
-fn sight(info: &HolderInfo, now: BootTime, wall_us: u64, max_age: Option<Duration>) -> Sighting {
+fn sight(
+    info: &HolderInfo,
+    now: BootTime,
+    wall: SystemTime,
+    max_age: Option<Duration>,
+) -> Sighting {
     // On most stores, a fencing token is the time of the grant in microseconds. Other tokens, such
     // as etcd's revisions, are far smaller than a timestamp and have no effect here.
-    let granted_us = info.client_info.since_us.max(info.fencing_token);
-    let age =
-        if has_details(&info.client_info) { elapsed(granted_us, wall_us) } else { Duration::ZERO };
+    let token_time = from_micros(info.fencing_token.unwrap_or(0));
+    let age = elapsed(info.client_info.since.map(|since| since.max(token_time)), wall);
     let initial_age = age.min(max_age.unwrap_or(age));
     // A new lease has probably not been renewed, so the time that it has used was part of its ttl.
     let used = if max_age.is_some() { initial_age } else { Duration::ZERO };
     Sighting { first_seen: now, initial_age, ttl: info.remaining_ttl.saturating_add(used) }
 }
 
-fn elapsed(since_us: u64, wall_us: u64) -> Duration {
-    Duration::from_micros(wall_us.saturating_sub(since_us))
+fn elapsed(since: Option<SystemTime>, wall: SystemTime) -> Duration {
+    since.and_then(|since| wall.duration_since(since).ok()).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use leasehold::ClientInfo;
-    use leasehold::store::{LockInfo, LockMode};
 
     use super::*;
 
@@ -112,26 +112,17 @@ mod tests {
 
     /// Scans one lease at `second`, and returns its estimated and observed hold times in seconds.
     fn scan(tracker: &mut Tracker, second: u64, requested: u64, fencing_token: u64) -> (u64, u64) {
-        let holder = HolderInfo {
-            mode: LockMode::Exclusive,
-            fencing_token,
-            remaining_ttl: Duration::from_secs(30),
-            store_ttl: Duration::from_secs(33),
-            provisional: false,
-            owner: None,
-            client_info: ClientInfo { since_us: micros(requested), ..ClientInfo::default() }.into(),
-        };
-        let lock = LockInfo {
-            name: Name::new("x").unwrap(),
-            holder: Some(holder),
-            others: Vec::new(),
-            holder_count: 1,
-            waiters: Vec::new(),
-            waiter_count: 0,
-        };
+        let mut client = ClientInfo::default();
+        client.since = Some(from_micros(micros(requested)));
+        let mut holder = HolderInfo::default();
+        holder.fencing_token = Some(fencing_token);
+        holder.remaining_ttl = Duration::from_secs(30);
+        holder.client_info = client.into();
+        let mut lock = LockInfo::free(&Name::new("x").unwrap());
+        lock.holder = Some(holder);
         let now = BootTime::from_nanos(second * 1_000_000_000);
-        let locks = vec![StoreLockInfo { store: String::new(), lock }];
-        let snapshot = tracker.observe(locks, now..now, micros(second));
+        let snapshot =
+            tracker.observe([(String::new(), lock)], now..now, from_micros(micros(second)));
         let holder = &snapshot.locks[0].holders[0];
         (holder.held_for.as_secs(), holder.observed_for.as_secs())
     }

@@ -8,8 +8,9 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{ConnectInfo, State};
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
-use leasehold::{AuditOutcome, RequestReleaseOptions, RequestReleaseResult};
+use leasehold::observability::AuditOutcome;
+use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
+use leasehold::{ForceReleaseOptions, ForceReleaseResult};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -47,19 +48,18 @@ pub(super) async fn request_release(
     action: Result<Json<Action>, JsonRejection>,
 ) -> ApiResult {
     let Json(action) = action?;
-    let options = RequestReleaseOptions {
-        reason: action.reason(peer)?,
-        grace_period: Duration::from_millis(
-            action.grace_period_ms.unwrap_or(DEFAULT_GRACE_PERIOD_MS),
-        ),
-        fencing_token: Some(action.fencing_token),
-    };
+    let options = RequestReleaseOptions::new(
+        action.reason(peer)?,
+        Duration::from_millis(action.grace_period_ms.unwrap_or(DEFAULT_GRACE_PERIOD_MS)),
+    )
+    .fencing_token(action.fencing_token);
     let manager = app.manager.clone();
     complete(app, async move {
         Ok(match manager.request_release(&action.name, &options).await? {
             RequestReleaseResult::NotHeld => AuditOutcome::NotHeld,
             RequestReleaseResult::Released { .. } => AuditOutcome::Released,
             RequestReleaseResult::StillHeld { .. } => AuditOutcome::StillHeld,
+            other => unreachable!("unknown result {other:?}"),
         })
     })
     .await
@@ -74,15 +74,14 @@ pub(super) async fn force_release(
     if action.grace_period_ms.is_some() {
         return Err(ApiError::invalid_input("a force release is immediate: omit grace_period_ms"));
     }
-    let options = ForceReleaseOptions {
-        fencing_token: Some(action.fencing_token),
-        ..ForceReleaseOptions::because(action.reason(peer)?)
-    };
+    let options =
+        ForceReleaseOptions::because(action.reason(peer)?).fencing_token(action.fencing_token);
     let manager = app.manager.clone();
     complete(app, async move {
         Ok(match manager.force_release(&action.name, &options).await? {
             ForceReleaseResult::NotHeld => AuditOutcome::NotHeld,
             ForceReleaseResult::Released { .. } => AuditOutcome::ForceReleased,
+            other => unreachable!("unknown result {other:?}"),
         })
     })
     .await

@@ -70,7 +70,7 @@ pub(super) async fn locks(
     let found = monitor::select(&snapshot, &search, sort, reverse);
     let page: Vec<_> = found.iter().skip(offset).take(limit).map(|it| lock_json(it, 1)).collect();
     Ok(Json(json!({
-        "scanned_at": format_timestamp(snapshot.at_us),
+        "scanned_at": format_timestamp(snapshot.at),
         "total": found.len(),
         "locks": page,
     })))

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use axum::routing::{get, post};
 use axum::{Router, middleware};
 use leasehold::manager::Manager;
-use leasehold::sys::Env;
+use leasehold::raw::Env;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;

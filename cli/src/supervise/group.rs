@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold::Lease;
-use leasehold::sys::{BootClock, Clock};
+use leasehold::raw::{BootClock, Clock};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::killer::Killer;

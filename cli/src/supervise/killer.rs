@@ -12,7 +12,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, Command, ExitCode, Stdio};
 use std::time::Duration;
 
-use leasehold::sys::{BootClock, BootTime, Clock, child};
+use leasehold::raw::{BootClock, BootTime, Clock};
+use leasehold_process as child;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal};
 

@@ -6,8 +6,10 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus};
 
-use leasehold::sys::{BootClock, Clock, child};
-use leasehold::{Lease, Tick};
+use leasehold::Lease;
+use leasehold::raw::{BootClock, Clock};
+use leasehold::recipes::Tick;
+use leasehold_process as child;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::killer::Killer;
@@ -56,11 +58,11 @@ impl Process {
             .env_remove("WATCHDOG_PID");
         match lease.fencing_token() {
             // The lease has no fencing token. Do not pass on the token of an enclosing `run` either.
-            0 => command.env_remove("LEASEHOLD_FENCING_TOKEN"),
-            token => command.env("LEASEHOLD_FENCING_TOKEN", token.to_string()),
+            Err(_) => command.env_remove("LEASEHOLD_FENCING_TOKEN"),
+            Ok(token) => command.env("LEASEHOLD_FENCING_TOKEN", token.to_string()),
         };
         if let Some(tick) = tick {
-            command.env("LEASEHOLD_TICK", format_timestamp(tick.scheduled_us()));
+            command.env("LEASEHOLD_TICK", format_timestamp(tick.scheduled_at()));
         }
         child::bind_to_parent(&mut command);
         // Read the clock before the remaining time. The opposite order would overestimate the

@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use leasehold::sys::child;
+use leasehold_process as child;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 

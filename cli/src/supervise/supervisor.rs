@@ -8,12 +8,10 @@ use std::ffi::OsString;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use leasehold::options::WaitTimeout;
-use leasehold::sys::{BootClock, BootTime, Clock, child};
-use leasehold::{
-    Campaign, Election, ErrorKind, Job, Leadership, Lease, Lock, LockOptions, LostReason,
-    ReleaseStatus, Tick,
-};
+use leasehold::raw::{BootClock, BootTime, Clock};
+use leasehold::recipes::{Campaign, Election, Job, Leadership, Tick};
+use leasehold::{ErrorKind, Lease, Lock, LockOptions, LostReason, ReleaseStatus, WaitTimeout};
+use leasehold_process as child;
 use rustix::process::Signal;
 use tokio::runtime::{Builder, Runtime};
 
@@ -184,11 +182,13 @@ async fn acquire(
         }
         let acquired = match &config.target {
             LockTarget::Lock(lock) => {
-                lock.clone().options(options).acquire().await.map(Acquired::Lock)
+                lock.clone().with_options(options).acquire().await.map(Acquired::Lock)
             }
-            LockTarget::Election(campaign) => {
-                Campaign::clone(campaign).options(options).acquire().await.map(Acquired::Leadership)
-            }
+            LockTarget::Election(campaign) => Campaign::clone(campaign)
+                .with_options(options)
+                .acquire()
+                .await
+                .map(Acquired::Leadership),
             LockTarget::Job(job) => job.next_tick().await.and_then(|tick| {
                 let closed = || leasehold::Error::new(ErrorKind::ShutDown, "the client is closed");
                 tick.map(Acquired::Tick).ok_or_else(closed)
@@ -270,7 +270,7 @@ async fn run_program(
         }
     };
     unstarted.disarm();
-    tracing::info!(name = %lease.name(), fencing_token = lease.fencing_token(), group = ?process.group(), "running");
+    tracing::info!(name = %lease.name(), fencing_token = lease.fencing_token().ok(), group = ?process.group(), "running");
     let supervisor = Supervisor {
         config,
         lease,

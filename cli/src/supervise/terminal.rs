@@ -11,7 +11,7 @@ use std::io::IsTerminal;
 use std::os::fd::OwnedFd;
 use std::process::Command;
 
-use leasehold::sys::child;
+use leasehold_process as child;
 use rustix::process::{Pid, getpgrp, getpid, getsid};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
 

@@ -148,7 +148,7 @@ fn draw_details(frame: &mut Frame<'_>, area: Rect, lock: &LockState) {
     // Leave room for the queue if there are many holders.
     let lines = usize::from(block.inner(area).height);
     let holders = lock.holders.iter().take(lines - lock.waiters.len().min(lines / 2)).map(|it| {
-        let token = format!("token {}", it.info.fencing_token);
+        let token = format!("token {}", crate::table::format_token(it.info.fencing_token));
         row("holder".green(), &it.info.client_info, it.held_for, token)
     });
     let waiters = lock.waiters.iter().zip(1..).map(|(it, position)| {

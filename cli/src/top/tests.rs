@@ -1,9 +1,8 @@
 //! Presses keys and reads the screen.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use leasehold::store::{HolderInfo, LockMode, WaiterInfo};
-use leasehold::{ClientInfo, Error, ErrorKind, Name};
+use leasehold::{ClientInfo, Error, ErrorKind, HolderInfo, Name, WaiterInfo};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::crossterm::event::KeyCode;
@@ -13,20 +12,22 @@ use super::view::View;
 use crate::monitor::{Holder, LockState, Snapshot, Waiter};
 
 fn lock(name: &str, held_secs: u64, waiter_count: u64) -> LockState {
-    let client = |note: String| ClientInfo { since_us: 1, note, ..ClientInfo::default() }.into();
-    let (mode, time) = (LockMode::Exclusive, Duration::from_secs(held_secs));
-    let info = HolderInfo {
-        mode,
-        fencing_token: 7,
-        remaining_ttl: time,
-        store_ttl: time,
-        provisional: false,
-        owner: None,
-        client_info: client(format!("Job{held_secs}")),
+    let client = |note: String| {
+        let mut client = ClientInfo::default();
+        client.since = Some(UNIX_EPOCH);
+        client.note = note;
+        client.into()
     };
-    let waiter = |_| Waiter {
-        info: WaiterInfo { mode, waiter_ttl: time, client_info: client(format!("wants-{name}")) },
-        waiting_for: time,
+    let time = Duration::from_secs(held_secs);
+    let mut info = HolderInfo::default();
+    info.fencing_token = Some(7);
+    info.remaining_ttl = time;
+    info.store_ttl = time;
+    info.client_info = client(format!("Job{held_secs}"));
+    let waiter = |_| {
+        let mut info = WaiterInfo::default();
+        info.client_info = client(format!("wants-{name}"));
+        Waiter { info, waiting_for: time }
     };
     LockState {
         store: String::new(),
@@ -39,7 +40,7 @@ fn lock(name: &str, held_secs: u64, waiter_count: u64) -> LockState {
 }
 
 fn view(locks: Vec<LockState>) -> View {
-    View::new("redis://host".to_owned(), Snapshot { at_us: 0, locks })
+    View::new("redis://host".to_owned(), Snapshot { at: UNIX_EPOCH, locks })
 }
 
 fn screen(view: &mut View, width: u16, height: u16) -> Vec<String> {
@@ -76,7 +77,7 @@ fn keys_sort_and_filter() {
 fn selection_follows_its_lock_and_shows_its_queue() {
     let mut view = view(vec![lock("a", 1, 2), lock("b", 1, 1)]);
     press(&mut view, "j");
-    view.update(Ok(Snapshot { at_us: 0, locks: vec![lock("a", 1, 2), lock("b", 1, 3)] }));
+    view.update(Ok(Snapshot { at: UNIX_EPOCH, locks: vec![lock("a", 1, 2), lock("b", 1, 3)] }));
     let text = screen(&mut view, 120, 30).concat();
     assert_eq!(
         (text.matches("wants-b").count(), text.matches("wants-a").count()),

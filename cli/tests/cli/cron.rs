@@ -55,7 +55,7 @@ fn a_job_is_terminated_at_its_maximum_run_time() {
     let tick = leasehold::block_on(
         fixture
             .client()
-            .scheduled("job", leasehold::Schedule::cron("0 0 29 2 *").unwrap())
+            .scheduled("job", leasehold::recipes::Schedule::cron("0 0 29 2 *").unwrap())
             .try_tick(),
     );
     let tick = tick.unwrap().unwrap();

@@ -1,6 +1,6 @@
 //! `elect`: running a program on the leader, and observing an election.
 
-use leasehold::store::ForceReleaseOptions;
+use leasehold::ForceReleaseOptions;
 use rustix::process::Signal;
 use serde_json::Value;
 

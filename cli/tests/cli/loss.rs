@@ -8,7 +8,7 @@ use std::io::{BufRead, Read};
 use std::path::Path;
 use std::sync::mpsc::Sender;
 
-use leasehold::store::ForceReleaseOptions;
+use leasehold::ForceReleaseOptions;
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
@@ -128,7 +128,7 @@ fn program_that_survives_short_outage_succeeds() {
     let remaining =
         || leasehold::block_on(client.inspect("x")).unwrap().holder.unwrap().remaining_ttl;
     // The store shows a renewal before the holder has seen the response. A second one proves that it has.
-    let env = leasehold::runtime::default_env().unwrap();
+    let env = leasehold::raw::default_env().unwrap();
     for renewed in [true, false, true] {
         while (remaining() > std::time::Duration::from_secs(5)) != renewed {
             leasehold::block_on(env.sleep_until(env.now() + std::time::Duration::from_millis(10)));

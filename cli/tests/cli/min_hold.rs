@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::sys::{BootClock, Clock};
+use leasehold::raw::{BootClock, Clock};
 
 use crate::support::Fixture;
 

@@ -34,7 +34,9 @@ fn listening_holder_releases_and_request_is_audited() {
     let output = requester.finish();
     assert_eq!(output.code(), Some(0), "{output:?}");
     assert!(
-        output.stdout_text().ends_with(&format!("(fencing token {})", lease.fencing_token())),
+        output
+            .stdout_text()
+            .ends_with(&format!("(fencing token {})", lease.fencing_token().unwrap())),
         "{output:?}"
     );
 
@@ -55,7 +57,7 @@ fn listening_holder_releases_and_request_is_audited() {
             (&"a newer report".into(), &fixture.url().into())
         );
     }
-    assert_eq!(events[1]["fencing_token"], lease.fencing_token());
+    assert_eq!(events[1]["fencing_token"], lease.fencing_token().unwrap());
 }
 
 #[test]

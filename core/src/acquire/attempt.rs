@@ -13,7 +13,7 @@ use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
 use super::timeout::MAX_CONCURRENT_LOOKUPS;
 use crate::lease::{ClientContext, EnterResult, Scope};
-use crate::observability::{Call, Trace};
+use crate::observability::{Call, DeadlockStats, Trace};
 use crate::options::{
     HANDOFF_TTL, HEARTBEAT_INTERVAL, LockOptions, WAITER_TTL, WaitTimeout, lock_delay,
 };
@@ -23,10 +23,7 @@ use crate::store::{
 };
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::{AttemptGuard, LeaseState};
-use crate::{
-    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LostReason, Name, OnUnavailable, Owner,
-    Result,
-};
+use crate::{ClientInfo, Error, ErrorKind, Lease, LostReason, Name, OnUnavailable, Owner, Result};
 
 /// A validated description of the lock to acquire.
 #[derive(Clone)]

@@ -20,15 +20,17 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::future::try_join_all;
 
 use super::Acquirer;
+use crate::observability::DeadlockStats;
 use crate::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
 use crate::runtime::timeout_at;
 use crate::store::{HolderInfo, InspectQuery, LockMode, MAX_LISTED, WaitEdge, WaitForGraph};
 use crate::sys::AttemptId;
+use crate::sys::wall_time;
 use crate::{ClientInfo, Owner, Result};
 
 /// The delay before the first check, so that short waits cost nothing.
@@ -37,28 +39,6 @@ const INITIAL_CHECK_DELAY: Duration = Duration::from_millis(25);
 const COUNT_TIMEOUT: Duration = Duration::from_millis(25);
 /// Allows for the imprecision of clocks and timers.
 const CLOCK_MARGIN: Duration = Duration::from_millis(5);
-
-/// Deadlock detection statistics of one client.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
-pub struct DeadlockStats {
-    /// The number of checks that were started.
-    pub checks: u64,
-    /// The number of times a check found a cycle, including cycles whose victim was another wait.
-    pub cycles_found: u64,
-    /// The number of this client's waits that failed as deadlock victims.
-    pub victims: u64,
-    /// The number of owners in the longest cycle found.
-    pub max_cycle_len: u64,
-    /// The most waiters blocked by a deadlock whose victim belonged to this client. It counts all
-    /// waiters for the locks in the cycle, including those outside the cycle.
-    pub max_blocked_waiters: u64,
-    /// The number of owners in the longest chain of waits followed, whether or not it was a cycle.
-    pub max_chain_len: u64,
-    /// The number of checks that were abandoned after 5 s or at the
-    /// [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth).
-    pub truncated_checks: u64,
-}
 
 /// The live counters behind [`DeadlockStats`], and the configured search depth.
 #[derive(Default)]
@@ -165,14 +145,15 @@ impl Edge {
     }
 
     /// The edge with the lowest rank is the victim.
-    fn victim_rank(&self) -> (i32, Reverse<u64>, [u8; 16]) {
+    fn victim_rank(&self) -> (i32, Reverse<Option<SystemTime>>, [u8; 16]) {
         let WaitEdge { priority, client_info, attempt, .. } = &self.wait;
         let priority = client_info.deadlock_priority.unwrap_or(*priority);
-        (priority, Reverse(client_info.since_us), *attempt.as_bytes())
+        (priority, Reverse(client_info.since), *attempt.as_bytes())
     }
 
     fn describe(&self, now_us: u64) -> String {
-        let seconds = now_us.saturating_sub(self.holder.client_info.since_us) as f64 / 1e6;
+        let since_us = self.holder.client_info.since.map_or(now_us, wall_time::to_micros);
+        let seconds = now_us.saturating_sub(since_us) as f64 / 1e6;
         let (waiter, holder) =
             (describe_client(&self.wait.client_info), describe_client(&self.holder.client_info));
         let name = &self.wait.name;
@@ -208,7 +189,7 @@ async fn check(
             && acquirer.context.reentrancy.has_ended(
                 &edge.wait.name,
                 owner,
-                edge.holder.fencing_token,
+                edge.holder.fencing_token.unwrap_or(0),
             )
     };
     if cycle.last().is_some_and(has_ended) {

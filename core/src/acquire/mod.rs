@@ -13,6 +13,5 @@ mod timeout;
 
 pub(crate) use attempt::{Acquirer, Attempt, LockSpec};
 pub(crate) use cohort::unsupported;
-pub use deadlock::DeadlockStats;
 pub(crate) use outage::local_unsupported;
 pub(crate) use precondition::Precondition;

@@ -1,8 +1,11 @@
 //! The client and its options.
 
 mod close;
+#[cfg(feature = "sqlite")]
+mod default_url;
 mod kv;
 mod observe;
+mod options;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,33 +14,44 @@ use std::sync::{Arc, Once};
 use crate::acquire::{Acquirer, Attempt};
 use crate::lease::ClientContext;
 use crate::observability::{
-    Audit, AuditAction, AuditEvent, AuditOutcome, AuditSink, AuditTarget, LazyMonitor,
+    Audit, AuditAction, AuditEvent, AuditOutcome, AuditSink, AuditTarget, DeadlockStats,
+    LazyMonitor, Tracer,
 };
 use crate::options::{DEFAULT_DEADLOCK_SEARCH_DEPTH, validate_depth};
 use crate::runtime::timeout_at;
 use crate::store::queue::{QueueBackend, QueueStore};
 use crate::store::redis::TransportFactory;
 use crate::store::{
-    self, Capabilities, CredentialsProvider, DIAGNOSIS_TIMEOUT, Finding, ForceReleaseOptions,
-    ForceReleaseResult, InspectQuery, LockInfo, Store, StoreListener, StoreUrl,
+    Capabilities, CredentialsProvider, DIAGNOSIS_TIMEOUT, Finding, ForceReleaseOptions,
+    ForceReleaseResult, InspectQuery, LockInfo, OpenContext, Store, StoreListener, StoreUrl,
 };
 use crate::sys::fork::ForkLocal;
 use crate::sys::{BootTime, ForkSafeOnce};
 use crate::watchdog::Runtime;
-use crate::{
-    ClientInfo, DeadlockStats, Error, ErrorKind, Lease, LockOptions, MetricsOptions, Name, Owner,
-    Result, RetryPolicy, Tracer,
-};
+use crate::{ClientInfo, Error, ErrorKind, Lease, LockOptions, Name, Owner, Result, RetryPolicy};
 
 #[cfg(feature = "manager")]
 pub(crate) use close::close_together;
+#[cfg(feature = "sqlite")]
+pub use default_url::{default_sqlite_url, default_url};
 pub(crate) use kv::{KvClient, UpdateAction};
+pub use options::ClientOptions;
 
 /// A client for one store.
 ///
 /// A client is cheap to clone and safe to share between threads. It connects on the first request;
 /// call [`ping`](Self::ping) to check the store early. After `fork`, the child opens its own
 /// connection on first use.
+///
+/// ```
+/// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
+/// let client = leasehold::Client::connect("memory://")?;
+/// let total = client.lock("invoice:42").with_lock(async |_lease| 41 + 1).await?;
+/// assert_eq!(total, 42);
+/// // Before the process exits, wait for work that still holds a lock.
+/// client.close(std::time::Duration::from_secs(5)).await;
+/// # Ok(()) }) }
+/// ```
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -69,48 +83,10 @@ enum Source {
     Custom(ForkLocal<Arc<dyn Store>>),
 }
 
-/// Options for creating a [`Client`].
-#[derive(Clone, Debug, Default)]
-pub struct ClientOptions {
-    /// The default options of this client's locks.
-    pub defaults: LockOptions,
-    /// The caller's language, shown when a lock is inspected. Default `rust`.
-    pub language: Option<String>,
-    /// Receives an event for each force release and release request. Default: none.
-    pub audit: Option<Arc<dyn AuditSink>>,
-    /// The runtime that renews this client's leases. Default: the process-wide runtime.
-    pub runtime: Option<Arc<Runtime>>,
-    /// Reaches the servers of Redis URLs through another client library. Default: leasehold's own
-    /// connections.
-    pub redis_transport: Option<Arc<dyn TransportFactory>>,
-    /// Supplies the user and password of each new connection to Redis or a SQL database, instead of
-    /// the URL. Other stores, including Redlock, reject it with [`Unsupported`](ErrorKind::Unsupported).
-    /// It cannot be combined with `redis_transport`. Default: none.
-    pub credentials: Option<Arc<dyn CredentialsProvider>>,
-    /// The maximum number of owners that deadlock detection follows, from 1 to 10,000. Default 64.
-    ///
-    /// This client does not detect a longer cycle, so unbounded waits in it never end. Truncated
-    /// searches are counted in [`DeadlockStats`], and the first is logged. Clients that share locks
-    /// should use the same depth.
-    pub deadlock_search_depth: Option<u32>,
-    /// The delays between retries, and the settings of the circuit breaker.
-    pub retry: RetryPolicy,
-    /// The groups and labels of the client's metrics, and its periodic report.
-    pub metrics: MetricsOptions,
-    /// Receives a span for each acquire and each lease whose caller has a current span. Default: none.
-    pub tracer: Option<Arc<dyn Tracer>>,
-}
-
-impl ClientOptions {
-    pub(crate) fn new_monitor(&self) -> Result<Arc<LazyMonitor>> {
-        LazyMonitor::new(self.metrics.clone(), self.runtime.as_ref().map(|it| it.env.clone()))
-    }
-}
-
 impl Client {
     /// Creates a client for the store at `url`, such as `memory://`, `memory://name`,
     /// `sqlite:///path`, `redis://[user:password@]host[:port][/database]`, `postgres://user@host/database`
-    /// or `etcd://host[:port]`. `docs/stores.md` lists all stores.
+    /// or `etcd://host[:port]`. The [crate's documentation](crate#stores) lists all stores.
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if `url` is not a valid store URL, or
@@ -148,7 +124,7 @@ impl Client {
         options: ClientOptions,
         monitor: Option<Arc<LazyMonitor>>,
     ) -> Result<Self> {
-        Self::from_source(Source::Url(StoreUrl::parse(url)?.into_absolute()?), options, monitor)
+        Self::from_source(Source::Url(StoreUrl::parse(url)?), options, monitor)
     }
 
     /// Creates a client for a custom or simulated store. The store must not be shared with another
@@ -185,7 +161,7 @@ impl Client {
             return Err(Error::invalid_input(message));
         }
         if options.credentials.is_some()
-            && !matches!(source, Source::Url(StoreUrl::Redis(_) | StoreUrl::Sql(_)))
+            && !matches!(&source, Source::Url(url) if url.accepts_credentials_provider())
         {
             let message = "this store cannot use a credentials provider: \
                 only Redis (except Redlock), PostgreSQL, MySQL and MariaDB can";
@@ -367,11 +343,9 @@ impl Client {
             context.monitor.force_released(&name, *fencing_token, &options.reason);
         }
         audit.end(result, |result| match result {
-            ForceReleaseResult::Released { fencing_token, client_info } => (
-                AuditOutcome::ForceReleased,
-                Some(*fencing_token),
-                Some(ClientInfo::clone(client_info)),
-            ),
+            ForceReleaseResult::Released { fencing_token, client_info } => {
+                (AuditOutcome::ForceReleased, *fencing_token, Some(ClientInfo::clone(client_info)))
+            }
             ForceReleaseResult::NotHeld => (AuditOutcome::NotHeld, None, None),
         })
     }
@@ -379,19 +353,13 @@ impl Client {
     /// Prepares the audit record of an administrative action by this client.
     pub(crate) fn audit(&self, target: AuditTarget<'_>) -> Result<Audit> {
         let AuditTarget { action, name, fencing_token, reason } = target;
+        let env = self.context()?.runtime.env.clone();
         let event = AuditEvent {
-            at_us: 0,
-            actor: self.client_info()?,
-            action,
             store: self.url().map(StoreUrl::to_string).unwrap_or_default(),
-            lock: name.as_str().to_owned(),
             fencing_token,
             reason: reason.to_owned(),
-            holder: None,
-            outcome: AuditOutcome::Started,
-            error: None,
+            ..AuditEvent::new(env.timestamp().wall(), self.client_info()?, action, name)
         };
-        let env = self.context()?.runtime.env.clone();
         Ok(Audit { env, sink: self.shared.audit.clone(), event })
     }
 
@@ -413,7 +381,6 @@ impl Client {
     }
 
     /// Returns this client's clock and executor.
-    #[cfg(feature = "manager")]
     pub(crate) fn env(&self) -> Result<crate::sys::Env> {
         Ok(self.context()?.runtime.env.clone())
     }
@@ -468,12 +435,12 @@ impl Client {
 
     fn open(&self) -> Result<Arc<Acquirer>> {
         let runtime = self.shared.runtime.clone().map_or_else(shared_runtime, Ok)?;
-        let env = runtime.env.for_store();
         let store = match &self.shared.source {
-            Source::Url(url) if let Some(provider) = &self.shared.credentials => {
-                store::open_with_credentials(url, &env, provider)?
-            }
-            Source::Url(url) => store::open(url, &env, self.shared.redis_transport.as_deref())?,
+            Source::Url(url) => url.open(&OpenContext {
+                env: runtime.env.for_store(),
+                credentials: self.shared.credentials.clone(),
+                redis_transport: self.shared.redis_transport.clone(),
+            })?,
             Source::Custom(store) if store.forked() => {
                 let message = "the client's store was created before the fork";
                 return Err(Error::new(ErrorKind::Forked, message));
@@ -499,50 +466,6 @@ fn shared_runtime() -> Result<Arc<Runtime>> {
 #[cfg(not(feature = "native"))]
 fn shared_runtime() -> Result<Arc<Runtime>> {
     Ok(Arc::new(Runtime::new(crate::runtime::default_env()?)))
-}
-
-#[cfg(feature = "sqlite")]
-static DEFAULT_STORE_LOGGED: std::sync::Once = std::sync::Once::new();
-
-/// Returns `LEASEHOLD_URL` if it is set, or else [`default_sqlite_url`].
-///
-/// # Errors
-/// Fails if `LEASEHOLD_URL` is empty or not UTF-8, or if the home directory is needed and cannot be found.
-#[cfg(feature = "sqlite")]
-pub fn default_url() -> Result<String> {
-    match std::env::var("LEASEHOLD_URL") {
-        // A deployment sets it to an empty value if the variable that it copies is missing.
-        Ok(url) if url.is_empty() => Err(Error::invalid_input(
-            "LEASEHOLD_URL is empty: set it to a store URL, or unset it to lock on this host only",
-        )),
-        Ok(url) => Ok(url),
-        // The cause would show the value, which may contain a password.
-        Err(std::env::VarError::NotUnicode(_)) => {
-            Err(Error::invalid_input("LEASEHOLD_URL is not UTF-8"))
-        }
-        Err(std::env::VarError::NotPresent) => default_sqlite_url(),
-    }
-}
-
-/// Returns the URL of the current user's default SQLite database, ignoring `LEASEHOLD_URL`.
-///
-/// This is for callers that read the variable themselves, for example because a thread has its own
-/// environment.
-///
-/// # Errors
-/// [`StoreFailed`](ErrorKind::StoreFailed) if the user's home directory cannot be found.
-#[cfg(feature = "sqlite")]
-pub fn default_sqlite_url() -> Result<String> {
-    let home = crate::sys::home_dir::home().map_err(|cause| {
-        let message = "cannot find the home directory for the default store; set LEASEHOLD_URL or \
-                       pass a store URL";
-        Error::new(ErrorKind::StoreFailed, message).with_source(cause)
-    })?;
-    let path = home.join(".local/state/leasehold/locks.db");
-    DEFAULT_STORE_LOGGED.call_once(|| {
-        tracing::info!(path = %path.display(), "default store: locks of this user on this host");
-    });
-    StoreUrl::from_path(&path).map(|url| url.to_string())
 }
 
 impl fmt::Debug for Client {

@@ -1,6 +1,7 @@
 //! A client's events, metrics and statistics.
 
-use crate::{Client, Events, Metrics, Result, Stats};
+use crate::observability::{Events, Metrics, Stats};
+use crate::{Client, Result};
 
 impl Client {
     /// Subscribes to the events of this client and its clones, from now on.
@@ -10,7 +11,7 @@ impl Client {
     /// let client = leasehold::Client::connect("memory://")?;
     /// let mut events = client.events()?;
     /// let lease = client.lock("invoice:42").await?;
-    /// assert_eq!(events.next().await.unwrap().kind, leasehold::EventKind::Acquired);
+    /// assert_eq!(events.next().await.unwrap().kind, leasehold::observability::EventKind::Acquired);
     /// # Ok(()) }) }
     /// ```
     ///

@@ -31,5 +31,5 @@ pub fn is_held(lease: &Lease) -> Result<Compare> {
     let key = key.ok_or_else(|| {
         Error::new(ErrorKind::Unsupported, format!("lock {} is not stored in etcd", lease.name()))
     })?;
-    Ok(Compare::create_revision(key, CompareOp::Equal, lease.fencing_token().cast_signed()))
+    Ok(Compare::create_revision(key, CompareOp::Equal, lease.stored_token().cast_signed()))
 }

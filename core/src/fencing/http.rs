@@ -19,9 +19,9 @@ const ENCODED: &AsciiSet =
 /// lock=invoice:42`.
 ///
 /// # Errors
-/// The errors of [`Lease::try_fencing_token`].
+/// The errors of [`Lease::fencing_token`].
 pub fn value(lease: &Lease) -> Result<String> {
-    Ok(format_header(lease.name(), lease.try_fencing_token()?))
+    Ok(format_header(lease.name(), lease.fencing_token()?))
 }
 
 /// Formats a header value from a lock name and a fencing token. The token is not validated here,

@@ -13,7 +13,7 @@ pub mod etcd;
 pub mod http;
 pub mod redis;
 pub mod sql;
-pub mod validator;
+mod validator;
 
 pub use validator::{Fenced, FencingValidator};
 
@@ -25,9 +25,9 @@ use crate::{Error, Result};
 /// The validators in this module call this themselves.
 ///
 /// # Errors
-/// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the token is 0 or above 2^53 − 1. A lease
-/// without a token (a degraded one, or one from Redis with `lua=no`) reports 0, so accepting it would
-/// protect nothing. A token above the maximum would block all later holders.
+/// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the token is 0 or above 2^53 − 1. No lock
+/// issues 0, which is often the default of a missing value, so accepting it would protect nothing. A
+/// token above the maximum would block all later holders.
 pub fn validate_token(fencing_token: u64) -> Result<u64> {
     match fencing_token {
         0 => Err(Error::invalid_input(

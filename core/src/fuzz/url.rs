@@ -14,15 +14,15 @@ pub(super) fn parse(input: &str) -> bool {
         }
     };
     let shown = url.to_string();
-    let text = match url {
+    let text = match url.store() {
         // These stores reject a user without a password.
-        StoreUrl::Etcd(_) | StoreUrl::ZooKeeper(_) => shown.replacen("://***@", "://u:p@", 1),
+        "etcd" | "zookeeper" => shown.replacen("://***@", "://u:p@", 1),
         _ => shown.clone(),
     };
     let again = StoreUrl::parse(&text).unwrap_or_else(|error| panic!("{shown}: {error:?}"));
     assert_eq!(again.to_string(), shown);
     let is_sentinel =
-        matches!(url, StoreUrl::Redis(RedisUrl { topology: Topology::Sentinel(..), .. }));
+        matches!(url.downcast(), Some(RedisUrl { topology: Topology::Sentinel(..), .. }));
     if !shown.contains("://***@") && !is_sentinel {
         assert!(again == url, "{shown} omits a setting");
     }

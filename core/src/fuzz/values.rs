@@ -3,8 +3,9 @@
 use super::canary;
 use crate::fencing::http::{format_header, parse_header};
 use crate::lease::ticket::{checksum, decode_ticket, encode};
+use crate::observability::TraceParent;
 use crate::options::{parse_duration, validate_ttl};
-use crate::{Schedule, TraceParent};
+use crate::recipes::Schedule;
 
 /// A ticket round-trips, has a valid ttl, and is never quoted in an error.
 ///
@@ -46,10 +47,10 @@ pub(super) fn cron(input: &str) -> bool {
         return false;
     };
     let time = u64::from(time) * 1_000_000;
-    let Some(tick) = schedule.next_after(time) else { return false };
+    let Some(tick) = schedule.next(time) else { return false };
     assert!(tick > time, "the tick after {time} is {tick}");
     for between in [time.midpoint(tick), tick - 1] {
-        assert_eq!(schedule.next_after(between), Some(tick), "after {time} and after {between}");
+        assert_eq!(schedule.next(between), Some(tick), "after {time} and after {between}");
     }
     true
 }

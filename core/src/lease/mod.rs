@@ -23,7 +23,7 @@ use std::time::Duration;
 use crate::observability::{Call, Hold};
 use crate::options::validate_ttl;
 use crate::runtime::run_unless;
-use crate::store::LockMode;
+use crate::store::{LockMode, issued_token};
 use crate::sys::BootTime;
 use crate::sys::fork::ForkLocal;
 use crate::watchdog::{LeaseState, Runtime};
@@ -67,6 +67,22 @@ pub(crate) trait Successors: Send + Sync {
 /// compares the deadline with the clock on every call, so it is correct even right after the
 /// process was paused. Pass the [`fencing_token`](Self::fencing_token) with every write to the
 /// protected resource.
+///
+/// ```
+/// # fn write_row(_: u32, _: u64) {}
+/// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
+/// use std::time::Duration;
+/// let client = leasehold::Client::connect("memory://")?;
+/// let lease = client.lock("import").await?;
+/// for row in 0..3 {
+///     // Stop unless a second of the lease is left.
+///     lease.check(Duration::from_secs(1))?;
+///     write_row(row, lease.fencing_token()?);
+/// }
+/// lease.release().await;
+/// assert!(!lease.is_held());
+/// # Ok(()) }) }
+/// ```
 #[must_use = "the lock is released immediately if the lease is dropped"]
 pub struct Lease {
     inner: ForkLocal<Inner>,
@@ -164,7 +180,7 @@ impl Lease {
             state.set_monitor(&context.monitor);
         }
         let bytes = size_of::<Self>() + size_of::<LeaseState>();
-        let hold = Arc::new(call.acquired(self.fencing_token(), bytes));
+        let hold = Arc::new(call.acquired(self.stored_token(), bytes));
         let _ = self.inner.hold.set(Arc::clone(&hold));
         state.on_lost(Some(Arc::clone(released)), move |reason| hold.lost(reason));
         Ok(self)
@@ -198,30 +214,26 @@ impl Lease {
     /// For a read lease this is the [`epoch`](Self::epoch), and for semaphore permits it is a
     /// number that is unique to the lease. Neither may be used to fence writes.
     ///
-    /// A lease that is [degraded](Self::is_degraded), or from Redis with `lua=no`, has no token.
-    /// This then returns 0, which is never a valid token. If either can occur, use
-    /// [`try_fencing_token`](Self::try_fencing_token).
-    #[must_use]
-    pub fn fencing_token(&self) -> u64 {
-        self.fencing_token.load(Ordering::Acquire)
-    }
-
-    /// Returns the [`fencing_token`](Self::fencing_token), or an error if the lease has none.
-    ///
     /// # Errors
-    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the lease is degraded, or if its store
-    /// issues no fencing tokens.
-    pub fn try_fencing_token(&self) -> Result<u64> {
+    /// [`Unsupported`](crate::ErrorKind::Unsupported) if the lease has no token, because it is
+    /// [degraded](Self::is_degraded) or its store [issues none](crate::Capabilities::token_source).
+    pub fn fencing_token(&self) -> Result<u64> {
         // A reader's token is its epoch, which is 0 before the first writer.
-        let token = self.epoch().or(Some(self.fencing_token()).filter(|token| *token != 0));
+        let token = self.epoch().or(issued_token(self.stored_token()));
         token.ok_or_else(|| {
-            let reason = match self.is_degraded() {
-                true => "its lease is degraded",
-                false => "its store uses lua=no",
+            let reason = if self.is_degraded() {
+                "its lease is degraded".to_owned()
+            } else {
+                format!("the {} store issues none", self.state().store().capabilities().store)
             };
             let message = format!("lock {} has no fencing token, because {reason}", self.name());
             Error::new(crate::ErrorKind::Unsupported, message)
         })
+    }
+
+    /// Returns the fencing token as stores record it: 0 if there is none.
+    pub(crate) fn stored_token(&self) -> u64 {
+        self.fencing_token.load(Ordering::Acquire)
     }
 
     /// Returns whether the lease was granted without the store, under
@@ -241,7 +253,7 @@ impl Lease {
     /// all other writers. Concurrent readers have the same epoch.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
-        (self.mode() == LockMode::Shared).then(|| self.fencing_token())
+        (self.mode() == LockMode::Shared).then(|| self.stored_token())
     }
 
     /// Returns the mode in which the lock is currently held.
@@ -377,6 +389,7 @@ impl Lease {
 
     /// Declares that a garbage collector drops this lease, possibly while its holder still runs. If
     /// the client was closed under it, only [`release`](Self::release) then frees the lock.
+    #[doc(hidden)]
     pub fn set_garbage_collected(&self) {
         self.inner.garbage_collected.store(true, Ordering::Release);
     }
@@ -517,7 +530,7 @@ impl fmt::Debug for Lease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Lease")
             .field("name", self.name())
-            .field("fencing_token", &self.try_fencing_token().ok())
+            .field("fencing_token", &self.fencing_token().ok())
             .field("held", &self.is_held())
             .finish_non_exhaustive()
     }

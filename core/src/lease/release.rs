@@ -22,6 +22,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The outcome of releasing a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum ReleaseStatus {
     /// The lease was released. A reentrant lock stays held until its owner's last lease is
     /// released.

@@ -91,6 +91,7 @@ impl Lease {
 
     /// Declares that the work under this lease runs in a [`Scope`] that contains it. Otherwise a
     /// closing client must assume that any acquire may be part of that work.
+    #[doc(hidden)]
     pub fn set_scoped(&self) {
         // The outermost of reentrant leases decides.
         if self.state().has_one_handle() {

@@ -7,10 +7,12 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
 
 use crate::Name;
 use crate::sys::Env;
 use crate::sys::fork::ForkLocal;
+use crate::sys::wall_time;
 
 /// The names that one manager is using in one process.
 #[derive(Default)]
@@ -28,6 +30,7 @@ struct Entry {
 
 /// A snapshot of how this process is using one lock name.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct LockUsage {
     /// The name of the lock.
     pub name: Name,
@@ -37,9 +40,9 @@ pub struct LockUsage {
     pub waiting: usize,
     /// The number of lock handles, plus leases that have ended but were not dropped yet.
     pub idle: usize,
-    /// When the lock was last requested, granted, released or lost, in microseconds since the Unix
-    /// epoch. `None` if it has not been requested yet.
-    pub last_used_us: Option<u64>,
+    /// When the lock was last requested, granted, released or lost. `None` if it has not been
+    /// requested yet.
+    pub last_used: Option<SystemTime>,
 }
 
 /// What a user of a name is currently doing.
@@ -89,8 +92,8 @@ impl UsageRegistry {
 impl Entry {
     fn snapshot(&self, name: &Name) -> LockUsage {
         let [idle, waiting, held] = self.users;
-        let last_used_us = (self.last_used_us > 0).then_some(self.last_used_us);
-        LockUsage { name: name.clone(), held, waiting, idle, last_used_us }
+        let last_used = wall_time::from_known_micros(self.last_used_us);
+        LockUsage { name: name.clone(), held, waiting, idle, last_used }
     }
 }
 

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use crate::acquire::{Attempt, LockSpec, Precondition, local_unsupported};
 use crate::lease::UsageGuard;
-use crate::observability::Trace;
+use crate::observability::{Trace, Tracer};
 use crate::options::WaitTimeout;
 use crate::store::LockMode;
 use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{
-    Client, Error, ErrorKind, Lease, LockOptions, Name, OnUnavailable, Owner, ReleaseStatus,
-    Result, Tracer,
+    Client, Error, ErrorKind, Lease, LockOptions, Name, OnUnavailable, Owner, ReleaseStatus, Result,
 };
 
 /// A handle on a lock, on one side of a read-write lock, or on permits of a semaphore.
@@ -24,7 +23,7 @@ use crate::{
 /// use std::time::Duration;
 /// let client = leasehold::Client::connect("memory://")?;
 /// let lease = client.lock("invoice:42").ttl(Duration::from_secs(30)).await?;
-/// assert!(lease.is_held() && lease.fencing_token() > 0);
+/// assert!(lease.is_held() && lease.fencing_token()? > 0);
 /// lease.release().await;
 /// # Ok(()) }) }
 /// ```
@@ -92,7 +91,7 @@ impl Lock {
 
     /// Sets whether the watchdog renews the lease. Default true. Otherwise the lease expires after
     /// its ttl unless it is [extended](Lease::extend).
-    pub fn auto_renew(mut self, renew: bool) -> Self {
+    pub fn renew(mut self, renew: bool) -> Self {
         self.options_mut().renew = renew;
         self
     }
@@ -169,7 +168,7 @@ impl Lock {
     }
 
     /// Replaces all options.
-    pub fn options(mut self, options: LockOptions) -> Self {
+    pub fn with_options(mut self, options: LockOptions) -> Self {
         self.options = Arc::new(options);
         self
     }
@@ -180,7 +179,7 @@ impl Lock {
 
     /// Returns the current options.
     #[must_use]
-    pub fn get_options(&self) -> &LockOptions {
+    pub fn options(&self) -> &LockOptions {
         &self.options
     }
 

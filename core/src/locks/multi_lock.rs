@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
-use crate::lease::release_together;
+use crate::lease::{Scope, release_together};
 use crate::options::WaitTimeout;
 use crate::runtime::run_unless;
 use crate::{
-    Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result, Scope,
+    Client, Error, ErrorKind, Lease, Lock, LostReason, OnUnavailable, ReleaseStatus, Result,
 };
 
 /// A group of locks that are acquired together or not at all, created by [`Client::multi_lock`].
@@ -168,6 +168,8 @@ impl MultiLock {
 }
 
 /// The leases of a [`MultiLock`], in list order. Dropping it releases them in the background.
+///
+/// It dereferences to a slice of [`Lease`]s. [`MultiLock`] has an example.
 #[derive(Debug)]
 #[must_use = "the locks are released immediately if the leases are dropped"]
 pub struct MultiLease(Vec<Lease>);

@@ -26,7 +26,7 @@ use crate::{Error, ErrorKind, Lease, Lock, Result};
 /// one.release().await;
 /// other.release().await;
 /// let lease = prices.write().await?;
-/// assert!(lease.fencing_token() > one.fencing_token());
+/// assert!(lease.fencing_token()? > one.fencing_token()?);
 /// # Ok(()) }) }
 /// ```
 #[derive(Clone, Debug)]
@@ -68,7 +68,7 @@ impl Lease {
         let state = self.state();
         state.set_mode(LockMode::Shared);
         let fencing_token = self.convert(&mut guard).await?;
-        if fencing_token != state.fencing_token().max(self.fencing_token())
+        if fencing_token != state.fencing_token().max(self.stored_token())
             && !state.may_be_upgraded()
         {
             // The token is that of a different lease, so this one had ended when the request

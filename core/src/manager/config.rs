@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
 
+use derive_setters::Setters;
 use serde::Deserialize;
 
 use super::sharding::shard_of;
@@ -58,6 +59,7 @@ use crate::{Error, Name, OnUnavailable, Result, StoreUrl};
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Config {
     /// The stores, keyed by the names that rules use to refer to them.
     pub stores: BTreeMap<String, StoreConfig>,
@@ -84,6 +86,7 @@ pub struct Config {
 /// The configuration of one store.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct StoreConfig {
     /// The store's URL, in the format of [`Client::connect`](crate::Client::connect).
     pub url: String,
@@ -91,8 +94,9 @@ pub struct StoreConfig {
 
 /// The administrative actions that a manager allows. This prevents mistakes. It is not access
 /// control, because any application with the store's credentials can bypass it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Setters)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct Permissions {
     /// Whether the manager may force-release leases. The default is `false`.
     pub force_release: bool,

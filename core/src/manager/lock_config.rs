@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use derive_setters::Setters;
 use serde::de::{Error as _, Visitor};
 use serde::{Deserialize, Deserializer};
 
@@ -12,6 +13,7 @@ use crate::options::{LockOptions, WaitTimeout, duration_from_secs, parse_duratio
 /// The type of lock that a name refers to.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[non_exhaustive]
 pub enum LockType {
     /// A lock with one holder at a time.
     #[default]
@@ -26,10 +28,13 @@ pub enum LockType {
 ///
 /// An unset field comes from the configuration's defaults, and then from the clients' default
 /// [`LockOptions`]. The default kind is [`LockType::Exclusive`].
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Setters)]
 #[serde(deny_unknown_fields, default)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct LockConfig {
     /// The name of a store or of a group of shards in the configuration.
+    #[setters(into)]
     pub store: Option<String>,
     /// The lock type. In TOML, `exclusive`, `rwlock` or `semaphore`.
     pub kind: Option<LockType>,
@@ -63,6 +68,7 @@ pub struct LockConfig {
     /// rule for exclusive locks, not in the defaults.
     pub on_unavailable: Option<OnUnavailable>,
     /// [`LockOptions::note`].
+    #[setters(into)]
     pub note: Option<String>,
 }
 

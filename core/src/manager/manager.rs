@@ -17,16 +17,15 @@ use super::health::health_of;
 use super::sharding::{self, Shard};
 use super::{Config, LockType, StoreHealth};
 use crate::acquire::Precondition;
-use crate::lease::LockUsage;
-use crate::lease::UsageRegistry;
-use crate::observability::{AuditAction, AuditTarget, LazyMonitor};
+use crate::lease::{LockUsage, UsageRegistry};
+use crate::observability::{AuditAction, AuditTarget, Events, LazyMonitor, Metrics, Stats};
+use crate::recipes::{RequestReleaseOptions, RequestReleaseResult};
 use crate::store::{ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo};
 use crate::sys::ForkSafeOnce;
 use crate::{
     Client, ClientInfo, ClientOptions, Error, ErrorKind, Lock, LockOptions, Name, Result, RwLock,
     Semaphore,
 };
-use crate::{Events, Metrics, RequestReleaseOptions, RequestReleaseResult, Stats};
 
 /// Creates locks by name, with the stores, types and options of a [`Config`].
 ///
@@ -66,20 +65,23 @@ struct Shared {
 
 /// The result of [`Manager::revoke`].
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum RevokeResult {
     /// The lock was not held, or not with the given fencing token.
     NotHeld,
     /// The lease ended without a force release.
+    #[non_exhaustive]
     Released {
-        /// The lease's fencing token, or the lowest one if there were multiple holders.
-        fencing_token: u64,
+        /// The lease's fencing token if it has one, or the lowest one if there were multiple holders.
+        fencing_token: Option<u64>,
         /// The former holder.
         client_info: Arc<ClientInfo>,
     },
     /// The holder did not release the lock in time, so its lease was force-released.
+    #[non_exhaustive]
     ForceReleased {
-        /// The lease's fencing token, or the lowest one if multiple leases were force-released.
-        fencing_token: u64,
+        /// The lease's fencing token if it has one, or the lowest one if multiple leases were force-released.
+        fencing_token: Option<u64>,
         /// The former holder.
         client_info: Arc<ClientInfo>,
     },
@@ -87,6 +89,7 @@ pub enum RevokeResult {
 
 /// A lock in one of the manager's stores.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct StoreLockInfo {
     /// The store's name in the configuration.
     pub store: String,
@@ -329,7 +332,8 @@ impl Manager {
                 }
             };
         let mut revoked = None;
-        for target in [fencing_token].into_iter().chain(others) {
+        // Readers that no writer has preceded have the epoch 0.
+        for target in [fencing_token.unwrap_or(0)].into_iter().chain(others) {
             // Specify the token, so that a later holder is not affected.
             let reason = ForceReleaseOptions { fencing_token: Some(target), ..reason.clone() };
             if let ForceReleaseResult::Released { fencing_token, client_info } =
@@ -451,7 +455,7 @@ impl Manager {
                 "lock {name} is configured as {configured} but was requested as {requested}"
             )));
         }
-        let mut lock = self.client(store)?.lock(&name).options(options);
+        let mut lock = self.client(store)?.lock(&name).with_options(options);
         if let Some(shard) = self.shared.shards.get(store) {
             lock = lock.requiring(Arc::clone(shard) as _);
         }

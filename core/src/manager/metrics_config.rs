@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use derive_setters::Setters;
 use serde::Deserialize;
 
 use super::lock_config::duration;
-use crate::MetricsOptions;
+use crate::observability::MetricsOptions;
 
 /// The [`MetricsOptions`] of a manager. An unset field comes from the client options.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, Setters)]
 #[serde(deny_unknown_fields, default)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct MetricsConfig {
     /// [`MetricsOptions::enabled`].
     pub enabled: Option<bool>,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use derive_setters::Setters;
 use serde::{Deserialize, Deserializer};
 
 use super::Permissions;
@@ -12,8 +13,9 @@ use crate::options::{MAX_WAIT, MIN_TTL};
 use crate::{Error, Result};
 
 /// Policies for automatic operations. A [`Manager`](super::Manager) only validates them.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, Setters)]
 #[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
 pub struct OperationsConfig {
     /// Whether actions are only audited, and not performed. The default is `true`.
     pub dry_run: bool,
@@ -22,8 +24,10 @@ pub struct OperationsConfig {
 }
 
 /// The automatic operations for the locks with one prefix.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, Setters)]
 #[serde(deny_unknown_fields, default)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct Policy {
     /// The hold time after which the holder is asked to release the lock. By default, it never is.
     #[serde(deserialize_with = "duration")]

@@ -2,14 +2,17 @@
 
 use std::time::Duration;
 
+use derive_setters::Setters;
 use serde::Deserialize;
 
 use super::lock_config::duration;
 use crate::RetryPolicy;
 
 /// The [`RetryPolicy`] for all of a manager's stores. An unset field comes from the client options.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Deserialize, Setters)]
 #[serde(deny_unknown_fields, default)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct RetryConfig {
     /// [`RetryPolicy::initial_delay`].
     #[serde(deserialize_with = "duration")]

@@ -6,15 +6,17 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use serde::Serialize;
 
-use crate::sys::Env;
+use crate::sys::{Env, wall_time};
 use crate::{ClientInfo, ErrorKind, Name, Result};
 
 /// An administrative action on another client's lease.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum AuditAction {
     /// The lease is force-released.
     ForceRelease,
@@ -25,6 +27,7 @@ pub enum AuditAction {
 /// The outcome of an audited action.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum AuditOutcome {
     /// The action is about to start. A second event follows with the outcome. If that event is
     /// missing, the outcome is unknown.
@@ -45,9 +48,12 @@ pub enum AuditOutcome {
 
 /// One entry of the audit log. It contains no attempt id and no credentials.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[non_exhaustive]
 pub struct AuditEvent {
-    /// The wall-clock time of the event, in microseconds since the Unix epoch.
-    pub at_us: u64,
+    /// The wall-clock time of the event. It is serialized as `at_us`, in microseconds since the
+    /// Unix epoch.
+    #[serde(rename = "at_us", with = "wall_time")]
+    pub at: SystemTime,
     /// The client that performs the action: its host, process, language and default note.
     pub actor: ClientInfo,
     /// The action.
@@ -66,6 +72,25 @@ pub struct AuditEvent {
     pub outcome: AuditOutcome,
     /// The error message, if the action failed or was denied.
     pub error: Option<String>,
+}
+
+impl AuditEvent {
+    /// Creates the event that precedes `action` on `lock`, without the optional details.
+    #[must_use]
+    pub fn new(at: SystemTime, actor: ClientInfo, action: AuditAction, lock: &Name) -> Self {
+        Self {
+            at,
+            actor,
+            action,
+            store: String::new(),
+            lock: lock.as_str().to_owned(),
+            fencing_token: None,
+            reason: String::new(),
+            holder: None,
+            outcome: AuditOutcome::Started,
+            error: None,
+        }
+    }
 }
 
 /// Receives the [`AuditEvent`]s of a client. It runs in the caller's task, so it should be fast.
@@ -159,7 +184,7 @@ impl Audit {
 
     fn emit(&self, mut event: AuditEvent) -> Result<()> {
         let Some(sink) = &self.sink else { return Ok(()) };
-        event.at_us = self.env.timestamp().wall_us;
+        event.at = self.env.timestamp().wall();
         sink.record(&event).inspect_err(|error| {
             tracing::error!(%error, lock = event.lock, "could not record an audit event");
         })

@@ -8,8 +8,10 @@ use super::counters::{Outcome, Sample};
 use super::ledger::Key;
 use super::monitor::lease_event;
 use super::{Event, EventKind, Monitor, Span, SpanKind, Trace, TraceParent};
+use crate::store::issued_token;
 use crate::sys::BootTime;
 use crate::sys::fork::ForkLocal;
+use crate::sys::wall_time;
 use crate::{Error, LostReason, Name};
 
 /// What a call and its lease have in common.
@@ -39,12 +41,13 @@ impl Subject {
     fn span(&self, kind: SpanKind, outcome: &'static str, now: BootTime) -> Option<(&Trace, Span)> {
         let trace = self.trace.as_ref()?;
         let end_us = self.monitor.env.timestamp().wall_us;
+        let start_us = end_us.saturating_sub(now.since(self.since).as_micros() as u64);
         let span = Span {
             kind,
             parent: trace.parent.clone(),
             lock: self.name.clone(),
-            start_us: end_us.saturating_sub(now.since(self.since).as_micros() as u64),
-            end_us,
+            start: wall_time::from_micros(start_us),
+            end: wall_time::from_micros(end_us),
             outcome,
             fencing_token: None,
             error: None,
@@ -136,7 +139,7 @@ impl Call {
             monitor.publish(|| Event { duration: Some(duration), detail: message(), ..event() });
         }
         if let Some((trace, span)) = self.subject.span(SpanKind::Acquire, label, now) {
-            let fencing_token = Some(fencing_token).filter(|token| *token != 0);
+            let fencing_token = issued_token(fencing_token);
             let blocker = self.blocker.get().cloned();
             trace.record(Span { fencing_token, error: message(), blocker, ..span });
         }
@@ -201,7 +204,7 @@ impl Hold {
         self.subject.record(Sample::Held(duration), true, now);
         let outcome = if lost.is_some() { "lost" } else { "released" };
         if let Some((trace, span)) = self.subject.span(SpanKind::Hold, outcome, now) {
-            let fencing_token = Some(self.fencing_token).filter(|token| *token != 0);
+            let fencing_token = issued_token(self.fencing_token);
             let error = lost.map(|it| Error::lost(&span.lock, it).message().to_owned());
             let (trace, span) = (trace.clone(), Span { fencing_token, error, ..span });
             match lost {

@@ -1,18 +1,21 @@
 //! The stream of a client's events.
 
+use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::task::{Context, Poll};
+use std::time::{Duration, SystemTime};
 
-use tokio::sync::Mutex;
+use futures_util::stream::{BoxStream, Stream, StreamExt, unfold};
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::broadcast::{self, Receiver, Sender};
 use tokio_util::sync::CancellationToken;
 
 use crate::runtime::run_unless;
-use crate::sys::Env;
 use crate::sys::fork::ForkLocal;
+use crate::sys::{Env, lock};
 use crate::{LostReason, Name};
 
 /// A subscriber that is further behind loses the oldest events.
@@ -20,6 +23,7 @@ const CAPACITY: usize = 1024;
 
 /// What happened.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[non_exhaustive]
 pub enum EventKind {
     /// A caller got a lease.
     Acquired,
@@ -48,8 +52,8 @@ pub enum EventKind {
 pub struct Event {
     /// What happened.
     pub kind: EventKind,
-    /// When it happened, in microseconds since the Unix epoch.
-    pub at_us: u64,
+    /// When it happened.
+    pub at: SystemTime,
     /// The lock's name. `None` for `StoreDown` and `StoreUp`.
     pub lock: Option<Name>,
     /// The fencing token of the lease, if there is one.
@@ -68,9 +72,16 @@ pub struct Event {
 
 impl Event {
     pub(super) fn new(kind: EventKind, lock: Option<&Name>) -> Self {
-        let (lock, fencing_token, duration, lost_reason, detail) =
-            (lock.cloned(), None, None, None, None);
-        Self { kind, at_us: 0, lock, fencing_token, duration, lost_reason, detail, dropped: 0 }
+        Self {
+            kind,
+            at: SystemTime::UNIX_EPOCH,
+            lock: lock.cloned(),
+            fencing_token: None,
+            duration: None,
+            lost_reason: None,
+            detail: None,
+            dropped: 0,
+        }
     }
 }
 
@@ -78,10 +89,20 @@ impl Event {
 ///
 /// It never delays a lock. If it is more than 1,024 events behind, the oldest are dropped and counted
 /// in [`Event::dropped`]. In a forked child the stream has ended, and the child must subscribe again.
-#[derive(Debug)]
-pub struct Events(ForkLocal<Mutex<Subscriber>>);
+///
+/// It is a [`Stream`], and has its own [`next`](Self::next) for programs without `StreamExt`.
+///
+/// ```
+/// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
+/// use leasehold::observability::EventKind;
+/// let client = leasehold::Client::connect("memory://")?;
+/// let mut events = client.events()?;
+/// let lease = client.lock("report").await?;
+/// assert_eq!(events.next().await.map(|event| event.kind), Some(EventKind::Acquired));
+/// # Ok(()) }) }
+/// ```
+pub struct Events(ForkLocal<Mutex<BoxStream<'static, Event>>>);
 
-#[derive(Debug)]
 struct Subscriber {
     receiver: Receiver<Event>,
     closed: CancellationToken,
@@ -94,10 +115,21 @@ impl Events {
     /// Waits for the next event. Returns `None` after the last event of a client that was closed or
     /// dropped. Dropping the future loses no event.
     pub async fn next(&mut self) -> Option<Event> {
-        match self.0.forked() {
-            true => None,
-            false => self.0.lock().await.next().await,
-        }
+        StreamExt::next(self).await
+    }
+}
+
+impl Stream for Events {
+    type Item = Event;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Event>> {
+        if self.0.forked() { Poll::Ready(None) } else { lock(&self.0).poll_next_unpin(context) }
+    }
+}
+
+impl fmt::Debug for Events {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Events").finish_non_exhaustive()
     }
 }
 
@@ -135,12 +167,16 @@ impl EventBus {
     pub(super) fn subscribe(&self, closed: CancellationToken) -> Events {
         let receiver = self.sender.get_or_init(|| broadcast::Sender::new(CAPACITY)).subscribe();
         let dropped = Arc::clone(&self.dropped);
-        Events(ForkLocal::new(Mutex::new(Subscriber { receiver, closed, dropped, unreported: 0 })))
+        let subscriber = Subscriber { receiver, closed, dropped, unreported: 0 };
+        let events = unfold(subscriber, |mut subscriber| async {
+            Some((subscriber.next().await?, subscriber))
+        });
+        Events(ForkLocal::new(Mutex::new(events.fuse().boxed())))
     }
 
     pub(super) fn publish(&self, env: &Env, event: impl FnOnce() -> Event) {
         if let Some(sender) = self.sender.get() {
-            let event = Event { at_us: env.timestamp().wall_us, ..event() };
+            let event = Event { at: env.timestamp().wall(), ..event() };
             // A waker can panic if the subscriber's executor has shut down.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(sender.send(event))));
         }

@@ -13,6 +13,7 @@ pub(super) const BOUNDS: [f64; 21] = [
 ///
 /// A percentile is interpolated within a histogram bucket, so it is an estimate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub struct Distribution {
     /// The number of durations.
     pub count: u64,

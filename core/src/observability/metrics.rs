@@ -9,6 +9,7 @@ use crate::sys::BootTime;
 
 /// The type of a metric.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum MetricKind {
     /// A count that only increases.
     Counter,
@@ -20,6 +21,7 @@ pub enum MetricKind {
 
 /// One metric, with all of its series.
 #[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
 pub struct MetricFamily {
     /// The Prometheus name. That of a counter is followed by `_total`, which is omitted here.
     pub name: &'static str,
@@ -33,6 +35,7 @@ pub struct MetricFamily {
 
 /// The value of a metric for one combination of labels.
 #[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
 pub struct Series {
     /// The names and values of the labels.
     pub labels: Vec<(String, String)>,
@@ -46,6 +49,7 @@ pub struct Series {
 /// A snapshot of a client's metrics, from [`Client::metrics`](crate::Client::metrics). It is displayed
 /// in the Prometheus text format.
 #[derive(Clone, PartialEq, Debug, Default)]
+#[non_exhaustive]
 pub struct Metrics {
     /// All metrics. Empty if metrics are disabled.
     pub families: Vec<MetricFamily>,

@@ -1,8 +1,15 @@
 //! Events, metrics, statistics and spans of a client's locks, and the audit log.
 //!
-//! Each acquire call has a [`Call`], which turns into a [`Hold`] when the caller gets its lease. Both
-//! report to the client's [`Monitor`].
+//! | To | Use |
+//! |---|---|
+//! | serve metrics to Prometheus | [`Client::metrics_text`](crate::Client::metrics_text) |
+//! | read percentiles per lock | [`Client::stats`](crate::Client::stats) |
+//! | react to acquires, losses and outages | [`Events`] |
+//! | trace waiting and holding | [`Tracer`] |
+//! | record force releases | [`AuditSink`] |
 
+// Each acquire call has a `Call`, which turns into a `Hold` when the caller gets its lease. Both report
+// to the client's `Monitor`.
 mod audit;
 mod call;
 mod counters;
@@ -32,6 +39,6 @@ pub use histogram::Distribution;
 pub use metrics::{MetricFamily, MetricKind, Metrics, Series};
 pub(crate) use monitor::{LazyMonitor, Monitor};
 pub use options::MetricsOptions;
-pub use stats::{LockStats, Stats};
+pub use stats::{DeadlockStats, LockStats, Stats};
 pub(crate) use trace::Trace;
 pub use trace::{Span, SpanKind, TraceParent, Tracer};

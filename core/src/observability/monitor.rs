@@ -10,6 +10,7 @@ use super::events::EventBus;
 use super::ledger::Ledger;
 use super::{Event, EventKind, Events, Metrics, MetricsOptions, Stats};
 use crate::runtime::{default_env, timeout_at};
+use crate::store::issued_token;
 use crate::sys::{Env, ForkSafeOnce, lock};
 use crate::{Name, Result};
 
@@ -95,10 +96,11 @@ impl Monitor {
         }
     }
 
-    pub(crate) fn force_released(&self, name: &Name, fencing_token: u64, reason: &str) {
+    pub(crate) fn force_released(&self, name: &Name, fencing_token: Option<u64>, reason: &str) {
         self.publish(|| Event {
             detail: Some(reason.to_owned()),
-            ..lease_event(EventKind::ForceReleased, name, fencing_token)
+            fencing_token,
+            ..Event::new(EventKind::ForceReleased, Some(name))
         });
     }
 
@@ -111,7 +113,7 @@ impl Monitor {
 
 /// A `fencing_token` of 0 means that the lease has none.
 pub(super) fn lease_event(kind: EventKind, name: &Name, fencing_token: u64) -> Event {
-    let fencing_token = Some(fencing_token).filter(|token| *token != 0);
+    let fencing_token = issued_token(fencing_token);
     Event { fencing_token, ..Event::new(kind, Some(name)) }
 }
 

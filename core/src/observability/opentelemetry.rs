@@ -1,7 +1,5 @@
 //! Exports spans through the OpenTelemetry API.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use opentelemetry::global::BoxedTracer;
 use opentelemetry::trace::{
     Link, Span as _, SpanBuilder, SpanContext, SpanId, Status, TraceContextExt, TraceFlags,
@@ -14,9 +12,10 @@ use super::{Span, TraceParent, Tracer};
 /// A [`Tracer`] whose spans are children of OpenTelemetry's current context.
 ///
 /// ```
-/// use leasehold::{Client, ClientOptions, OpenTelemetry};
+/// use leasehold::observability::OpenTelemetry;
+/// use leasehold::{Client, ClientOptions};
 /// let tracer = OpenTelemetry::new(opentelemetry::global::tracer("leasehold"));
-/// let options = ClientOptions { tracer: Some(std::sync::Arc::new(tracer)), ..Default::default() };
+/// let options = ClientOptions::default().tracer(std::sync::Arc::new(tracer));
 /// let client = Client::with_options("memory://", options)?;
 /// # Ok::<(), leasehold::Error>(())
 /// ```
@@ -43,7 +42,6 @@ impl Tracer for OpenTelemetry {
 
     fn record(&self, span: Span) {
         let Some(parent) = span_context(&span.parent) else { return };
-        let time = |micros| UNIX_EPOCH + Duration::from_micros(micros);
         let token = span.fencing_token.map(u64::cast_signed);
         let attributes = [
             Some(KeyValue::new("leasehold.lock", span.lock.as_str().to_owned())),
@@ -52,7 +50,7 @@ impl Tracer for OpenTelemetry {
         ];
         let links = span.blocker.iter().filter_map(span_context).map(Link::with_context);
         let builder = SpanBuilder::from_name(span.kind.name())
-            .with_start_time(time(span.start_us))
+            .with_start_time(span.start)
             .with_attributes(attributes.into_iter().flatten())
             .with_links(links.collect());
         let parent = Context::new().with_remote_span_context(parent);
@@ -60,7 +58,7 @@ impl Tracer for OpenTelemetry {
         if let Some(error) = span.error {
             started.set_status(Status::error(error));
         }
-        started.end_with_timestamp(time(span.end_us));
+        started.end_with_timestamp(span.end);
     }
 }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use derive_setters::Setters;
+
 use crate::name::quote_truncated;
 use crate::{Error, Result};
 
@@ -17,7 +19,9 @@ const MIN_REPORT_INTERVAL: Duration = Duration::from_millis(100);
 const RESERVED_LABELS: [&str; 3] = ["group", "reason", "le"];
 
 /// Options for a client's metrics and statistics.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Setters)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct MetricsOptions {
     /// Whether metrics and statistics are collected. Default true. Events do not depend on it.
     pub enabled: bool,
@@ -29,7 +33,7 @@ pub struct MetricsOptions {
     pub groups: Vec<String>,
     /// Labels that are added to every series. Default: none.
     pub labels: BTreeMap<String, String>,
-    /// How often the [`Stats`](crate::Stats) are logged at the level `info`, at least 100 ms.
+    /// How often the [`Stats`](crate::observability::Stats) are logged at the level `info`, at least 100 ms.
     /// Default: never.
     pub report_interval: Option<Duration>,
 }

@@ -54,6 +54,28 @@ pub struct Stats {
     pub locks: Vec<(Name, LockStats)>,
 }
 
+/// Deadlock detection statistics of one client.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct DeadlockStats {
+    /// The number of checks that were started.
+    pub checks: u64,
+    /// The number of times a check found a cycle, including cycles whose victim was another wait.
+    pub cycles_found: u64,
+    /// The number of this client's waits that failed as deadlock victims.
+    pub victims: u64,
+    /// The number of owners in the longest cycle found.
+    pub max_cycle_len: u64,
+    /// The most waiters blocked by a deadlock whose victim belonged to this client. It counts all
+    /// waiters for the locks in the cycle, including those outside the cycle.
+    pub max_blocked_waiters: u64,
+    /// The number of owners in the longest chain of waits followed, whether or not it was a cycle.
+    pub max_chain_len: u64,
+    /// The number of checks that were abandoned after 5 s or at the
+    /// [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth).
+    pub truncated_checks: u64,
+}
+
 impl Stats {
     pub(super) fn collect(ledger: &Ledger) -> Self {
         let mut total = LockStats::of(&ledger.total);

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use crate::Name;
 
@@ -36,6 +37,7 @@ impl TraceParent {
 
 /// What a [`Span`] covers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum SpanKind {
     /// An acquire call, including its wait.
     Acquire,
@@ -64,10 +66,10 @@ pub struct Span {
     pub parent: TraceParent,
     /// The lock's name.
     pub lock: Name,
-    /// The start, in microseconds since the Unix epoch.
-    pub start_us: u64,
-    /// The end, in microseconds since the Unix epoch.
-    pub end_us: u64,
+    /// When it started.
+    pub start: SystemTime,
+    /// When it ended.
+    pub end: SystemTime,
     /// `acquired`, `busy`, `timed_out`, `deadlock`, `cancelled` or `failed` for an acquire, and
     /// `released` or `lost` for a lease.
     pub outcome: &'static str,

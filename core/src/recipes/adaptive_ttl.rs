@@ -30,7 +30,8 @@ const MARGIN: f64 = 0.5;
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
-/// use leasehold::{AdaptiveTtl, Client};
+/// use leasehold::recipes::AdaptiveTtl;
+/// use leasehold::Client;
 /// let (client, reports) = (Client::connect("memory://")?, AdaptiveTtl::new());
 /// for _ in 0..10 {
 ///     reports.run(client.lock("report"), async |lease| assert!(lease.is_held())).await?;

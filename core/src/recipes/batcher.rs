@@ -28,7 +28,8 @@ use crate::{Client, Error, ErrorKind, Lease, Lock, MultiLock, Result};
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
-/// use leasehold::{Batcher, Client};
+/// use leasehold::recipes::Batcher;
+/// use leasehold::Client;
 /// use std::time::Duration;
 /// let client = Client::connect("memory://")?;
 /// let batcher = Batcher::new(&client, 100, Duration::from_millis(2))?;

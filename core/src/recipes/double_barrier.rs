@@ -152,13 +152,14 @@ impl DoubleBarrier {
         let remaining = |_| WaitTimeout::After(deadline.since(env.now()));
         let wait = limit.map_or(WaitTimeout::Unbounded, remaining);
         let permit = Semaphore::new(self.client.lock(name.as_str()), parties).permits(1);
-        let lease = permit.options(LockOptions { wait, ..self.options.clone() }).acquire().await?;
+        let lease =
+            permit.with_options(LockOptions { wait, ..self.options.clone() }).acquire().await?;
         record::keep_alive(&lease, |entry| Ok(entry.map(|entry| entry.value.clone())));
         let (left, completed) = (AtomicBool::new(false), AtomicBool::new(false));
         let mut guard = BarrierGuard { lease, kv_client, generation: None, left, completed };
         // If the lease is lost, for example at shutdown, leave the generation so that the other
         // members do not have to wait for the permit to expire.
-        let (kv_client, member_id) = (guard.kv_client.clone(), guard.lease.fencing_token());
+        let (kv_client, member_id) = (guard.kv_client.clone(), guard.lease.stored_token());
         guard.lease.on_lost({
             let name = name.clone();
             move |reason| {
@@ -271,7 +272,7 @@ impl BarrierGuard {
             match timeout_at(
                 env,
                 limit,
-                remove_member(&self.kv_client, name, self.lease.fencing_token()),
+                remove_member(&self.kv_client, name, self.lease.stored_token()),
             )
             .await
             {
@@ -286,7 +287,7 @@ impl BarrierGuard {
     /// Waits until a generation that includes this member is full, and returns its id.
     async fn arrive(&self, parties: u32, deadline: BootTime) -> Result<GenerationId> {
         let (env, name, member_id) =
-            (&self.kv_client.runtime.env, self.lease.name(), self.lease.fencing_token());
+            (&self.kv_client.runtime.env, self.lease.name(), self.lease.stored_token());
         let error =
             match self.join_and_wait(&self.kv_client.until(deadline), parties, deadline).await {
                 Err(error) if error.kind() == ErrorKind::Timeout => error,
@@ -303,7 +304,7 @@ impl BarrierGuard {
 
     fn leave_in_background(&self) {
         let name = self.lease.name().clone();
-        leave_in_background(self.kv_client.clone(), name, self.lease.fencing_token(), true);
+        leave_in_background(self.kv_client.clone(), name, self.lease.stored_token(), true);
     }
 
     async fn join_and_wait(
@@ -313,7 +314,7 @@ impl BarrierGuard {
         deadline: BootTime,
     ) -> Result<GenerationId> {
         let (env, name, member_id) =
-            (&kv_client.runtime.env, self.lease.name(), self.lease.fencing_token());
+            (&kv_client.runtime.env, self.lease.name(), self.lease.stored_token());
         let (mut retry, mut joined_epoch) = (kv_client.retry(), None);
         loop {
             // Read the record before the holders. Every member in the record got its permit
@@ -411,14 +412,13 @@ async fn live_members(
     let view = kv_client.inspect(name).await?;
     let now = kv_client.runtime.env.now();
     let (mut members, mut recheck_at) = (Vec::new(), BootTime::NEVER);
-    for holder in view.holder.iter().chain(&view.others) {
-        if generation.members.contains(&holder.fencing_token) {
-            members.push(holder.fencing_token);
+    for holder in view.holders() {
+        if let Some(id) = holder.fencing_token.filter(|id| generation.members.contains(id)) {
+            members.push(id);
             recheck_at = recheck_at.min(now + holder.store_ttl + Duration::from_millis(1));
         }
     }
-    let holders =
-        view.holder.iter().chain(&view.others).map(|holder| holder.fencing_token).collect();
+    let holders = view.holders().filter_map(|holder| holder.fencing_token).collect();
     Ok(LiveMembers { members, recheck_at, holders })
 }
 

@@ -1,4 +1,17 @@
-//! Coordination recipes, built on locks and the key-value API.
+//! Coordination recipes, which are built on locks. A [`Client`] creates them.
+//!
+//! | To | Use |
+//! |---|---|
+//! | have one leader, which others can observe | [`Election`] |
+//! | run a scheduled job once per tick, on any host | [`Job`] |
+//! | let one process load a missing value | [`Cache`] |
+//! | share a rate limit between processes | [`RateLimiter`] |
+//! | wait for other processes | [`CountDownLatch`], [`DoubleBarrier`] |
+//! | find the live instances of a service | [`Service`] |
+//! | run steps under locks, and undo them after a failure | [`Saga`] |
+//! | ask a holder to release its lock | [`Client::request_release`] |
+//! | merge many acquires into few requests | [`Batcher`] |
+//! | derive a ttl from recent hold times | [`AdaptiveTtl`] |
 
 mod adaptive_ttl;
 mod batcher;
@@ -12,6 +25,7 @@ mod record;
 mod registry;
 mod release_request;
 mod saga;
+mod watch_stream;
 
 use std::time::Duration;
 
@@ -30,6 +44,8 @@ pub use rate_limiter::RateLimiter;
 pub use registry::{Registration, RegistrationBuilder, Service, ServiceInstance, ServiceWatcher};
 pub use release_request::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
 pub use saga::{Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask};
+
+pub use crate::store::{RateAlgorithm, RateDecision};
 
 /// The type tags of the recipes that keep state in the KV store.
 const RECORD_TAGS: &[&str] = &[

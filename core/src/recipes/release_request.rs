@@ -21,6 +21,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use derive_setters::Setters;
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 
@@ -31,6 +32,7 @@ use crate::lease::{ReleaseRequestWatcher, SeenRequests};
 use crate::observability::{AuditAction, AuditOutcome, AuditTarget};
 use crate::options::{HEARTBEAT_INTERVAL, MAX_WAIT, MIN_TTL};
 use crate::runtime::run_unless;
+use crate::store::issued_token;
 use crate::store::{KvEntry, LockInfo, LockMode};
 use crate::sys::BootTime;
 use crate::{Client, ClientInfo, Error, ErrorKind, Lease, LockOptions, Name, Result};
@@ -46,9 +48,12 @@ const MAX_REQUESTS: usize = 16;
 const INITIAL_POLL_DELAY: Duration = Duration::from_millis(10);
 
 /// Options for [`Client::request_release`].
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Setters)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct RequestReleaseOptions {
     /// The reason that is passed to the holder, at most 256 bytes.
+    #[setters(into)]
     pub reason: String,
     /// How long the holder has to release the lock, from 10 ms to 365 days.
     pub grace_period: Duration,
@@ -60,6 +65,7 @@ pub struct RequestReleaseOptions {
 
 /// A request to release a lock, as its holder receives it.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct ReleaseRequest {
     /// The client that made the request.
     pub requester: ClientInfo,
@@ -71,20 +77,23 @@ pub struct ReleaseRequest {
 
 /// The result of [`Client::request_release`].
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum RequestReleaseResult {
     /// The lock was not held, or not with the given fencing token.
     NotHeld,
     /// The lease ended within the grace period, by release or otherwise.
+    #[non_exhaustive]
     Released {
-        /// The lease's fencing token, or the lowest one if there were multiple holders.
-        fencing_token: u64,
+        /// The lease's fencing token if it has one, or the lowest one if there were multiple holders.
+        fencing_token: Option<u64>,
         /// The former holder.
         client_info: Arc<ClientInfo>,
     },
     /// The grace period has elapsed and the lock is still held.
+    #[non_exhaustive]
     StillHeld {
-        /// The lease's fencing token, or the lowest one if multiple holders remain.
-        fencing_token: u64,
+        /// The lease's fencing token if it has one, or the lowest one if multiple holders remain.
+        fencing_token: Option<u64>,
         /// The holder.
         client_info: Arc<ClientInfo>,
         /// The fencing tokens of the other holders that were asked and still hold the lock.
@@ -110,6 +119,7 @@ struct ReleaseRequestRecord {
 #[derive(Clone)]
 struct TargetHolder {
     mode: LockMode,
+    /// As stores record it: 0 if there is none.
     fencing_token: u64,
     client_info: Arc<ClientInfo>,
 }
@@ -131,7 +141,7 @@ impl Client {
     /// * [`InvalidInput`](ErrorKind::InvalidInput) if the name or an option is invalid.
     /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support.
     /// * A store error after an outage of 15 s, or an error of the client's
-    ///   [`AuditSink`](crate::AuditSink).
+    ///   [`AuditSink`](crate::observability::AuditSink).
     pub async fn request_release(
         &self,
         name: &str,
@@ -151,13 +161,11 @@ impl Client {
         audit.end(found, |found| match found {
             RequestReleaseResult::NotHeld => (AuditOutcome::NotHeld, None, None),
             RequestReleaseResult::Released { fencing_token, client_info } => {
-                (AuditOutcome::Released, Some(*fencing_token), Some(ClientInfo::clone(client_info)))
+                (AuditOutcome::Released, *fencing_token, Some(ClientInfo::clone(client_info)))
             }
-            RequestReleaseResult::StillHeld { fencing_token, client_info, .. } => (
-                AuditOutcome::StillHeld,
-                Some(*fencing_token),
-                Some(ClientInfo::clone(client_info)),
-            ),
+            RequestReleaseResult::StillHeld { fencing_token, client_info, .. } => {
+                (AuditOutcome::StillHeld, *fencing_token, Some(ClientInfo::clone(client_info)))
+            }
         })
     }
 
@@ -211,9 +219,13 @@ impl Client {
         Ok(match remaining.next() {
             Some(TargetHolder { fencing_token, client_info, .. }) => {
                 let others = remaining.map(|holder| holder.fencing_token).collect();
+                let fencing_token = issued_token(fencing_token);
                 RequestReleaseResult::StillHeld { fencing_token, client_info, others }
             }
-            None => RequestReleaseResult::Released { fencing_token, client_info },
+            None => RequestReleaseResult::Released {
+                fencing_token: issued_token(fencing_token),
+                client_info,
+            },
         })
     }
 }
@@ -370,6 +382,12 @@ impl ReleaseRequestRecord {
 }
 
 impl RequestReleaseOptions {
+    /// Returns options that pass `reason` to all holders, and give them `grace_period` to release.
+    #[must_use]
+    pub fn new(reason: impl Into<String>, grace_period: Duration) -> Self {
+        Self { reason: reason.into(), grace_period, fencing_token: None }
+    }
+
     fn validate(&self) -> Result<()> {
         let (grace_period, len) = (self.grace_period, self.reason.len());
         if !(MIN_TTL..=MAX_WAIT).contains(&grace_period) {
@@ -389,16 +407,13 @@ impl RequestReleaseOptions {
 
 /// Returns the holders in `view`, sorted by fencing token and filtered by `fencing_token` if set.
 fn holders(view: &LockInfo, fencing_token: Option<u64>) -> Vec<TargetHolder> {
-    let all = view.holder.iter().chain(&view.others);
+    let all = view.holders().map(|holder| TargetHolder {
+        mode: holder.mode,
+        fencing_token: holder.fencing_token.unwrap_or(0),
+        client_info: Arc::clone(&holder.client_info),
+    });
     let mut found: Vec<_> = all
-        .filter(|holder| {
-            fencing_token.is_none_or(|fencing_token| holder.fencing_token == fencing_token)
-        })
-        .map(|holder| TargetHolder {
-            mode: holder.mode,
-            fencing_token: holder.fencing_token,
-            client_info: Arc::clone(&holder.client_info),
-        })
+        .filter(|holder| fencing_token.is_none_or(|token| holder.fencing_token == token))
         .collect();
     found.sort_by_key(|holder| holder.fencing_token);
     found

@@ -6,7 +6,14 @@ use super::{AcquireRequest, LockMode, ResizeRequest};
 use crate::{Error, ErrorKind, Name, Result};
 
 /// The features and guarantees of a store.
+///
+/// ```
+/// let capabilities = leasehold::Client::connect("memory://")?.capabilities()?;
+/// assert!(capabilities.modes.shared && !capabilities.fault_tolerance.store_restart);
+/// # Ok::<(), leasehold::Error>(())
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct Capabilities {
     /// The store's name, as in its URL scheme.
     pub store: &'static str,
@@ -42,6 +49,7 @@ pub struct Capabilities {
 
 /// The lock modes that a store grants.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub struct SupportedModes {
     /// One holder at a time.
     pub exclusive: bool,
@@ -53,6 +61,7 @@ pub struct SupportedModes {
 
 /// How a store generates fencing tokens.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum TokenSource {
     /// `max(previous + 1, clock in µs)`.
     Clock,
@@ -63,7 +72,8 @@ pub enum TokenSource {
 }
 
 /// The failures after which a store still guarantees mutual exclusion.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub struct FaultTolerance {
     /// The holder's process dies.
     pub holder_crash: bool,

@@ -2,11 +2,15 @@
 
 use std::fmt;
 
+use derive_setters::Setters;
+
 use crate::Result;
 use crate::sys::BoxFuture;
 
 /// A user and password. The `Debug` output hides both.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Setters)]
+#[setters(strip_option, into)]
+#[non_exhaustive]
 pub struct Credentials {
     /// The user, or `None` for the one in the store's URL.
     pub username: Option<String>,
@@ -14,11 +18,37 @@ pub struct Credentials {
     pub password: String,
 }
 
+impl Credentials {
+    /// Creates credentials with `password`, for the user in the store's URL.
+    #[must_use]
+    pub fn new(password: impl Into<String>) -> Self {
+        Self { username: None, password: password.into() }
+    }
+}
+
 /// Supplies the credentials of Redis or a SQL database, such as the tokens of a cloud identity.
 ///
 /// It is called for each new connection, on the shared runtime, and possibly concurrently. It must not
 /// block, and should cache credentials that are expensive to get. Open connections are not
 /// authenticated again: if the server closes one, the next uses new credentials.
+///
+/// ```
+/// use leasehold::{BoxFuture, Client, ClientOptions, Credentials, CredentialsProvider, Result};
+///
+/// # async fn fetch_token() -> Result<String> { Ok(String::new()) }
+/// #[derive(Debug)]
+/// struct CloudIdentity;
+///
+/// impl CredentialsProvider for CloudIdentity {
+///     fn credentials(&self) -> BoxFuture<'_, Result<Credentials>> {
+///         Box::pin(async { Ok(Credentials::new(fetch_token().await?).username("app")) })
+///     }
+/// }
+///
+/// let options = ClientOptions::default().credentials(std::sync::Arc::new(CloudIdentity));
+/// let client = Client::with_options("rediss://cache.internal", options)?;
+/// # Ok::<(), leasehold::Error>(())
+/// ```
 pub trait CredentialsProvider: fmt::Debug + Send + Sync {
     /// Returns the current credentials. The future is dropped after 4 s.
     ///

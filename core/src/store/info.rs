@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use derive_setters::Setters;
+
 use super::{LockMode, WaitEdge};
 use crate::store::queue::rules::{LeaseRecord, WaiterRecord};
 use crate::sys::BootTime;
@@ -28,7 +30,18 @@ pub enum InspectQuery {
 }
 
 /// A snapshot of one lock's holders and waiters.
+///
+/// ```
+/// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
+/// let client = leasehold::Client::connect("memory://")?;
+/// let lease = client.lock("deploy").note("release 7").await?;
+/// let holder = client.inspect("deploy").await?.holder.expect("the lock is held");
+/// assert_eq!(holder.fencing_token, Some(lease.fencing_token()?));
+/// assert_eq!(holder.client_info.note, "release 7");
+/// # Ok(()) }) }
+/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct LockInfo {
     /// The lock's name.
     pub name: Name,
@@ -45,13 +58,14 @@ pub struct LockInfo {
 }
 
 /// A snapshot of one holder of a lock.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub struct HolderInfo {
     /// The mode in which the lock is held.
     pub mode: LockMode,
-    /// The lease's fencing token. Readers that hold the lock together have the same one. It is 0 if
-    /// the holder has none.
-    pub fencing_token: u64,
+    /// The lease's fencing token. It is `None` for another library's lock, in a store without
+    /// tokens, and for a reader that no writer has preceded.
+    pub fencing_token: Option<u64>,
     /// The time until the lease expires, excluding the lock-delay.
     pub remaining_ttl: Duration,
     /// The time until the store frees the lock, including the lock-delay.
@@ -65,7 +79,8 @@ pub struct HolderInfo {
 }
 
 /// A snapshot of one waiter for a lock.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub struct WaiterInfo {
     /// The requested mode.
     pub mode: LockMode,
@@ -76,9 +91,12 @@ pub struct WaiterInfo {
 }
 
 /// Options for a force release, which ends other clients' leases.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Setters)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct ForceReleaseOptions {
     /// The reason to log with the force release.
+    #[setters(into)]
     pub reason: String,
     /// If set, only leases with this fencing token are released, which avoids ending a later
     /// holder's lease by mistake. By default, all holders are released.
@@ -103,11 +121,13 @@ impl ForceReleaseOptions {
 
 /// The result of a force release.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum ForceReleaseResult {
     /// At least one lease was released. The fields describe the first.
+    #[non_exhaustive]
     Released {
-        /// The lease's fencing token, or 0 if another library held the lock.
-        fencing_token: u64,
+        /// The lease's fencing token if it has one.
+        fencing_token: Option<u64>,
         /// The client that held the lease.
         client_info: Arc<ClientInfo>,
     },
@@ -115,7 +135,26 @@ pub enum ForceReleaseResult {
     NotHeld,
 }
 
+/// Converts a fencing token from its stored form, in which 0 means that there is none.
+pub(crate) fn issued_token(stored: u64) -> Option<u64> {
+    (stored != 0).then_some(stored)
+}
+
+impl ForceReleaseResult {
+    /// Creates the result for a lease that was released.
+    #[must_use]
+    pub fn released(fencing_token: Option<u64>, client_info: Arc<ClientInfo>) -> Self {
+        Self::Released { fencing_token, client_info }
+    }
+}
+
 impl LockInfo {
+    /// Creates the snapshot of a lock without holders or waiters.
+    #[must_use]
+    pub fn free(name: &Name) -> Self {
+        Self::new(name, (Vec::new(), 0), (Vec::new(), 0))
+    }
+
     /// Creates a snapshot from the listed holders and waiters, each with their total count.
     pub(super) fn new(
         name: &Name,
@@ -138,6 +177,7 @@ impl LockInfo {
 
     /// Creates a snapshot from live leases and waiters, each with their total count. Only the first
     /// [`MAX_LISTED`] of each are listed.
+    #[doc(hidden)]
     #[must_use]
     pub fn of<'t>(
         name: &Name,
@@ -165,7 +205,7 @@ impl LockInfo {
 impl WaitEdge {
     /// Creates the edge from `waiter` to the `leases` that hold the lock `name`.
     #[must_use]
-    pub fn of<'t>(
+    pub(crate) fn of<'t>(
         name: &Name,
         waiter: &WaiterRecord,
         leases: impl IntoIterator<Item = &'t LeaseRecord>,
@@ -192,7 +232,7 @@ impl HolderInfo {
         let ttl = ttl.unwrap_or(Duration::MAX);
         Self {
             mode: LockMode::Exclusive,
-            fencing_token: 0,
+            fencing_token: None,
             remaining_ttl: ttl,
             store_ttl: ttl,
             provisional: false,
@@ -203,10 +243,10 @@ impl HolderInfo {
 
     /// Creates a snapshot of `lease` at `now`.
     #[must_use]
-    pub fn of(lease: &LeaseRecord, now: BootTime) -> Self {
+    pub(crate) fn of(lease: &LeaseRecord, now: BootTime) -> Self {
         Self {
             mode: lease.mode,
-            fencing_token: lease.fencing_token,
+            fencing_token: issued_token(lease.fencing_token),
             remaining_ttl: lease.holder_deadline.since(now),
             store_ttl: lease.until.since(now),
             provisional: lease.provisional,
@@ -219,7 +259,7 @@ impl HolderInfo {
 impl WaiterInfo {
     /// Creates a snapshot of `waiter` at `now`.
     #[must_use]
-    pub fn of(waiter: &WaiterRecord, now: BootTime) -> Self {
+    pub(crate) fn of(waiter: &WaiterRecord, now: BootTime) -> Self {
         Self {
             mode: waiter.mode,
             waiter_ttl: waiter.alive_until.since(now),

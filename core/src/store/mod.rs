@@ -9,27 +9,37 @@ mod client_record;
 mod credentials;
 mod deadline;
 mod diagnosis;
-pub mod etcd;
+#[cfg(feature = "etcd")]
+mod etcd;
 mod info;
 mod kv;
-pub mod memory;
+pub(crate) mod memory;
 mod net;
 mod open;
+pub(crate) mod postgres_catalog;
 #[cfg(any(feature = "redis", feature = "sql"))]
 mod provider_cache;
-pub mod queue;
+pub(crate) mod queue;
 mod rate_limit;
-pub mod redis;
-pub mod redlock;
+pub(crate) mod redis;
+#[cfg(feature = "redis")]
+pub(crate) mod redlock;
+mod schemes;
 #[cfg(any(feature = "etcd", feature = "zookeeper"))]
 mod session;
-pub mod sql;
+#[cfg(feature = "sql")]
+pub(crate) mod sql;
 #[cfg(feature = "sqlite")]
-pub mod sqlite;
+pub(crate) mod sqlite;
 mod types;
+#[cfg_attr(
+    not(all(feature = "etcd", feature = "redis", feature = "zookeeper")),
+    allow(dead_code, reason = "each store uses a part of it")
+)]
 mod url;
 mod wait_graph;
-pub mod zookeeper;
+#[cfg(feature = "zookeeper")]
+pub(crate) mod zookeeper;
 
 use std::fmt;
 use std::sync::Weak;
@@ -41,22 +51,23 @@ pub use credentials::{Credentials, CredentialsProvider};
 pub(crate) use deadline::lease_deadline;
 pub(crate) use diagnosis::DIAGNOSIS_TIMEOUT;
 pub use diagnosis::{Finding, Severity};
+pub(crate) use info::issued_token;
 pub use info::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, MAX_LISTED,
     WaiterInfo,
 };
 pub(crate) use kv::KvWatchers;
 pub use kv::{KvEntry, KvStore, WatchResponse};
-pub use net::{TlsOptions, TlsVerify};
-pub use open::open;
-pub(crate) use open::open_with_credentials;
+pub(crate) use net::{TlsOptions, TlsVerify};
+pub(crate) use open::OpenContext;
+use open::ParsedUrl;
 pub use rate_limit::{RateAlgorithm, RateDecision, RateLimitStore, RateRequest};
+pub use schemes::{StoreUrl, open};
 pub use types::{
     AcquireRequest, BatchMode, CurrentHolder, Grant, LeaseRef, LockMode, QueueOptions,
     ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, TryAcquire,
     Wait,
 };
-pub use url::StoreUrl;
 #[cfg(feature = "manager")]
 pub(crate) use url::redacted;
 pub use wait_graph::{WaitEdge, WaitForGraph};

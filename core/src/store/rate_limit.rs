@@ -8,7 +8,7 @@ use crate::name::quote_truncated;
 use crate::sys::BoxFuture;
 use crate::{Error, Name, Result};
 
-/// How a [`RateLimiter`](crate::RateLimiter) counts permits.
+/// How a [`RateLimiter`](crate::recipes::RateLimiter) counts permits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub enum RateAlgorithm {
@@ -51,7 +51,8 @@ impl FromStr for RateAlgorithm {
 }
 
 /// A rate limiter's response to a request for permits.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub struct RateDecision {
     /// Whether the permits were taken. A denied request takes none.
     pub allowed: bool,

@@ -4,7 +4,7 @@
 //! valid after the lid was closed for an hour. Every deadline of this crate is a [`BootTime`].
 
 use std::ops::{Add, Sub};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// A point on the boot clock (CLOCK_BOOTTIME, `mach_continuous_time`), in nanoseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -64,4 +64,12 @@ pub struct Timestamp {
     pub now: BootTime,
     /// Wall-clock microseconds since the Unix epoch. This can jump in either direction.
     pub wall_us: u64,
+}
+
+impl Timestamp {
+    /// Returns the wall-clock time.
+    #[must_use]
+    pub fn wall(self) -> SystemTime {
+        super::wall_time::from_micros(self.wall_us)
+    }
 }

@@ -8,29 +8,31 @@ mod clock;
 mod env;
 mod once;
 mod traits;
+pub(crate) mod wall_time;
 
-#[cfg(feature = "native")]
-pub mod child;
-#[cfg(feature = "native")]
-pub mod fork;
 #[cfg(not(feature = "native"))]
 #[path = "fork_stub.rs"]
-pub mod fork;
+pub(crate) mod fork;
 #[cfg(feature = "native")]
-pub mod home_dir;
-#[cfg(feature = "native")]
-mod native;
+mod unix;
 
 pub use attempt_id::AttemptId;
 pub use clock::{BootTime, Timestamp};
 pub use env::Env;
-pub use futures_util::future::BoxFuture;
-#[cfg(feature = "native")]
-pub(crate) use native::OsRandom;
-#[cfg(feature = "native")]
-pub use native::{BootClock, boot_id, host_name, thread};
 pub use once::ForkSafeOnce;
 pub use traits::{Clock, Executor, Rng};
+#[cfg(feature = "native")]
+pub(crate) use unix::fork;
+#[cfg(feature = "native")]
+pub use unix::native::{BootClock, thread};
+#[cfg(feature = "native")]
+pub(crate) use unix::native::{OsRandom, host_name};
+#[cfg(feature = "sqlite")]
+pub(crate) use unix::{home_dir, native::boot_id};
+
+/// A future in a box, as the methods of this crate's traits return it. `Box::pin(async { … })`
+/// creates one.
+pub type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Locks a mutex, ignoring poisoning. No critical section in this crate can panic halfway through
 /// an update.

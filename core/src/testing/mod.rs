@@ -9,7 +9,8 @@ use crate::options::MAX_TTL;
 use crate::store::memory::{MemoryStore, Shared};
 use crate::store::queue::QueueStore;
 use crate::sys::Env;
-use crate::{Client, ClientOptions, Error, LostReason, Name, Result, Runtime};
+use crate::watchdog::Runtime;
+use crate::{Client, ClientOptions, Error, LostReason, Name, Result};
 
 use clock::TestClock;
 

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use crate::common::{Fixture, millis, seconds};
-use leasehold::{AdaptiveTtl, ErrorKind};
+use leasehold::ErrorKind;
+use leasehold::recipes::AdaptiveTtl;
 
 /// Holds the lock for `duration`, and returns the lease's remaining time at the start.
 fn hold(fixture: &Fixture, adaptive: &AdaptiveTtl, duration: Duration) -> Duration {

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use crate::common::instrumented::{InstrumentedStore, instrumented_client};
 use crate::common::{millis, seconds};
-use leasehold::{Batcher, Client, ErrorKind, Lease, Lock, Result};
+use leasehold::recipes::Batcher;
+use leasehold::{Client, ErrorKind, Lease, Lock, Result};
 use leasehold_testkit::VirtualRuntime;
 
 const FLUSH_INTERVAL: Duration = millis(5);

@@ -4,7 +4,8 @@ use std::future::{Ready, pending, ready};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use leasehold::{Cache, CacheEntry, CacheGuard, CacheOptions, Error, ErrorKind, Result};
+use leasehold::recipes::{Cache, CacheEntry, CacheGuard, CacheOptions};
+use leasehold::{Error, ErrorKind, Result};
 
 use crate::common::instrumented::{client_for, instrumented_client};
 use crate::common::{Fixture, millis, seconds};
@@ -36,8 +37,8 @@ impl Setup {
         self.fixture.runtime.advance(duration);
     }
 
-    fn get(&self) -> Option<CacheEntry> {
-        self.run(self.other.get("key"))
+    fn get(&self) -> Option<Entry> {
+        self.run(self.other.get("key")).map(parts)
     }
 
     fn begin_load(&self, cache: &Cache) -> CacheGuard {
@@ -45,8 +46,15 @@ impl Setup {
     }
 }
 
-fn entry(value: &str, stale: bool) -> Option<CacheEntry> {
-    Some(CacheEntry { value: Some(value.into()), stale })
+/// A value, and whether it is stale.
+type Entry = (Option<Vec<u8>>, bool);
+
+fn parts(entry: CacheEntry) -> Entry {
+    (entry.value, entry.stale)
+}
+
+fn entry(value: &str, stale: bool) -> Option<Entry> {
+    Some((Some(value.into()), stale))
 }
 
 fn loads(value: &str) -> impl FnOnce() -> Loaded {
@@ -190,12 +198,12 @@ fn local_tier_is_bounded_in_size_and_age_without_notifications() {
     let (runtime, store, _) = instrumented_client();
     store.drop_notifications.store(true, Ordering::SeqCst);
     let (client, options) = (client_for(&runtime, &store), CacheOptions::new(TTL));
-    let local = client.cache("cache", CacheOptions { local_capacity: 2, ..options }).unwrap();
+    let local = client.cache("cache", options.local_capacity(2)).unwrap();
     let remote = client.cache("cache", options).unwrap();
     let set = |cache: &Cache, key, value: &str| {
         runtime.run(cache.set(key, Some(value.as_bytes()))).unwrap();
     };
-    let get = |key| runtime.run(local.get(key)).unwrap();
+    let get = |key| runtime.run(local.get(key)).unwrap().map(parts);
     for key in ["a", "b", "c"] {
         set(&remote, key, "old");
         get(key);
@@ -224,12 +232,12 @@ fn invalid_options_are_named() {
     let (fixture, base, zero) = (Fixture::new(), CacheOptions::new(TTL), Duration::ZERO);
     for (option, options) in [
         ("ttl", CacheOptions::new(zero)),
-        ("stale_while_revalidate", CacheOptions { stale_while_revalidate: Duration::MAX, ..base }),
-        ("absent_ttl", CacheOptions { absent_ttl: Some(millis(1)), ..base }),
-        ("local_ttl", CacheOptions { local_ttl: zero, ..base }),
-        ("lease_ttl", CacheOptions { lease_ttl: Some(zero), ..base }),
-        ("load_timeout", CacheOptions { load_timeout: Some(zero), ..base }),
-        ("wait", CacheOptions { wait: Some(Duration::MAX), ..base }),
+        ("stale_while_revalidate", base.stale_while_revalidate(Duration::MAX)),
+        ("absent_ttl", base.absent_ttl(millis(1))),
+        ("local_ttl", base.local_ttl(zero)),
+        ("lease_ttl", base.lease_ttl(zero)),
+        ("load_timeout", base.load_timeout(zero)),
+        ("wait", base.wait(Duration::MAX)),
     ] {
         let error = fixture.client.cache("cache", options).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidInput);

@@ -78,7 +78,7 @@ fn drop_acquire_after(
 ) -> bool {
     let fixture = Fixture::new();
     let mut holder = contended.then(|| {
-        let lock = lock_type.conflicting(&fixture.other).ttl(seconds(60)).auto_renew(false);
+        let lock = lock_type.conflicting(&fixture.other).ttl(seconds(60)).renew(false);
         fixture.runtime.run(lock.acquire()).expect("lock is free")
     });
     let mut future = Box::pin(lock_type.lock(&fixture.client).ttl(seconds(30)).acquire());
@@ -110,8 +110,8 @@ fn drop_acquire_after(
     match &holder {
         Some(lease) if lease.is_held() => {
             assert_eq!(
-                info.holder.map(|held| held.fencing_token),
-                Some(lease.fencing_token()),
+                info.holder.and_then(|held| held.fencing_token),
+                Some(lease.fencing_token().unwrap()),
                 "{case}"
             );
         }

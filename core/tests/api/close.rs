@@ -4,7 +4,8 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use leasehold::{ErrorKind, Lease, LockOptions, LostReason, ReleaseStatus, Schedule};
+use leasehold::recipes::Schedule;
+use leasehold::{ErrorKind, Lease, LockOptions, LostReason, ReleaseStatus};
 
 use crate::common::{Fixture, is_waiting, record_losses, seconds, start_waiting};
 
@@ -102,7 +103,11 @@ fn running_work_may_take_further_locks_but_new_work_is_rejected() {
         runtime.run(client.lock("new").try_acquire()).map(drop),
         runtime.run(client.multi_lock([client.lock("a"), client.lock("b")]).acquire()).map(drop),
         runtime
-            .run(leasehold::Batcher::new(client, 1, seconds(1)).unwrap().acquire(client.lock("c")))
+            .run(
+                leasehold::recipes::Batcher::new(client, 1, seconds(1))
+                    .unwrap()
+                    .acquire(client.lock("c")),
+            )
             .map(drop),
         runtime.run(lease.scope(client.election("leader").campaign().acquire())).map(drop),
     ];
@@ -120,7 +125,7 @@ fn lease_without_a_scope_admits_acquires() {
     let fixture = Fixture::new();
     for fair in [true, false] {
         let client = fixture.new_client(leasehold::ClientOptions::default());
-        let lock = client.lock("work").options(LockOptions { fair, ..LockOptions::default() });
+        let lock = client.lock("work").with_options(LockOptions::default().fair(fair));
         let lease = fixture.runtime.run(lock.clone().acquire()).unwrap();
         let mut waiter = start_waiting(&fixture, lock);
         let mut close = Box::pin(client.close(seconds(60)));
@@ -174,7 +179,7 @@ fn job_finishes_its_run_and_starts_no_other() {
     fixture.runtime.run(run).expect("the job ends");
     assert!(fixture.runtime.run(close));
     let last_run = fixture.runtime.run(fixture.other.last_run("job")).unwrap().unwrap();
-    assert_eq!((runs, last_run.status), (1, leasehold::JobStatus::Succeeded));
+    assert_eq!((runs, last_run.status), (1, leasehold::recipes::JobStatus::Succeeded));
 }
 
 #[test]

@@ -10,10 +10,10 @@ use std::time::Duration;
 use crate::common::{
     AcquireFuture, Fixture, expect_granted, is_waiting, millis, seconds, start_waiting,
 };
-use leasehold::Runtime;
-use leasehold::store::ForceReleaseOptions;
+use leasehold::raw::Runtime;
 use leasehold::{
-    Client, ClientOptions, ErrorKind, Lease, Lock, LockOptions, LostReason, Owner, ReleaseStatus,
+    Client, ClientOptions, ErrorKind, ForceReleaseOptions, Lease, Lock, LockOptions, LostReason,
+    Owner, ReleaseStatus,
 };
 
 const TTL: Duration = seconds(30);
@@ -47,12 +47,12 @@ fn local_hand_off_needs_no_store_request() {
     let stored_token = fixture.holder("hot").expect("lock is held").fencing_token;
     assert_eq!(
         (stored_token, fixture.inspect("hot").waiter_count),
-        (first.fencing_token() + FIRST_TOKEN_BLOCK - 1, 0)
+        (Some(first.fencing_token().unwrap() + FIRST_TOKEN_BLOCK - 1), 0)
     );
     let (mut lease, mut token) = (first, 0);
     for next in &mut rest {
-        assert!(lease.fencing_token() > token && lease.is_held());
-        token = lease.fencing_token();
+        assert!(lease.fencing_token().unwrap() > token && lease.is_held());
+        token = lease.fencing_token().unwrap();
         assert_eq!(fixture.runtime.run(lease.release()), ReleaseStatus::Released);
         assert!(!lease.is_held());
         assert_eq!(
@@ -61,12 +61,12 @@ fn local_hand_off_needs_no_store_request() {
             "the lease in the store changed"
         );
         lease = expect_granted(&fixture, next);
-        assert_eq!(lease.fencing_token(), token + 1);
+        assert_eq!(lease.fencing_token().unwrap(), token + 1);
     }
     drop(lease);
     assert_eq!(fixture.holder("hot"), None);
     let next = fixture.runtime.run(fixture.other.lock("hot").acquire()).expect("lock is free");
-    assert!(next.fencing_token() > stored_token, "a reserved token was reused");
+    assert!(Some(next.fencing_token().unwrap()) > stored_token, "a reserved token was reused");
 }
 
 /// The token block doubles while there is local demand. Its maximum size bounds how often a waiter
@@ -196,7 +196,7 @@ fn loss_affects_current_holder_and_waiters_reacquire() {
     fixture.runtime.advance(TTL / 2);
     assert_eq!(second.lost_reason(), Some(LostReason::Revoked));
     let third = expect_granted(&fixture, &mut rest[1]);
-    assert!(third.fencing_token() > stored_token && third.is_held());
+    assert!(Some(third.fencing_token().unwrap()) > stored_token && third.is_held());
     assert!(matches!(
         fixture.runtime.run(second.release()),
         ReleaseStatus::Lost(LostReason::Revoked)
@@ -204,7 +204,9 @@ fn loss_affects_current_holder_and_waiters_reacquire() {
     drop(second);
     assert!(third.is_held());
     assert_eq!(
-        fixture.holder("hot").map(|holder| holder.fencing_token >= third.fencing_token()),
+        fixture
+            .holder("hot")
+            .map(|holder| holder.fencing_token >= Some(third.fencing_token().unwrap())),
         Some(true)
     );
 }
@@ -243,7 +245,7 @@ fn local_waiters_respect_priority_timeout_and_queue_limit() {
 fn non_renewing_lease_is_not_handed_off() {
     let fixture = Fixture::new();
     let first = fixture.runtime.run(unfair_lock(&fixture.client).acquire()).expect("lock is free");
-    let mut non_renewing = start_waiting(&fixture, unfair_lock(&fixture.client).auto_renew(false));
+    let mut non_renewing = start_waiting(&fixture, unfair_lock(&fixture.client).renew(false));
     let mut next = start_waiting(&fixture, unfair_lock(&fixture.client));
     drop(first);
     drop(expect_granted(&fixture, &mut non_renewing));
@@ -289,14 +291,14 @@ fn higher_priority_waiter_queues_separately_in_store() {
 fn waiter_with_different_options_acquires_from_store() {
     let fixture = Fixture::new();
     for other in
-        [unfair_lock(&fixture.client).ttl(2 * TTL), unfair_lock(&fixture.client).auto_renew(false)]
+        [unfair_lock(&fixture.client).ttl(2 * TTL), unfair_lock(&fixture.client).renew(false)]
     {
         let (first, _) = start_cohort(&fixture, 0);
         let stored_token = fixture.holder("hot").expect("lock is held").fencing_token;
         let mut next = start_waiting(&fixture, other);
         drop(first);
         let next = expect_granted(&fixture, &mut next);
-        assert!(next.fencing_token() > stored_token);
+        assert!(Some(next.fencing_token().unwrap()) > stored_token);
         drop(next);
         fixture.runtime.settle();
     }
@@ -306,7 +308,7 @@ fn waiter_with_different_options_acquires_from_store() {
 fn unfair_mode_is_rejected_where_unsupported() {
     let fixture = Fixture::new();
     let client = &fixture.client;
-    let unfair = LockOptions { fair: false, ..LockOptions::default() };
+    let unfair = LockOptions::default().fair(false);
     let assert_unsupported = |lock: Lock| {
         let error = fixture.runtime.run(lock.fair(false).acquire()).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
@@ -317,7 +319,7 @@ fn unfair_mode_is_rejected_where_unsupported() {
     assert_unsupported(client.lock("hot").owner(Owner::from_id(1)));
     let all = client.multi_lock([unfair_lock(client), client.lock("cold")]);
     assert_eq!(fixture.runtime.run(all.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
-    let campaign = client.election("hot").campaign().options(unfair);
+    let campaign = client.election("hot").campaign().with_options(unfair);
     assert_eq!(fixture.runtime.run(campaign.acquire()).unwrap_err().kind(), ErrorKind::Unsupported);
     assert_eq!(fixture.holder("hot"), None);
 }
@@ -328,7 +330,7 @@ fn downgraded_lease_is_not_handed_off() {
     let fixture = Fixture::new();
     let (first, mut rest) = start_cohort(&fixture, 1);
     fixture.runtime.run(first.downgrade()).expect("downgraded");
-    assert_eq!(first.epoch(), fixture.holder("hot").map(|holder| holder.fencing_token));
+    assert_eq!(first.epoch(), fixture.holder("hot").and_then(|holder| holder.fencing_token));
     let reader = fixture
         .runtime
         .run(fixture.other.rwlock("hot").read().try_acquire())
@@ -361,8 +363,7 @@ fn close_fails_all_local_waiters() {
 fn release_all_ends_lease_and_fails_local_waiters() {
     let fixture = Fixture::new();
     let client_runtime = Arc::new(Runtime::new(fixture.runtime.env()));
-    let options =
-        ClientOptions { runtime: Some(Arc::clone(&client_runtime)), ..ClientOptions::default() };
+    let options = ClientOptions::default().runtime(Arc::clone(&client_runtime));
     let url = fixture.client.url().expect("value exists").to_string();
     let client = Client::with_options(&url, options).expect("client is created");
     let first = fixture.runtime.run(unfair_lock(&client).acquire()).expect("lock is free");

@@ -6,7 +6,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crate::common::{AcquireFuture, Fixture, millis, seconds, seed};
-use leasehold::{Client, ClientOptions, DeadlockStats, ErrorKind, Lease, Lock, Owner, Result};
+use leasehold::observability::DeadlockStats;
+use leasehold::{Client, ClientOptions, ErrorKind, Lease, Lock, Owner, Result};
 use leasehold_testkit::{SeededRandom, tempdir};
 
 fn owner(number: u128) -> Owner {
@@ -179,10 +180,7 @@ fn blocked_waiters_are_counted() {
 fn search_is_truncated_at_depth_limit() {
     for (depth, detected) in [(4, true), (3, false)] {
         let fixture = Fixture::new();
-        let limited = fixture.new_client(ClientOptions {
-            deadlock_search_depth: Some(depth),
-            ..ClientOptions::default()
-        });
+        let limited = fixture.new_client(ClientOptions::default().deadlock_search_depth(depth));
         let name = |index: u128| format!("lock {}", index % 4);
         let _held = [0, 1, 2, 3].map(|id| hold(&fixture, &fixture.client, &name(id), id));
         let mut waits: Vec<AcquireFuture> = (0..3)
@@ -202,8 +200,7 @@ fn search_is_truncated_at_depth_limit() {
         assert!(deadlock_stats(&fixture.other).cycles_found > 0 || detected);
     }
     for depth in [0, 10_001] {
-        let options =
-            ClientOptions { deadlock_search_depth: Some(depth), ..ClientOptions::default() };
+        let options = ClientOptions::default().deadlock_search_depth(depth);
         let error = Client::with_options("memory://", options).expect_err("out of bounds");
         assert!(error.message().contains(&format!("deadlock_search_depth is {depth}")), "{error}");
     }
@@ -243,7 +240,7 @@ fn self_deadlock_is_detected_promptly() {
 #[test]
 fn lease_lost_by_other_owner_forms_no_cycle() {
     let fixture = Fixture::new();
-    let lost = lock(&fixture.client, "a", 2).ttl(seconds(1)).auto_renew(false);
+    let lost = lock(&fixture.client, "a", 2).ttl(seconds(1)).renew(false);
     let lost = fixture.runtime.run(lost.acquire()).expect("lock is free");
     let _b = hold(&fixture, &fixture.other, "b", 3);
     fixture.runtime.advance(seconds(1));
@@ -261,8 +258,7 @@ fn owner_can_write_after_losing_read_lease() {
     // The gap between the holder's deadline and the expiry in the store grows with the ttl.
     for ttl in [seconds(1), seconds(60), seconds(3600)] {
         let fixture = Fixture::new();
-        let read =
-            fixture.client.rwlock("shared").read().owner(owner(1)).ttl(ttl).auto_renew(false);
+        let read = fixture.client.rwlock("shared").read().owner(owner(1)).ttl(ttl).renew(false);
         let lost = fixture.runtime.run(read.acquire()).expect("lock is free");
         fixture.runtime.run(lost.lost());
         let mut waits =
@@ -294,7 +290,7 @@ fn self_deadlock_is_detected_for_reader_that_wrote_before() {
 #[test]
 fn owner_can_wait_for_its_own_lost_lease() {
     let fixture = Fixture::new();
-    let short = lock(&fixture.client, "own", 1).ttl(seconds(1)).auto_renew(false);
+    let short = lock(&fixture.client, "own", 1).ttl(seconds(1)).renew(false);
     let lost = fixture.runtime.run(short.acquire()).expect("lock is free");
     fixture.runtime.advance(seconds(1));
     assert!(!lost.is_held() && fixture.holder("own").is_some());
@@ -306,7 +302,7 @@ fn owner_can_wait_for_its_own_lost_lease() {
     assert!(matches!(&finished[..], [(0, Ok(_))]), "{finished:?}");
 
     // The same applies if the lost lease is at the end of a longer chain.
-    let short = lock(&fixture.client, "a", 2).ttl(seconds(1)).auto_renew(false);
+    let short = lock(&fixture.client, "a", 2).ttl(seconds(1)).renew(false);
     let lost = fixture.runtime.run(short.acquire()).expect("lock is free");
     let b = hold(&fixture, &fixture.other, "b", 3);
     let waits = start_wait(&fixture, lock(&fixture.other, "a", 3));

@@ -130,7 +130,7 @@ fn after_client_is_dropped() {
 #[test]
 fn in_own_loss_listener() {
     each_store(|client| {
-        let lock = client.lock("dropped").ttl(Duration::from_millis(100)).auto_renew(false);
+        let lock = client.lock("dropped").ttl(Duration::from_millis(100)).renew(false);
         let lease = lock.acquire_blocking().expect("lock is free");
         let (sender, receiver) = std::sync::mpsc::channel();
         let slot = std::sync::Arc::new(std::sync::Mutex::new(None::<Lease>));

@@ -4,12 +4,13 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 
-use leasehold::EventKind::{
-    Acquired, Deadlock, ForceReleased, Lost, Released, RenewalFailed, StoreDown, StoreUp, TimedOut,
-};
 use leasehold::manager::Manager;
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Event, EventKind, Events, LostReason, Owner, block_on};
+use leasehold::observability::EventKind::{
+    self, Acquired, Deadlock, ForceReleased, Lost, Released, RenewalFailed, StoreDown, StoreUp,
+    TimedOut,
+};
+use leasehold::observability::{Event, Events};
+use leasehold::{ForceReleaseOptions, LostReason, Owner, block_on};
 use leasehold_testkit::VirtualRuntime;
 
 use crate::common::instrumented::instrumented_client;
@@ -39,7 +40,7 @@ fn reports_a_lease_and_a_timeout_with_their_durations() {
     runtime.run(client.lock("x").wait(seconds(3)).acquire()).unwrap_err();
     runtime.run(lease.release());
     runtime.run(lease.release());
-    let token = Some(lease.fencing_token());
+    let token = Some(lease.fencing_token().unwrap());
     drop(lease);
 
     let events = drain(runtime, &mut events);
@@ -51,7 +52,7 @@ fn reports_a_lease_and_a_timeout_with_their_durations() {
     );
     assert!(events.iter().all(|it| it.lock.as_ref().unwrap().as_str() == "x" && it.dropped == 0));
     assert!(events[1].detail.as_ref().unwrap().starts_with("timed out after 3s"));
-    assert_eq!(events[2].at_us, runtime.timestamp().wall_us);
+    assert_eq!(events[2].at, runtime.timestamp().wall());
 }
 
 #[test]
@@ -76,7 +77,7 @@ fn a_force_release_is_reported_to_both_clients() {
         let Fixture { runtime, client, other } = &Fixture::new();
         let [mut holder, mut operator] = [client, other].map(|it| it.events().unwrap());
         let lease = runtime.run(client.lock("x").acquire()).unwrap();
-        let options = ForceReleaseOptions { reason: "stuck".into(), ..Default::default() };
+        let options = ForceReleaseOptions::default().reason("stuck");
         runtime.run(other.force_release("x", &options)).unwrap();
         runtime.advance(seconds(if renewed { 12 } else { 0 }));
         runtime.run(lease.release());
@@ -86,7 +87,7 @@ fn a_force_release_is_reported_to_both_clients() {
         assert_eq!(events.last().unwrap().lost_reason, Some(LostReason::Revoked));
         let [event] = &drain(runtime, &mut operator)[..] else { panic!("expected one event") };
         assert_eq!((event.kind, event.detail.as_deref()), (ForceReleased, Some("stuck")));
-        assert_eq!(event.fencing_token, Some(lease.fencing_token()));
+        assert_eq!(event.fencing_token, Some(lease.fencing_token().unwrap()));
         let total = client.stats().unwrap().total;
         assert_eq!((total.losses, total.held, total.hold_time.count), (1, 0, 1));
     }

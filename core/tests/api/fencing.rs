@@ -91,40 +91,41 @@ fn paused_holder_is_fenced() {
     let validator = FencingValidator::new();
     let account = Fenced::new("account", 100);
 
-    let stale = first
-        .lock("log")
-        .ttl(millis(50))
-        .auto_renew(false)
-        .acquire_blocking()
-        .expect("lock is free");
-    assert!(append(&mut data, &table, stale.fencing_token()));
-    validator.validate("log", stale.fencing_token()).expect("first token is accepted");
-    account.write(stale.fencing_token(), |balance| *balance -= 1).expect("first token is accepted");
+    let stale =
+        first.lock("log").ttl(millis(50)).renew(false).acquire_blocking().expect("lock is free");
+    assert!(append(&mut data, &table, stale.fencing_token().unwrap()));
+    validator.validate("log", stale.fencing_token().unwrap()).expect("first token is accepted");
+    account
+        .write(stale.fencing_token().unwrap(), |balance| *balance -= 1)
+        .expect("first token is accepted");
     // The first holder is paused until its lease has expired.
     let next = second.lock("log").acquire_blocking().expect("the lease has ended");
-    assert!(append(&mut data, &table, next.fencing_token()));
-    assert!(!append(&mut data, &table, stale.fencing_token()), "a stale write was accepted");
-    assert!(append(&mut data, &table, next.fencing_token()), "the holder can still write");
-    validator.validate("log", next.fencing_token()).expect("newer token is accepted");
+    assert!(append(&mut data, &table, next.fencing_token().unwrap()));
+    assert!(
+        !append(&mut data, &table, stale.fencing_token().unwrap()),
+        "a stale write was accepted"
+    );
+    assert!(append(&mut data, &table, next.fencing_token().unwrap()), "the holder can still write");
+    validator.validate("log", next.fencing_token().unwrap()).expect("newer token is accepted");
     let rejected = [
-        validator.validate("log", stale.fencing_token()),
+        validator.validate("log", stale.fencing_token().unwrap()),
         account
-            .write(next.fencing_token(), |balance| *balance -= 1)
-            .and_then(|()| account.write(stale.fencing_token(), |balance| *balance = 0)),
+            .write(next.fencing_token().unwrap(), |balance| *balance -= 1)
+            .and_then(|()| account.write(stale.fencing_token().unwrap(), |balance| *balance = 0)),
     ];
     for error in rejected.map(|it| it.expect_err("stale token")) {
         assert_eq!(
             (error.kind(), error.lost_reason()),
             (ErrorKind::Lost, Some(LostReason::Superseded))
         );
-        assert!(error.message().contains(&stale.fencing_token().to_string()), "{error}");
+        assert!(error.message().contains(&stale.fencing_token().unwrap().to_string()), "{error}");
     }
     assert_eq!(account.read(|balance| *balance), 98);
     validator.remove("log");
     validator.validate("log", 1).expect("resource was removed");
     let (name, token) =
         http::parse_header(&http::value(&next).expect("a token")).expect("header round-trips");
-    assert_eq!((&name, token), (next.name(), next.fencing_token()));
+    assert_eq!((&name, token), (next.name(), next.fencing_token().unwrap()));
     block_on(next.release());
 }
 

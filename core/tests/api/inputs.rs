@@ -153,23 +153,23 @@ fn invalid_option_error_names_option_and_value() {
     let year = Duration::from_secs(365 * 24 * 3600);
     let options = LockOptions::default;
     let table = [
-        (LockOptions { ttl: Duration::ZERO, ..options() }, "ttl is 0ns"),
-        (LockOptions { ttl: Duration::from_millis(9), ..options() }, "ttl is 9ms"),
-        (LockOptions { ttl: year + Duration::from_nanos(1), ..options() }, "ttl is"),
-        (LockOptions { ttl: Duration::from_secs(1 << 63), ..options() }, "ttl is"),
-        (LockOptions { ttl: Duration::MAX, ..options() }, "ttl is"),
-        (LockOptions { wait: WaitTimeout::After(Duration::MAX), ..options() }, "wait is"),
-        (LockOptions { wait: WaitTimeout::After(2 * year), ..options() }, "wait is"),
-        (LockOptions { max_hold: Some(Duration::ZERO), ..options() }, "max_hold is 0ns"),
-        (LockOptions { max_hold: Some(Duration::MAX), ..options() }, "max_hold is"),
-        (LockOptions { note: "n".repeat(257), ..options() }, "257 bytes"),
+        (options().ttl(Duration::ZERO), "ttl is 0ns"),
+        (options().ttl(Duration::from_millis(9)), "ttl is 9ms"),
+        (options().ttl(year + Duration::from_nanos(1)), "ttl is"),
+        (options().ttl(Duration::from_secs(1 << 63)), "ttl is"),
+        (options().ttl(Duration::MAX), "ttl is"),
+        (options().wait(WaitTimeout::After(Duration::MAX)), "wait is"),
+        (options().wait(WaitTimeout::After(2 * year)), "wait is"),
+        (options().max_hold(Duration::ZERO), "max_hold is 0ns"),
+        (options().max_hold(Duration::MAX), "max_hold is"),
+        (options().note("n".repeat(257)), "257 bytes"),
     ];
     for (invalid, expected) in table {
-        let lock = client.lock("options").options(invalid.clone());
+        let lock = client.lock("options").with_options(invalid.clone());
         let error = lock.acquire_blocking().expect_err("invalid option");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{invalid:?}: {error:?}");
         assert!(error.message().contains(expected), "{error} should contain {expected:?}");
-        let client_options = ClientOptions { defaults: invalid, ..ClientOptions::default() };
+        let client_options = ClientOptions::default().defaults(invalid);
         let error = Client::with_options("memory://", client_options).expect_err("invalid default");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     }
@@ -181,16 +181,14 @@ fn invalid_option_error_names_option_and_value() {
 fn boundary_values_are_allowed() {
     let client = client();
     let year = Duration::from_secs(365 * 24 * 3600);
-    let options = LockOptions {
-        ttl: year,
-        wait: WaitTimeout::After(year),
-        max_hold: Some(year),
-        note: "n".repeat(256),
-        ..LockOptions::default()
-    };
-    let lease = client.lock("bounds").options(options).acquire_blocking().expect("allowed");
+    let options = LockOptions::default()
+        .ttl(year)
+        .wait(WaitTimeout::After(year))
+        .max_hold(year)
+        .note("n".repeat(256));
+    let lease = client.lock("bounds").with_options(options).acquire_blocking().expect("allowed");
     assert!(lease.is_held());
-    let short = client.lock("short").ttl(Duration::from_millis(10)).auto_renew(false);
+    let short = client.lock("short").ttl(Duration::from_millis(10)).renew(false);
     drop(short.acquire_blocking().expect("allowed"));
 }
 
@@ -199,13 +197,13 @@ fn float_seconds_are_validated() {
     for invalid in [f64::NAN, f64::INFINITY, f64::NEG_INFINITY, -1.0, -0.001, 1e300, 2_f64.powi(64)]
     {
         let error =
-            leasehold::options::duration_from_secs("ttl", invalid).expect_err("invalid duration");
+            leasehold::internal::duration_from_secs("ttl", invalid).expect_err("invalid duration");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{invalid}: {error:?}");
         assert!(error.message().starts_with("ttl is"), "{error}");
     }
-    let half = leasehold::options::duration_from_secs("ttl", 0.5).expect("half a second");
+    let half = leasehold::internal::duration_from_secs("ttl", 0.5).expect("half a second");
     assert_eq!(half, Duration::from_millis(500));
-    assert_eq!(leasehold::options::duration_from_secs("wait", 0.0).expect("zero"), Duration::ZERO);
+    assert_eq!(leasehold::internal::duration_from_secs("wait", 0.0).expect("zero"), Duration::ZERO);
 }
 
 #[test]
@@ -216,10 +214,8 @@ fn names_of_internal_records_are_rejected() {
         client.lock(name).acquire_blocking().err(),
         block_on(client.count_down_latch(name, 1).count_down(1)).err(),
         block_on(client.election(name).leader()).err(),
-        block_on(
-            client.force_release(name, &leasehold::store::ForceReleaseOptions::because("a test")),
-        )
-        .err(),
+        block_on(client.force_release(name, &leasehold::ForceReleaseOptions::because("a test")))
+            .err(),
     ];
     for error in errors.map(|error| error.expect("rejected")) {
         assert_eq!(error.kind(), ErrorKind::InvalidInput);

@@ -5,8 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::common::{Fixture, millis, record_losses, seconds};
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Error, ErrorKind, Lease, LostReason, ReleaseStatus, Result};
+use leasehold::{Error, ErrorKind, ForceReleaseOptions, Lease, LostReason, ReleaseStatus, Result};
 
 const TTL: Duration = seconds(30);
 
@@ -37,14 +36,14 @@ fn release_drops_listeners() {
 fn lease_is_renewed_while_held() {
     let fixture = Fixture::new();
     let lease = hold(&fixture, "kept");
-    let (token, losses) = (lease.fencing_token(), record_losses(&lease));
+    let (token, losses) = (lease.fencing_token().unwrap(), record_losses(&lease));
     for _ in 0..100 {
         fixture.runtime.advance(TTL / 2);
         assert!(lease.is_held() && lease.remaining() > TTL / 3);
     }
-    assert_eq!(fixture.holder("kept").map(|holder| holder.fencing_token), Some(token));
+    assert_eq!(fixture.holder("kept").and_then(|holder| holder.fencing_token), Some(token));
     assert!(losses.lock().unwrap().is_empty());
-    assert_eq!(lease.fencing_token(), token, "renewals keep the token");
+    assert_eq!(lease.fencing_token().unwrap(), token, "renewals keep the token");
 }
 
 /// `is_held` must detect the expiry itself, because no timer fires while the process is paused.
@@ -82,7 +81,7 @@ fn deadline_is_before_expiry_in_store() {
 fn non_renewing_lease_reports_expiry_on_time() {
     let fixture = Fixture::new();
     let start = fixture.runtime.now();
-    let lock = fixture.client.lock("expiring").ttl(TTL).auto_renew(false);
+    let lock = fixture.client.lock("expiring").ttl(TTL).renew(false);
     let lease = fixture.runtime.run(lock.acquire()).expect("lock is free");
     let losses = record_losses(&lease);
     fixture.runtime.advance(TTL - millis(100));
@@ -125,7 +124,7 @@ fn touch_restarts_max_hold() {
 #[test]
 fn extend_moves_deadline() {
     let fixture = Fixture::new();
-    let lock = fixture.client.lock("longer").ttl(TTL).auto_renew(false);
+    let lock = fixture.client.lock("longer").ttl(TTL).renew(false);
     let lease = fixture.runtime.run(lock.acquire()).expect("lock is free");
     fixture.runtime.advance(seconds(20));
     fixture.runtime.run(lease.extend(seconds(300))).expect("extended");
@@ -249,7 +248,7 @@ fn listeners_are_called_once_and_late_ones_immediately() {
 fn panicking_listener_does_not_affect_others() {
     let fixture = Fixture::new();
     let renewed = hold(&fixture, "kept");
-    let lock = fixture.client.lock("expiring").ttl(TTL).auto_renew(false);
+    let lock = fixture.client.lock("expiring").ttl(TTL).renew(false);
     let expiring = fixture.runtime.run(lock.acquire()).expect("lock is free");
     expiring.on_lost(|_| panic!("intentional panic"));
     let losses = record_losses(&expiring);
@@ -285,8 +284,8 @@ fn second_release_does_not_affect_next_holder() {
     fixture.runtime.advance(seconds(5));
     assert!(next.is_held());
     assert_eq!(
-        fixture.holder("successor").map(|holder| holder.fencing_token),
-        Some(next.fencing_token())
+        fixture.holder("successor").and_then(|holder| holder.fencing_token),
+        Some(next.fencing_token().unwrap())
     );
 }
 
@@ -300,7 +299,7 @@ fn dropped_lease_is_released() {
 #[test]
 fn check_requires_remaining_time() {
     let fixture = Fixture::new();
-    let lock = fixture.client.lock("check").ttl(TTL).auto_renew(false);
+    let lock = fixture.client.lock("check").ttl(TTL).renew(false);
     let lease = fixture.runtime.run(lock.acquire()).expect("lock is free");
     lease.check(TTL / 2).expect("enough time remains");
     fixture.runtime.advance(TTL / 2);
@@ -401,7 +400,7 @@ fn close_notifies_holders_fails_waiters_and_frees_locks() {
 #[test]
 fn extend_never_shortens_the_deadline() {
     let fixture = Fixture::new();
-    let lock = fixture.client.lock("a").ttl(seconds(60)).auto_renew(false);
+    let lock = fixture.client.lock("a").ttl(seconds(60)).renew(false);
     let lease = fixture.runtime.run(lock.acquire()).expect("lock is free");
     fixture.runtime.run(lease.extend(seconds(1))).expect("renewed");
     fixture.runtime.advance(seconds(59));

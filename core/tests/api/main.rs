@@ -31,6 +31,7 @@ mod scale;
 mod stalled;
 #[cfg(feature = "etcd")]
 mod stores_table;
+mod streams;
 mod testing;
 mod tickets;
 mod tracing;

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use leasehold::{Client, ClientOptions, ErrorKind, MetricKind, MetricsOptions, block_on};
+use leasehold::observability::{MetricKind, MetricsOptions};
+use leasehold::{Client, ClientOptions, ErrorKind, block_on};
 use leasehold_testkit::scaled;
 
 use crate::common::instrumented::instrumented_client;
@@ -22,7 +23,7 @@ fn assert_group(client: &Client, group: &str, expected: &[(&str, f64)]) {
 }
 
 fn with_metrics(metrics: MetricsOptions) -> ClientOptions {
-    ClientOptions { metrics, ..ClientOptions::default() }
+    ClientOptions::default().metrics(metrics)
 }
 
 #[test]
@@ -158,7 +159,7 @@ fn contention_and_utilization_follow_the_recent_past() {
 fn configured_groups_exist_from_the_start_and_labels_are_escaped() {
     let groups = vec!["tenant:*:export".to_owned()];
     let labels = [("service".to_owned(), "a\"b\n".to_owned())].into();
-    let options = with_metrics(MetricsOptions { groups, labels, ..MetricsOptions::default() });
+    let options = with_metrics(MetricsOptions::default().groups(groups).labels(labels));
     let client = Client::with_options("memory://", options).unwrap();
     let held =
         |group| value(&client, &format!(r#"held_locks{{group="{group}",service="a\"b\n"}}"#));
@@ -171,18 +172,14 @@ fn configured_groups_exist_from_the_start_and_labels_are_escaped() {
 #[test]
 fn invalid_options_are_named() {
     let default = MetricsOptions::default;
-    let label =
-        |name: &str| MetricsOptions { labels: [(name.into(), "".into())].into(), ..default() };
+    let label = |name: &str| default().labels([(name.into(), "".into())].into());
     for (options, expected) in [
         (label("group"), "metrics.labels contains \"group\""),
         (label("a-b"), "metrics.labels contains \"a-b\""),
         (label("__name__"), "metrics.labels contains \"__name__\""),
-        (MetricsOptions { groups: vec!["".into()], ..default() }, "metrics.groups[0] is empty"),
-        (MetricsOptions { groups: vec!["a".into(); 51], ..default() }, "metrics.groups has 51"),
-        (
-            MetricsOptions { report_interval: Some(millis(0)), ..default() },
-            "metrics.report_interval",
-        ),
+        (default().groups(vec!["".into()]), "metrics.groups[0] is empty"),
+        (default().groups(vec!["a".into(); 51]), "metrics.groups has 51"),
+        (default().report_interval(millis(0)), "metrics.report_interval"),
     ] {
         let error = Client::with_options("memory://", with_metrics(options)).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
@@ -192,7 +189,7 @@ fn invalid_options_are_named() {
 
 #[test]
 fn disabling_metrics_leaves_the_events() {
-    let options = with_metrics(MetricsOptions { enabled: false, ..MetricsOptions::default() });
+    let options = with_metrics(MetricsOptions::default().enabled(false));
     let client = Client::with_options("memory://", options).unwrap();
     let mut events = client.events().unwrap();
     let _lease = client.lock("x").acquire_blocking().unwrap();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use leasehold::store::{ForceReleaseOptions, KvEntry, KvStore};
-use leasehold::{ErrorKind, Name};
+use leasehold::raw::{KvEntry, KvStore};
+use leasehold::{ErrorKind, ForceReleaseOptions, Name};
 use leasehold_testkit::VirtualRuntime;
 
 use crate::common::instrumented::{InstrumentedStore, client_for, instrumented_client};
@@ -118,11 +118,11 @@ fn an_observer_does_not_take_a_lost_record_for_a_resignation() {
     let _leadership =
         runtime.run(election.campaign().ttl(TTL).value("a").acquire()).expect("lock is free");
     let mut observer = election.observe();
-    assert!(runtime.run(observer.next()).expect("store responds").is_some());
+    assert!(runtime.run(observer.recv()).expect("store responds").is_some());
 
     // The lock is still held, so the leader is known, and it restores its record.
     lose(&runtime, &store, "primary");
-    let mut next = Box::pin(observer.next());
+    let mut next = Box::pin(observer.recv());
     start(&runtime, &mut next);
     runtime.advance(TTL);
     start(&runtime, &mut next);
@@ -136,7 +136,7 @@ fn an_observer_does_not_take_a_lost_record_for_a_resignation() {
         .run(client.force_release("primary", &ForceReleaseOptions::because("data loss")))
         .expect("store responds");
     assert_eq!(runtime.run(next).expect_err("state is lost").kind(), ErrorKind::StateLost);
-    assert_eq!(runtime.run(observer.next()).expect("it continues"), None);
+    assert_eq!(runtime.run(observer.recv()).expect("it continues"), None);
 }
 
 #[test]

@@ -14,7 +14,8 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::time::Duration;
 
-use leasehold::store::{BatchMode, LockMode, QueueOptions};
+use leasehold::LockMode;
+use leasehold::raw::{BatchMode, QueueOptions};
 use leasehold_testkit::contract::{MemoryHarness, SqliteHarness};
 use leasehold_testkit::model::{
     AcquireOp, ModeMix, Op, RulesSut, StoreSut, SystemUnderTest, histories, run_history,

@@ -7,8 +7,10 @@ use std::task::Poll;
 
 use crate::common::instrumented::instrumented_client;
 use crate::common::{Fixture, millis, seconds};
-use leasehold::store::{ForceReleaseOptions, LockMode};
-use leasehold::{Client, ErrorKind, Lease, LostReason, MultiLease, MultiLock, ReleaseStatus};
+use leasehold::{
+    Client, ErrorKind, ForceReleaseOptions, Lease, LockMode, LostReason, MultiLease, MultiLock,
+    ReleaseStatus,
+};
 use leasehold_testkit::property;
 use proptest::strategy::Strategy;
 
@@ -38,8 +40,8 @@ fn leases_are_returned_in_list_order() {
     leases.check(seconds(20)).expect("enough time remains");
     for (lease, name) in leases.iter().zip(NAMES) {
         assert_eq!(
-            fixture.holder(name).map(|holder| holder.fencing_token),
-            Some(lease.fencing_token())
+            fixture.holder(name).and_then(|holder| holder.fencing_token),
+            Some(lease.fencing_token().unwrap())
         );
     }
     assert_eq!(fixture.runtime.run(leases.release()), [ReleaseStatus::Released; 4]);
@@ -98,7 +100,7 @@ fn lease_lost_during_wait_is_reacquired() {
     let fixture = Fixture::new();
     let b = hold(&fixture, &fixture.other, "b");
     let short = || {
-        let a = fixture.client.lock("a").ttl(seconds(1)).auto_renew(false);
+        let a = fixture.client.lock("a").ttl(seconds(1)).renew(false);
         fixture.client.multi_lock([a, fixture.client.lock("b")])
     };
     let mut acquire = Box::pin(short().acquire());
@@ -132,7 +134,7 @@ fn short_ttl_does_not_starve_multi_lock() {
         }));
     }
     fixture.runtime.settle();
-    let a = fixture.client.lock("a").ttl(seconds(1)).auto_renew(false);
+    let a = fixture.client.lock("a").ttl(seconds(1)).renew(false);
     let multi = fixture.client.multi_lock([a, fixture.client.lock("b")]).wait(seconds(20));
     let leases = fixture.runtime.run(multi.acquire()).expect("granted");
     assert!(leases.is_held());
@@ -143,8 +145,7 @@ fn lost_leases_are_reacquired_in_one_batch() {
     const COUNT: usize = 200;
     let (runtime, store, client) = instrumented_client();
     let last = runtime.run(client.lock("last").acquire()).expect("lock is free");
-    let short =
-        (0..COUNT).map(|it| client.lock(format!("a{it}")).ttl(seconds(1)).auto_renew(false));
+    let short = (0..COUNT).map(|it| client.lock(format!("a{it}")).ttl(seconds(1)).renew(false));
     let multi = client.multi_lock(short.chain([client.lock("last")]).collect::<Vec<_>>());
     let mut acquire = Box::pin(multi.acquire());
     assert!(runtime.poll_once(acquire.as_mut()).is_pending());
@@ -162,7 +163,7 @@ fn ttl_and_max_hold_start_when_all_locks_are_held() {
     let fixture = Fixture::new();
     let b = hold(&fixture, &fixture.other, "b");
     let limited = fixture.client.lock("a").max_hold(seconds(10));
-    let non_renewing = fixture.client.lock("aa").ttl(seconds(12)).auto_renew(false);
+    let non_renewing = fixture.client.lock("aa").ttl(seconds(12)).renew(false);
     let multi = fixture.client.multi_lock([limited, non_renewing, fixture.client.lock("b")]);
     let mut acquire = Box::pin(multi.acquire());
     assert!(fixture.runtime.poll_once(acquire.as_mut()).is_pending());
@@ -303,7 +304,7 @@ fn modes_and_owners_can_be_mixed() {
     let again = [client.lock("own").owner(owner), client.lock("plain").owner(owner)];
     let inner =
         fixture.runtime.run(client.multi_lock(again).acquire()).expect("granted to the owner");
-    assert_eq!(inner[0].fencing_token(), outer.fencing_token());
+    assert_eq!(inner[0].fencing_token().unwrap(), outer.fencing_token().unwrap());
     fixture.runtime.run(inner.release());
     assert!(outer.is_held() && fixture.holder("own").is_some());
 
@@ -315,12 +316,12 @@ fn modes_and_owners_can_be_mixed() {
         .into_iter()
         .map(|result| result.expect("store responds").expect("granted to the owner"))
         .collect();
-    assert_eq!(leases[1].fencing_token(), outer.fencing_token());
+    assert_eq!(leases[1].fencing_token().unwrap(), outer.fencing_token().unwrap());
     let again = fixture
         .runtime
         .run(client.lock("new").owner(owner).acquire())
         .expect("granted to the owner");
-    assert_eq!(again.fencing_token(), leases[2].fencing_token());
+    assert_eq!(again.fencing_token().unwrap(), leases[2].fencing_token().unwrap());
 }
 
 #[test]
@@ -405,7 +406,7 @@ fn close_fails_pending_multi_lock() {
 #[test]
 fn loss_is_reported_once_and_cancels_with_lock() {
     let fixture = Fixture::new();
-    let short = fixture.client.lock("b").ttl(seconds(1)).auto_renew(false);
+    let short = fixture.client.lock("b").ttl(seconds(1)).renew(false);
     let locks = || fixture.client.multi_lock([fixture.client.lock("a"), short.clone()]);
     let leases = fixture.runtime.run(locks().acquire()).expect("lock is free");
     let loss_count = Arc::new(AtomicU32::new(0));

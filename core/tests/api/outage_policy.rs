@@ -6,18 +6,19 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::OnUnavailable::{self, Fail, Local};
+use leasehold::internal::{MemoryStore, Shared};
 use leasehold::manager::Manager;
-use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::store::{
-    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
-    LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
+use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
+use leasehold::raw::{
+    AcquireRequest, BatchMode, BootTime, Env, InspectQuery, LeaseRef, ReleaseResponse,
+    RenewResponse, Runtime,
 };
-use leasehold::sys::{BootTime, BoxFuture, Env};
+use leasehold::recipes::Batcher;
 use leasehold::testing::TestStore;
 use leasehold::{
-    Batcher, Client, ClientOptions, Error, ErrorKind, Lease, Lock, LockOptions, LostReason, Name,
-    ReleaseStatus, Result, RetryPolicy, Runtime, block_on, fencing,
+    BoxFuture, Capabilities, Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions,
+    ForceReleaseResult, Lease, Lock, LockInfo, LockOptions, LostReason, Name, ReleaseStatus,
+    Result, RetryPolicy, block_on, fencing,
 };
 use leasehold_testkit::VirtualRuntime;
 
@@ -125,8 +126,8 @@ impl Fixture {
         let (time, shared) = (VirtualRuntime::new(1), Arc::<Shared>::default());
         let store = || MemoryStore::new(Arc::clone(&shared), time.env().clock());
         let client = |backend: Arc<dyn QueueBackend>| {
-            let runtime = Some(Arc::new(Runtime::new(time.env())));
-            let options = ClientOptions { runtime, retry, ..ClientOptions::default() };
+            let runtime = Arc::new(Runtime::new(time.env()));
+            let options = ClientOptions::default().runtime(runtime).retry(retry);
             Client::from_queue_backend(backend, options).unwrap()
         };
         let (health, requests) = (Mutex::new(Health::Up), Mutex::default());
@@ -216,9 +217,9 @@ fn fail_does_not_wait_out_an_outage() {
 #[test]
 fn fail_applies_to_a_campaign() {
     let store = TestStore::new().unwrap();
-    let defaults = LockOptions { on_unavailable: Fail, ..LockOptions::default() };
-    let retry = RetryPolicy { probe_interval: SECOND / 100, ..RetryPolicy::default() };
-    let options = ClientOptions { defaults, retry, ..ClientOptions::default() };
+    let defaults = LockOptions::default().on_unavailable(Fail);
+    let retry = RetryPolicy::default().probe_interval(SECOND / 100);
+    let options = ClientOptions::default().defaults(defaults).retry(retry);
     let client = store.client_with(options).unwrap();
     block_on(client.ping()).unwrap();
     store.set_outage(true);
@@ -273,11 +274,7 @@ fn short_waits_open_the_breaker() {
 
 #[test]
 fn an_open_breaker_does_not_block_renewals_releases_or_waiting_calls() {
-    let it = Fixture::with(RetryPolicy {
-        breaker_threshold: 1,
-        probe_interval: 60 * SECOND,
-        ..RetryPolicy::default()
-    });
+    let it = Fixture::with(RetryPolicy::default().breaker_threshold(1).probe_interval(60 * SECOND));
     let lease = it.time.run(it.client.lock("held").ttl(300 * SECOND).acquire()).unwrap();
     it.open_breaker(Health::Refusing);
     it.time.advance(SECOND);
@@ -297,9 +294,8 @@ fn a_degraded_lease_has_no_token_and_lasts_until_the_store_returns() {
         it.set(outage);
         let lease = it.time.run(it.lock("x", Local).try_acquire()).unwrap().unwrap();
         assert!(lease.is_degraded());
-        assert_eq!(kind(lease.try_fencing_token()), ErrorKind::Unsupported);
+        assert_eq!(kind(lease.fencing_token()), ErrorKind::Unsupported);
         assert_eq!(kind(fencing::http::value(&lease)), ErrorKind::Unsupported);
-        assert!(fencing::validate_token(lease.fencing_token()).is_err());
         assert_eq!(kind(it.time.run(lease.detach())), ErrorKind::Unsupported);
         assert_eq!(kind(it.time.run(lease.downgrade())), ErrorKind::Unsupported);
         it.time.advance(HOUR);
@@ -308,7 +304,7 @@ fn a_degraded_lease_has_no_token_and_lasts_until_the_store_returns() {
         let (reason, elapsed) = it.timed(lease.lost());
         assert!(reason == LostReason::StoreRecovered && elapsed <= SECOND, "{reason} {elapsed:?}");
         let next = it.acquire("x", Local).unwrap();
-        assert_eq!(next.try_fencing_token().unwrap(), next.fencing_token());
+        assert!(next.fencing_token().is_ok());
         it.time.run(next.release());
         it.open_breaker(outage);
         assert!(it.time.run(it.lock("x", Local).try_acquire()).unwrap().is_some());
@@ -444,7 +440,7 @@ fn a_probe_may_take_longer_than_its_interval() {
 #[test]
 fn local_is_only_for_a_single_exclusive_lock() {
     let Fixture { time, client, .. } = Fixture::new();
-    let local = LockOptions { on_unavailable: Local, ..LockOptions::default() };
+    let local = LockOptions::default().on_unavailable(Local);
     let lock = client.lock("x").on_unavailable(Local);
     let batcher = Batcher::new(&client, 1, Duration::ZERO).unwrap();
     let errors = [
@@ -455,20 +451,21 @@ fn local_is_only_for_a_single_exclusive_lock() {
         kind(time.run(batcher.acquire(lock))),
     ];
     assert_eq!(errors, [ErrorKind::Unsupported; 5]);
-    let error = time.run(client.election("x").campaign().options(local.clone()).acquire());
+    let error = time.run(client.election("x").campaign().with_options(local.clone()).acquire());
     assert!(error.unwrap_err().message().starts_with("on_unavailable=local"));
-    let options = ClientOptions { defaults: local, ..ClientOptions::default() };
+    let options = ClientOptions::default().defaults(local);
     assert_eq!(kind(Client::with_options("memory://", options)), ErrorKind::InvalidInput);
 }
 
 #[test]
 fn the_retry_policy_sets_the_delays_and_the_breaker() {
-    let it = Fixture::with(RetryPolicy {
-        initial_delay: SECOND,
-        max_delay: 4 * SECOND,
-        breaker_threshold: 5,
-        probe_interval: 10 * SECOND,
-    });
+    let it = Fixture::with(
+        RetryPolicy::default()
+            .initial_delay(SECOND)
+            .max_delay(4 * SECOND)
+            .breaker_threshold(5)
+            .probe_interval(10 * SECOND),
+    );
     it.set(Health::Refusing);
     let elapsed = it.timed(it.lock("x", Local).acquire()).1;
     assert!((50 * SECOND..=51 * SECOND).contains(&elapsed), "{elapsed:?}");
@@ -484,7 +481,7 @@ fn a_manager_reads_the_policies_from_its_configuration() {
     let manager =
         |text: &str| Manager::from_toml(&format!("stores.main.url = 'memory://'\n{text}"));
     let valid = manager("defaults.on_unavailable = 'fail'\nname.cache.on_unavailable = 'local'");
-    let policy = |name| valid.as_ref().unwrap().lock(name).unwrap().get_options().on_unavailable;
+    let policy = |name| valid.as_ref().unwrap().lock(name).unwrap().options().on_unavailable;
     assert_eq!([policy("cache"), policy("other")], [Local, Fail]);
     for (text, expected) in [
         ("defaults.on_unavailable = 'local'", "cannot be a default"),

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use leasehold::{Batcher, Client, ErrorKind, Result};
+use leasehold::recipes::Batcher;
+use leasehold::{Client, ErrorKind, Result};
 use leasehold_testkit::VirtualRuntime;
 
 use crate::common::instrumented::{InstrumentedStore, instrumented_client};

@@ -85,7 +85,7 @@ impl Fixture {
 
 /// A lost notification costs at most one heartbeat, but an orphaned lease would cost its 30 s ttl.
 fn assert_progress(result: &CheckResult) {
-    let bound = leasehold::options::HEARTBEAT_INTERVAL + Duration::from_secs(5);
+    let bound = leasehold::internal::HEARTBEAT_INTERVAL + Duration::from_secs(5);
     assert!(result.longest_gap() <= bound, "the lock was idle for too long: {result}");
 }
 
@@ -220,7 +220,7 @@ fn grant_delay_after_killing_holder() -> f64 {
     let info =
         block_on(client.inspect("killed")).expect("inspect succeeds").holder.expect("still held");
     let expiry = boot_nanos() + info.store_ttl.as_nanos() as u64;
-    assert_eq!(info.fencing_token, token);
+    assert_eq!(info.fencing_token, Some(token));
     let (next, granted_at) = wait_for_grant(&waiter);
     let delay = seconds(granted_at) - seconds(expiry);
     println!("granted {delay:.3} s after the expiry in the store (ttl + lock-delay)");
@@ -244,7 +244,7 @@ fn killed_head_waiter_delays_queue_briefly() {
     let (_, granted_at) = wait_for_grant(&second);
     let delay = seconds(granted_at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
-    let bound = leasehold::options::WAITER_TTL + leasehold::options::HANDOFF_TTL;
+    let bound = leasehold::internal::WAITER_TTL + leasehold::internal::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
 }
 
@@ -264,7 +264,7 @@ fn stopped_head_waiter_is_skipped_and_requeues() {
     let (token, granted_at) = wait_for_grant(&second);
     let delay = seconds(granted_at) - seconds(released);
     println!("the second waiter was granted {delay:.3} s after the release");
-    let bound = leasehold::options::WAITER_TTL + leasehold::options::HANDOFF_TTL;
+    let bound = leasehold::internal::WAITER_TTL + leasehold::internal::HANDOFF_TTL;
     assert!(delay <= bound.as_secs_f64() + 1.0, "{delay} s");
     // The provisional lease has expired. The waiter must ignore the stale hand-off in its socket
     // and queue again.

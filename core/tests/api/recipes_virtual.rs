@@ -42,21 +42,21 @@ fn dropped_resign_still_notifies_observers() {
     let leadership = fixture.runtime.run(fixture.client.election("election").campaign().acquire());
     let leadership = leadership.expect("there is no leader");
     let mut observer = fixture.other.election("election").observe();
-    assert!(fixture.runtime.run(observer.next()).expect("store responds").is_some());
+    assert!(fixture.runtime.run(observer.recv()).expect("store responds").is_some());
     let mut resign = Box::pin(leadership.resign());
     assert!(fixture.runtime.poll_once(resign.as_mut()).is_pending());
     drop(resign);
     let start = fixture.runtime.now();
-    assert!(fixture.runtime.run(observer.next()).expect("store responds").is_none());
+    assert!(fixture.runtime.run(observer.recv()).expect("store responds").is_none());
     assert!(fixture.runtime.now().since(start) < seconds(5), "the observer was not notified");
 }
 
 #[test]
 fn campaign_with_owner_is_unsupported() {
     let fixture = Fixture::new();
-    let owner = Some(fixture.client.new_owner().expect("owner is created"));
-    let options = LockOptions { owner, ..LockOptions::default() };
-    let campaign = fixture.client.election("election").campaign().options(options);
+    let owner = fixture.client.new_owner().expect("owner is created");
+    let options = LockOptions::default().owner(owner);
+    let campaign = fixture.client.election("election").campaign().with_options(options);
     let error = fixture.runtime.run(campaign.acquire()).expect_err("owners are unsupported");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
 }
@@ -130,8 +130,7 @@ fn leave_during_outage_is_recorded_later() {
 fn leadership_lost_in_outage_does_not_delay_close() {
     let (runtime, store, client) = instrumented_client();
     let campaign = client.election("election").campaign().ttl(seconds(1));
-    let campaign =
-        campaign.options(LockOptions { renew: false, ttl: seconds(1), ..LockOptions::default() });
+    let campaign = campaign.with_options(LockOptions::default().renew(false).ttl(seconds(1)));
     let leadership = runtime.run(campaign.acquire()).expect("there is no leader");
     store.unresponsive.store(true, Ordering::Relaxed);
     runtime.advance(seconds(2));
@@ -149,7 +148,7 @@ fn close_notifies_observers_and_barrier_members() {
         fixture.runtime.run(fixture.client.election("election").campaign().ttl(TTL).acquire());
     let leadership = leadership.expect("there is no leader");
     let mut observer = fixture.other.election("election").observe();
-    assert!(fixture.runtime.run(observer.next()).expect("store responds").is_some());
+    assert!(fixture.runtime.run(observer.recv()).expect("store responds").is_some());
     let [one, other] =
         [&fixture.client, &fixture.other].map(|client| client.double_barrier("step", 2));
     let both = async { tokio::join!(one.enter(None), other.enter(None)) };
@@ -159,7 +158,7 @@ fn close_notifies_observers_and_barrier_members() {
     let start = fixture.runtime.now();
     fixture.runtime.run(fixture.client.close(seconds(1)));
     assert_eq!(fixture.runtime.run(first.release()), ReleaseStatus::Lost(LostReason::Shutdown));
-    assert!(fixture.runtime.run(observer.next()).expect("store responds").is_none());
+    assert!(fixture.runtime.run(observer.recv()).expect("store responds").is_none());
     fixture.runtime.run(second.leave(None)).expect("the other member has left");
     let elapsed = fixture.runtime.now().since(start);
     assert!(elapsed < seconds(3), "seen after {elapsed:?}, the ttl is {TTL:?}");
@@ -199,13 +198,8 @@ fn each_member_writes_once_on_entering() {
 #[test]
 fn barrier_ignores_default_lock_options() {
     let fixture = Fixture::new();
-    let defaults = LockOptions {
-        fair: false,
-        max_hold: Some(seconds(1)),
-        renew: false,
-        ..LockOptions::default()
-    };
-    let client = fixture.new_client(ClientOptions { defaults, ..ClientOptions::default() });
+    let defaults = LockOptions::default().fair(false).max_hold(seconds(1)).renew(false);
+    let client = fixture.new_client(ClientOptions::default().defaults(defaults));
     let barrier = client.double_barrier("step", 2);
     let mut first = Box::pin(barrier.enter(None));
     assert!(fixture.runtime.poll_once(first.as_mut()).is_pending());

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use leasehold::store::KvStore;
+use leasehold::raw::KvStore;
 use leasehold::{ErrorKind, Name};
 
 use crate::common::instrumented::{client_for, instrumented_client};
@@ -15,8 +15,8 @@ fn record_never_expires_while_instance_is_registered() {
     let service = client.service("payments");
     let _registration = runtime.run(service.register().acquire()).expect("registered");
     let mut watcher = service.watch();
-    assert_eq!(runtime.run(watcher.next()).expect("store responds").len(), 1);
-    let mut change = Box::pin(watcher.next());
+    assert_eq!(runtime.run(watcher.recv()).expect("store responds").len(), 1);
+    let mut change = Box::pin(watcher.recv());
     for _ in 0..600 {
         runtime.advance(seconds(1));
         assert!(runtime.poll_once(change.as_mut()).is_pending());
@@ -46,12 +46,12 @@ fn watcher_continues_after_outage() {
     let registration = runtime.run(client.service("payments").register().acquire());
     let registration = registration.expect("registered");
     let mut watcher = client_for(&runtime, &store).service("payments").watch();
-    assert_eq!(runtime.run(watcher.next()).expect("store responds").len(), 1);
+    assert_eq!(runtime.run(watcher.recv()).expect("store responds").len(), 1);
     store.unavailable.store(true, Ordering::Relaxed);
-    let error = runtime.run(watcher.next()).expect_err("the store is down");
+    let error = runtime.run(watcher.recv()).expect_err("the store is down");
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error}");
     runtime.advance(seconds(60));
     store.unavailable.store(false, Ordering::Relaxed);
     assert!(!registration.lease().is_held());
-    assert_eq!(runtime.run(watcher.next()).expect("store responds"), []);
+    assert_eq!(runtime.run(watcher.recv()).expect("store responds"), []);
 }

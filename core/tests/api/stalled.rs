@@ -12,10 +12,10 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use crate::common::{eventually, is_free, millis, seconds, wait_for_state};
-use leasehold::store::queue::QueueBackend;
-use leasehold::store::sqlite::SqliteStore;
-use leasehold::store::{AcquireRequest, BatchMode, LockMode};
-use leasehold::{Client, ErrorKind, Lease, LostReason, block_on};
+use leasehold::internal::SqliteStore;
+use leasehold::raw::queue::QueueBackend;
+use leasehold::raw::{AcquireRequest, BatchMode};
+use leasehold::{Client, ErrorKind, Lease, LockMode, LostReason, block_on};
 use leasehold_testkit::{ManualPoller, WriterLockGuard, tempdir};
 use tempfile::TempDir;
 
@@ -148,7 +148,7 @@ fn abandoned_acquire_is_not_executed_later() {
     let fixture = SqliteFixture::new();
     let writer_lock = fixture.block_writers();
     // The store is used directly, because a client would also send a release.
-    let env = leasehold::runtime::default_env().expect("runtime is created");
+    let env = leasehold::raw::default_env().expect("runtime is created");
     let store = SqliteStore::open(&fixture.dir.path().join("locks.db"), &env).expect("store opens");
     let request = [AcquireRequest {
         name: "abandoned".parse().expect("valid name"),
@@ -291,7 +291,7 @@ fn loss_is_reported_on_time_while_store_is_stalled() {
     assert!(!lease.is_held());
     drop(writer_lock);
     let next = fixture.other.lock("stalled").acquire_blocking().expect("granted after the expiry");
-    assert!(next.fencing_token() > lease.fencing_token());
+    assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
 }
 
 #[test]
@@ -393,5 +393,5 @@ fn forged_datagrams_do_not_grant_lock() {
             }
         }
     };
-    assert!(next.fencing_token() > lease.fencing_token());
+    assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
 }

@@ -1,7 +1,6 @@
 //! Generates the table of capabilities in `docs/stores.md`.
 
-use leasehold::StoreUrl;
-use leasehold::store::{self, TokenSource};
+use leasehold::{StoreUrl, TokenSource};
 
 const HEADER: &str = "\
 | store | read-write lock | semaphore | arrival order | priorities | atomic multi-lock | fencing tokens | tickets, `min_hold` | recipes | deadlock detection |
@@ -9,8 +8,8 @@ const HEADER: &str = "\
 ";
 
 fn row(title: &str, url: &str) -> String {
-    let env = leasehold::runtime::default_env().expect("the runtime starts");
-    let store = store::open(&StoreUrl::parse(url).expect("a URL"), &env, None).expect("a store");
+    let env = leasehold::raw::default_env().expect("the runtime starts");
+    let store = leasehold::raw::open(&StoreUrl::parse(url).expect("a URL"), &env).expect("a store");
     let supports = store.capabilities();
     let cells = [
         supports.modes.shared,

@@ -12,7 +12,7 @@ fn advancing_renews_and_expires_leases() {
     let store = TestStore::new().unwrap();
     let client = store.client().unwrap();
     let renewed = client.lock("renewed").acquire_blocking().unwrap();
-    let expiring = client.lock("expiring").auto_renew(false).acquire_blocking().unwrap();
+    let expiring = client.lock("expiring").renew(false).acquire_blocking().unwrap();
     store.advance(HOUR).unwrap();
     assert_eq!((renewed.lost_reason(), expiring.lost_reason()), (None, Some(LostReason::Expired)));
     assert!(block_on(client.lock("renewed").try_acquire()).unwrap().is_none());

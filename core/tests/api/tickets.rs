@@ -12,7 +12,7 @@ const TTL: Duration = Duration::from_secs(10);
 fn a_resumed_lease_keeps_its_token_and_is_renewed() {
     for Fixture { runtime, client, other } in [Fixture::new(), Fixture::simulated_redis()] {
         let name = "a.b %c/ü";
-        let lease = runtime.run(client.lock(name).ttl(TTL).auto_renew(false).acquire()).unwrap();
+        let lease = runtime.run(client.lock(name).ttl(TTL).renew(false).acquire()).unwrap();
         let ticket = runtime.run(lease.detach()).unwrap();
         assert!(ticket.bytes().all(|byte| byte.is_ascii_graphic()), "{ticket}");
         assert_eq!((lease.is_held(), lease.lost_reason()), (false, None));
@@ -22,8 +22,8 @@ fn a_resumed_lease_keeps_its_token_and_is_renewed() {
 
         let resumed = runtime.run(other.resume(&ticket)).unwrap();
         assert_eq!(
-            (resumed.name().as_str(), resumed.fencing_token()),
-            (name, lease.fencing_token())
+            (resumed.name().as_str(), resumed.fencing_token().unwrap()),
+            (name, lease.fencing_token().unwrap())
         );
         assert_eq!(runtime.run(other.resume(&ticket)).unwrap_err().kind(), ErrorKind::Lost);
         runtime.advance(3 * TTL);

@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use leasehold::{Client, ClientOptions, OpenTelemetry};
+use leasehold::observability::OpenTelemetry;
+use leasehold::{Client, ClientOptions};
 use opentelemetry::global::BoxedTracer;
 use opentelemetry::trace::{SpanContext, Status, TraceContextExt, Tracer, TracerProvider};
 use opentelemetry_sdk::error::OTelSdkResult;
@@ -35,8 +36,7 @@ impl Traced {
 
     fn client(&self) -> Client {
         let tracer = OpenTelemetry::new(BoxedTracer::new(Box::new(self.provider.tracer("test"))));
-        self.fixture
-            .new_client(ClientOptions { tracer: Some(Arc::new(tracer)), ..Default::default() })
+        self.fixture.new_client(ClientOptions::default().tracer(Arc::new(tracer)))
     }
 
     /// Runs `body` in a new trace.

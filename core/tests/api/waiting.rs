@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 
 use crate::common::instrumented::{InstrumentedStore, client_for, instrumented_client};
 use crate::common::{Fixture, millis, seconds, with_own_runtime};
-use leasehold::options::HEARTBEAT_INTERVAL;
-use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::sys::BootClock;
+use leasehold::internal::{HEARTBEAT_INTERVAL, MemoryStore, Shared};
+use leasehold::raw::BootClock;
 use leasehold::{Client, ClientOptions, ErrorKind, LockOptions, LostReason, WaitTimeout, block_on};
 use leasehold_testkit::VirtualRuntime;
 
@@ -57,11 +56,11 @@ fn try_acquire_succeeds_only_if_lock_is_free() {
 fn zero_wait_does_not_queue() {
     let fixture = Fixture::new();
     let _held = fixture.runtime.run(fixture.other.lock("none").acquire()).expect("lock is free");
-    let none = LockOptions { wait: WaitTimeout::NoWait, ..LockOptions::default() };
-    let zero = LockOptions { wait: WaitTimeout::After(Duration::ZERO), ..LockOptions::default() };
+    let none = LockOptions::default().wait(WaitTimeout::NoWait);
+    let zero = LockOptions::default().wait(WaitTimeout::After(Duration::ZERO));
     for options in [none, zero] {
         let start = fixture.runtime.now();
-        let lock = fixture.client.lock("none").options(options);
+        let lock = fixture.client.lock("none").with_options(options);
         let error = fixture.runtime.run(lock.acquire()).expect_err("lock is held");
         assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
         assert_eq!((fixture.runtime.now(), fixture.inspect("none").waiter_count), (start, 0));
@@ -141,10 +140,10 @@ fn waiters_of_two_clients_are_granted_in_order() {
         waiting.push(waiter);
     }
     for waiter in waiting {
-        let token = held.fencing_token();
+        let token = held.fencing_token().unwrap();
         drop(held);
         held = fixture.runtime.run(waiter).expect("granted in order");
-        assert!(held.fencing_token() > token);
+        assert!(held.fencing_token().unwrap() > token);
     }
 }
 
@@ -152,8 +151,7 @@ fn waiters_of_two_clients_are_granted_in_order() {
 fn waiter_is_granted_when_crashed_holder_expires() {
     let fixture = Fixture::new();
     let ttl = seconds(10);
-    let held =
-        fixture.runtime.run(fixture.other.lock("crash").ttl(ttl).auto_renew(false).acquire());
+    let held = fixture.runtime.run(fixture.other.lock("crash").ttl(ttl).renew(false).acquire());
     std::mem::forget(held.expect("lock is free"));
     let store_ttl = fixture.holder("crash").expect("lock is held").store_ttl;
     let start = fixture.runtime.now();
@@ -175,7 +173,7 @@ fn non_renewing_lease_gets_full_ttl_after_hand_off() {
     let fixture = Fixture::new();
     let held =
         fixture.runtime.run(fixture.other.lock("non-renewing").acquire()).expect("lock is free");
-    let lock = fixture.client.lock("non-renewing").ttl(seconds(30)).auto_renew(false);
+    let lock = fixture.client.lock("non-renewing").ttl(seconds(30)).renew(false);
     let mut waiting = Box::pin(lock.acquire());
     assert!(fixture.runtime.poll_once(waiting.as_mut()).is_pending());
     drop(held);
@@ -201,7 +199,7 @@ fn delayed_grant_is_renewed_in_time() {
 #[test]
 fn lease_is_released_if_extend_response_arrives_after_deadline() {
     let (runtime, store, client) = instrumented_client();
-    let lock = || client.lock("long").ttl(seconds(10)).auto_renew(false);
+    let lock = || client.lock("long").ttl(seconds(10)).renew(false);
     let lease = runtime.run(lock().acquire()).expect("lock is free");
     runtime.advance(seconds(9));
     *store.next_delay.lock().expect("not poisoned") = seconds(2);
@@ -216,7 +214,7 @@ fn lease_is_released_if_extend_response_arrives_after_deadline() {
 #[test]
 fn extended_lease_keeps_lock_delay() {
     let (runtime, _store, client) = instrumented_client();
-    let lock = || client.lock("long").ttl(seconds(10)).auto_renew(false);
+    let lock = || client.lock("long").ttl(seconds(10)).renew(false);
     let lease = runtime.run(lock().acquire()).expect("lock is free");
     runtime.run(lease.extend(seconds(60))).expect("store responds");
     runtime.advance(seconds(60));
@@ -295,20 +293,20 @@ fn waiter_requeues_if_provisional_lease_expired_during_pause() {
     let next = fixture.runtime.run(second).expect("provisional lease has expired");
     assert!(fixture.runtime.poll_once(waiting.as_mut()).is_pending(), "two holders");
     assert!(next.is_held());
-    let token = next.fencing_token();
+    let token = next.fencing_token().unwrap();
     drop(next);
     let lease = fixture.runtime.run(waiting).expect("granted after requeuing");
-    assert!(lease.fencing_token() > token);
+    assert!(lease.fencing_token().unwrap() > token);
 }
 
 #[test]
 fn full_queue_rejects_waiter() {
     let fixture = Fixture::new();
     let _held = fixture.runtime.run(fixture.other.lock("full").acquire()).expect("lock is free");
-    let options = LockOptions { max_queue: 1, ..LockOptions::default() };
-    let mut first = Box::pin(fixture.client.lock("full").options(options.clone()).acquire());
+    let options = LockOptions::default().max_queue(1);
+    let mut first = Box::pin(fixture.client.lock("full").with_options(options.clone()).acquire());
     assert!(fixture.runtime.poll_once(first.as_mut()).is_pending());
-    let second = fixture.client.lock("full").options(options).acquire();
+    let second = fixture.client.lock("full").with_options(options).acquire();
     let error = fixture.runtime.run(second).expect_err("queue is full");
     assert_eq!(error.kind(), ErrorKind::QueueFull, "{error:?}");
     assert_eq!(fixture.inspect("full").waiter_count, 1);
@@ -318,9 +316,11 @@ fn full_queue_rejects_waiter() {
 fn higher_priority_is_granted_first() {
     let fixture = Fixture::new();
     let held = fixture.runtime.run(fixture.other.lock("priority").acquire()).expect("lock is free");
-    let with_priority = |priority| LockOptions { priority, ..LockOptions::default() };
-    let mut low = Box::pin(fixture.client.lock("priority").options(with_priority(-1)).acquire());
-    let mut high = Box::pin(fixture.client.lock("priority").options(with_priority(1)).acquire());
+    let with_priority = |priority| LockOptions::default().priority(priority);
+    let mut low =
+        Box::pin(fixture.client.lock("priority").with_options(with_priority(-1)).acquire());
+    let mut high =
+        Box::pin(fixture.client.lock("priority").with_options(with_priority(1)).acquire());
     assert!(fixture.runtime.poll_once(low.as_mut()).is_pending());
     assert!(fixture.runtime.poll_once(high.as_mut()).is_pending());
     drop(held);
@@ -373,7 +373,7 @@ fn expired_names_are_removed() {
     let client =
         Client::from_queue_backend(Arc::clone(&store) as _, options).expect("client is created");
     for job in 0..1000 {
-        let lock = client.lock(format!("job-{job}")).ttl(seconds(1)).auto_renew(false);
+        let lock = client.lock(format!("job-{job}")).ttl(seconds(1)).renew(false);
         let lease = runtime.run(lock.acquire()).expect("lock is free");
         runtime.advance(seconds(2));
         assert!(!lease.is_held());

@@ -4,14 +4,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::store::{
-    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
-    KvEntry, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse, WatchResponse,
+use leasehold::internal::{MemoryStore, Shared};
+use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
+use leasehold::raw::{
+    AcquireRequest, BatchMode, Env, InspectQuery, KvEntry, KvStore, LeaseRef, ReleaseResponse,
+    RenewResponse, WatchResponse,
 };
-use leasehold::sys::{BoxFuture, Env};
-use leasehold::{Client, ClientOptions, Error, ErrorKind, Name, Result};
+use leasehold::{
+    BoxFuture, Capabilities, Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions,
+    ForceReleaseResult, LockInfo, Name, Result,
+};
 use leasehold_testkit::VirtualRuntime;
 
 /// The simulated latency of a KV request.

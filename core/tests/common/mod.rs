@@ -12,9 +12,10 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use leasehold::Runtime;
-use leasehold::store::{HolderInfo, LockInfo};
-use leasehold::{Client, ClientOptions, Lease, Lock, LostReason, Result, block_on};
+use leasehold::raw::Runtime;
+use leasehold::{
+    Client, ClientOptions, HolderInfo, Lease, Lock, LockInfo, LostReason, Result, block_on,
+};
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::contract::sim_redis;
 
@@ -118,7 +119,7 @@ pub fn wait_for_state(
 
 /// Adds a new client runtime, in virtual time, to `options`.
 pub fn with_own_runtime(runtime: &VirtualRuntime, options: ClientOptions) -> ClientOptions {
-    ClientOptions { runtime: Some(Arc::new(Runtime::new(runtime.env()))), ..options }
+    options.runtime(Arc::new(Runtime::new(runtime.env())))
 }
 
 /// Returns the reasons that have been passed to an `on_lost` listener of `lease`.

@@ -113,7 +113,7 @@ fn contradictions_are_explained() {
         (needs("low minimal"), "cost failure_tolerance"),
         (needs("low 50000"), "cost concurrency"),
         (needs("high strong 100000"), "concurrency consistency"),
-        (Requirements { holders: 2, read_mostly: true, ..needs("") }, "holders read_mostly"),
+        (needs("").holders(2).read_mostly(true), "holders read_mostly"),
     ] {
         let advice = advise(&needs).expect("valid requirements");
         let found: Vec<_> = advice.conflicts.iter().map(|it| it.requirements.join(" ")).collect();
@@ -125,8 +125,8 @@ fn contradictions_are_explained() {
 fn invalid_inputs_are_named() {
     for (needs, expected) in [
         (needs("0"), "concurrency is 0"),
-        (Requirements { holders: 0, ..needs("") }, "holders is 0"),
-        (Requirements { latency: Some(Duration::ZERO), ..needs("") }, "latency is 0"),
+        (needs("").holders(0), "holders is 0"),
+        (needs("").latency(Duration::ZERO), "latency is 0"),
     ] {
         let error = advise(&needs).expect_err("invalid requirements");
         assert!(error.message().starts_with(expected), "{error}");

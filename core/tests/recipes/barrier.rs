@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use leasehold::options::HEARTBEAT_INTERVAL;
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{BarrierGuard, DoubleBarrier, ErrorKind, LostReason, ReleaseStatus};
+use leasehold::internal::HEARTBEAT_INTERVAL;
+use leasehold::recipes::{BarrierGuard, DoubleBarrier};
+use leasehold::{ErrorKind, ForceReleaseOptions, LostReason, ReleaseStatus};
 use tokio::time::timeout;
 
 use super::fixture::{EXPIRY_TIMEOUT, Fixture, LONG, SHORT_TTL, poll_at_most, wait_for_line};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use leasehold::{Cache, CacheEntry, CacheOptions, ErrorKind};
+use leasehold::ErrorKind;
+use leasehold::recipes::{Cache, CacheEntry, CacheOptions};
 use leasehold_testkit::Process;
 
 use super::fixture::{Fixture, LONG, SHORT_TTL, wait_for_line};
@@ -48,7 +49,7 @@ async fn spawn_loader(fixture: &Fixture) -> Process {
 }
 
 async fn largest_key_and_value_fit(fixture: Fixture) {
-    let options = CacheOptions { stale_while_revalidate: LONG, ..CacheOptions::new(LONG) };
+    let options = CacheOptions::new(LONG).stale_while_revalidate(LONG);
     let cache = cache(&fixture, 0, options);
     let key = "k".repeat(Cache::MAX_KEY - "cache".len());
     let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(Cache::MAX_VALUE + 1).collect();
@@ -64,7 +65,7 @@ async fn largest_key_and_value_fit(fixture: Fixture) {
 }
 
 async fn value_becomes_stale_and_is_refreshed(fixture: Fixture) {
-    let with_ttl = |ttl| CacheOptions { stale_while_revalidate: LONG, ..CacheOptions::new(ttl) };
+    let with_ttl = |ttl| CacheOptions::new(ttl).stale_while_revalidate(LONG);
     let (one, other) =
         (cache(&fixture, 0, with_ttl(SHORT_TTL)), cache(&fixture, 1, with_ttl(LONG)));
     one.set("key", Some(b"old")).await.expect("set");
@@ -73,13 +74,13 @@ async fn value_becomes_stale_and_is_refreshed(fixture: Fixture) {
     assert!(one.begin_refresh("key").await.is_none());
     assert_eq!(value(&one).await, Some(b"old".to_vec()));
     assert!(guard.store(Some(b"new")).await.expect("store"));
-    let fresh = CacheEntry { value: Some(b"new".to_vec()), stale: false };
-    assert_eq!(one.get("key").await.expect("get"), Some(fresh));
+    let entry = one.get("key").await.expect("get").expect("an entry");
+    assert_eq!((entry.value, entry.stale), (Some(b"new".to_vec()), false));
 }
 
 /// The local ttl is longer than the case's timeout.
 async fn notification_evicts_local_entry(fixture: Fixture) {
-    let options = CacheOptions { local_capacity: 8, local_ttl: LONG, ..CacheOptions::new(LONG) };
+    let options = CacheOptions::new(LONG).local_capacity(8).local_ttl(LONG);
     let (reader, writer) = (cache(&fixture, 0, options), cache(&fixture, 1, options));
     for round in 0..3 {
         writer.set("key", Some(&[round])).await.expect("set");

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::options::HEARTBEAT_INTERVAL;
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Client, Election, ErrorKind, Leader, LeaderObserver, LostReason, ReleaseStatus};
+use leasehold::internal::HEARTBEAT_INTERVAL;
+use leasehold::recipes::{Election, Leader, LeaderObserver};
+use leasehold::{Client, ErrorKind, ForceReleaseOptions, LostReason, ReleaseStatus};
 use tokio::time::timeout;
 
 use super::fixture::{EXPIRY_TIMEOUT, Fixture, LONG, SHORT_TTL, poll_at_most, wait_for_line};
@@ -34,7 +34,7 @@ pub(crate) const CASES: &[Case] = cases![
 const NAME: &str = "primary";
 
 async fn next(observer: &mut LeaderObserver) -> Option<Leader> {
-    observer.next().await.expect("observe the election")
+    observer.recv().await.expect("observe the election")
 }
 
 /// Waits for a leader change that matches `predicate`.
@@ -184,7 +184,7 @@ async fn deposed_leader_is_not_reported_for_next_holder(fixture: Fixture) {
     let options = ForceReleaseOptions::because("a test");
     fixture.clients[2].force_release(NAME, &options).await.expect("force release");
     let successor = fixture.clients[1].lock(NAME).ttl(LONG).await.expect("acquire a free lock");
-    assert!(successor.fencing_token() > old.fencing_token());
+    assert!(successor.fencing_token().unwrap() > old.fencing_token());
     assert_eq!(election(&fixture.clients[2]).leader().await.expect("query the leader"), None);
     // An observer that saw the old leader also reports no leader at its next check.
     drop(old);
@@ -320,7 +320,7 @@ async fn observer_next_is_cancel_safe(fixture: Fixture) {
     let mut observer = election(&fixture.clients[1]).observe();
     assert_eq!(next(&mut observer).await, None);
     for millis in [0, 1, 20] {
-        timeout(Duration::from_millis(millis), observer.next()).await.expect_err("nothing changed");
+        timeout(Duration::from_millis(millis), observer.recv()).await.expect_err("nothing changed");
     }
     let leadership = election(&fixture.clients[0]).campaign().value("x").await.expect("campaign");
     assert_eq!(
@@ -332,7 +332,7 @@ async fn observer_next_is_cancel_safe(fixture: Fixture) {
 async fn closing_client_ends_observers(fixture: Fixture) {
     let mut observer = election(&fixture.clients[1]).observe();
     assert_eq!(next(&mut observer).await, None);
-    let watching = tokio::spawn(async move { observer.next().await });
+    let watching = tokio::spawn(async move { observer.recv().await });
     tokio::time::sleep(Duration::from_millis(50)).await;
     // Ignore the result, because `close` also waits for the releases of other tests.
     fixture.clients[1].close(Duration::from_secs(5)).await;

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold::{Client, JobStatus, Schedule, block_on};
+use leasehold::recipes::{JobStatus, Schedule};
+use leasehold::{Client, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Proxy};
 use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use leasehold_testkit::tempdir;
@@ -27,7 +28,7 @@ async fn last_run_follows_the_lease(fixture: Fixture) {
 
     let tick = job.next_tick().await.unwrap().unwrap();
     let run = last_run().await.unwrap();
-    assert_eq!((run.status, run.scheduled_us), (JobStatus::Running, tick.scheduled_us()));
+    assert_eq!((run.status, run.scheduled_at), (JobStatus::Running, tick.scheduled_at()));
     tick.lease().release().await;
     fixture.await_free("job").await;
     assert_eq!(last_run().await.unwrap().status, JobStatus::Abandoned);
@@ -39,7 +40,7 @@ async fn last_run_follows_the_lease(fixture: Fixture) {
     next.report(None).await;
     let run = last_run().await.unwrap();
     assert_eq!((run.status, run.error), (JobStatus::Failed, Some("€".repeat(341))));
-    assert!(run.finished_us.is_some());
+    assert!(run.finished_at.is_some());
 }
 
 async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: Fixture) {
@@ -58,10 +59,11 @@ async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: Fixture) {
     nodes.iter_mut().find(|node| node.id() == hung.client_info.pid).unwrap().kill();
 
     let lines = await_starts(&log, 41).await;
-    let first = hung.scheduled_us - 20 * 100_000;
+    let hung_us = leasehold::internal::to_micros(hung.scheduled_at);
+    let first = hung_us - 20 * 100_000;
     let expected: Vec<String> = (0..40)
         .flat_map(|index| ["start", "end"].map(|it| format!("{it} {}", first + index * 100_000)))
-        .filter(|line| *line != format!("end {}", hung.scheduled_us))
+        .filter(|line| *line != format!("end {hung_us}"))
         .collect();
     assert_eq!(lines[..expected.len()], expected);
 }

@@ -4,9 +4,9 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::{
-    Client, ClientOptions, ErrorKind, Job, JobStatus, LostReason, MissedTicks, Runtime, Schedule,
-};
+use leasehold::raw::Runtime;
+use leasehold::recipes::{Job, JobStatus, MissedTicks, Schedule};
+use leasehold::{Client, ClientOptions, ErrorKind, LostReason};
 use leasehold_testkit::VirtualRuntime;
 use libtest_mimic::Trial;
 
@@ -19,8 +19,8 @@ pub(crate) fn trials() -> Vec<Trial> {
         ($($test:ident),*) => {
             vec![$(Trial::test(concat!("virtual::job::", stringify!($test)), || {
                 let time = VirtualRuntime::new(0);
-                let runtime = Some(Arc::new(Runtime::new(time.env())));
-                let options = ClientOptions { runtime, ..ClientOptions::default() };
+                let runtime = Arc::new(Runtime::new(time.env()));
+                let options = ClientOptions::default().runtime(runtime);
                 let url = concat!("memory://job-", stringify!($test));
                 $test(&time, &Client::with_options(url, options)?);
                 Ok(())
@@ -41,9 +41,9 @@ pub(crate) fn trials() -> Vec<Trial> {
 /// Runs the next tick, and returns its time in minutes since the start.
 fn run_next(time: &VirtualRuntime, job: &Job) -> u64 {
     let tick = time.run(job.next_tick()).unwrap().unwrap();
-    assert!(time.timestamp().wall_us >= tick.scheduled_us(), "the tick started early");
+    assert!(time.timestamp().wall() >= tick.scheduled_at(), "the tick started early");
     time.run(tick.lease().release());
-    (tick.scheduled_us() - START_US) / 60_000_000
+    (leasehold::internal::to_micros(tick.scheduled_at()) - START_US) / 60_000_000
 }
 
 fn hourly(client: &Client, name: &str) -> Job {

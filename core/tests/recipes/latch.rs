@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::options::HEARTBEAT_INTERVAL;
-use leasehold::{CountDownLatch, ErrorKind};
+use leasehold::ErrorKind;
+use leasehold::internal::HEARTBEAT_INTERVAL;
+use leasehold::recipes::CountDownLatch;
 use tokio::time::timeout;
 
 use super::fixture::{Fixture, poll_at_most, wait_for_line};

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::RateAlgorithm::{self, SlidingWindow, TokenBucket};
-use leasehold::{ErrorKind, RateLimiter};
+use leasehold::ErrorKind;
+use leasehold::recipes::RateAlgorithm::{self, SlidingWindow, TokenBucket};
+use leasehold::recipes::RateLimiter;
 use tokio::time::timeout;
 
 use super::fixture::{Fixture, LONG, wait_for_line};

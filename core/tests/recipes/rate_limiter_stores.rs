@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
-use leasehold::RateAlgorithm::{SlidingWindow, TokenBucket};
-use leasehold::runtime::default_env;
-use leasehold::store::memory::MemoryStore;
-use leasehold::store::queue::{QueueBackend, QueueStore};
-use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Timestamp};
-use leasehold::{Client, ClientOptions, RateDecision, RateLimiter, StoreUrl, block_on};
+use leasehold::internal::MemoryStore;
+use leasehold::raw::queue::{QueueBackend, QueueStore};
+use leasehold::raw::{BootTime, Clock, Env, Executor, Timestamp, default_env};
+use leasehold::recipes::RateAlgorithm::{SlidingWindow, TokenBucket};
+use leasehold::recipes::{RateDecision, RateLimiter};
+use leasehold::{BoxFuture, Client, ClientOptions, StoreUrl, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::backend::redis_at;
 use leasehold_testkit::contract::MINIMAL_ACL;
@@ -89,7 +89,7 @@ fn stopped_at(micros: u64) -> ClientOptions {
     let executor = Arc::new(Untimed(default_env().expect("start the runtime")));
     let clock = Arc::new(ManualClock(micros.into()));
     let env = Env::new(clock, Arc::new(SeededRandom::new(micros)), executor);
-    ClientOptions { runtime: Some(Arc::new(leasehold::Runtime::new(env))), ..Default::default() }
+    ClientOptions::default().runtime(Arc::new(leasehold::raw::Runtime::new(env)))
 }
 
 /// A client of the memory store and one of Redis. The two stores have the same manual clock.
@@ -165,7 +165,10 @@ fn both_implementations_follow_the_rules(server: &RedisServer) {
                 }
             };
             let retry_after = Duration::from_millis(retry_after);
-            let expected = RateDecision { allowed: retry_after.is_zero(), remaining, retry_after };
+            let mut expected = RateDecision::default();
+            expected.allowed = retry_after.is_zero();
+            expected.remaining = remaining;
+            expected.retry_after = retry_after;
             assert_eq!(pair.take(at * 1000, limiter, weight), expected, "{algorithm} at {at} ms");
         }
     }
@@ -244,7 +247,7 @@ fn works_on_a_cluster(cluster: &RedisCluster) {
 fn uses_the_store_clock(url: &str) {
     let (url, env) = (StoreUrl::parse(url).expect("parse the URL"), default_env().expect("start"));
     let clients = [1, 2 * START_US].map(|micros| {
-        let store = leasehold::store::open(&url, &env, None).expect("open the store");
+        let store = leasehold::raw::open(&url, &env).expect("open the store");
         Client::from_store(store, stopped_at(micros)).expect("create a client")
     });
     let allowed =

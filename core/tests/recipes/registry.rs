@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{ErrorKind, ReleaseStatus, Service, ServiceInstance, ServiceWatcher};
+use leasehold::recipes::{Service, ServiceInstance, ServiceWatcher};
+use leasehold::{ErrorKind, ForceReleaseOptions, ReleaseStatus};
 use tokio::time::timeout;
 
 use super::fixture::{Fixture, LONG, SHORT_TTL, poll_at_most, wait_for_line};
@@ -36,7 +36,7 @@ fn ids(instances: &[ServiceInstance]) -> Vec<&str> {
 
 /// Returns the next change, which must arrive long before a `LONG` lease expires.
 async fn next(watcher: &mut ServiceWatcher) -> Vec<ServiceInstance> {
-    timeout(LONG / 10, watcher.next()).await.expect("notified in time").expect("watch")
+    timeout(LONG / 10, watcher.recv()).await.expect("notified in time").expect("watch")
 }
 
 async fn evict(fixture: &Fixture, id: &str) {
@@ -52,7 +52,7 @@ async fn watcher_sees_each_change(fixture: Fixture) {
     let (seen, b) = tokio::join!(next(&mut watcher), register.acquire());
     let b = b.expect("register");
     assert_eq!((ids(&seen), &*seen[0].metadata["port"]), (vec!["b"], "80"));
-    assert_eq!(seen[0].fencing_token, b.lease().fencing_token());
+    assert_eq!(seen[0].fencing_token, b.lease().fencing_token().unwrap());
     assert_eq!(seen[0].client_info.pid, std::process::id());
 
     let a = second.register().id("a").ttl(LONG).await.expect("register");
@@ -106,7 +106,7 @@ async fn evicted_instance_does_not_affect_successor(fixture: Fixture) {
     assert_eq!(error.kind(), ErrorKind::Lost, "{error:?}");
     old.deregister().await;
     let [instance] = &observer.instances().await.expect("list")[..] else { panic!("not one") };
-    assert_eq!(instance.fencing_token, new.lease().fencing_token());
+    assert_eq!(instance.fencing_token, new.lease().fencing_token().unwrap());
     assert_eq!(instance.metadata["version"], "new");
 }
 
@@ -153,7 +153,7 @@ async fn killed_instance_disappears(fixture: Fixture) {
     victim.kill();
     assert_eq!(ids(&next(&mut watcher).await), ["survivor"]);
     assert_eq!(ids(&service.instances().await.expect("list")), ["survivor"]);
-    assert!(timeout(SHORT_TTL, watcher.next()).await.is_err(), "the survivor renews its lease");
+    assert!(timeout(SHORT_TTL, watcher.recv()).await.is_err(), "the survivor renews its lease");
 }
 
 async fn paused_instance_is_replaced(fixture: Fixture) {
@@ -168,5 +168,8 @@ async fn paused_instance_is_replaced(fixture: Fixture) {
     assert_eq!(outcome, ErrorKind::Lost.code());
     process.finish();
     let [instance] = &service.instances().await.expect("list")[..] else { panic!("not one") };
-    assert_eq!((instance.fencing_token, instance.metadata.len()), (new.lease().fencing_token(), 0));
+    assert_eq!(
+        (instance.fencing_token, instance.metadata.len()),
+        (new.lease().fencing_token().unwrap(), 0)
+    );
 }

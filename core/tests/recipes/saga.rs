@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use leasehold::{Client, Saga, SagaFailure, SagaRetry, SagaState, SagaStep, SagaTask};
+use leasehold::Client;
+use leasehold::recipes::{Saga, SagaFailure, SagaRetry, SagaState, SagaStep, SagaTask};
 use leasehold_testkit::tempdir;
 
 use super::fixture::{Fixture, wait_for_line};

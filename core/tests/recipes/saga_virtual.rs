@@ -4,11 +4,10 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{
-    Client, ClientOptions, ErrorKind, Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus,
-    SagaStep, SagaTask,
+use leasehold::recipes::{
+    Saga, SagaFailure, SagaRetry, SagaRun, SagaState, SagaStatus, SagaStep, SagaTask,
 };
+use leasehold::{Client, ClientOptions, ErrorKind, ForceReleaseOptions};
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::contract::sim_redis;
 use libtest_mimic::Trial;
@@ -71,12 +70,12 @@ async fn finish(run: SagaRun) -> (Vec<String>, SagaStatus) {
 }
 
 async fn attempts_time_out_and_back_off(runtime: &VirtualRuntime, [client, _]: [Client; 2]) {
-    let retry = SagaRetry { max_attempts: 4, initial_delay: seconds(10), max_delay: seconds(25) };
+    let retry = SagaRetry::attempts(4).initial_delay(seconds(10)).max_delay(seconds(25));
     let step = SagaStep::new("a").locks(["x"]).timeout(seconds(100)).retry(retry);
     let (mut starts, mut tokens) = (Vec::new(), Vec::new());
     let status = start(&client.saga("s", [step])).await.drive(async |task| {
         starts.push(runtime.now());
-        tokens.push(task.locks()[0].fencing_token());
+        tokens.push(task.locks()[0].fencing_token().unwrap());
         if task.is_compensation() { Ok(Vec::new()) } else { pending().await }
     });
     let status = status.await.expect("drive");
@@ -157,7 +156,7 @@ async fn lost_lock_fails_the_attempt_and_is_acquired_again(
     first.leases().release().await;
 
     let second = next(&run).await;
-    assert!(second.locks()[0].fencing_token() > first.locks()[0].fencing_token());
+    assert!(second.locks()[0].fencing_token().unwrap() > first.locks()[0].fencing_token().unwrap());
     assert!(run.status().last_error.is_some_and(|it| it.contains("\"x\" was lost")));
     drop(second);
     assert_eq!(next(&run).await.attempt(), 3);
@@ -246,7 +245,7 @@ async fn largest_saga_can_still_record_its_failure(_: &VirtualRuntime, [client, 
 
 async fn invalid_input_is_named(_: &VirtualRuntime, [client, _]: [Client; 2]) {
     let (step, saga) = (|| SagaStep::new("a"), |step| client.saga("s", [step]));
-    let slow = SagaRetry { initial_delay: seconds(11), ..SagaRetry::ACTION };
+    let slow = SagaRetry::ACTION.initial_delay(seconds(11));
     for (saga, id, input, expected) in [
         (client.saga("a/b", [step()]), "1", 0, "\"a/b\""),
         (client.saga("s", []), "1", 0, "0 steps"),

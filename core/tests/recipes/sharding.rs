@@ -45,7 +45,7 @@ fn config<'a>(shards: impl IntoIterator<Item = (&'a str, String)>) -> Config {
         config = config.store(name, url).expect("add a store");
         names.push(name);
     }
-    let defaults = LockConfig { store: Some("all".into()), ..LockConfig::default() };
+    let defaults = LockConfig::default().store("all");
     config.shards("all", names).expect("add a group").defaults(defaults)
 }
 
@@ -179,9 +179,9 @@ async fn running_client_restores_a_lost_fingerprint_and_notices_a_new_one(fixtur
     use_shard(&forgotten, "c").await.expect("first use");
     manager(&fixture, &["c", "d"]).reshard(true).await.expect("reshard");
 
-    let env = leasehold::runtime::default_env().expect("the environment");
+    let env = leasehold::raw::default_env().expect("the environment");
     let url = StoreUrl::parse(&url(&fixture, "a")).expect("a URL");
-    let store = leasehold::store::open(&url, &env, None).expect("open the store");
+    let store = leasehold::raw::open(&url, &env).expect("open the store");
     let (kv, key) = (store.kv().expect("kv"), Name::new("leasehold:shards").expect("a name"));
     let version = kv.get(&key).await.expect("get").expect("a fingerprint").version;
     assert!(kv.compare_and_set(&key, version, &[], Some(Duration::ZERO)).await.expect("delete").0);

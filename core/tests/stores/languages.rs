@@ -98,6 +98,6 @@ fn contend(url: &str, excluded: Option<Language>) {
     assert_eq!(result.counts_by_contender().len(), contenders.len());
     // A lost notification costs at most one heartbeat, whereas an orphaned lock would cost the 30 s
     // ttl.
-    let bound = leasehold::options::HEARTBEAT_INTERVAL + Duration::from_secs(5);
+    let bound = leasehold::internal::HEARTBEAT_INTERVAL + Duration::from_secs(5);
     assert!(result.longest_gap() <= bound, "the lock was idle for too long: {result}");
 }

@@ -18,7 +18,7 @@ fn policies_apply_until_a_restart(server: &RedisServer) {
     server.kill();
 
     let degraded = lock(OnUnavailable::Local).acquire_blocking().expect("granted");
-    assert!(degraded.is_degraded() && degraded.try_fencing_token().is_err());
+    assert!(degraded.is_degraded() && degraded.fencing_token().is_err());
     assert!(block_on(lock(OnUnavailable::Local).try_acquire()).expect("a result").is_none());
     let error = lock(OnUnavailable::Fail).acquire_blocking().expect_err("an error");
     assert_eq!(error.kind(), ErrorKind::StoreUnavailable);
@@ -27,5 +27,5 @@ fn policies_apply_until_a_restart(server: &RedisServer) {
     server.restart();
     eventually("the degraded lease is lost", || !degraded.is_held());
     assert_eq!(degraded.lost_reason(), Some(LostReason::StoreRecovered));
-    assert!(acquire(&client, "outage", TTL).try_fencing_token().is_ok());
+    assert!(acquire(&client, "outage", TTL).fencing_token().is_ok());
 }

@@ -83,7 +83,7 @@ fn paused_holder_cannot_overwrite_its_successor(store: &dyn Deployment) {
 fn killed_holder_frees_the_lock(store: &dyn Deployment) {
     let (mut holder, token) = start_holder(store, "killed");
     holder.kill();
-    assert!(acquire(&connect(&store.url()), "killed", TTL).fencing_token() > token);
+    assert!(acquire(&connect(&store.url()), "killed", TTL).fencing_token().unwrap() > token);
 }
 
 fn partitioned_holder_stops_before_its_successor_starts(store: &dyn Deployment) {
@@ -93,7 +93,7 @@ fn partitioned_holder_stops_before_its_successor_starts(store: &dyn Deployment) 
     proxies.iter().for_each(|proxy| proxy.set_all(Fault::BlackHole));
     let successor = acquire(&connect(&store.url()), "partitioned", TTL);
     assert_eq!(lease.lost_reason(), Some(LostReason::StoreUnreachable));
-    assert!(successor.fencing_token() > lease.fencing_token());
+    assert!(successor.fencing_token().unwrap() > lease.fencing_token().unwrap());
     proxies.iter().for_each(|proxy| proxy.heal());
     assert!(acquire(&client, "after the partition", TTL).is_held());
     assert_eq!(block_on(successor.release()), ReleaseStatus::Released);
@@ -138,5 +138,8 @@ fn restart_keeps_exclusion_and_token_order(store: &dyn Deployment) {
         assert!(is_busy(&other, "restarted"));
     }
     block_on(lease.release());
-    assert!(acquire(&client, "restarted", TTL).fencing_token() > lease.fencing_token());
+    assert!(
+        acquire(&client, "restarted", TTL).fencing_token().unwrap()
+            > lease.fencing_token().unwrap()
+    );
 }

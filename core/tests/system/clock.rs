@@ -6,7 +6,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::sys::{BootClock, BootTime, Clock};
+use leasehold::raw::{BootClock, BootTime, Clock};
 use libtest_mimic::{Completion, Failed, Trial};
 
 const CHILD_ENV: &str = "LEASEHOLD_TEST_CLOCK";

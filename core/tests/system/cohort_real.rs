@@ -78,14 +78,14 @@ fn threads_of_two_clients_exclude_each_other(url: &str, _: &Path) {
                 for _ in 0..ITERATIONS {
                     let lease = hot_lock(client).acquire_blocking().expect("acquire");
                     assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "two holders overlap");
-                    let previous = last.swap(lease.fencing_token(), Ordering::SeqCst);
+                    let previous = last.swap(lease.fencing_token().unwrap(), Ordering::SeqCst);
                     assert!(
-                        lease.fencing_token() > previous,
+                        lease.fencing_token().unwrap() > previous,
                         "{} after {previous}",
-                        lease.fencing_token()
+                        lease.fencing_token().unwrap()
                     );
                     local_handoffs.fetch_add(
-                        u64::from(lease.fencing_token() == previous + 1),
+                        u64::from(lease.fencing_token().unwrap() == previous + 1),
                         Ordering::SeqCst,
                     );
                     grants.fetch_add(1, Ordering::SeqCst);
@@ -175,7 +175,8 @@ fn ten_thousand_names_are_independent_locks(url: &str, _: &Path) {
         for name in 0..NAMES {
             held.push(lock(&client, name).acquire().await.expect("acquire an uncontended lock"));
         }
-        let mut tokens: Vec<u64> = held.iter().map(leasehold::Lease::fencing_token).collect();
+        let mut tokens: Vec<u64> =
+            held.iter().map(|lease| lease.fencing_token().unwrap()).collect();
         assert!(held.iter().all(leasehold::Lease::is_held));
         tokens.dedup();
         assert!(tokens.len() > NAMES / 2, "too few distinct fencing tokens");
@@ -256,5 +257,9 @@ fn killed_cohort_blocks_others_for_one_lease(url: &str, dir: &Path) {
     let report = check_logs(dir).expect("read the oracle's logs");
     assert!(report.overlaps.is_empty() && report.token_regressions.is_empty(), "{report}");
     let last = report.sections.iter().map(|section| section.token).max().unwrap_or_default();
-    assert!(lease.fencing_token() > last, "{} after {last}", lease.fencing_token());
+    assert!(
+        lease.fencing_token().unwrap() > last,
+        "{} after {last}",
+        lease.fencing_token().unwrap()
+    );
 }

@@ -9,11 +9,10 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use leasehold::runtime::default_env;
-use leasehold::store::ForceReleaseOptions;
-use leasehold::store::queue::QueueBackend;
-use leasehold::store::sqlite::SqliteStore;
-use leasehold::{Client, ClientOptions, ErrorKind, block_on};
+use leasehold::internal::SqliteStore;
+use leasehold::raw::default_env;
+use leasehold::raw::queue::QueueBackend;
+use leasehold::{Client, ClientOptions, ErrorKind, ForceReleaseOptions, block_on};
 use leasehold_testkit::contract::required;
 use leasehold_testkit::{Process, binary, tempdir};
 use libtest_mimic::{Completion, Failed, Trial};
@@ -211,7 +210,7 @@ fn lease_survives_full_quota() {
         block_on(client.lock("y").acquire_blocking().expect("acquire").release());
     }
     // Wait for twice the holder's ttl.
-    let timer = client.lock("z").ttl(std::time::Duration::from_secs(6)).auto_renew(false);
+    let timer = client.lock("z").ttl(std::time::Duration::from_secs(6)).renew(false);
     block_on(timer.acquire_blocking().expect("acquire").lost());
     holder.send_line("held");
     assert_eq!(holder.wait_for("held"), "true");

@@ -7,8 +7,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use crate::common::{is_free, millis, seed, wait_for_state};
-use leasehold::store::{LockInfo, LockMode};
-use leasehold::{Client, Lease, Lock, block_on};
+use leasehold::{Client, Lease, Lock, LockInfo, LockMode, block_on};
 use leasehold_testkit::permit_checker::{PermitUsage, permit_usage};
 use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
 use leasehold_testkit::{Process, SeededRandom, binary, scaled, tempdir};
@@ -90,11 +89,11 @@ fn writer_excludes_readers_and_writers(url: &str) {
                             0,
                             "the writer overlaps with another holder"
                         );
-                        let before = last.swap(lease.fencing_token(), Ordering::SeqCst);
+                        let before = last.swap(lease.fencing_token().unwrap(), Ordering::SeqCst);
                         assert!(
-                            lease.fencing_token() > before,
+                            lease.fencing_token().unwrap() > before,
                             "{} after {before}",
-                            lease.fencing_token()
+                            lease.fencing_token().unwrap()
                         );
                         std::thread::yield_now();
                         writes.fetch_add(1, Ordering::SeqCst);
@@ -347,7 +346,7 @@ fn one_client_is_fifo([client, other]: &[Client; 2], waiters: usize) -> bool {
             Box::pin(async move {
                 let lease = lock.acquire().await?;
                 lease.release().await;
-                leasehold::Result::<u64>::Ok(lease.fencing_token())
+                leasehold::Result::<u64>::Ok(lease.fencing_token().unwrap())
             })
         })
         .collect();

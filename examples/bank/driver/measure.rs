@@ -33,7 +33,7 @@ pub(super) async fn run(url: &str, tellers: &mut [Teller<'_>], duration: Duratio
 
 /// Acquires and releases two locks that no other client uses.
 async fn store_alone(url: &str, index: u32, duration: Duration) -> Result<Vec<Sample>> {
-    let (client, env) = (Client::connect(url)?, leasehold::runtime::default_env()?);
+    let (client, env) = (Client::connect(url)?, leasehold::raw::default_env()?);
     client.ping().await?;
     repeat(duration, async || {
         let started = env.now();
@@ -63,7 +63,7 @@ async fn repeat(
     duration: Duration,
     mut operation: impl AsyncFnMut() -> Result<[f64; 2]>,
 ) -> Result<Vec<Sample>> {
-    let env = leasehold::runtime::default_env()?;
+    let env = leasehold::raw::default_env()?;
     let (deadline, mut samples) = (env.now() + duration, Vec::new());
     while samples.is_empty() || env.now() < deadline {
         let started = env.now();

@@ -36,7 +36,7 @@ impl<'a> Teller<'a> {
     pub(super) async fn start(bank: &'a Bank<'a>, language: Language) -> Result<Self> {
         let mut command = worker_command(language)?;
         command.arg(bank.url).arg(bank.ledger).stdin(Stdio::piped()).stdout(Stdio::piped());
-        leasehold::sys::child::bind_to_parent(&mut command);
+        leasehold_process::bind_to_parent(&mut command);
         let worker = tokio::process::Command::from(command).kill_on_drop(true).spawn();
         let mut worker =
             worker.map_err(|cause| format!("cannot start a {language:?} worker: {cause}"))?;

@@ -38,7 +38,7 @@ impl MarkedDemo {
         assert!(holds, "no contender acquired the lock");
         assert!(marked.processes().len() > 3, "too few processes: {:?}", marked.processes());
         // Keep draining stdout, so that the demo does not fail on a closed pipe.
-        leasehold::sys::thread("demo-output", move || lines.for_each(drop)).expect("a thread");
+        leasehold::internal::thread("demo-output", move || lines.for_each(drop)).expect("a thread");
         marked
     }
 
@@ -64,7 +64,7 @@ impl MarkedDemo {
     /// Waits until all marked processes have exited. It polls because they are not children of the
     /// test, so it cannot wait on them.
     fn wait_for_all_to_exit(&self) {
-        let sys = leasehold::runtime::default_env().expect("threads");
+        let sys = leasehold::raw::default_env().expect("threads");
         let deadline = sys.now() + Duration::from_secs(90);
         while !self.processes().is_empty() {
             assert!(sys.now() < deadline, "processes still running: {:?}", self.processes());

@@ -39,7 +39,7 @@ fn each_language_waits_for_another_holder() {
             .spawn()
             .unwrap_or_else(|cause| panic!("{name}: {cause}"));
         leasehold::block_on(wait_for_waiter(&client));
-        let previous = lease.fencing_token();
+        let previous = lease.fencing_token().unwrap();
         leasehold::block_on(lease.release());
         let output = child.wait_with_output().unwrap_or_else(|cause| panic!("{name}: {cause}"));
         let token = parse_token(name, &stdout_of(name, &output));
@@ -50,7 +50,7 @@ fn each_language_waits_for_another_holder() {
 /// Completes when the program has joined the queue. It polls because the store sends no notification
 /// for a new waiter.
 async fn wait_for_waiter(client: &leasehold::Client) {
-    let sys = leasehold::runtime::default_env().expect("threads");
+    let sys = leasehold::raw::default_env().expect("threads");
     let deadline = sys.now() + Duration::from_secs(30);
     while client.inspect("invoice:42").await.expect("inspect succeeds").waiter_count == 0 {
         assert!(sys.now() < deadline, "the program did not join the queue");

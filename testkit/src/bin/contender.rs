@@ -85,8 +85,8 @@ fn contend(arguments: &Arguments, client: &Client, task: u64) -> leasehold::Resu
     let mut log = Log::open(&arguments.dir, &id).map_err(log_error)?;
     for _ in 0..arguments.count {
         let lease = lock.clone().acquire_blocking()?;
-        println!("granted {}", lease.fencing_token());
-        let section = log.enter(lease.fencing_token()).map_err(log_error)?;
+        println!("granted {}", lease.fencing_token().unwrap());
+        let section = log.enter(lease.fencing_token().unwrap()).map_err(log_error)?;
         if !arguments.hold.is_zero() {
             std::thread::sleep(arguments.hold);
         }

@@ -49,7 +49,7 @@ fn hold() -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     let lease = lock.ttl(Duration::from_millis(ttl.parse()?)).acquire_blocking()?;
-    println!("granted {} {}", lease.fencing_token(), boot_nanos());
+    println!("granted {} {}", lease.fencing_token().unwrap(), boot_nanos());
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         if line == "exit" {
@@ -82,7 +82,7 @@ fn handle_command(line: &str, lease: &Lease) -> Result<String, Box<dyn std::erro
     database.busy_timeout(Duration::from_secs(10))?;
     let written = database.execute(
         "UPDATE resource SET token = ?1, writes = writes + 1 WHERE token <= ?1",
-        params![lease.fencing_token() as i64],
+        params![lease.fencing_token().unwrap() as i64],
     )?;
     Ok(if written == 1 { "written" } else { "rejected" }.to_owned())
 }

@@ -47,7 +47,7 @@ async fn run_waiters(url: &str, name: &str, count: usize) -> Result<Vec<u64>, Er
                 let lease = lock.acquire().await?;
                 lease.check(Duration::ZERO)?;
                 lease.release().await;
-                Ok(lease.fencing_token())
+                Ok(lease.fencing_token().unwrap())
             })
         })
         .collect();

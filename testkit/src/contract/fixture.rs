@@ -6,14 +6,15 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use leasehold::store::queue::{AcquireResponse, QueueBackend};
-use leasehold::store::{
-    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
-    KvEntry, KvStore, LeaseRef, LockInfo, LockMode, QueueOptions, ReleaseResponse, RenewResponse,
-    ResizeRequest, ResizeResponse, WaitEdge, WatchResponse,
+use leasehold::raw::queue::{AcquireResponse, QueueBackend};
+use leasehold::raw::{
+    AcquireRequest, AttemptId, BatchMode, InspectQuery, KvEntry, KvStore, LeaseRef, QueueOptions,
+    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, WaitEdge, WatchResponse,
 };
-use leasehold::sys::AttemptId;
-use leasehold::{ClientInfo, Name, Owner, Result};
+use leasehold::{
+    Capabilities, ClientInfo, ForceReleaseOptions, ForceReleaseResult, LockInfo, LockMode, Name,
+    Owner, Result,
+};
 
 use super::{ClientId, RecordingListener, StoreHarness};
 
@@ -62,15 +63,13 @@ impl<'r> Fixture<'r> {
         let number = u32::try_from(self.attempts).unwrap_or_default().to_be_bytes();
         bytes[..4].copy_from_slice(&number);
         bytes[4..8].copy_from_slice(&number);
-        let client_info = ClientInfo {
-            host: "test-host".to_owned(),
-            pid: 1000 + u32::try_from(self.attempts).unwrap_or_default(),
-            language: "rust".to_owned(),
-            since_us: 1,
-            note: format!("attempt {}", self.attempts),
-            deadlock_priority: self.attempts.is_multiple_of(2).then_some(-3),
-            traceparent: None,
-        };
+        let mut client_info = ClientInfo::default();
+        client_info.host = "test-host".to_owned();
+        client_info.pid = 1000 + u32::try_from(self.attempts).unwrap_or_default();
+        client_info.language = "rust".to_owned();
+        client_info.since = Some(leasehold::internal::from_micros(1));
+        client_info.note = format!("attempt {}", self.attempts);
+        client_info.deadlock_priority = self.attempts.is_multiple_of(2).then_some(-3);
         AcquireRequest {
             name: parse_name(name),
             mode: LockMode::Exclusive,
@@ -250,13 +249,10 @@ impl<'r> Fixture<'r> {
     /// Force-releases `name`. If `token` is given, only a lease with that token is released.
     pub fn force_release(&self, name: &str, token: Option<u64>) -> ForceReleaseResult {
         // A store without fencing tokens cannot distinguish its own locks from foreign keys.
-        let foreign = self.store(ClientId::First).capabilities().token_source
-            == leasehold::store::TokenSource::None;
-        let options = ForceReleaseOptions {
-            fencing_token: token,
-            foreign,
-            ..ForceReleaseOptions::because("the contract suite")
-        };
+        let foreign =
+            self.store(ClientId::First).capabilities().token_source == leasehold::TokenSource::None;
+        let mut options = ForceReleaseOptions::because("the contract suite").foreign(foreign);
+        options.fencing_token = token;
         expect_ok(self.run(self.store(ClientId::First).force_release(&parse_name(name), &options)))
     }
 
@@ -277,7 +273,7 @@ impl<'r> Fixture<'r> {
 
     /// Returns the fencing token of the holder of `name`, or `None` if the lock is free.
     pub fn holder_token(&self, name: &str) -> Option<u64> {
-        self.inspect(name).holder.map(|holder| holder.fencing_token)
+        self.inspect(name).holder.map(|holder| holder.fencing_token.unwrap_or(0))
     }
 
     /// Asserts that the holders of `name` are exactly the attempts of `requests`.

@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use leasehold::Name;
-use leasehold::store::queue::{BackendListener, HandOffNotice};
+use leasehold::raw::queue::{BackendListener, HandOffNotice};
 
 const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -3,8 +3,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use leasehold::ErrorKind;
-use leasehold::store::{AcquireRequest, BatchMode, LockMode};
+use leasehold::raw::{AcquireRequest, BatchMode};
+use leasehold::{ErrorKind, LockMode};
 use libtest_mimic::{Completion, Failed, Trial};
 
 use super::{Case, ClientId, Fixture, StoreHarness};

@@ -131,6 +131,7 @@ impl LeaseRecorder<'_> {
                 self.write("release", "unknown", self.last_held_at, None);
             }
             ReleaseStatus::Lost(_) => self.write("lost", "ok", self.last_held_at, None),
+            other => panic!("unknown status {other:?}"),
         }
         status
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::redis::Dialect;
+use leasehold::internal::redis::Dialect;
 
 use super::Peer;
 

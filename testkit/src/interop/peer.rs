@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use leasehold::sys::child::bind_to_parent;
+use leasehold_process::bind_to_parent;
 
 use super::Library;
 use super::locate::locate;

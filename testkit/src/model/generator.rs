@@ -8,7 +8,8 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use leasehold::store::{BatchMode, LockMode, QueueOptions};
+use leasehold::LockMode;
+use leasehold::raw::{BatchMode, QueueOptions};
 use proptest::prelude::Rng as _;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::TestRunner;

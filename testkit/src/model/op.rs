@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use leasehold::store::{BatchMode, LockMode, QueueOptions};
+use leasehold::LockMode;
+use leasehold::raw::{BatchMode, QueueOptions};
 
 /// The number of locks in a history.
 pub(super) const LOCK_COUNT: usize = 2;

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
-use leasehold::store::queue::rules::MAX_FENCING_TOKEN;
-use leasehold::store::{LockMode, QueueOptions};
-use leasehold::sys::{BootTime, Timestamp};
+use leasehold::LockMode;
+use leasehold::internal::rules::MAX_FENCING_TOKEN;
+use leasehold::raw::{BootTime, QueueOptions, Timestamp};
 
 use super::op::ATTEMPT_COUNT;
 use super::spec::{CheckResult, MIN_TOMBSTONE_TTL, ensure};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use leasehold::store::memory::Locks;
-use leasehold::store::queue::rules::{self, HandOff, Transaction};
-use leasehold::store::{AcquireRequest, ForceReleaseOptions, LeaseRef, LockInfo, LockMode};
-use leasehold::sys::{BootTime, Timestamp};
+use leasehold::internal::Locks;
+use leasehold::internal::rules::{self, HandOff, Transaction};
+use leasehold::raw::{AcquireRequest, BootTime, LeaseRef, Timestamp};
+use leasehold::{ForceReleaseOptions, LockInfo, LockMode};
 
 use super::sut::{
     LockSnapshot, Outcome, SystemUnderTest, acquire_request, attempt_id, error_outcome, lock_name,
@@ -62,10 +62,8 @@ impl SystemUnderTest for RulesSut {
                 }
             }
             Op::ForceRelease { name, .. } => {
-                let options = ForceReleaseOptions {
-                    fencing_token: expected,
-                    ..ForceReleaseOptions::because("history")
-                };
+                let mut options = ForceReleaseOptions::because("history");
+                options.fencing_token = expected;
                 match rules::force_release(
                     &mut locks.rows(&lock_name(*name)),
                     &options,

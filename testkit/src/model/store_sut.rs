@@ -4,8 +4,8 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-use leasehold::store::{AcquireRequest, ForceReleaseOptions, InspectQuery, LockMode};
-use leasehold::sys::Timestamp;
+use leasehold::raw::{AcquireRequest, InspectQuery, Timestamp};
+use leasehold::{ForceReleaseOptions, LockMode};
 
 use super::Op;
 use super::rules_sut::lease_ref;
@@ -68,10 +68,8 @@ impl SystemUnderTest for StoreSut<'_> {
                 }
             }
             Op::ForceRelease { name, .. } => {
-                let options = ForceReleaseOptions {
-                    fencing_token: expected,
-                    ..ForceReleaseOptions::because("history")
-                };
+                let mut options = ForceReleaseOptions::because("history");
+                options.fencing_token = expected;
                 match self.drive(store.force_release(&lock_name(*name), &options)) {
                     Ok(result) => Outcome::ForceRelease(result),
                     Err(error) => error_outcome(&error),

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{
-    AcquireRequest, ForceReleaseResult, LockInfo, LockMode, ReleaseResponse, RenewResponse,
-    ResizeRequest, ResizeResponse,
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{
+    AcquireRequest, AttemptId, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse,
+    Timestamp,
 };
-use leasehold::sys::{AttemptId, Timestamp};
-use leasehold::{ClientInfo, Error, ErrorKind, Name};
+use leasehold::{ClientInfo, Error, ErrorKind, ForceReleaseResult, LockInfo, LockMode, Name};
 
 use super::op::LOCK_COUNT;
 use super::{AcquireOp, Op, Spec};
@@ -125,6 +124,8 @@ pub(super) fn attempt_id(name: usize, attempt: usize) -> AttemptId {
 /// Builds the store request for `op`. The client's pid carries the attempt index.
 #[must_use]
 pub(super) fn acquire_request(op: &AcquireOp) -> AcquireRequest {
+    let mut client_info = ClientInfo::default();
+    client_info.pid = op.attempt as u32;
     AcquireRequest {
         name: lock_name(op.name),
         mode: op.mode,
@@ -134,7 +135,7 @@ pub(super) fn acquire_request(op: &AcquireOp) -> AcquireRequest {
         auto_renew: true,
         wait: op.wait,
         owner: None,
-        client_info: Arc::new(ClientInfo { pid: op.attempt as u32, ..ClientInfo::default() }),
+        client_info: Arc::new(client_info),
     }
 }
 
@@ -161,7 +162,7 @@ pub(super) fn to_snapshot(info: &LockInfo) -> LockSnapshot {
         .map(|holder| HolderSnapshot {
             attempt: attempt_of(&holder.client_info),
             mode: holder.mode,
-            token: holder.fencing_token,
+            token: holder.fencing_token.unwrap_or(0),
             store_ttl: holder.store_ttl,
             provisional: holder.provisional,
         })

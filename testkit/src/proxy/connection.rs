@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Read};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
-use leasehold::sys::BootTime;
+use leasehold::raw::BootTime;
 use rustix::net::sockopt::set_socket_linger;
 
 use super::fault::MAX_HEAD_LEN;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
 use std::net::TcpStream;
 
-use leasehold::sys::BootTime;
+use leasehold::raw::BootTime;
 
 use super::ByteCounts;
 use super::rules::MAX_PATTERN_LEN;

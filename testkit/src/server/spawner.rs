@@ -8,7 +8,7 @@ use std::process::{Child, Command};
 use std::sync::OnceLock;
 use std::sync::mpsc::{Sender, channel};
 
-use leasehold::sys::child::bind_to_parent;
+use leasehold_process::bind_to_parent;
 
 type SpawnRequest = (Command, Sender<io::Result<Child>>);
 
@@ -17,7 +17,7 @@ pub(super) fn spawn(command: Command) -> io::Result<Child> {
     static SPAWNER: OnceLock<Sender<SpawnRequest>> = OnceLock::new();
     let spawner = SPAWNER.get_or_init(|| {
         let (sender, requests) = channel::<SpawnRequest>();
-        leasehold::sys::thread("server-spawner", move || {
+        leasehold::internal::thread("server-spawner", move || {
             for (mut command, reply) in requests {
                 bind_to_parent(&mut command);
                 let _ = reply.send(command.spawn());

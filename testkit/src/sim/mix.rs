@@ -1,7 +1,7 @@
 //! The locks and features that one schedule uses. Half of the schedules use only exclusive locks,
 //! because fewer kinds of operation explore more interleavings of each.
 
-use leasehold::store::LockMode;
+use leasehold::LockMode;
 
 use crate::SeededRandom;
 

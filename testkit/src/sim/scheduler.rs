@@ -11,7 +11,8 @@ use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
-use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Rng, Timestamp};
+use leasehold::BoxFuture;
+use leasehold::raw::{BootTime, Clock, Env, Executor, Rng, Timestamp};
 
 use super::clock::DriftingClock;
 use crate::SeededRandom;

@@ -4,8 +4,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use leasehold::sys::{BootTime, Env, ForkSafeOnce};
-use leasehold::{AdaptiveTtl, ErrorKind, Lease, Result};
+use leasehold::internal::ForkSafeOnce;
+use leasehold::raw::{BootTime, Env};
+use leasehold::recipes::AdaptiveTtl;
+use leasehold::{ErrorKind, Lease, Result};
 use macro_rules_attribute::apply;
 
 use super::lock::LockSpec;
@@ -105,7 +107,7 @@ struct AcquireAdaptive {
 
 impl Acquisition for AcquireAdaptive {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
-        let (env, history) = (leasehold::runtime::default_env()?, history(&handle)?);
+        let (env, history) = (leasehold::raw::default_env()?, history(&handle)?);
         let (estimate, started) = (history.estimate(), env.now());
         let result =
             self.lock.resolve(&handle)?.ttl(estimate.ttl).wait(estimate.wait).acquire().await;

@@ -85,18 +85,19 @@ impl Request for Advise {
 
     async fn run(self, _: Handle) -> Result<Advice> {
         let default = Requirements::default();
-        let requirements = Requirements {
-            concurrency: self.concurrency.unwrap_or(default.concurrency),
-            consistency: parse_or(self.consistency, default.consistency)?,
-            criticality: parse_or(self.criticality, default.criticality)?,
-            geography: parse_or(self.geography, default.geography)?,
-            latency: optional("latency", self.latency.as_ref())?,
-            failure_tolerance: parse_or(self.failure_tolerance, default.failure_tolerance)?,
-            compliance: self.compliance.iter().map(|it| it.parse()).collect::<Result<_>>()?,
-            cost: parse_or(self.cost, default.cost)?,
-            holders: self.holders.unwrap_or(default.holders),
-            read_mostly: self.read_mostly.unwrap_or(default.read_mostly),
-        };
+        let mut requirements = Requirements::default();
+        requirements.concurrency = self.concurrency.unwrap_or(default.concurrency);
+        requirements.consistency = parse_or(self.consistency, default.consistency)?;
+        requirements.criticality = parse_or(self.criticality, default.criticality)?;
+        requirements.geography = parse_or(self.geography, default.geography)?;
+        requirements.latency = optional("latency", self.latency.as_ref())?;
+        requirements.failure_tolerance =
+            parse_or(self.failure_tolerance, default.failure_tolerance)?;
+        requirements.compliance =
+            self.compliance.iter().map(|it| it.parse()).collect::<Result<_>>()?;
+        requirements.cost = parse_or(self.cost, default.cost)?;
+        requirements.holders = self.holders.unwrap_or(default.holders);
+        requirements.read_mostly = self.read_mostly.unwrap_or(default.read_mostly);
         advisor::advise(&requirements).map(Advice::from)
     }
 }
@@ -107,8 +108,8 @@ fn parse_or<T: FromStr<Err = Error>>(text: Option<String>, default: T) -> Result
 
 impl From<advisor::Advice> for Advice {
     fn from(advice: advisor::Advice) -> Self {
-        let item = |advisor::Recommendation { choice, reason }| AdviceItem { choice, reason };
-        let conflict = |advisor::Conflict { requirements, explanation }| AdviceConflict {
+        let item = |advisor::Recommendation { choice, reason, .. }| AdviceItem { choice, reason };
+        let conflict = |advisor::Conflict { requirements, explanation, .. }| AdviceConflict {
             requirements: requirements.into_iter().map(str::to_owned).collect(),
             explanation,
         };

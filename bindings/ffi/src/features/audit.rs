@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use leasehold::{AuditSink, Error, ErrorKind, Result};
+use leasehold::observability::AuditSink;
+use leasehold::{Error, ErrorKind, Result};
 use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
@@ -13,6 +14,7 @@ use crate::Handle;
 use crate::message::{EventSource, Topic, Visitor, input, record};
 use crate::subscription::EventBuffer;
 use crate::values::Timestamp;
+use crate::values::unknown_variant;
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.topic::<AuditEvents>();
@@ -73,15 +75,18 @@ pub(super) struct AuditEvent {
     error: Option<String>,
 }
 
-impl From<&leasehold::AuditEvent> for AuditEvent {
-    fn from(event: &leasehold::AuditEvent) -> Self {
-        use leasehold::AuditOutcome as Core;
+impl From<&leasehold::observability::AuditEvent> for AuditEvent {
+    fn from(event: &leasehold::observability::AuditEvent) -> Self {
+        use leasehold::observability::AuditOutcome as Core;
         Self {
-            at: Timestamp::from_micros(event.at_us),
+            at: event.at.into(),
             actor: (&event.actor).into(),
             action: match event.action {
-                leasehold::AuditAction::ForceRelease => AuditAction::ForceRelease,
-                leasehold::AuditAction::RequestRelease => AuditAction::RequestRelease,
+                leasehold::observability::AuditAction::ForceRelease => AuditAction::ForceRelease,
+                leasehold::observability::AuditAction::RequestRelease => {
+                    AuditAction::RequestRelease
+                }
+                other => unknown_variant(other),
             },
             store: event.store.clone(),
             lock: event.lock.clone(),
@@ -96,6 +101,7 @@ impl From<&leasehold::AuditEvent> for AuditEvent {
                 Core::Released => AuditOutcome::Released,
                 Core::StillHeld => AuditOutcome::StillHeld,
                 Core::Failed => AuditOutcome::Failed,
+                other => unknown_variant(other),
             },
             error: event.error.clone(),
         }
@@ -106,7 +112,7 @@ impl From<&leasehold::AuditEvent> for AuditEvent {
 pub(super) struct AuditBuffer(pub(super) Arc<EventBuffer<AuditEvent>>);
 
 impl AuditSink for AuditBuffer {
-    fn record(&self, event: &leasehold::AuditEvent) -> Result<()> {
+    fn record(&self, event: &leasehold::observability::AuditEvent) -> Result<()> {
         self.0.push(event.into(), MAX_BUFFERED).then_some(()).ok_or_else(|| {
             let message = format!("the audit callback is {MAX_BUFFERED} events behind");
             Error::new(ErrorKind::StoreFailed, message)

@@ -1,6 +1,7 @@
 //! Sending the acquires of concurrent callers as one request.
 
-use leasehold::{Batcher, Client, Result};
+use leasehold::recipes::Batcher;
+use leasehold::{Client, Result};
 use macro_rules_attribute::apply;
 
 use super::lock::LockSpec;

@@ -21,7 +21,8 @@
 //! ```
 
 use futures_util::future::BoxFuture;
-use leasehold::{Cache, CacheGuard, CacheOptions, Client, ReleaseStatus, Result};
+use leasehold::recipes::{Cache, CacheGuard, CacheOptions};
+use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use crate::lease::{Grant, Selection};
@@ -81,16 +82,15 @@ impl Spec for CacheOpen {
     fn open(self, parent: &Handle) -> Result<Handle> {
         let base = CacheOptions::new(self.ttl.parse("ttl")?);
         let stale = optional("stale_while_revalidate", self.stale_while_revalidate.as_ref())?;
-        let options = CacheOptions {
-            stale_while_revalidate: stale.unwrap_or(base.stale_while_revalidate),
-            absent_ttl: optional("absent_ttl", self.absent_ttl.as_ref())?,
-            local_capacity: self.local_capacity.map_or(base.local_capacity, |it| it as usize),
-            local_ttl: optional("local_ttl", self.local_ttl.as_ref())?.unwrap_or(base.local_ttl),
-            lease_ttl: optional("lease_ttl", self.lease_ttl.as_ref())?,
-            load_timeout: optional("load_timeout", self.load_timeout.as_ref())?,
-            wait: optional("wait", self.wait.as_ref())?,
-            ..base
-        };
+        let mut options = base;
+        options.stale_while_revalidate = stale.unwrap_or(base.stale_while_revalidate);
+        options.absent_ttl = optional("absent_ttl", self.absent_ttl.as_ref())?;
+        options.local_capacity = self.local_capacity.map_or(base.local_capacity, |it| it as usize);
+        options.local_ttl =
+            optional("local_ttl", self.local_ttl.as_ref())?.unwrap_or(base.local_ttl);
+        options.lease_ttl = optional("lease_ttl", self.lease_ttl.as_ref())?;
+        options.load_timeout = optional("load_timeout", self.load_timeout.as_ref())?;
+        options.wait = optional("wait", self.wait.as_ref())?;
         Ok(parent.with(parent.get::<Client>()?.cache(self.name, options)?))
     }
 }

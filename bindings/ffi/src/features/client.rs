@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use leasehold::manager::{Manager, RetryConfig};
-use leasehold::store::redis::TransportFactory;
-use leasehold::{AuditSink, Client, ErrorKind, Result};
+use leasehold::observability::AuditSink;
+use leasehold::raw::redis::TransportFactory;
+use leasehold::{Client, ErrorKind, Result};
 use macro_rules_attribute::apply;
 
 use super::audit::AuditBuffer;
@@ -51,12 +52,12 @@ struct RetrySpec {
 
 impl RetrySpec {
     fn parse(&self) -> Result<RetryConfig> {
-        Ok(RetryConfig {
-            initial_delay: optional("retry.initial_delay", self.initial_delay.as_ref())?,
-            max_delay: optional("retry.max_delay", self.max_delay.as_ref())?,
-            breaker_threshold: self.breaker_threshold,
-            probe_interval: optional("retry.probe_interval", self.probe_interval.as_ref())?,
-        })
+        let mut config = RetryConfig::default();
+        config.initial_delay = optional("retry.initial_delay", self.initial_delay.as_ref())?;
+        config.max_delay = optional("retry.max_delay", self.max_delay.as_ref())?;
+        config.breaker_threshold = self.breaker_threshold;
+        config.probe_interval = optional("retry.probe_interval", self.probe_interval.as_ref())?;
+        Ok(config)
     }
 }
 
@@ -88,7 +89,7 @@ impl ClientSpec {
 
 fn open_audit_file(path: &str) -> Result<Arc<dyn AuditSink>> {
     cfg_select! {
-        feature = "native" => Ok(Arc::new(leasehold::AuditFile::open(path)?)),
+        feature = "native" => Ok(Arc::new(leasehold::observability::AuditFile::open(path)?)),
         _ => Err(crate::error::no_files(&format!("the audit file {path:?}"))),
     }
 }
@@ -120,7 +121,7 @@ impl Request for DefaultUrl {
     async fn run(self, _: Handle) -> Result<String> {
         match self.ignore_environment {
             #[cfg(feature = "native")]
-            true => leasehold::default_sqlite_url(),
+            true => leasehold::internal::default_sqlite_url(),
             #[cfg(feature = "native")]
             false => leasehold::default_url(),
             #[cfg(not(feature = "native"))]

@@ -1,6 +1,7 @@
 //! The count-down latch.
 
-use leasehold::{Client, CountDownLatch, Result};
+use leasehold::recipes::CountDownLatch;
+use leasehold::{Client, Result};
 use macro_rules_attribute::apply;
 
 use crate::Handle;

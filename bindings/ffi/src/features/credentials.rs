@@ -10,8 +10,8 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use leasehold::sys::{BoxFuture, ForkSafeOnce};
-use leasehold::{Credentials, CredentialsProvider, Error, ErrorKind, Result};
+use leasehold::internal::ForkSafeOnce;
+use leasehold::{BoxFuture, Credentials, CredentialsProvider, Error, ErrorKind, Result};
 use macro_rules_attribute::apply;
 use tokio::sync::{Notify, oneshot};
 
@@ -172,7 +172,8 @@ impl Request for ProvideCredentials {
 
     async fn run(self, handle: Handle) -> Result<()> {
         let Self { id, password, username } = self;
-        let credentials = Credentials { username, password };
+        let mut credentials = Credentials::new(password);
+        credentials.username = username;
         handle.get::<Arc<CredentialsChannel>>()?.respond(id, Ok(credentials));
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! The double barrier.
 
 use futures_util::future::BoxFuture;
-use leasehold::{BarrierGuard, Client, ReleaseStatus, Result};
+use leasehold::recipes::BarrierGuard;
+use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use super::lock::LockSpec;

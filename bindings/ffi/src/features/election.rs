@@ -1,7 +1,8 @@
 //! Leader election.
 
 use futures_util::future::BoxFuture;
-use leasehold::{Client, LeaderObserver, Leadership, ReleaseStatus, Result};
+use leasehold::recipes::{LeaderObserver, Leadership};
+use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
@@ -29,9 +30,9 @@ struct Leader {
     client: ClientInfo,
 }
 
-impl From<leasehold::Leader> for Leader {
-    fn from(leader: leasehold::Leader) -> Self {
-        let leasehold::Leader { fencing_token, value, client_info } = leader;
+impl From<leasehold::recipes::Leader> for Leader {
+    fn from(leader: leasehold::recipes::Leader) -> Self {
+        let leasehold::recipes::Leader { fencing_token, value, client_info, .. } = leader;
         Self { fencing_token, value: Bytes(value), client: (&*client_info).into() }
     }
 }
@@ -59,7 +60,7 @@ impl Acquisition for Campaign {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
         let client = handle.get::<Client>()?;
         let campaign = client.election(&self.lock.name).campaign().value(self.value.0);
-        let campaign = campaign.options(self.lock.options(client.defaults())?);
+        let campaign = campaign.with_options(self.lock.options(client.defaults())?);
         let leadership = match self.try_only {
             Some(true) => campaign.try_acquire().await?,
             _ => Some(campaign.acquire().await?),
@@ -115,6 +116,6 @@ impl Topic for LeaderChanges {
 
 impl EventSource<Option<Leader>> for LeaderObserver {
     async fn next(&mut self) -> Result<Option<Option<Leader>>> {
-        Ok(Some(LeaderObserver::next(self).await?.map(Leader::from)))
+        Ok(Some(self.recv().await?.map(Leader::from)))
     }
 }

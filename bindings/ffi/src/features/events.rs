@@ -1,12 +1,14 @@
 //! The events of a client or a manager.
 
 use leasehold::manager::Manager;
-use leasehold::{Client, Events, Result};
+use leasehold::observability::Events;
+use leasehold::{Client, Result};
 use macro_rules_attribute::apply;
 
 use super::lease::LostReason;
 use crate::Handle;
 use crate::message::{EventSource, Topic, Visitor, input, record};
+use crate::values::unknown_variant;
 use crate::values::{Seconds, Timestamp};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
@@ -59,9 +61,9 @@ struct LockEvent {
     dropped: u64,
 }
 
-impl From<leasehold::Event> for LockEvent {
-    fn from(event: leasehold::Event) -> Self {
-        use leasehold::EventKind as Core;
+impl From<leasehold::observability::Event> for LockEvent {
+    fn from(event: leasehold::observability::Event) -> Self {
+        use leasehold::observability::EventKind as Core;
         Self {
             kind: match event.kind {
                 Core::Acquired => LockEventKind::Acquired,
@@ -73,8 +75,9 @@ impl From<leasehold::Event> for LockEvent {
                 Core::ForceReleased => LockEventKind::ForceReleased,
                 Core::StoreDown => LockEventKind::StoreDown,
                 Core::StoreUp => LockEventKind::StoreUp,
+                other => unknown_variant(other),
             },
-            at: Timestamp::from_micros(event.at_us),
+            at: event.at.into(),
             lock: event.lock.map(|name| name.as_str().to_owned()),
             fencing_token: event.fencing_token,
             duration: event.duration.map(Seconds::from),

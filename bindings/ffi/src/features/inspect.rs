@@ -1,12 +1,12 @@
 //! Inspecting and force-releasing locks.
 
 use leasehold::manager::Manager;
-use leasehold::store::{self, ForceReleaseOptions, ForceReleaseResult};
-use leasehold::{Client, Name, Result};
+use leasehold::{Client, ForceReleaseOptions, ForceReleaseResult, Name, Result};
 use macro_rules_attribute::apply;
 
 use crate::Handle;
 use crate::message::{Request, Visitor, input, record};
+use crate::values::unknown_variant;
 use crate::values::{Seconds, Timestamp};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
@@ -26,20 +26,20 @@ pub(super) enum LockMode {
     Permits,
 }
 
-impl From<store::LockMode> for LockMode {
-    fn from(mode: store::LockMode) -> Self {
+impl From<leasehold::LockMode> for LockMode {
+    fn from(mode: leasehold::LockMode) -> Self {
         match mode {
-            store::LockMode::Exclusive => Self::Exclusive,
-            store::LockMode::Shared => Self::Shared,
-            store::LockMode::Permits { .. } => Self::Permits,
+            leasehold::LockMode::Exclusive => Self::Exclusive,
+            leasehold::LockMode::Shared => Self::Shared,
+            leasehold::LockMode::Permits { .. } => Self::Permits,
         }
     }
 }
 
-fn permits(mode: store::LockMode) -> Option<u32> {
+fn permits(mode: leasehold::LockMode) -> Option<u32> {
     match mode {
-        store::LockMode::Permits { count, .. } => Some(count),
-        _ => None,
+        leasehold::LockMode::Permits { count, .. } => Some(count),
+        leasehold::LockMode::Exclusive | leasehold::LockMode::Shared => None,
     }
 }
 
@@ -60,8 +60,8 @@ pub(super) struct ClientInfo {
 
 impl From<&leasehold::ClientInfo> for ClientInfo {
     fn from(info: &leasehold::ClientInfo) -> Self {
-        let leasehold::ClientInfo { host, pid, language, since_us, note, .. } = info.clone();
-        Self { host, pid, language, since: Timestamp::from_micros(since_us), note }
+        let leasehold::ClientInfo { host, pid, language, since, note, .. } = info.clone();
+        Self { host, pid, language, since: since.unwrap_or(std::time::UNIX_EPOCH).into(), note }
     }
 }
 
@@ -82,12 +82,12 @@ pub(super) struct HolderInfo {
     client: ClientInfo,
 }
 
-impl From<&store::HolderInfo> for HolderInfo {
-    fn from(holder: &store::HolderInfo) -> Self {
+impl From<&leasehold::HolderInfo> for HolderInfo {
+    fn from(holder: &leasehold::HolderInfo) -> Self {
         Self {
             mode: holder.mode.into(),
             permits: permits(holder.mode),
-            fencing_token: Some(holder.fencing_token).filter(|token| *token != 0),
+            fencing_token: holder.fencing_token,
             remaining_ttl: holder.remaining_ttl.into(),
             store_ttl: holder.store_ttl.into(),
             client: (&*holder.client_info).into(),
@@ -121,9 +121,9 @@ pub(super) struct LockInfo {
     waiter_count: u64,
 }
 
-impl From<store::LockInfo> for LockInfo {
-    fn from(lock: store::LockInfo) -> Self {
-        let waiter = |waiter: &store::WaiterInfo| WaiterInfo {
+impl From<leasehold::LockInfo> for LockInfo {
+    fn from(lock: leasehold::LockInfo) -> Self {
+        let waiter = |waiter: &leasehold::WaiterInfo| WaiterInfo {
             mode: waiter.mode.into(),
             permits: permits(waiter.mode),
             client: (&*waiter.client_info).into(),
@@ -188,14 +188,16 @@ impl Request for ForceRelease {
 
     async fn run(self, handle: Handle) -> Result<Option<u64>> {
         let Self { name, reason, fencing_token, foreign } = self;
-        let options = ForceReleaseOptions { reason, fencing_token, foreign };
+        let mut options = ForceReleaseOptions::because(reason).foreign(foreign);
+        options.fencing_token = fencing_token;
         let result = match handle.find::<Manager>() {
             Some(manager) => manager.force_release(&name, &options).await?,
             None => handle.get::<Client>()?.force_release(&name, &options).await?,
         };
         Ok(match result {
-            ForceReleaseResult::Released { fencing_token, .. } => Some(fencing_token),
+            ForceReleaseResult::Released { fencing_token, .. } => Some(fencing_token.unwrap_or(0)),
             ForceReleaseResult::NotHeld => None,
+            other => unknown_variant(other),
         })
     }
 }

@@ -4,12 +4,14 @@
 //! `run_once`, it opens a job with `every` and sends `JobTryTick` once. With each lease, it sends
 //! `JobDescribeTick`, runs the user's function under the lease, sends `JobReport`, and releases it.
 
-use leasehold::{Client, Error, Job, Result, Schedule, Tick};
+use leasehold::recipes::{Job, Schedule, Tick};
+use leasehold::{Client, Error, Result};
 use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
 use crate::lease::{Grant, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
+use crate::values::unknown_variant;
 use crate::values::{DurationText, Timestamp, optional};
 use crate::{Handle, LeaseHandle};
 
@@ -111,7 +113,7 @@ impl Request for JobDescribeTick {
     type Response = Timestamp;
 
     async fn run(self, handle: Handle) -> Result<Timestamp> {
-        Ok(Timestamp::from_micros(tick(&handle)?.scheduled_us()))
+        Ok(tick(&handle)?.scheduled_at().into())
     }
 }
 
@@ -166,18 +168,19 @@ struct JobRun {
     client: ClientInfo,
 }
 
-impl From<leasehold::JobRun> for JobRun {
-    fn from(run: leasehold::JobRun) -> Self {
+impl From<leasehold::recipes::JobRun> for JobRun {
+    fn from(run: leasehold::recipes::JobRun) -> Self {
         Self {
-            scheduled_at: Timestamp::from_micros(run.scheduled_us),
-            started_at: Timestamp::from_micros(run.started_us),
-            finished_at: run.finished_us.map(Timestamp::from_micros),
+            scheduled_at: run.scheduled_at.into(),
+            started_at: run.started_at.into(),
+            finished_at: run.finished_at.map(Timestamp::from),
             status: match run.status {
-                leasehold::JobStatus::Running => JobStatus::Running,
-                leasehold::JobStatus::Succeeded => JobStatus::Succeeded,
-                leasehold::JobStatus::Failed => JobStatus::Failed,
-                leasehold::JobStatus::TimedOut => JobStatus::TimedOut,
-                leasehold::JobStatus::Abandoned => JobStatus::Abandoned,
+                leasehold::recipes::JobStatus::Running => JobStatus::Running,
+                leasehold::recipes::JobStatus::Succeeded => JobStatus::Succeeded,
+                leasehold::recipes::JobStatus::Failed => JobStatus::Failed,
+                leasehold::recipes::JobStatus::TimedOut => JobStatus::TimedOut,
+                leasehold::recipes::JobStatus::Abandoned => JobStatus::Abandoned,
+                other => unknown_variant(other),
             },
             error: run.error,
             fencing_token: run.fencing_token,

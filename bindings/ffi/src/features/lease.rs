@@ -10,6 +10,7 @@ use crate::error::Failure;
 use crate::lease::select;
 use crate::message::{Request, Visitor, input, record};
 use crate::values::DurationText;
+use crate::values::unknown_variant;
 use crate::{Handle, LeaseHandle};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
@@ -47,6 +48,7 @@ impl From<leasehold::ReleaseStatus> for ReleaseStatus {
             leasehold::ReleaseStatus::Pending => Self::Pending,
             leasehold::ReleaseStatus::Lost(_) => Self::Lost,
             leasehold::ReleaseStatus::AlreadyReleased => Self::AlreadyReleased,
+            other => unknown_variant(other),
         }
     }
 }

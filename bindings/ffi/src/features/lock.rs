@@ -52,26 +52,26 @@ impl LockSpec {
                 None => handle.get::<Client>()?.lock(&self.name),
             },
         };
-        let options = self.options(lock.get_options())?;
-        Ok(traced(lock.options(options), handle))
+        let options = self.options(lock.options())?;
+        Ok(traced(lock.with_options(options), handle))
     }
 
     pub(super) fn options(&self, base: &LockOptions) -> Result<LockOptions> {
         let on_unavailable = self.on_unavailable.as_deref().map(str::parse).transpose()?;
-        Ok(LockOptions {
-            ttl: optional("ttl", self.ttl.as_ref())?.unwrap_or(base.ttl),
-            wait: optional("wait", self.wait.as_ref())?.map_or(base.wait, WaitTimeout::After),
-            renew: self.renew.unwrap_or(base.renew),
-            max_hold: optional("max_hold", self.max_hold.as_ref())?.or(base.max_hold),
-            min_hold: optional("min_hold", self.min_hold.as_ref())?.unwrap_or(base.min_hold),
-            owner: self.owner.as_deref().map(parse_owner).transpose()?.or(base.owner),
-            note: self.note.as_ref().unwrap_or(&base.note).clone(),
-            priority: self.priority.unwrap_or(base.priority),
-            deadlock_priority: self.deadlock_priority.or(base.deadlock_priority),
-            max_queue: self.max_queue.unwrap_or(base.max_queue),
-            fair: self.fair.unwrap_or(base.fair),
-            on_unavailable: on_unavailable.unwrap_or(base.on_unavailable),
-        })
+        let mut options = LockOptions::default();
+        options.ttl = optional("ttl", self.ttl.as_ref())?.unwrap_or(base.ttl);
+        options.wait = optional("wait", self.wait.as_ref())?.map_or(base.wait, WaitTimeout::After);
+        options.renew = self.renew.unwrap_or(base.renew);
+        options.max_hold = optional("max_hold", self.max_hold.as_ref())?.or(base.max_hold);
+        options.min_hold = optional("min_hold", self.min_hold.as_ref())?.unwrap_or(base.min_hold);
+        options.owner = self.owner.as_deref().map(parse_owner).transpose()?.or(base.owner);
+        options.note = self.note.as_ref().unwrap_or(&base.note).clone();
+        options.priority = self.priority.unwrap_or(base.priority);
+        options.deadlock_priority = self.deadlock_priority.or(base.deadlock_priority);
+        options.max_queue = self.max_queue.unwrap_or(base.max_queue);
+        options.fair = self.fair.unwrap_or(base.fair);
+        options.on_unavailable = on_unavailable.unwrap_or(base.on_unavailable);
+        Ok(options)
     }
 }
 

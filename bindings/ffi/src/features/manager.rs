@@ -200,7 +200,7 @@ impl From<manager::LockUsage> for LockUsage {
             held: usage.held as u64,
             waiting: usage.waiting as u64,
             idle: usage.idle as u64,
-            last_used: usage.last_used_us.map(Timestamp::from_micros),
+            last_used: usage.last_used.map(Timestamp::from),
         }
     }
 }

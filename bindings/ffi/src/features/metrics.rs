@@ -1,11 +1,13 @@
 //! The metrics and statistics of a client or a manager.
 
 use leasehold::manager::Manager;
-use leasehold::{Client, Metrics, MetricsOptions, Result};
+use leasehold::observability::{Metrics, MetricsOptions};
+use leasehold::{Client, Result};
 use macro_rules_attribute::apply;
 
 use crate::Handle;
 use crate::message::{Request, Visitor, input, record};
+use crate::values::unknown_variant;
 use crate::values::{DurationText, Seconds, optional};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {
@@ -103,15 +105,18 @@ impl Request for CollectMetrics {
     type Response = Vec<MetricFamily>;
 
     async fn run(self, handle: Handle) -> Result<Vec<MetricFamily>> {
-        let series = |leasehold::Series { labels, value, buckets }| {
+        let series = |leasehold::observability::Series { labels, value, buckets, .. }| {
             let (label_names, label_values) = labels.into_iter().unzip();
             MetricSeries { label_names, label_values, value, buckets }
         };
-        let family = |family: leasehold::MetricFamily| {
+        let family = |family: leasehold::observability::MetricFamily| {
             let (kind, bounds) = match family.kind {
-                leasehold::MetricKind::Counter => (MetricKind::Counter, &[][..]),
-                leasehold::MetricKind::Gauge => (MetricKind::Gauge, &[][..]),
-                leasehold::MetricKind::Histogram => (MetricKind::Histogram, Metrics::BUCKET_BOUNDS),
+                leasehold::observability::MetricKind::Counter => (MetricKind::Counter, &[][..]),
+                leasehold::observability::MetricKind::Gauge => (MetricKind::Gauge, &[][..]),
+                leasehold::observability::MetricKind::Histogram => {
+                    (MetricKind::Histogram, Metrics::BUCKET_BOUNDS)
+                }
+                other => unknown_variant(other),
             };
             let series = family.series.into_iter().map(series).collect();
             MetricFamily { name: family.name, help: family.help, kind, bounds, series }
@@ -137,10 +142,10 @@ struct Distribution {
     max: Seconds,
 }
 
-impl From<leasehold::Distribution> for Distribution {
-    fn from(
-        leasehold::Distribution { count, total, p50, p95, p99, max }: leasehold::Distribution,
-    ) -> Self {
+impl From<leasehold::observability::Distribution> for Distribution {
+    fn from(distribution: leasehold::observability::Distribution) -> Self {
+        let leasehold::observability::Distribution { count, total, p50, p95, p99, max, .. } =
+            distribution;
         let [total, p50, p95, p99, max] = [total, p50, p95, p99, max].map(Seconds::from);
         Self { count, total, p50, p95, p99, max }
     }
@@ -178,7 +183,7 @@ struct LockStats {
 }
 
 impl LockStats {
-    fn new(name: &str, stats: &leasehold::LockStats) -> Self {
+    fn new(name: &str, stats: &leasehold::observability::LockStats) -> Self {
         Self {
             name: name.to_owned(),
             calls: stats.calls,

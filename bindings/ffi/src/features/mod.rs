@@ -2,6 +2,9 @@
 //!
 //! Doc comments of records are copied into every language, so they must not use Rust's syntax.
 
+// A variant that is added to the core must be added to the bindings too.
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use crate::message::Visitor;
 
 pub(crate) use lease::ReleaseStatus;

@@ -1,6 +1,7 @@
 //! The rate limiter.
 
-use leasehold::{Client, Error, RateLimiter, Result};
+use leasehold::recipes::RateLimiter;
+use leasehold::{Client, Error, Result};
 use macro_rules_attribute::apply;
 
 use crate::Handle;
@@ -57,9 +58,9 @@ struct RateDecision {
     retry_after: Seconds,
 }
 
-impl From<leasehold::RateDecision> for RateDecision {
-    fn from(decision: leasehold::RateDecision) -> Self {
-        let leasehold::RateDecision { allowed, remaining, retry_after } = decision;
+impl From<leasehold::recipes::RateDecision> for RateDecision {
+    fn from(decision: leasehold::recipes::RateDecision) -> Self {
+        let leasehold::recipes::RateDecision { allowed, remaining, retry_after, .. } = decision;
         Self { allowed, remaining, retry_after: retry_after.into() }
     }
 }

@@ -1,7 +1,8 @@
 //! The service registry.
 
 use futures_util::future::BoxFuture;
-use leasehold::{Client, Registration, ReleaseStatus, Result, ServiceWatcher};
+use leasehold::recipes::{Registration, ServiceWatcher};
+use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
@@ -52,9 +53,11 @@ fn pairs(metadata: Vec<ServiceMetadataInput>) -> Vec<(String, String)> {
     metadata.into_iter().map(|entry| (entry.key, entry.value)).collect()
 }
 
-impl From<leasehold::ServiceInstance> for ServiceInstance {
-    fn from(instance: leasehold::ServiceInstance) -> Self {
-        let leasehold::ServiceInstance { id, metadata, fencing_token, client_info } = instance;
+impl From<leasehold::recipes::ServiceInstance> for ServiceInstance {
+    fn from(instance: leasehold::recipes::ServiceInstance) -> Self {
+        let leasehold::recipes::ServiceInstance {
+            id, metadata, fencing_token, client_info, ..
+        } = instance;
         let metadata = metadata.into_iter().map(|(key, value)| ServiceMetadataEntry { key, value });
         Self { id, metadata: metadata.collect(), fencing_token, client: (&*client_info).into() }
     }
@@ -163,6 +166,6 @@ impl Topic for ServiceChanges {
 
 impl EventSource<Vec<ServiceInstance>> for ServiceWatcher {
     async fn next(&mut self) -> Result<Option<Vec<ServiceInstance>>> {
-        Ok(Some(ServiceWatcher::next(self).await?.into_iter().map(ServiceInstance::from).collect()))
+        Ok(Some(self.recv().await?.into_iter().map(ServiceInstance::from).collect()))
     }
 }

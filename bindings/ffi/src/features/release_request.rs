@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use leasehold::manager::{Manager, RevokeResult};
-use leasehold::{Client, RequestReleaseOptions, Result};
+use leasehold::recipes::RequestReleaseOptions;
+use leasehold::{Client, Result};
 use macro_rules_attribute::apply;
 
 use super::inspect::ClientInfo;
 use crate::message::{EventSource, Request, Topic, Visitor, input, record};
+use crate::values::unknown_variant;
 use crate::values::{DurationText, Seconds};
 use crate::{Handle, LeaseHandle};
 
@@ -55,9 +57,12 @@ struct RequestReleaseResult {
 }
 
 impl RequestReleaseResult {
-    fn new(status: RequestReleaseStatus, lease: Option<(u64, Arc<leasehold::ClientInfo>)>) -> Self {
+    fn new(
+        status: RequestReleaseStatus,
+        lease: Option<(Option<u64>, Arc<leasehold::ClientInfo>)>,
+    ) -> Self {
         let (fencing_token, holder) = lease.map(|(token, it)| (token, (&*it).into())).unzip();
-        Self { status, fencing_token, holder, others: Vec::new() }
+        Self { status, fencing_token: fencing_token.flatten(), holder, others: Vec::new() }
     }
 }
 
@@ -74,7 +79,9 @@ impl ReleaseRequestSpec {
     fn resolve(self) -> Result<(String, RequestReleaseOptions)> {
         let Self { name, reason, grace_period, fencing_token } = self;
         let grace_period = grace_period.parse("grace_period")?;
-        Ok((name, RequestReleaseOptions { reason, grace_period, fencing_token }))
+        let mut options = RequestReleaseOptions::new(reason, grace_period);
+        options.fencing_token = fencing_token;
+        Ok((name, options))
     }
 }
 
@@ -89,7 +96,7 @@ impl Request for RequestRelease {
     const CANCELLABLE: bool = true;
 
     async fn run(self, handle: Handle) -> Result<RequestReleaseResult> {
-        use leasehold::RequestReleaseResult::{NotHeld, Released, StillHeld};
+        use leasehold::recipes::RequestReleaseResult::{NotHeld, Released, StillHeld};
         let (name, options) = self.request.resolve()?;
         let result = match handle.find::<Manager>() {
             Some(manager) => manager.request_release(&name, &options).await?,
@@ -98,13 +105,14 @@ impl Request for RequestRelease {
         let new = RequestReleaseResult::new;
         Ok(match result {
             NotHeld => new(RequestReleaseStatus::NotHeld, None),
-            Released { fencing_token, client_info } => {
+            Released { fencing_token, client_info, .. } => {
                 new(RequestReleaseStatus::Released, Some((fencing_token, client_info)))
             }
-            StillHeld { fencing_token, client_info, others } => RequestReleaseResult {
+            StillHeld { fencing_token, client_info, others, .. } => RequestReleaseResult {
                 others,
                 ..new(RequestReleaseStatus::StillHeld, Some((fencing_token, client_info)))
             },
+            other => unknown_variant(other),
         })
     }
 }
@@ -123,12 +131,13 @@ impl Request for Revoke {
         let ((name, options), new) = (self.request.resolve()?, RequestReleaseResult::new);
         Ok(match handle.get::<Manager>()?.revoke(&name, &options).await? {
             RevokeResult::NotHeld => new(RequestReleaseStatus::NotHeld, None),
-            RevokeResult::Released { fencing_token, client_info } => {
+            RevokeResult::Released { fencing_token, client_info, .. } => {
                 new(RequestReleaseStatus::Released, Some((fencing_token, client_info)))
             }
-            RevokeResult::ForceReleased { fencing_token, client_info } => {
+            RevokeResult::ForceReleased { fencing_token, client_info, .. } => {
                 new(RequestReleaseStatus::ForceReleased, Some((fencing_token, client_info)))
             }
+            other => unknown_variant(other),
         })
     }
 }

@@ -16,11 +16,13 @@
 //! ```
 
 use futures_util::future::BoxFuture;
-use leasehold::{Client, ReleaseStatus, Result, Saga, SagaFailure, SagaRetry, SagaRun, SagaTask};
+use leasehold::recipes::{Saga, SagaFailure, SagaRetry, SagaRun, SagaTask};
+use leasehold::{Client, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use crate::lease::{Grant, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
+use crate::values::unknown_variant;
 use crate::values::{Bytes, DurationText, optional};
 use crate::{Handle, LeaseHandle};
 
@@ -86,17 +88,18 @@ struct SagaStatus {
     last_error: Option<String>,
 }
 
-impl From<leasehold::SagaStatus> for SagaStatus {
-    fn from(status: leasehold::SagaStatus) -> Self {
+impl From<leasehold::recipes::SagaStatus> for SagaStatus {
+    fn from(status: leasehold::recipes::SagaStatus) -> Self {
         let result = |(step, value)| SagaStepResult { step, value: Bytes(value) };
         Self {
             id: status.id,
             state: match status.state {
-                leasehold::SagaState::Running => SagaState::Running,
-                leasehold::SagaState::Compensating => SagaState::Compensating,
-                leasehold::SagaState::Completed => SagaState::Completed,
-                leasehold::SagaState::Compensated => SagaState::Compensated,
-                leasehold::SagaState::Failed => SagaState::Failed,
+                leasehold::recipes::SagaState::Running => SagaState::Running,
+                leasehold::recipes::SagaState::Compensating => SagaState::Compensating,
+                leasehold::recipes::SagaState::Completed => SagaState::Completed,
+                leasehold::recipes::SagaState::Compensated => SagaState::Compensated,
+                leasehold::recipes::SagaState::Failed => SagaState::Failed,
+                other => unknown_variant(other),
             },
             step: status.step,
             attempts: status.attempts,
@@ -121,11 +124,11 @@ struct SagaRetrySpec {
 fn retry(spec: Option<SagaRetrySpec>, base: SagaRetry) -> Result<SagaRetry> {
     let Some(spec) = spec else { return Ok(base) };
     let initial_delay = optional("initial_delay", spec.initial_delay.as_ref())?;
-    Ok(SagaRetry {
-        max_attempts: spec.max_attempts.unwrap_or(base.max_attempts),
-        initial_delay: initial_delay.unwrap_or(base.initial_delay),
-        max_delay: optional("max_delay", spec.max_delay.as_ref())?.unwrap_or(base.max_delay),
-    })
+    let mut retry = base;
+    retry.max_attempts = spec.max_attempts.unwrap_or(base.max_attempts);
+    retry.initial_delay = initial_delay.unwrap_or(base.initial_delay);
+    retry.max_delay = optional("max_delay", spec.max_delay.as_ref())?.unwrap_or(base.max_delay);
+    Ok(retry)
 }
 
 /// One step of a saga. Its locks are given in `StartSaga`, because they can depend on the input.
@@ -145,8 +148,8 @@ struct SagaStepSpec {
 }
 
 impl SagaStepSpec {
-    fn resolve(self) -> Result<leasehold::SagaStep> {
-        let mut step = leasehold::SagaStep::new(self.name)
+    fn resolve(self) -> Result<leasehold::recipes::SagaStep> {
+        let mut step = leasehold::recipes::SagaStep::new(self.name)
             .retry(retry(self.retry, SagaRetry::ACTION)?)
             .compensation_retry(retry(self.compensation_retry, SagaRetry::COMPENSATION)?);
         if !self.has_compensation {
@@ -383,7 +386,7 @@ impl Request for DescribeSagaTask {
         };
         let lock = |lease: &leasehold::Lease| SagaLock {
             name: lease.name().as_str().to_owned(),
-            fencing_token: lease.try_fencing_token().ok(),
+            fencing_token: lease.fencing_token().ok(),
         };
         Ok(SagaContext {
             saga_id: task.saga_id().to_owned(),

@@ -6,7 +6,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-use leasehold::{Error, Lock, Result, TraceParent, Tracer};
+use leasehold::observability::{TraceParent, Tracer};
+use leasehold::{Error, Lock, Result};
 use macro_rules_attribute::apply;
 
 use crate::Handle;
@@ -102,13 +103,13 @@ impl Tracer for CallTracer {
         Some(self.parent.clone())
     }
 
-    fn record(&self, span: leasehold::Span) {
+    fn record(&self, span: leasehold::observability::Span) {
         let span = FinishedSpan {
             name: span.kind.name(),
             parent: span.parent.as_str().to_owned(),
             blocker: span.blocker.map(|it| it.as_str().to_owned()),
-            start_us: span.start_us,
-            end_us: span.end_us,
+            start_us: leasehold::internal::to_micros(span.start),
+            end_us: leasehold::internal::to_micros(span.end),
             lock: span.lock.as_str().to_owned(),
             outcome: span.outcome,
             fencing_token: span.fencing_token,

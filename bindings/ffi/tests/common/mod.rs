@@ -51,7 +51,7 @@ pub fn inspect(client: &Handle, name: &str) -> Value {
 
 /// Polls a lock until its numbers of holders and waiters satisfy `condition`.
 pub fn await_counts(client: &Handle, name: &str, condition: impl Fn(u64, u64) -> bool) {
-    let env = leasehold::runtime::default_env().expect("threads");
+    let env = leasehold::raw::default_env().expect("threads");
     let deadline = env.now() + TIMEOUT;
     loop {
         let lock = inspect(client, name);

@@ -11,10 +11,9 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use leasehold::Name;
 use leasehold::manager::Policy;
-use leasehold::store::HolderInfo;
-use leasehold::sys::BootTime;
+use leasehold::raw::BootTime;
+use leasehold::{HolderInfo, Name};
 use serde::Serialize;
 
 use super::next_snapshot;
@@ -44,7 +43,7 @@ struct Candidate {
 }
 
 /// Identifies a lease by lock, fencing token and request time.
-type LeaseKey = (Name, u64, u64);
+type LeaseKey = (Name, Option<u64>, Option<std::time::SystemTime>);
 
 #[derive(Serialize)]
 pub(super) struct Recommendation {
@@ -141,7 +140,7 @@ fn candidates(app: &App, snapshot: &Snapshot, horizon: Duration) -> Vec<Candidat
 
 impl Candidate {
     fn key(&self) -> LeaseKey {
-        (self.name.clone(), self.info.fencing_token, self.info.client_info.since_us)
+        (self.name.clone(), self.info.fencing_token, self.info.client_info.since)
     }
 
     /// Waits for the lease's deadline, and returns whether it expired then.

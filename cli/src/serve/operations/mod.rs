@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use leasehold::{AuditFile, Client, Lock};
+use leasehold::observability::AuditFile;
+use leasehold::{Client, Lock};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 

@@ -7,11 +7,9 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use leasehold::manager::Policy;
-use leasehold::store::LockMode;
-use leasehold::{
-    AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink, ClientInfo, Name,
-    RequestReleaseOptions,
-};
+use leasehold::observability::{AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink};
+use leasehold::recipes::RequestReleaseOptions;
+use leasehold::{ClientInfo, LockMode, Name};
 
 use super::next_snapshot;
 use crate::monitor::{self, Snapshot};
@@ -62,11 +60,11 @@ fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdu
         let (limit, info) = (policy.release_after?, &holder.info);
         // An action must name exactly one lease. Readers share their fencing token with readers
         // that have just arrived, and other libraries' locks have none.
-        let is_addressable = info.mode != LockMode::Shared && info.fencing_token != 0;
-        (is_addressable && holder.observed_for >= limit).then(|| Overdue {
+        let fencing_token = info.fencing_token.filter(|_| info.mode != LockMode::Shared)?;
+        (holder.observed_for >= limit).then(|| Overdue {
             store: app.stores.get(&lock.store).cloned().unwrap_or_default(),
             name: lock.name.clone(),
-            fencing_token: info.fencing_token,
+            fencing_token,
             holder: ClientInfo::clone(&info.client_info),
             policy: *policy,
             reason: format!("policy: held for more than {}", humantime::format_duration(limit)),
@@ -76,7 +74,7 @@ fn find<'a>(app: &'a App, snapshot: &'a Snapshot) -> impl Iterator<Item = Overdu
 
 fn is_held(snapshot: &Snapshot, name: &Name, fencing_token: u64) -> bool {
     let holders = snapshot.get(name.as_str()).map_or(&[][..], |lock| &lock.holders);
-    holders.iter().any(|holder| holder.info.fencing_token == fencing_token)
+    holders.iter().any(|holder| holder.info.fencing_token == Some(fencing_token))
 }
 
 impl Overdue {
@@ -97,11 +95,8 @@ impl Overdue {
     }
 
     async fn release(&self, app: &App) -> leasehold::Result<()> {
-        let request = RequestReleaseOptions {
-            reason: self.reason.clone(),
-            grace_period: self.policy.grace_period,
-            fencing_token: Some(self.fencing_token),
-        };
+        let request = RequestReleaseOptions::new(self.reason.clone(), self.policy.grace_period)
+            .fencing_token(self.fencing_token);
         match self.policy.force_release {
             true => app.manager.revoke(self.name.as_str(), &request).await.map(drop),
             false => app.manager.request_release(self.name.as_str(), &request).await.map(drop),
@@ -114,7 +109,7 @@ impl Overdue {
         if self.policy.force_release {
             tokio::time::sleep(self.policy.grace_period).await;
             let lock = app.manager.inspect(self.name.as_str()).await?;
-            if lock.holders().any(|holder| holder.fencing_token == self.fencing_token) {
+            if lock.holders().any(|holder| holder.fencing_token == Some(self.fencing_token)) {
                 audit.record(&self.denied(app, AuditAction::ForceRelease))?;
             }
         }
@@ -122,25 +117,19 @@ impl Overdue {
     }
 
     fn denied(&self, app: &App, action: AuditAction) -> AuditEvent {
-        let at_us = app.env.timestamp().wall_us;
-        let actor = ClientInfo {
-            host: rustix::system::uname().nodename().to_string_lossy().into_owned(),
-            pid: std::process::id(),
-            language: "cli".to_owned(),
-            since_us: at_us,
-            ..ClientInfo::default()
-        };
-        AuditEvent {
-            at_us,
-            actor,
-            action,
-            store: self.store.clone(),
-            lock: self.name.as_str().to_owned(),
-            fencing_token: Some(self.fencing_token),
-            reason: self.reason.clone(),
-            holder: Some(self.holder.clone()),
-            outcome: AuditOutcome::Denied,
-            error: Some("dry run".to_owned()),
-        }
+        let now = app.env.timestamp().wall();
+        let mut actor = ClientInfo::default();
+        actor.host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        actor.pid = std::process::id();
+        actor.language = "cli".to_owned();
+        actor.since = Some(now);
+        let mut event = AuditEvent::new(now, actor, action, &self.name);
+        event.store = self.store.clone();
+        event.fencing_token = Some(self.fencing_token);
+        event.reason = self.reason.clone();
+        event.holder = Some(self.holder.clone());
+        event.outcome = AuditOutcome::Denied;
+        event.error = Some("dry run".to_owned());
+        event
     }
 }

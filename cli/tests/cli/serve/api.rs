@@ -28,7 +28,7 @@ fn locks_are_listed_searched_and_described() {
     let server = Server::start(serve(&fixture, &[]));
 
     let job = server.wait_for("/api/lock?name=job", |lock| lock["waiter_count"] == 1);
-    assert_eq!(job["holders"][0]["fencing_token"], lease.fencing_token());
+    assert_eq!(job["holders"][0]["fencing_token"], lease.fencing_token().unwrap());
     assert_eq!(job["holders"][0]["client"]["pid"], std::process::id());
     assert_eq!(job["waiters"][0]["client"]["note"], "next");
     for (query, expected) in [
@@ -113,7 +113,7 @@ fn force_release_needs_a_reason_and_the_current_fencing_token() {
     let lease = fixture.client().lock("x").acquire_blocking().unwrap();
     let server = Server::writable(&fixture, &[]);
     let post = |body| server.post("/api/force-release", &[AS_WRITER], &body);
-    let token = lease.fencing_token();
+    let token = lease.fencing_token().unwrap();
 
     assert_eq!(post(json!({ "name": "x", "reason": "stuck" })).status, 400);
     assert_eq!(post(json!({ "name": "x", "fencing_token": token, "reason": " " })).status, 400);
@@ -136,7 +136,7 @@ fn release_request_is_audited_even_if_the_caller_disconnects() {
     for (name, disconnects) in [("a", false), ("b", true)] {
         let lease = fixture.client().lock(name).acquire_blocking().unwrap();
         let body = json!({
-            "name": name, "fencing_token": lease.fencing_token(), "reason": "deploy",
+            "name": name, "fencing_token": lease.fencing_token().unwrap(), "reason": "deploy",
             "grace_period_ms": 60_000,
         });
         let connection = server.send("POST /api/request-release", &[AS_WRITER], &body.to_string());

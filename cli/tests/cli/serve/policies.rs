@@ -70,7 +70,7 @@ fn next_holder_gets_its_own_time_limit() {
     let request = block_on(first.release_requests()).unwrap().unwrap();
     assert_eq!(request.reason, "policy: held for more than 1s");
     // By now, the waiter's request is older than the limit too.
-    let released_us = leasehold::runtime::default_env().unwrap().timestamp().wall_us;
+    let released_us = leasehold::raw::default_env().unwrap().timestamp().wall_us;
     block_on(first.release());
     assert_eq!(second.read_line(), "held");
 
@@ -80,7 +80,8 @@ fn next_holder_gets_its_own_time_limit() {
     assert_eq!(events[0], "job request_release released");
     let log = server.get("/api/audit", &[]).json();
     let mut events = log["events"].as_array().unwrap().iter();
-    let next = events.find(|event| event["fencing_token"] != first.fencing_token()).unwrap();
+    let next =
+        events.find(|event| event["fencing_token"] != first.fencing_token().unwrap()).unwrap();
     assert!(next["at_us"].as_u64().unwrap() >= released_us + 1_000_000, "{log}");
     second.write_line("done");
     assert_eq!(second.finish().code(), Some(0));
@@ -120,7 +121,7 @@ fn longer_ttl_is_recommended_for_leases_that_expire_but_not_for_released_ones() 
     let status = eventually(|| {
         // Under load the server can miss an expiry, so leases keep expiring until it has seen two.
         index += 1;
-        let slow = client.lock(format!("slow:{index}")).ttl(ttl).auto_renew(false);
+        let slow = client.lock(format!("slow:{index}")).ttl(ttl).renew(false);
         leases.extend(slow.acquire_blocking());
         // The store keeps this released lease until it runs out, without a lock-delay.
         drop(client.lock(format!("fast:{index}")).min_hold(ttl / 2).acquire_blocking());

@@ -49,7 +49,8 @@ fn unsafe_settings_are_rejected_at_startup() {
 fn writes_need_the_write_token_and_the_permission() {
     let fixture = Fixture::new();
     let lease = fixture.client().lock("x").acquire_blocking().unwrap();
-    let body = json!({ "name": "x", "fencing_token": lease.fencing_token(), "reason": "a test" });
+    let body =
+        json!({ "name": "x", "fencing_token": lease.fencing_token().unwrap(), "reason": "a test" });
     let read_only = Server::start(serve(&fixture, &[]));
     let mut command = serve(&fixture, &["--config", &config(&fixture, "")]);
     command.envs([("LEASEHOLD_READ_TOKEN", READ_TOKEN), ("LEASEHOLD_WRITE_TOKEN", WRITE_TOKEN)]);

@@ -14,10 +14,14 @@
 
 mod column;
 mod dialect;
+#[cfg(feature = "sql")]
+mod lock_table;
 mod table;
 
 pub use column::FencingColumn;
 pub use dialect::{Dialect, ParamStyle};
+#[cfg(feature = "sql")]
+pub use lock_table::check_lease_sql;
 pub use table::FencingTable;
 
 use crate::store::queue::rules::MAX_FENCING_TOKEN;

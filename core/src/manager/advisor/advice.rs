@@ -29,6 +29,7 @@ pub struct Advice {
 
 /// One choice, with its reason.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[non_exhaustive]
 pub struct Recommendation {
     /// What to use or do.
     pub choice: String,
@@ -38,6 +39,7 @@ pub struct Recommendation {
 
 /// Requirements that contradict each other.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[non_exhaustive]
 pub struct Conflict {
     /// The names of the fields in [`Requirements`](super::Requirements).
     pub requirements: Vec<&'static str>,

@@ -21,7 +21,7 @@ use crate::Result;
 /// ```
 /// use leasehold::manager::Manager;
 /// use leasehold::manager::advisor::{Consistency, Requirements, advise};
-/// let advice = advise(&Requirements { consistency: Consistency::Strong, ..Default::default() })?;
+/// let advice = advise(&Requirements::default().consistency(Consistency::Strong))?;
 /// assert_eq!(advice.store.choice, "etcd");
 /// Manager::from_toml(&advice.config)?;
 /// # Ok::<(), leasehold::Error>(())

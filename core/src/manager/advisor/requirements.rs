@@ -4,11 +4,15 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use derive_setters::Setters;
+
 use crate::name::quote_truncated;
 use crate::{Error, Result};
 
 /// What an application needs from its locks.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Setters)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct Requirements {
     /// The peak number of acquires per second, over all clients and names. Default 100.
     pub concurrency: u32,
@@ -69,6 +73,7 @@ macro_rules! choices {
     ($(#[$doc:meta])* $type:ident, $input:literal: $($(#[$about:meta])* $variant:ident = $text:literal,)*) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+        #[non_exhaustive]
         pub enum $type {
             $($(#[$about])* $variant,)*
         }

@@ -13,7 +13,7 @@ pub(super) enum Purpose {
     Write,
 }
 
-/// The right to produce the value of one key of a [`Cache`](crate::Cache).
+/// The right to produce the value of one key of a [`Cache`](crate::recipes::Cache).
 ///
 /// Call [`run`](Self::run), or [`store`](Self::store) and then [`release`](Self::release). If the
 /// guard is released or dropped without a value, the next waiter loads the key.

@@ -33,7 +33,8 @@ use slot::Slot;
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
-/// use leasehold::{CacheOptions, Client, Error};
+/// use leasehold::recipes::CacheOptions;
+/// use leasehold::{Client, Error};
 /// let client = Client::connect("memory://")?;
 /// let users = client.cache("users", CacheOptions::new(std::time::Duration::from_secs(300)))?;
 /// let user = users.get_or_compute("42", || async { Ok::<_, Error>(Some(b"Ada".to_vec())) }).await?;
@@ -61,6 +62,7 @@ struct Shared {
 
 /// What a [`Cache`] holds for a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct CacheEntry {
     /// The value, or `None` if the source has none.
     pub value: Option<Vec<u8>>,
@@ -224,7 +226,8 @@ impl Cache {
     }
 
     fn lock(&self, slot: &Slot) -> Lock {
-        Lock::new(self.0.client.clone(), Ok(slot.name.clone())).options(self.0.lock_options.clone())
+        Lock::new(self.0.client.clone(), Ok(slot.name.clone()))
+            .with_options(self.0.lock_options.clone())
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use derive_setters::Setters;
+
 use crate::options::{MAX_TTL, MIN_TTL, validate_ttl};
 use crate::{Error, LockOptions, Result, WaitTimeout};
 
@@ -9,7 +11,9 @@ const DEFAULT_LOCAL_TTL: Duration = Duration::from_secs(5);
 
 /// Options for [`Client::cache`](crate::Client::cache). Durations are 10 ms to 365 days, unless
 /// zero has a meaning.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Setters)]
+#[setters(strip_option)]
+#[non_exhaustive]
 pub struct CacheOptions {
     /// How long a value is fresh, by the store's clock.
     pub ttl: Duration,

@@ -16,6 +16,7 @@ use std::time::Duration;
 use crate::client::{KvClient, UpdateAction};
 use crate::runtime::run_unless;
 use crate::sys::Env;
+use crate::sys::wall_time;
 use crate::{Client, Error, ErrorKind, Lease, Lock, LockOptions, Name, Result};
 use state::JobRecord;
 
@@ -33,6 +34,7 @@ const MAX_EARLY_US: u64 = 1_000_000;
 
 /// What a job does about ticks that passed while no process was up, or during an earlier run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
 pub enum MissedTicks {
     /// Run the most recent one if it is within the [grace period](Job::grace), and skip the others.
     #[default]
@@ -62,9 +64,9 @@ impl FromStr for MissedTicks {
 ///
 /// ```no_run
 /// # async fn example(client: leasehold::Client) -> leasehold::Result<()> {
-/// let schedule = leasehold::Schedule::cron_in("0 2 * * *", "Europe/Berlin")?;
+/// let schedule = leasehold::recipes::Schedule::cron_in("0 2 * * *", "Europe/Berlin")?;
 /// let job = client.scheduled("report", schedule);
-/// job.run(async |tick| std::fs::write("report", tick.scheduled_us().to_string())).await
+/// job.run(async |tick| std::fs::write("report", format!("{:?}", tick.scheduled_at()))).await
 /// # }
 /// ```
 #[derive(Clone, Debug)]
@@ -89,7 +91,7 @@ impl Client {
             schedule,
             missed: MissedTicks::default(),
             grace: DEFAULT_GRACE,
-            lock: self.lock(name).options(LockOptions { ttl, note, ..LockOptions::default() }),
+            lock: self.lock(name).with_options(LockOptions { ttl, note, ..LockOptions::default() }),
         }
     }
 
@@ -146,7 +148,7 @@ impl Job {
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) if one is invalid.
     pub fn validate(&self) -> Result<()> {
-        let (name, options) = (Name::from_caller(&self.name)?, self.lock.get_options());
+        let (name, options) = (Name::from_caller(&self.name)?, self.lock.options());
         let invalid = |option, value: Duration, allowed| {
             let message = format!("{option} of job {name} is {value:?}: expected {allowed}");
             Err(Error::invalid_input(message))
@@ -216,7 +218,7 @@ impl Job {
     pub async fn try_tick(&self) -> Result<Option<Tick>> {
         let (name, kv_client) = self.prepare()?;
         let now_us = kv_client.runtime.env.timestamp().wall_us;
-        let around = self.schedule.latest(now_us).zip(self.schedule.next_after(now_us));
+        let around = self.schedule.latest(now_us).zip(self.schedule.next(now_us));
         let early_us = around.map_or(0, |(last, next)| next.saturating_sub(last) / 100);
         let latest = self.schedule.latest(now_us + early_us.min(MAX_EARLY_US));
         let due = |after_us| latest.filter(|tick| *tick > after_us);
@@ -266,7 +268,7 @@ impl Job {
         let after_us = read_or_create.await?;
         let now_us = env.timestamp().wall_us;
         if self.due(after_us, now_us).is_none() {
-            let next_us = self.schedule.next_after(after_us.max(now_us)).unwrap_or(u64::MAX);
+            let next_us = self.schedule.next(after_us.max(now_us)).unwrap_or(u64::MAX);
             sleep_until_wall(env, next_us).await;
             return Ok(None);
         }
@@ -277,7 +279,7 @@ impl Job {
     /// Returns the tick to run at `now_us`, if ticks up to `after_us` are used up.
     fn due(&self, after_us: u64, now_us: u64) -> Option<u64> {
         let tick = match self.missed {
-            MissedTicks::All => self.schedule.next_after(after_us)?,
+            MissedTicks::All => self.schedule.next(after_us)?,
             MissedTicks::Skip | MissedTicks::Latest => self.schedule.latest(now_us)?,
         };
         let delay = Duration::from_micros(now_us.checked_sub(tick)?);
@@ -292,7 +294,7 @@ impl Job {
         kv_client: &KvClient,
         due: impl Fn(Option<u64>) -> Option<u64>,
     ) -> Result<Option<Tick>> {
-        let (name, fencing_token) = (lease.name(), lease.try_fencing_token()?);
+        let (name, fencing_token) = (lease.name(), lease.fencing_token()?);
         let client_info = self.client.client_info()?;
         let update = kv_client.update(name, |entry| {
             lease.check(Duration::ZERO)?;
@@ -302,29 +304,30 @@ impl Job {
                 && run.status == JobStatus::Running
             {
                 // This is an earlier try of this claim, whose response was lost.
-                return Ok(UpdateAction::Done(Some(run.scheduled_us)));
+                return Ok(UpdateAction::Done(Some(run.scheduled_at)));
             }
             let Some(scheduled_us) = due(record.map(|record| record.after_us)) else {
                 return Ok(UpdateAction::Done(None));
             };
+            let scheduled_at = wall_time::from_micros(scheduled_us);
             let run = JobRun {
-                scheduled_us,
-                started_us: kv_client.runtime.env.timestamp().wall_us,
-                finished_us: None,
+                scheduled_at,
+                started_at: kv_client.runtime.env.timestamp().wall(),
+                finished_at: None,
                 status: JobStatus::Running,
                 error: None,
                 fencing_token,
                 client_info: client_info.clone(),
             };
-            JobRecord { after_us: scheduled_us, run: Some(run) }.write(Some(scheduled_us))
+            JobRecord { after_us: scheduled_us, run: Some(run) }.write(Some(scheduled_at))
         });
         let claimed = lease.while_held(update).await.map_err(|it| Error::lost(name, it))??;
-        let Some(scheduled_us) = claimed else {
+        let Some(scheduled_at) = claimed else {
             lease.release().await;
             return Ok(None);
         };
         lease.check(Duration::ZERO)?;
-        Ok(Some(Tick::new(lease, kv_client.clone(), scheduled_us)))
+        Ok(Some(Tick::new(lease, kv_client.clone(), scheduled_at)))
     }
 
     fn prepare(&self) -> Result<(Name, KvClient)> {

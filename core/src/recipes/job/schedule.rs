@@ -1,7 +1,7 @@
-//! The times at which a job is due. All times are microseconds since the Unix epoch.
+//! The times at which a job is due. Times are computed in microseconds since the Unix epoch.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
@@ -9,11 +9,19 @@ use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 
 use crate::options::{MAX_TTL, MIN_TTL};
+use crate::sys::wall_time;
 use crate::{Error, ErrorKind, Result};
 
 /// The times at which a [`Job`](super::Job) is due, called its ticks.
 ///
 /// Ticks do not depend on when a process starts, so all processes compute the same ones.
+///
+/// ```
+/// use std::time::{Duration, UNIX_EPOCH};
+/// let nightly = leasehold::recipes::Schedule::cron("0 2 * * *")?;
+/// assert_eq!(nightly.next_after(UNIX_EPOCH), Some(UNIX_EPOCH + Duration::from_secs(2 * 3600)));
+/// # Ok::<(), leasehold::Error>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct Schedule(Kind);
 
@@ -67,16 +75,21 @@ impl Schedule {
             CronParser::builder().year(Year::Disallowed).fixed_time_rule(FixedTimeRule::NoWildcard);
         let cron = parser.build().parse(expression).map_err(|cause| invalid(cause.to_string()))?;
         let schedule = Self(Kind::Cron(Arc::new(cron), parse_timezone(timezone)?));
-        match schedule.next_after(0) {
+        match schedule.next(0) {
             Some(_) => Ok(schedule),
             None => Err(invalid("it matches no date".to_owned())),
         }
     }
 
-    /// Returns the first tick after `time_us`, or `None` if it is beyond the calendar's range. Both
-    /// are in microseconds since the Unix epoch.
+    /// Returns the first tick after `time`, or `None` if it is beyond the year 9999.
     #[must_use]
-    pub fn next_after(&self, time_us: u64) -> Option<u64> {
+    pub fn next_after(&self, time: SystemTime) -> Option<SystemTime> {
+        let tick_us = self.next(wall_time::to_micros(time))?;
+        Some(wall_time::from_micros(tick_us)).filter(|tick| wall_time::to_micros(*tick) == tick_us)
+    }
+
+    /// Returns the first tick after `time_us`.
+    pub(crate) fn next(&self, time_us: u64) -> Option<u64> {
         match &self.0 {
             Kind::Every { period_us } => (time_us - time_us % period_us).checked_add(*period_us),
             Kind::Cron(cron, zone) => {

@@ -1,10 +1,13 @@
 //! A job's state in the KV store, and the status of its last run.
 
+use std::time::SystemTime;
+
 use serde::{Deserialize, Serialize};
 
 use crate::client::UpdateAction;
 use crate::recipes::record;
 use crate::store::KvEntry;
+use crate::sys::wall_time;
 use crate::{Client, ClientInfo, Name, Result};
 
 pub(in crate::recipes) const RECORD_TAG: &str = "job";
@@ -12,6 +15,7 @@ pub(in crate::recipes) const RECORD_TAG: &str = "job";
 /// The state of a run of a scheduled job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum JobStatus {
     /// The run holds the job's lock.
     Running,
@@ -25,17 +29,19 @@ pub enum JobStatus {
     Abandoned,
 }
 
-/// A run of a scheduled job. Times are in microseconds since the Unix epoch, by the clock of the
-/// process that ran it.
+/// A run of a scheduled job. Times are by the clock of the process that ran it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct JobRun {
     /// The time of the tick.
-    pub scheduled_us: u64,
+    #[serde(rename = "scheduled_us", with = "wall_time")]
+    pub scheduled_at: SystemTime,
     /// When the run started.
-    pub started_us: u64,
+    #[serde(rename = "started_us", with = "wall_time")]
+    pub started_at: SystemTime,
     /// When the run ended, if that is known.
-    pub finished_us: Option<u64>,
+    #[serde(rename = "finished_us", with = "wall_time::optional")]
+    pub finished_at: Option<SystemTime>,
     /// Whether the run is in progress, or how it ended.
     pub status: JobStatus,
     /// The first 1,024 bytes of a failed run's error.
@@ -84,7 +90,7 @@ impl Client {
                 return Ok(Some(JobRun { status: JobStatus::Abandoned, ..run }));
             }
             let holder = kv_client.inspect(&name).await?.holder;
-            if holder.is_some_and(|holder| holder.fencing_token == run.fencing_token) {
+            if holder.is_some_and(|holder| holder.fencing_token == Some(run.fencing_token)) {
                 return Ok(Some(run));
             }
             // Read again, because the run may have reported and released since the first read.

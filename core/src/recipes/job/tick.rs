@@ -1,6 +1,7 @@
 //! A claimed tick, and the report of its outcome.
 
 use std::fmt;
+use std::time::SystemTime;
 
 use super::state::{JobRecord, JobStatus};
 use crate::client::{KvClient, UpdateAction};
@@ -24,12 +25,12 @@ pub struct Tick {
 struct Reporter {
     kv_client: KvClient,
     name: Name,
-    scheduled_us: u64,
+    scheduled_at: SystemTime,
 }
 
 impl Tick {
-    pub(super) fn new(lease: Lease, kv_client: KvClient, scheduled_us: u64) -> Self {
-        let reporter = Reporter { kv_client, name: lease.name().clone(), scheduled_us };
+    pub(super) fn new(lease: Lease, kv_client: KvClient, scheduled_at: SystemTime) -> Self {
+        let reporter = Reporter { kv_client, name: lease.name().clone(), scheduled_at };
         let on_loss = reporter.clone();
         // A run that is stuck cannot report its own timeout.
         lease.on_lost(move |reason| {
@@ -41,10 +42,10 @@ impl Tick {
         Self { lease, reporter }
     }
 
-    /// Returns the time of the tick, in microseconds since the Unix epoch. It identifies the run.
+    /// Returns the time of the tick. It identifies the run.
     #[must_use]
-    pub fn scheduled_us(&self) -> u64 {
-        self.reporter.scheduled_us
+    pub fn scheduled_at(&self) -> SystemTime {
+        self.reporter.scheduled_at
     }
 
     /// Returns the lease on the job's lock. The run's writes should carry its fencing token.
@@ -96,8 +97,8 @@ impl Tick {
 
 impl Reporter {
     async fn write(&self, status: JobStatus, error: Option<&str>) {
-        let Self { kv_client, name, scheduled_us } = self;
-        let finished_us = Some(kv_client.runtime.env.timestamp().wall_us);
+        let Self { kv_client, name, scheduled_at } = self;
+        let finished_at = Some(kv_client.runtime.env.timestamp().wall());
         let error = error.map(|text| text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned());
         let update = kv_client.update(name, |entry| {
             let Some(mut record) = JobRecord::read(name, entry)? else {
@@ -105,9 +106,9 @@ impl Reporter {
             };
             match &mut record.run {
                 Some(run)
-                    if run.scheduled_us == *scheduled_us && run.status == JobStatus::Running =>
+                    if run.scheduled_at == *scheduled_at && run.status == JobStatus::Running =>
                 {
-                    (run.status, run.finished_us, run.error) = (status, finished_us, error.clone());
+                    (run.status, run.finished_at, run.error) = (status, finished_at, error.clone());
                     record.write(())
                 }
                 // The run has been reported, or a later run has started.
@@ -122,6 +123,6 @@ impl Reporter {
 
 impl fmt::Debug for Tick {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Tick").field(&self.scheduled_us()).field(&self.lease).finish()
+        f.debug_tuple("Tick").field(&self.scheduled_at()).field(&self.lease).finish()
     }
 }

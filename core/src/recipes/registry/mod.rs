@@ -34,9 +34,9 @@ pub(super) const RECORD_TAG: &str = "service";
 /// let payments = client.service("payments");
 /// let registration = payments.register().metadata([("address", "10.0.0.7:8080")]).await?;
 /// let mut watcher = payments.watch();
-/// assert_eq!(watcher.next().await?[0].metadata["address"], "10.0.0.7:8080");
+/// assert_eq!(watcher.recv().await?[0].metadata["address"], "10.0.0.7:8080");
 /// registration.deregister().await;
-/// assert!(watcher.next().await?.is_empty());
+/// assert!(watcher.recv().await?.is_empty());
 /// # Ok(()) }) }
 /// ```
 #[derive(Clone, Debug)]
@@ -47,6 +47,7 @@ pub struct Service {
 
 /// A live instance of a service.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub struct ServiceInstance {
     /// The id, which is unique among the service's live instances.
     pub id: String,
@@ -63,7 +64,7 @@ type Metadata = BTreeMap<String, String>;
 /// The KV record of a service, by instance id.
 type Members = BTreeMap<String, Member>;
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Member {
     token: u64,
     metadata: Metadata,
@@ -87,9 +88,9 @@ impl Service {
     /// callers should [`watch`](Self::watch) instead.
     ///
     /// # Errors
-    /// The errors of [`ServiceWatcher::next`].
+    /// The errors of [`ServiceWatcher::recv`].
     pub async fn instances(&self) -> Result<Vec<ServiceInstance>> {
-        self.watch().next().await
+        self.watch().recv().await
     }
 
     /// Returns a watcher that reports the live instances, and then each change.

@@ -104,7 +104,7 @@ impl RegistrationBuilder {
         let (service, kv_client) = (self.service.name()?, self.service.client.kv_client()?);
         let env = kv_client.runtime.env.clone();
         let id = self.id.unwrap_or_else(|| hex_id(env.attempt_id().as_bytes()));
-        let lock = self.service.client.lock(lock_name(&service, &id)?).options(self.options);
+        let lock = self.service.client.lock(lock_name(&service, &id)?).with_options(self.options);
         let until = lock.wait_deadline(&env);
         let ended = self.service.watch().find_ended(&kv_client.until(until)).await?;
         loop {
@@ -135,7 +135,7 @@ impl Registration {
             kv_client: kv_client.clone(),
             service: service.clone(),
             id: id.to_owned(),
-            token: lease.fencing_token(),
+            token: lease.stored_token(),
             metadata: Mutex::new(Some(Metadata::new())),
         });
         let on_lost = Arc::clone(&publisher);

@@ -2,16 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::Stream;
 use futures_util::future::try_join_all;
 
 use super::{Members, Service, ServiceInstance, lock_name, read_members};
 use crate::client::KvClient;
+use crate::recipes::watch_stream::{self, StreamState, Watcher};
 use crate::store::KvEntry;
 use crate::sys::BootTime;
-use crate::{ClientInfo, Name, Result};
+use crate::{Client, ClientInfo, Name, Result};
 
 /// How many locks are inspected concurrently.
 const INSPECT_BATCH: usize = 32;
@@ -19,7 +23,11 @@ const INSPECT_BATCH: usize = 32;
 /// An instance's id and fencing token.
 pub(super) type LeaseKey = (String, u64);
 
-/// Reports changes of a service's live instances.
+/// Reports changes of a service's live instances. A clone continues from the same position.
+///
+/// It is also a [`Stream`] of the results of [`recv`](Self::recv), which ends after an error that
+/// would only repeat, as when the client is closed.
+#[derive(Clone)]
 pub struct ServiceWatcher {
     service: Service,
     members: Members,
@@ -28,8 +36,10 @@ pub struct ServiceWatcher {
     /// The version of the record, if the fields above are complete for it.
     version: Option<u64>,
     last_reported: Option<Vec<ServiceInstance>>,
+    stream: StreamState<Self>,
 }
 
+#[derive(Clone)]
 struct LiveLease {
     client_info: Arc<ClientInfo>,
     /// Just after the lease expires, unless it is renewed.
@@ -39,7 +49,14 @@ struct LiveLease {
 impl ServiceWatcher {
     pub(super) fn new(service: Service) -> Self {
         let (members, leases) = Default::default();
-        Self { service, members, leases, version: None, last_reported: None }
+        Self {
+            service,
+            members,
+            leases,
+            version: None,
+            last_reported: None,
+            stream: StreamState::Idle,
+        }
     }
 
     /// Returns the live instances, sorted by id. The first call returns the current state. Later
@@ -56,7 +73,8 @@ impl ServiceWatcher {
     /// * [`Unsupported`](crate::ErrorKind::Unsupported) if the store has no KV support.
     /// * [`StoreUnavailable`](crate::ErrorKind::StoreUnavailable) after an outage of 15 s. The
     ///   watcher can be used again.
-    pub async fn next(&mut self) -> Result<Vec<ServiceInstance>> {
+    pub async fn recv(&mut self) -> Result<Vec<ServiceInstance>> {
+        self.stream = StreamState::Idle;
         let (name, kv_client) = (self.service.name()?, self.service.client.kv_client()?);
         loop {
             let next_check = self.leases.values().flatten().map(|lease| lease.next_check).min();
@@ -127,13 +145,37 @@ impl ServiceWatcher {
     }
 }
 
+impl Watcher for ServiceWatcher {
+    type Item = Vec<ServiceInstance>;
+
+    fn client(&self) -> &Client {
+        &self.service.client
+    }
+
+    fn stream_state(&mut self) -> &mut StreamState<Self> {
+        &mut self.stream
+    }
+
+    fn next_item(&mut self) -> impl Future<Output = Result<Self::Item>> + Send {
+        self.recv()
+    }
+}
+
+impl Stream for ServiceWatcher {
+    type Item = Result<Vec<ServiceInstance>>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        watch_stream::poll_next(self.get_mut(), context)
+    }
+}
+
 async fn check_lease(
     kv_client: &KvClient,
     service: &Name,
     (id, token): &LeaseKey,
 ) -> Result<Option<LiveLease>> {
     let lock = kv_client.inspect(&lock_name(service, id)?).await?;
-    Ok(lock.holder.filter(|holder| holder.fencing_token == *token).map(|holder| LiveLease {
+    Ok(lock.holder.filter(|holder| holder.fencing_token == Some(*token)).map(|holder| LiveLease {
         next_check: kv_client.runtime.env.now() + holder.store_ttl + Duration::from_millis(1),
         client_info: holder.client_info,
     }))

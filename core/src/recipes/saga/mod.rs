@@ -41,7 +41,7 @@ const ATTEMPT_KIND: &str = "saga-attempt";
 ///
 /// ```
 /// # fn main() -> leasehold::Result<()> { leasehold::block_on(async {
-/// use leasehold::{SagaFailure, SagaState, SagaStep};
+/// use leasehold::recipes::{SagaFailure, SagaState, SagaStep};
 /// let client = leasehold::Client::connect("memory://")?;
 /// let steps = [SagaStep::new("reserve").locks(["stock:7"]), SagaStep::new("charge")];
 /// let run = client.saga("order", steps).start("42", "2 items").await?;
@@ -255,9 +255,8 @@ impl Saga {
     fn saga_lock(&self, id: &str) -> Result<Lock> {
         self.validate()?;
         let lock = self.lock(self.key(SAGA_KIND, id)?);
-        let options =
-            LockOptions { wait: self.client.defaults().wait, ..lock.get_options().clone() };
-        Ok(lock.options(options))
+        let options = LockOptions { wait: self.client.defaults().wait, ..lock.options().clone() };
+        Ok(lock.with_options(options))
     }
 
     /// Returns a lock without the client's other defaults, such as an owner or `max_hold`, which
@@ -265,7 +264,7 @@ impl Saga {
     fn lock(&self, name: Name) -> Lock {
         let on_unavailable = self.client.defaults().on_unavailable;
         let options = LockOptions { ttl: self.ttl, on_unavailable, ..LockOptions::default() };
-        Lock::new(self.client.clone(), Ok(name)).options(options)
+        Lock::new(self.client.clone(), Ok(name)).with_options(options)
     }
 
     fn prefix(&self, kind: &str) -> Result<String> {

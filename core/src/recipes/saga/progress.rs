@@ -18,6 +18,7 @@ const MAX_ERROR: usize = 1 << 10;
 /// The state of a saga.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum SagaState {
     /// Actions remain to be run.
     Running,
@@ -28,7 +29,7 @@ pub enum SagaState {
     /// An action has failed, and every step that had started was compensated.
     Compensated,
     /// A compensation has failed. The saga stays in this state until it is
-    /// [retried](crate::Saga::retry).
+    /// [retried](crate::recipes::Saga::retry).
     Failed,
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use derive_setters::Setters;
+
 use crate::name::quote_truncated;
 use crate::options::{MAX_WAIT, MIN_TTL};
 use crate::{Error, Result};
@@ -10,7 +12,7 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Twice the default ttl, so that a wait outlasts the leases of a crashed process.
 const DEFAULT_LOCK_WAIT: Duration = Duration::from_secs(60);
 
-/// One step of a [`Saga`](crate::Saga): an action, and a compensation that undoes it.
+/// One step of a [`Saga`](crate::recipes::Saga): an action, and a compensation that undoes it.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct SagaStep {
@@ -25,7 +27,8 @@ pub struct SagaStep {
 }
 
 /// How often, and after what delays, an action or a compensation is attempted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Setters)]
+#[non_exhaustive]
 pub struct SagaRetry {
     /// The maximum number of attempts, at least 1. An attempt that a crash interrupts counts too.
     pub max_attempts: u32,
@@ -88,7 +91,7 @@ impl SagaStep {
 
     /// Adds exclusive locks that the action and the compensation require. They are held until the
     /// saga completes or this step is compensated. For names that depend on the input, see
-    /// [`Saga::with_locks`](crate::Saga::with_locks).
+    /// [`Saga::with_locks`](crate::recipes::Saga::with_locks).
     pub fn locks(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
         self.locks.extend(names.into_iter().map(Into::into));
         self

@@ -8,7 +8,7 @@ use super::journal::Journal;
 use super::progress::Progress;
 use crate::{Lease, MultiLease, Result};
 
-/// One attempt of a step's action or compensation, from [`SagaRun::next`](crate::SagaRun::next).
+/// One attempt of a step's action or compensation, from [`SagaRun::next`](crate::recipes::SagaRun::next).
 ///
 /// Do the work while its [`leases`](Self::leases) are held, [`report`](Self::report) the outcome, and
 /// drop it. An attempt that ends without a report has failed.
@@ -102,7 +102,7 @@ impl SagaTask {
     /// # Errors
     /// [`Unsupported`](crate::ErrorKind::Unsupported) if the store issues no fencing tokens.
     pub fn fencing_token(&self) -> Result<u64> {
-        self.leases[0].try_fencing_token()
+        self.leases[0].fencing_token()
     }
 
     /// Returns the leases of the locks that are held for this step and the earlier ones.
@@ -117,10 +117,10 @@ impl SagaTask {
     }
 
     /// Records the attempt's outcome. The result of a compensation is ignored. A result that exceeds
-    /// [`Saga::MAX_DATA`](crate::Saga::MAX_DATA) is a permanent failure.
+    /// [`Saga::MAX_DATA`](crate::recipes::Saga::MAX_DATA) is a permanent failure.
     ///
     /// Returns false, and records nothing, if the attempt has timed out, lost a lease, or reported
-    /// another outcome. In either case, continue with [`SagaRun::next`](crate::SagaRun::next).
+    /// another outcome. In either case, continue with [`SagaRun::next`](crate::recipes::SagaRun::next).
     ///
     /// # Errors
     /// [`Lost`](crate::ErrorKind::Lost) if another process has taken the saga over,

@@ -14,9 +14,10 @@ use futures_util::future::Shared;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
+use super::EtcdUrl;
 use super::error::{convert, root_cause};
-use super::{EtcdTls, EtcdUrl};
 use crate::runtime::timeout_at;
+use crate::store::TlsOptions;
 use crate::store::availability::record_if_reply;
 use crate::store::session::{Task, spawn_shared};
 use crate::sys::{Env, lock};
@@ -255,7 +256,7 @@ async fn connect(url: EtcdUrl, endpoint: String, env: Env) -> Result<Arc<Connect
 fn tls_hint(url: &EtcdUrl) -> &'static str {
     match &url.tls {
         None => "; check the address, and add tls=yes if the port uses TLS",
-        Some(EtcdTls { identity: None, .. }) => {
+        Some(TlsOptions { identity: None, .. }) => {
             "; check the address and ca=, that the port uses TLS, and whether it requires cert= and key="
         }
         Some(_) => "; check the address and the certificates, and that the port uses TLS",
@@ -270,7 +271,7 @@ fn target(url: &EtcdUrl, endpoint: &str) -> Result<Endpoint> {
     let scheme = if url.tls.is_some() { "https" } else { "http" };
     let target = Endpoint::from_shared(format!("{scheme}://{endpoint}"));
     let target = target.map_err(|error| invalid("address", error))?;
-    let Some(EtcdTls { ca, identity }) = &url.tls else { return Ok(target) };
+    let Some(TlsOptions { ca, identity, .. }) = &url.tls else { return Ok(target) };
     let read = |path: &String| {
         std::fs::read(path).map_err(|cause| {
             Error::invalid_input(format!("cannot read {path:?}, named in the etcd URL"))

@@ -9,6 +9,7 @@ use futures_util::future::try_join_all;
 use super::connection::send_txn;
 use super::keys::{Contender, Contenders, reads, revision};
 use super::store::{EtcdStore, MAX_LOCKS_PER_TXN};
+use crate::store::issued_token;
 use crate::store::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo, MAX_LISTED, WaitEdge,
     WaitForGraph, WaiterInfo,
@@ -66,7 +67,7 @@ impl EtcdStore {
         let ttls: BTreeMap<_, _> = sessions.into_iter().zip(ttls).collect();
         let describe = |contender: &&Contender| {
             let ttl = ttls[&contender.lease_id].map(|ttl| ttl + Duration::from_secs(1));
-            let (mode, fencing_token) = (contender.mode, contender.fencing_token());
+            let (mode, fencing_token) = (contender.mode, issued_token(contender.fencing_token()));
             let holder =
                 HolderInfo { mode, fencing_token, ..HolderInfo::foreign(ttl, FOREIGN_NOTE) };
             let Some(record) = &contender.record else { return holder };
@@ -145,7 +146,7 @@ impl EtcdStore {
         let deleted = holders.iter().zip(responses).find(|(_, response)| response.succeeded());
         Ok(deleted.map_or(ForceReleaseResult::NotHeld, |(holder, _)| {
             ForceReleaseResult::Released {
-                fencing_token: holder.fencing_token(),
+                fencing_token: issued_token(holder.fencing_token()),
                 client_info: holder.client().into_parts().0,
             }
         }))

@@ -5,36 +5,20 @@
 //! leasehold exclude each other. Keys are attached to a *session*: an etcd lease that all of a
 //! client's locks with a similar ttl share. `docs/etcd.md` describes the behaviour.
 
-mod url;
-
-pub use url::{EtcdTls, EtcdUrl};
-
-#[cfg(feature = "etcd")]
 mod acquire;
-#[cfg(feature = "etcd")]
 mod attempts;
-#[cfg(feature = "etcd")]
 mod connection;
-#[cfg(feature = "etcd")]
 mod diagnose;
-#[cfg(feature = "etcd")]
 mod error;
-#[cfg(feature = "etcd")]
 mod inspect;
-#[cfg(feature = "etcd")]
 mod keys;
-#[cfg(feature = "etcd")]
 mod kv;
-#[cfg(feature = "etcd")]
 mod renew;
-#[cfg(feature = "etcd")]
 mod session;
-#[cfg(feature = "etcd")]
 mod store;
-#[cfg(feature = "etcd")]
 mod transfer;
-#[cfg(feature = "etcd")]
+mod url;
 mod wait;
 
-#[cfg(feature = "etcd")]
-pub(super) use store::EtcdStore;
+use store::EtcdStore;
+pub(super) use url::EtcdUrl;

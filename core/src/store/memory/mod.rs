@@ -7,7 +7,10 @@ mod kv;
 mod registry;
 mod store;
 mod table;
+mod url;
 
-pub(crate) use registry::named;
 pub use store::{MemoryStore, Shared};
-pub use table::{Locks, MemoryLockTable};
+pub use table::Locks;
+#[cfg(feature = "sql")]
+pub(super) use table::MemoryLockTable;
+pub(super) use url::MemoryUrl;

@@ -13,7 +13,7 @@ static STORES: ForkSafeOnce<Stores> = ForkSafeOnce::new();
 
 /// Returns the store called `name`, creating it if necessary. A forked child starts with an empty
 /// registry, because it does not share memory with its parent.
-pub(crate) fn named(name: &str) -> Arc<Shared> {
+pub(super) fn named(name: &str) -> Arc<Shared> {
     let Ok(stores) = STORES.get_or_try_init(|| Ok::<Stores, Infallible>(Mutex::default()));
     let mut stores = lock(&stores);
     if let Some(store) = stores.get(name).and_then(Weak::upgrade) {

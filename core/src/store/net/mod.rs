@@ -18,6 +18,16 @@ pub struct TlsOptions {
     pub identity: Option<(String, String)>,
 }
 
+#[cfg(any(feature = "etcd", feature = "zookeeper"))]
+impl TlsOptions {
+    /// Returns the URL parameters that name the files.
+    pub(super) fn files(&self) -> [(&str, Option<&str>); 3] {
+        let identity = self.identity.as_ref();
+        let (cert, key) = identity.map(|(cert, key)| (cert.as_str(), key.as_str())).unzip();
+        [("ca", self.ca.as_deref()), ("cert", cert), ("key", key)]
+    }
+}
+
 /// How a server's certificate is verified.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
 pub enum TlsVerify {

@@ -8,7 +8,7 @@
 //! [`QueueStore`] is the client side.
 
 mod backend;
-pub mod rules;
+pub(crate) mod rules;
 mod store;
 mod waiters;
 

@@ -7,6 +7,7 @@ use redis::Value;
 
 use super::error::{check, unexpected_reply};
 use crate::store::client_record::ClientRecord;
+use crate::store::issued_token;
 use crate::store::queue::{AcquireResponse, rules};
 use crate::store::{
     AcquireRequest, CurrentHolder, HolderInfo, LockInfo, LockMode, ResizeResponse, WaiterInfo,
@@ -146,7 +147,7 @@ fn holder(value: &Value) -> Option<HolderInfo> {
     let ((client_info, owner), store_ttl) = (decode_client(client), duration(store_ttl)?);
     Some(HolderInfo {
         mode: mode(held_as)?,
-        fencing_token: int(token)?,
+        fencing_token: issued_token(int(token)?),
         remaining_ttl: store_ttl.saturating_sub(duration(lock_delay)?),
         store_ttl,
         provisional: *provisional == Value::Int(1),

@@ -44,7 +44,8 @@ mod wait_graph;
 
 use std::sync::Arc;
 
-pub use config::{Protocol, RedisConfig, ServerMode};
+pub use config::RedisConfig;
+pub(crate) use config::{Protocol, ServerMode};
 pub use dialect::Dialect;
 #[cfg(feature = "redis")]
 pub use endpoint::{ByteStream, Connector};
@@ -56,19 +57,39 @@ pub use tcp::TcpConnector;
 pub use transport::{
     ConnectionRole, FailoverListener, PubSub, Subscriber, Transport, TransportFactory,
 };
-pub use url::{Address, RedisUrl, Seeds, SentinelService, Topology};
+pub use url::RedisUrl;
+pub(super) use url::SCHEMES;
+pub(crate) use url::Topology;
+#[cfg(feature = "redis")]
+use url::{Address, Seeds, SentinelService};
 
-use super::queue::QueueBackend;
+use super::queue::{QueueBackend, QueueStore};
+use super::{OpenContext, ParsedUrl, Store};
+use crate::Result;
 use crate::sys::Env;
+
+impl ParsedUrl for RedisUrl {
+    fn open(&self, context: &OpenContext) -> Result<Arc<dyn Store>> {
+        let backend = match &context.redis_transport {
+            Some(factory) => open(factory.create(self)?, &context.env, &self.config()),
+            #[cfg(feature = "redis")]
+            None => connect(self, context),
+            #[cfg(not(feature = "redis"))]
+            None => return Err(super::open::missing_feature(self, "redis")),
+        };
+        Ok(Arc::new(QueueStore::new(backend, &context.env)))
+    }
+
+    fn accepts_credentials_provider(&self) -> bool {
+        true
+    }
+}
 
 /// Creates the backend for the deployment at `url`, on leasehold's own connections.
 #[cfg(feature = "redis")]
-pub(super) fn connect(
-    url: &RedisUrl,
-    env: &Env,
-    credentials: Option<Arc<dyn super::CredentialsProvider>>,
-) -> Arc<dyn QueueBackend> {
-    let config = RedisConfig { credentials, ..url.config() };
+fn connect(url: &RedisUrl, context: &OpenContext) -> Arc<dyn QueueBackend> {
+    let env = &context.env;
+    let config = RedisConfig { credentials: context.credentials.clone(), ..url.config() };
     match &url.topology {
         Topology::Single | Topology::Unix(_) => {
             let connector = Arc::new(TcpConnector::new(url.clone()));

@@ -362,7 +362,7 @@ impl QueueBackend for ScriptlessStore {
                 Value::Nil => ForceReleaseResult::NotHeld,
                 _ => {
                     let client_info = HolderInfo::foreign(None, UNKNOWN_HOLDER).client_info;
-                    ForceReleaseResult::Released { fencing_token: 0, client_info }
+                    ForceReleaseResult::Released { fencing_token: None, client_info }
                 }
             })
         })

@@ -15,6 +15,7 @@ use super::scripts::{Invocation, Scripts};
 use super::transport::query;
 use super::{ConnectionRole, Dialect, Protocol, PubSub, RedisConfig, ServerMode, Transport};
 use crate::store::client_record::ClientRecord;
+use crate::store::issued_token;
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
@@ -309,7 +310,7 @@ impl QueueBackend for RedisStore {
             let reply = self.scripts.force_release.call(&*self.transport, call).await?;
             decode("force release", reply, |reply| match codec::status(reply)? {
                 ("released", [token, client]) => Some(Ok(ForceReleaseResult::Released {
-                    fencing_token: int(token)?,
+                    fencing_token: issued_token(int(token)?),
                     client_info: codec::decode_client(client).0,
                 })),
                 ("not_held", []) => Some(Ok(ForceReleaseResult::NotHeld)),

@@ -6,63 +6,70 @@ mod parameters;
 use std::fmt;
 use std::time::Duration;
 
-use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, percent_decode_str, utf8_percent_encode};
 use url::Url;
 
 use super::{Dialect, Protocol, RedisConfig, ServerMode};
 use crate::name::quote_truncated;
 use crate::store::TlsOptions;
-use crate::store::url::{credentials, redacted, split_hosts};
+use crate::store::url::{credentials, hidden_credentials, redacted, split_hosts, write_query};
 use crate::{Error, Result};
 
+#[rustfmt::skip]
+pub(in crate::store) const SCHEMES: &[&str] = &[
+    "redis", "rediss", "valkey", "valkeys",
+    "redis+sentinel", "rediss+sentinel", "valkey+sentinel", "valkeys+sentinel",
+    "redis+cluster", "rediss+cluster", "valkey+cluster", "valkeys+cluster",
+    "unix", "redis+unix", "valkey+unix", "redis+socket", "valkey+socket",
+];
 pub(super) const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_millis(500);
-const PATH_ESCAPES: &AsciiSet = &CONTROLS.add(b'%').add(b'?').add(b'#').add(b' ').add(b'@');
+const PATH_ESCAPES: &AsciiSet = &crate::store::url::PATH_ESCAPES.add(b'@');
 const SEGMENT_ESCAPES: &AsciiSet = &PATH_ESCAPES.add(b'/');
 
 /// A host name or IP address, and a port.
-pub type Address = (String, u16);
+pub(crate) type Address = (String, u16);
 
 /// A parsed Redis URL. Its `Display` and `Debug` output hides credentials.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct RedisUrl {
     /// Whether to connect with TLS.
-    pub tls: bool,
+    pub(crate) tls: bool,
     /// The first host name or IP address.
-    pub host: String,
+    pub(crate) host: String,
     /// Its port. Defaults to 6379, or to 26379 for a Sentinel.
-    pub port: u16,
+    pub(crate) port: u16,
     /// How the servers are found.
-    pub topology: Topology,
+    pub(crate) topology: Topology,
     /// The ACL user.
-    pub username: Option<String>,
+    pub(crate) username: Option<String>,
     /// The password.
-    pub password: Option<String>,
+    pub(crate) password: Option<String>,
     /// A file with the password, which is read for each new connection, from `?password_file=`.
-    pub password_file: Option<String>,
+    pub(crate) password_file: Option<String>,
     /// The database number. Defaults to 0.
     pub database: u32,
     /// The text before each lock's name in its key, from `?prefix=`. It is empty by default, and
     /// can have up to 256 bytes and no braces.
     pub prefix: String,
     /// The layout of the lock keys, from `?dialect=`. Defaults to [`Dialect::Plain`].
-    pub dialect: Dialect,
+    pub(crate) dialect: Dialect,
     /// Another library's layout whose key is held too during a migration, from `?dual=`.
-    pub dual: Option<Dialect>,
+    pub(crate) dual: Option<Dialect>,
     /// Whether to use Lua scripts. It is `true` unless the URL has `?lua=no`.
-    pub lua: bool,
+    pub(crate) lua: bool,
     /// The certificates, and how the server's is verified.
-    pub tls_options: Box<TlsOptions>,
+    pub(crate) tls_options: Box<TlsOptions>,
     /// The protocol version, from `?protocol=`. By default it is negotiated.
-    pub protocol: Option<Protocol>,
+    pub(crate) protocol: Option<Protocol>,
     /// How many replicas must acknowledge a grant or renewal, from `?wait_replicas=`. Defaults to 0.
-    pub wait_replicas: u16,
+    pub(crate) wait_replicas: u16,
     /// How long to wait for them, from `?wait_timeout_ms=`. Defaults to 500 ms.
-    pub wait_timeout: Duration,
+    pub(crate) wait_timeout: Duration,
 }
 
 /// How the servers of a [`RedisUrl`] are found.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub enum Topology {
+pub(crate) enum Topology {
     /// The URL's host is the server, or a proxy.
     Single,
     /// The server listens on the Unix socket at this path.
@@ -75,37 +82,28 @@ pub enum Topology {
 
 /// The servers from which the others are discovered.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
-pub struct Seeds {
+pub(crate) struct Seeds {
     /// All hosts of the URL.
-    pub addresses: Vec<Address>,
+    pub(crate) addresses: Vec<Address>,
     /// Addresses that servers announce, and those to connect to instead, from `?address_map=`.
-    pub address_map: Vec<(Address, Address)>,
+    pub(crate) address_map: Vec<(Address, Address)>,
 }
 
 /// What to request from the Sentinels.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct SentinelService {
+pub(crate) struct SentinelService {
     /// The name under which they monitor the primary.
-    pub name: String,
+    pub(crate) name: String,
     /// The Sentinels' own ACL user, from `?sentinel_username=`.
-    pub username: Option<String>,
+    pub(crate) username: Option<String>,
     /// The Sentinels' own password, from `?sentinel_password=`.
-    pub password: Option<String>,
+    pub(crate) password: Option<String>,
     /// Whether a lease ends at most one ttl after the Sentinels or the replicas last confirmed the
     /// primary. It is `true` unless the URL has `?confirm_primary=no`.
-    pub confirm_primary: bool,
+    pub(crate) confirm_primary: bool,
 }
 
 impl RedisUrl {
-    /// Returns whether `scheme` is one of the Redis store's.
-    pub(in crate::store) fn has_scheme(scheme: &str) -> bool {
-        matches!(
-            split_scheme(scheme),
-            ("redis" | "rediss" | "valkey" | "valkeys", "" | "sentinel" | "cluster")
-                | ("redis" | "valkey", "unix" | "socket")
-        )
-    }
-
     /// Parses a URL with any number of hosts.
     pub(in crate::store) fn parse(text: &str) -> Result<Self> {
         let urls = split_hosts(&with_placeholder_host(text)?)?;
@@ -183,6 +181,7 @@ impl RedisUrl {
     }
 
     /// Returns the settings that do not depend on the network.
+    #[doc(hidden)]
     #[must_use]
     pub fn config(&self) -> RedisConfig {
         let (mode, protocol) = match self.topology {
@@ -227,7 +226,7 @@ impl RedisUrl {
 }
 
 fn invalid(problem: &str) -> Error {
-    Error::invalid_input(format!("the Redis URL {problem}"))
+    crate::store::url::invalid("Redis", problem)
 }
 
 /// Splits a scheme such as `redis+cluster`.
@@ -316,7 +315,7 @@ fn parse_path(url: &Url) -> Result<(Topology, Option<u32>)> {
 impl fmt::Display for RedisUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.tls { "rediss" } else { "redis" };
-        let user = if self.password.is_some() || self.username.is_some() { "***@" } else { "" };
+        let user = hidden_credentials(self.password.is_some() || self.username.is_some());
         let hosts = match self.seeds() {
             Some(seeds) => seeds.addresses.iter().map(format_address).collect::<Vec<_>>().join(","),
             None => format_address(&(self.host.clone(), self.port)),
@@ -335,10 +334,7 @@ impl fmt::Display for RedisUrl {
         if self.database > 0 && !matches!(self.topology, Topology::Unix(_)) {
             write!(f, "/{}", self.database)?;
         }
-        match self.query() {
-            query if query.is_empty() => Ok(()),
-            query => write!(f, "?{query}"),
-        }
+        write_query(f, self.parameters())
     }
 }
 

@@ -137,6 +137,8 @@ fn refusal(request: &AcquireRequest, tally: &Tally<'_>) -> Result<TryAcquire> {
     let holder = tally.holder().map(|(_, holder)| holder);
     Ok(TryAcquire::Busy(Some(CurrentHolder {
         expires_in: holder.map(|it| it.store_ttl).filter(|ttl| *ttl != Duration::MAX),
-        client_info: holder.filter(|it| it.fencing_token != 0).map(|it| it.client_info.clone()),
+        client_info: holder
+            .filter(|it| it.fencing_token.is_some())
+            .map(|it| it.client_info.clone()),
     })))
 }

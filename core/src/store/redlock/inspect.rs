@@ -64,10 +64,10 @@ impl RedlockStore {
             return Ok(ForceReleaseResult::NotHeld);
         };
         let HolderInfo { fencing_token, client_info, store_ttl, provisional, .. } = holder;
-        if options.fencing_token.is_some_and(|token| token != fencing_token || token == 0) {
+        if options.fencing_token.is_some_and(|token| Some(token) != fencing_token) {
             return Ok(ForceReleaseResult::NotHeld);
         }
-        let is_foreign = fencing_token == 0 && !provisional;
+        let is_foreign = fencing_token.is_none() && !provisional;
         if is_foreign && !options.foreign {
             return Err(foreign_key(name, "was not written by leasehold"));
         }

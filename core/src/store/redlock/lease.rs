@@ -99,7 +99,7 @@ fn is_decided(tally: &Tally<'_>) -> bool {
 pub(super) fn needs_repair(response: &Result<Reply>) -> bool {
     match response {
         Ok(Reply::Lost(reason)) => *reason != LostReason::Revoked,
-        Ok(Reply::Busy { holder, .. }) => holder.provisional || holder.fencing_token != 0,
+        Ok(Reply::Busy { holder, .. }) => holder.provisional || holder.fencing_token.is_some(),
         _ => false,
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use redis::Value;
 
 use crate::LostReason;
+use crate::store::issued_token;
 use crate::store::redis::codec::{decode_client, duration, int, list, status, text};
 use crate::store::redis::scripts::Script;
 use crate::store::{HolderInfo, LockMode};
@@ -125,13 +126,14 @@ fn parse_holder(fields: &[Value]) -> Option<HolderInfo> {
         [ttl] => Some(HolderInfo::foreign(duration(ttl), "held by another library")),
         [ttl, token, lock_delay, client] => {
             let (client_info, owner) = decode_client(client);
-            let (store_ttl, fencing_token) = (duration(ttl).unwrap_or(Duration::MAX), int(token)?);
+            let store_ttl = duration(ttl).unwrap_or(Duration::MAX);
+            let fencing_token = issued_token(int(token)?);
             Some(HolderInfo {
                 mode: LockMode::Exclusive,
                 fencing_token,
                 remaining_ttl: store_ttl.saturating_sub(duration(lock_delay)?),
                 store_ttl,
-                provisional: fencing_token == 0,
+                provisional: fencing_token.is_none(),
                 owner,
                 client_info,
             })

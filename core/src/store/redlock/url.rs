@@ -1,15 +1,19 @@
 //! The URL of a Redlock deployment: a Redis URL with the scheme `redlock` and three or more hosts.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use url::{Position, Url, form_urlencoded};
 
+use super::RedlockStore;
 use crate::options::MAX_TTL;
-use crate::store::StoreUrl;
 use crate::store::redis::{Dialect, RedisUrl};
+use crate::store::url::{endpoint, flag, hidden_credentials, split_hosts};
+use crate::store::{OpenContext, ParsedUrl, Store};
 use crate::{Error, Result};
 
+const STORE: &str = "Redlock";
 const MIN_NODES: usize = 3;
 const DEFAULT_PORT: u16 = 6379;
 const DEFAULT_MAX_TTL: Duration = Duration::from_secs(60);
@@ -17,8 +21,8 @@ const DEFAULT_MAX_TTL: Duration = Duration::from_secs(60);
 const OWN_PARAMETERS: [&str; 3] = ["max_ttl", "quarantine", "tls"];
 
 /// A parsed Redlock URL. It is never displayed with its credentials.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct RedlockUrl {
+#[derive(Clone, PartialEq)]
+pub(in crate::store) struct RedlockUrl {
     /// The nodes, each as `host:port` and as a URL. There are at least three.
     pub(super) nodes: Vec<(String, RedisUrl)>,
     /// The longest ttl of any client's locks, or `None` if restarted nodes vote immediately.
@@ -26,26 +30,27 @@ pub struct RedlockUrl {
 }
 
 impl RedlockUrl {
-    /// Builds the URL from its single-host forms, of which there is at least one.
-    pub(in crate::store) fn from_hosts(urls: &[Url]) -> Result<Self> {
+    pub(in crate::store) fn parse(text: &str) -> Result<Self> {
+        let urls = split_hosts(text)?;
         if urls.len() < MIN_NODES {
             return Err(invalid("needs at least 3 hosts; for one server, write redis://"));
         }
         let [max_ttl, quarantine, tls] = OWN_PARAMETERS.map(|name| {
             urls[0].query_pairs().filter(|(key, _)| key == name).last().map(|(_, value)| value)
         });
-        let max_ttl = match (parse_flag("quarantine", quarantine.as_deref(), true)?, max_ttl) {
+        let quarantine = flag(STORE, "quarantine", quarantine.as_deref())?.unwrap_or(true);
+        let max_ttl = match (quarantine, max_ttl) {
             (true, None) => Some(DEFAULT_MAX_TTL),
             (true, Some(text)) => Some(parse_max_ttl(&text)?),
             (false, None) => None,
             (false, Some(_)) => return Err(invalid("has max_ttl, which quarantine=no turns off")),
         };
-        let scheme = if parse_flag("tls", tls.as_deref(), false)? { "rediss" } else { "redis" };
+        let uses_tls = flag(STORE, "tls", tls.as_deref())?.unwrap_or(false);
+        let scheme = if uses_tls { "rediss" } else { "redis" };
         let mut nodes: Vec<(String, RedisUrl)> = Vec::new();
-        for url in urls {
+        for url in &urls {
             let node = parse_node(scheme, url)?;
-            let (host, port) = (url.host_str().unwrap_or_default(), url.port());
-            let address = format!("{host}:{}", port.unwrap_or(DEFAULT_PORT));
+            let address = endpoint(url, DEFAULT_PORT);
             if nodes.iter().any(|(other, _)| other.eq_ignore_ascii_case(&address)) {
                 return Err(invalid(&format!(
                     "lists {address} twice; each node must be a separate server"
@@ -57,17 +62,14 @@ impl RedlockUrl {
     }
 }
 
-fn invalid(problem: &str) -> Error {
-    Error::invalid_input(format!("the Redlock URL {problem}"))
+impl ParsedUrl for RedlockUrl {
+    fn open(&self, context: &OpenContext) -> Result<Arc<dyn Store>> {
+        Ok(Arc::new(RedlockStore::new(self, &context.env)))
+    }
 }
 
-fn parse_flag(name: &str, value: Option<&str>, default: bool) -> Result<bool> {
-    match value {
-        None => Ok(default),
-        Some("yes") => Ok(true),
-        Some("no") => Ok(false),
-        Some(_) => Err(invalid(&format!("has an invalid value for {name}; write yes or no"))),
-    }
+fn invalid(problem: &str) -> Error {
+    crate::store::url::invalid(STORE, problem)
 }
 
 fn parse_max_ttl(text: &str) -> Result<Duration> {
@@ -82,19 +84,15 @@ fn parse_node(scheme: &str, url: &Url) -> Result<RedisUrl> {
     let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish();
     let server = &url[Position::AfterScheme..Position::AfterPath];
     let text = format!("{scheme}{server}?{query}{}", &url[Position::AfterQuery..]);
-    let node = StoreUrl::parse(&text).map_err(|error| {
+    let node = RedisUrl::parse(&text).map_err(|error| {
         invalid(&format!("is read as a Redis URL, apart from max_ttl, quarantine and tls: {error}"))
     })?;
-    match node {
-        StoreUrl::Redis(node)
-            if node.lua && node.dialect == Dialect::Plain && node.dual.is_none() =>
-        {
-            Ok(node)
-        }
-        _ => Err(invalid(
+    if !node.lua || node.dialect != Dialect::Plain || node.dual.is_some() {
+        return Err(invalid(
             "cannot have dialect, dual or lua=no; to match another library's keys, set prefix",
-        )),
+        ));
     }
+    Ok(node)
 }
 
 impl fmt::Display for RedlockUrl {
@@ -102,7 +100,7 @@ impl fmt::Display for RedlockUrl {
         let node = self.nodes[0].1.to_string();
         let (scheme, node) = node.split_once("://").unwrap_or_default();
         let (authority, rest) = node.split_at(node.find(['/', '?']).unwrap_or(node.len()));
-        let user = if authority.contains('@') { "***@" } else { "" };
+        let user = hidden_credentials(authority.contains('@'));
         let hosts: Vec<_> = self.nodes.iter().map(|(address, _)| address.as_str()).collect();
         let tls = if scheme == "rediss" { "tls=yes&" } else { "" };
         let separator = if rest.contains('?') { '&' } else { '?' };
@@ -114,22 +112,17 @@ impl fmt::Display for RedlockUrl {
     }
 }
 
-impl fmt::Debug for RedlockUrl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::{ErrorKind, StoreUrl};
 
     #[test]
     fn nodes_share_everything_but_their_address() {
         let text = "redlock://u:p,w@a,b:1,[::1]:2/3?max_ttl=5&prefix=x%26&tls=yes&ca=c";
-        let Ok(StoreUrl::Redlock(url)) = StoreUrl::parse(text) else { panic!("{text}") };
-        let last = StoreUrl::parse("rediss://u:p,w@[::1]:2/3?prefix=x%26&ca=c").unwrap();
-        assert_eq!(StoreUrl::Redis(url.nodes[2].1.clone()), last);
+        let url = RedlockUrl::parse(text).unwrap();
+        let last = RedisUrl::parse("rediss://u:p,w@[::1]:2/3?prefix=x%26&ca=c").unwrap();
+        assert_eq!(url.nodes[2].1, last);
         let shown = "redlock://***@a:6379,b:1,[::1]:2/3?prefix=x%26&ca=c&tls=yes&max_ttl=5s";
         assert_eq!(url.to_string(), shown);
     }

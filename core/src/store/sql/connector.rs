@@ -63,23 +63,23 @@ impl Connector {
         env: &Env,
         clock: Option<&'static str>,
         provider: Option<Arc<dyn CredentialsProvider>>,
-    ) -> Result<Arc<Self>> {
+    ) -> Arc<Self> {
         let driver: Box<dyn Driver> = match url.dialect {
             #[cfg(feature = "postgres")]
             SqlDialect::Postgres => Box::new(super::postgres::PostgresDriver::default()),
             #[cfg(feature = "mysql")]
             SqlDialect::Mysql => Box::new(super::mysql::MysqlDriver),
             #[allow(unreachable_patterns, reason = "reachable if a driver's feature is off")]
-            _ => return Err(crate::store::open::missing_feature(url.dialect.name())),
+            _ => unreachable!("the URL of a database without a driver is not parsed"),
         };
-        Ok(Arc::new(Self {
+        Arc::new(Self {
             driver,
             provider: provider.map(ProviderCache::new),
             sql: Statements::new(Arc::new(url.clone()), clock),
             env: env.clone(),
             primary: watch::Sender::new(0),
             searching: AtomicBool::new(false),
-        }))
+        })
     }
 
     pub(super) fn primary(&self) -> usize {

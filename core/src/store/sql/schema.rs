@@ -1,6 +1,7 @@
 //! The tables, and the SQL that users run on them.
 
-use super::{SqlDialect, SqlUrl, catalog};
+use super::{SqlDialect, SqlUrl};
+use crate::store::postgres_catalog as catalog;
 
 impl SqlUrl {
     /// Returns the statements that create the tables, unless they exist.
@@ -63,13 +64,8 @@ CREATE TABLE IF NOT EXISTS {locks} (
         )
     }
 
-    /// Returns a query that checks, inside the caller's own transaction, that an exclusive lease has
-    /// not been superseded. Its parameters are the lock's name and the lease's fencing token.
-    ///
-    /// If the query returns a row, the lock cannot change hands until that transaction ends. If it
-    /// returns none, roll back. The lease can still be renewed meanwhile. See `docs/sql.md`.
-    #[must_use]
-    pub fn check_lease_sql(&self) -> String {
+    /// Returns the query of [`check_lease_sql`](crate::fencing::sql::check_lease_sql).
+    pub(crate) fn check_lease_sql(&self) -> String {
         let (locks, prefix) = (self.table("locks"), &self.table_prefix);
         match self.dialect {
             SqlDialect::Postgres => format!(

@@ -45,19 +45,17 @@ impl SqlStore {
     /// Creates the store for `url`. It connects on its first request.
     ///
     /// # Errors
-    /// [`Unsupported`](ErrorKind::Unsupported) if this build lacks the database's driver;
     /// [`InvalidInput`](ErrorKind::InvalidInput) if the URL has `dialect=shedlock`.
     pub fn new(url: &SqlUrl, env: &Env) -> Result<Self> {
         Self::with_clock(url, env, None)
     }
 
     /// Like [`new`](Self::new), with a SQL expression that replaces the database's clock, for tests.
-    #[doc(hidden)]
     pub fn with_clock(url: &SqlUrl, env: &Env, clock: Option<&'static str>) -> Result<Self> {
         if url.shedlock_table.is_some() {
-            return Err(Error::invalid_input("SqlStore has no dialects: use `store::open`"));
+            return Err(Error::invalid_input("SqlStore has no dialects: use `raw::open`"));
         }
-        Ok(Self::on(Connector::new(url, env, clock, None)?))
+        Ok(Self::on(Connector::new(url, env, clock, None)))
     }
 
     pub(super) fn on(connector: Arc<Connector>) -> Self {

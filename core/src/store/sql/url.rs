@@ -2,17 +2,21 @@
 //! likewise `postgresql://`, `mysql://` and `mariadb://`.
 
 use std::fmt;
+use std::sync::Arc;
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use url::Url;
 
+use super::connector::Connector;
 use super::libpq::LibpqEnvironment;
-use super::search_path;
+use super::shedlock::ShedLockStore;
 use super::tls_parameters::{TlsMode, TlsParameters};
+use super::{SqlStore, search_path};
+use crate::Result;
 use crate::name::quote_truncated;
-use crate::store::TlsOptions;
-use crate::store::url::{credentials, redacted};
-use crate::{Error, Result};
+use crate::store::queue::{QueueBackend, QueueStore};
+use crate::store::url::{credentials, invalid, redacted, split_hosts, write_query};
+use crate::store::{OpenContext, ParsedUrl, Store, TlsOptions};
 
 const DEFAULT_MAX_CONNECTIONS: usize = 4;
 /// Leaves room for the suffixes within PostgreSQL's limit of 63 bytes.
@@ -85,13 +89,14 @@ pub struct SqlUrl {
 }
 
 impl SqlUrl {
-    /// Builds the URL from its single-host forms, of which there is at least one.
-    pub(in crate::store) fn from_hosts(dialect: SqlDialect, urls: &[Url]) -> Result<Self> {
-        let environment = match dialect {
-            SqlDialect::Postgres => LibpqEnvironment::of_process(),
-            SqlDialect::Mysql => LibpqEnvironment::default(),
-        };
-        Self::with_environment(dialect, urls, &environment)
+    /// Parses a URL whose scheme is one of PostgreSQL's or MySQL's.
+    pub(in crate::store) fn parse(text: &str) -> Result<Self> {
+        let urls = split_hosts(text)?;
+        if text.starts_with("postgres") {
+            Self::with_environment(SqlDialect::Postgres, &urls, &LibpqEnvironment::of_process())
+        } else {
+            Self::with_environment(SqlDialect::Mysql, &urls, &LibpqEnvironment::default())
+        }
     }
 
     pub(super) fn with_environment(
@@ -101,7 +106,7 @@ impl SqlUrl {
     ) -> Result<Self> {
         let url = &urls[0];
         let store = dialect.name();
-        let invalid = |problem: String| Error::invalid_input(format!("the {store} URL {problem}"));
+        let invalid = |problem: String| invalid(store, &problem);
         let (user, password) = credentials(url, store)?;
         let user = user
             .or_else(|| environment.get("PGUSER"))
@@ -249,6 +254,21 @@ impl SqlUrl {
     }
 }
 
+impl ParsedUrl for SqlUrl {
+    fn open(&self, context: &OpenContext) -> Result<Arc<dyn Store>> {
+        let connector = Connector::new(self, &context.env, None, context.credentials.clone());
+        let backend: Arc<dyn QueueBackend> = match self.shedlock_table {
+            Some(_) => Arc::new(ShedLockStore::new(connector)),
+            None => Arc::new(SqlStore::on(connector)),
+        };
+        Ok(Arc::new(QueueStore::new(backend, &context.env)))
+    }
+
+    fn accepts_credentials_provider(&self) -> bool {
+        true
+    }
+}
+
 /// Excludes `$user` and `pg_temp`, which differ between roles and sessions.
 fn is_schema(text: &str) -> bool {
     (1..=MAX_SCHEMA_LEN).contains(&text.len())
@@ -271,10 +291,8 @@ impl fmt::Display for SqlUrl {
         let hosts = self.hosts.iter().map(host).collect::<Vec<_>>().join(",");
         const ESCAPED: &percent_encoding::AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-');
         let database = utf8_percent_encode(&self.database, ESCAPED);
-        let mut query = url::form_urlencoded::Serializer::new(String::new());
-        let query = query.extend_pairs(&self.parameters).finish();
-        let separator = if query.is_empty() { "" } else { "?" };
-        write!(f, "{}://***@{hosts}/{database}{separator}{query}", self.dialect.name())
+        write!(f, "{}://***@{hosts}/{database}", self.dialect.name())?;
+        write_query(f, self.parameters.iter().map(|(name, value)| (name.as_str(), Some(value))))
     }
 }
 
@@ -291,8 +309,7 @@ mod tests {
     use crate::{ErrorKind, StoreUrl};
 
     fn parse(text: &str) -> SqlUrl {
-        let Ok(StoreUrl::Sql(url)) = StoreUrl::parse(text) else { panic!("{text}") };
-        *url
+        SqlUrl::parse(text).expect(text)
     }
 
     #[test]
@@ -322,8 +339,8 @@ mod tests {
             ("options=-csearch_path=", None),
             ("schema=pg_temp", None),
         ] {
-            match StoreUrl::parse(&format!("postgres://u@h/d?{query}")) {
-                Ok(StoreUrl::Sql(url)) => assert_eq!(Some(url.schema_or_default()), schema),
+            match SqlUrl::parse(&format!("postgres://u@h/d?{query}")) {
+                Ok(url) => assert_eq!(Some(url.schema_or_default()), schema),
                 other => assert!(schema.is_none() && format!("{other:?}").contains("schema")),
             }
         }

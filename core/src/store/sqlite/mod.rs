@@ -13,7 +13,9 @@ mod notify;
 mod schema;
 mod store;
 mod table;
+mod url;
 mod wal_index;
 mod worker;
 
 pub use store::SqliteStore;
+pub(crate) use url::SqliteUrl;

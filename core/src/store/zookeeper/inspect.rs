@@ -6,6 +6,7 @@ use super::acquire::apply_downgrade;
 use super::connection::Connection;
 use super::keys::{Contender, Contenders, Record, unescape};
 use super::store::ZooKeeperStore;
+use crate::store::issued_token;
 use crate::store::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, LockMode,
     MAX_LISTED, WaitEdge, WaitForGraph, WaiterInfo,
@@ -91,7 +92,7 @@ impl ZooKeeperStore {
             else {
                 continue;
             };
-            if options.fencing_token.is_some_and(|token| token != fencing_token) {
+            if options.fencing_token.is_some_and(|token| Some(token) != fencing_token) {
                 continue;
             }
             if !options.foreign && holder.attempt_id.is_none() {
@@ -137,7 +138,10 @@ async fn describe(connection: &Connection, contender: &Contender) -> Result<Opti
     let node = connection.if_exists(connection.client.get_data(&contender.path)).await?;
     Ok(node.map(|(data, stat)| {
         let fencing_token = stat.czxid.cast_unsigned();
-        let foreign = HolderInfo { fencing_token, ..HolderInfo::foreign(None, FOREIGN_NOTE) };
+        let foreign = HolderInfo {
+            fencing_token: issued_token(fencing_token),
+            ..HolderInfo::foreign(None, FOREIGN_NOTE)
+        };
         let Some(record) = Record::decode(&data) else { return foreign };
         let mode = LockMode::decode(&record.mode).unwrap_or(contender.mode);
         let (store_ttl, (client_info, owner)) = (record.session_ttl, record.client.into_parts());

@@ -4,42 +4,27 @@
 //! its creation is the fencing token. This is the layout of Curator and kazoo, so they and leasehold
 //! exclude each other. `docs/zookeeper.md` describes the behaviour.
 
-mod url;
-
-pub use url::{ZooKeeperDialect, ZooKeeperUrl};
-
-#[cfg(feature = "zookeeper")]
 mod acquire;
-#[cfg(feature = "zookeeper")]
 mod attempts;
-#[cfg(feature = "zookeeper")]
 mod connection;
-#[cfg(feature = "zookeeper")]
 mod error;
 #[cfg(any(test, leasehold_fuzz))]
 pub(crate) mod fuzz;
-#[cfg(feature = "zookeeper")]
 mod heartbeat;
-#[cfg(feature = "zookeeper")]
 mod inspect;
-#[cfg(feature = "zookeeper")]
 mod keys;
-#[cfg(feature = "zookeeper")]
 mod kv;
-#[cfg(feature = "zookeeper")]
 mod probe;
-#[cfg(feature = "zookeeper")]
 mod renew;
-#[cfg(feature = "zookeeper")]
 mod session;
-#[cfg(feature = "zookeeper")]
 mod store;
 #[cfg(feature = "zookeeper-tls")]
 mod tls;
-#[cfg(feature = "zookeeper")]
+mod url;
 mod wait;
 
-#[cfg(feature = "zookeeper")]
-pub(super) use store::ZooKeeperStore;
+use store::ZooKeeperStore;
 #[cfg(feature = "zookeeper-tls")]
 pub(super) use tls::ensure_crypto_provider;
+use url::ZooKeeperDialect;
+pub(super) use url::ZooKeeperUrl;

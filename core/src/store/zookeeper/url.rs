@@ -1,38 +1,43 @@
 //! The URL of an ensemble: `zookeeper://[user:password@]host[:port][,host[:port]…][/path][?parameters]`.
 
 use std::fmt;
+use std::sync::Arc;
 
 use percent_encoding::{percent_decode_str, utf8_percent_encode};
 use url::Url;
 
-use crate::name::quote_truncated;
-use crate::store::TlsOptions;
-use crate::store::url::{PATH_ESCAPES, credentials, redacted};
-use crate::{Error, Result};
+use super::ZooKeeperStore;
+use crate::Result;
+use crate::store::url::{
+    PATH_ESCAPES, both_or_neither, endpoint, hidden_credentials, login, parameters, split_hosts,
+    write_query,
+};
+use crate::store::{OpenContext, ParsedUrl, Store, TlsOptions};
 
+const STORE: &str = "ZooKeeper";
 const DEFAULT_PORT: u16 = 2181;
 
 /// A parsed ZooKeeper URL. It is never displayed with its credentials.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct ZooKeeperUrl {
+#[derive(Clone, PartialEq)]
+pub(in crate::store) struct ZooKeeperUrl {
     /// The servers, each as `host:port`.
-    pub endpoints: Vec<String>,
+    pub(super) endpoints: Vec<String>,
     /// The user and the password of the `digest` scheme.
-    pub credentials: Option<(String, String)>,
+    pub(super) credentials: Option<(String, String)>,
     /// The parent of all locks, without a trailing slash. It is empty for the root.
-    pub path: String,
+    pub(super) path: String,
     /// Whether only the creator's identities may access new nodes: `?acl=creator` or `?acl=open`.
     /// By default, it is true if there are credentials.
-    pub creator_acl: bool,
+    pub(super) creator_acl: bool,
     /// How nodes are named: `?dialect=`.
-    pub dialect: ZooKeeperDialect,
+    pub(super) dialect: ZooKeeperDialect,
     /// Present with `?ca=`.
-    pub tls: Option<TlsOptions>,
+    pub(super) tls: Option<TlsOptions>,
 }
 
 /// The library that recognizes leasehold's nodes. leasehold itself recognizes those of both.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
-pub enum ZooKeeperDialect {
+pub(in crate::store) enum ZooKeeperDialect {
     /// Curator's `InterProcessMutex`.
     #[default]
     Curator,
@@ -41,15 +46,12 @@ pub enum ZooKeeperDialect {
 }
 
 impl ZooKeeperUrl {
-    /// Builds the URL from its single-host forms, of which there is at least one.
-    pub(in crate::store) fn from_hosts(urls: &[Url]) -> Result<Self> {
+    pub(in crate::store) fn parse(text: &str) -> Result<Self> {
+        let urls = split_hosts(text)?;
         let url = &urls[0];
-        let credentials = match credentials(url, "ZooKeeper")? {
-            (Some(user), Some(password)) => Some((user, password)),
-            (None, None) => None,
-            _ => return invalid("needs both a user and a password, or neither"),
-        };
-        let [acl, dialect, ca, cert, key] = parameters(url)?;
+        let credentials = login(url, STORE)?;
+        let [acl, dialect, ca, cert, key] =
+            parameters(url, STORE, ["acl", "dialect", "ca", "cert", "key"])?;
         let creator_acl = match acl.as_deref() {
             None => credentials.is_some(),
             Some("creator") => true,
@@ -61,37 +63,24 @@ impl ZooKeeperUrl {
             Some("kazoo") => ZooKeeperDialect::Kazoo,
             Some(_) => return invalid("has an invalid value for dialect; write curator or kazoo"),
         };
-        if cert.is_some() != key.is_some() {
-            return invalid("needs both cert and key, or neither");
-        }
-        if cert.is_some() && ca.is_none() {
+        let identity = both_or_neither(cert, key, STORE, "cert and key")?;
+        if identity.is_some() && ca.is_none() {
             return invalid("has a client certificate, but no ca to verify the servers with");
         }
-        let identity = cert.zip(key);
         let tls = ca.map(|ca| TlsOptions { ca: Some(ca), identity, ..TlsOptions::default() });
-        let endpoint = |url: &Url| {
-            format!("{}:{}", url.host_str().unwrap_or_default(), url.port().unwrap_or(DEFAULT_PORT))
-        };
-        let endpoints = urls.iter().map(endpoint).collect();
+        let endpoints = urls.iter().map(|url| endpoint(url, DEFAULT_PORT)).collect();
         Ok(Self { endpoints, credentials, path: path(url)?, creator_acl, dialect, tls })
     }
 }
 
-fn invalid<T>(problem: &str) -> Result<T> {
-    Err(Error::invalid_input(format!("the ZooKeeper URL {problem}")))
+impl ParsedUrl for ZooKeeperUrl {
+    fn open(&self, context: &OpenContext) -> Result<Arc<dyn Store>> {
+        Ok(Arc::new(ZooKeeperStore::new(self, &context.env)?))
+    }
 }
 
-fn parameters(url: &Url) -> Result<[Option<String>; 5]> {
-    const NAMES: [&str; 5] = ["acl", "dialect", "ca", "cert", "key"];
-    let mut values = [const { None }; 5];
-    for (name, value) in url.query_pairs() {
-        let Some(index) = NAMES.iter().position(|known| *known == name) else {
-            let (name, known) = (quote_truncated(&redacted(&name)), NAMES.join(", "));
-            return invalid(&format!("has the unknown parameter {name}; it takes {known}"));
-        };
-        values[index] = Some(value.into_owned());
-    }
-    Ok(values)
+fn invalid<T>(problem: &str) -> Result<T> {
+    Err(crate::store::url::invalid(STORE, problem))
 }
 
 fn path(url: &Url) -> Result<String> {
@@ -117,27 +106,15 @@ pub(super) fn is_forbidden(character: char) -> bool {
 
 impl fmt::Display for ZooKeeperUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut query = url::form_urlencoded::Serializer::new(String::new());
-        if self.creator_acl != self.credentials.is_some() {
-            query.append_pair("acl", if self.creator_acl { "creator" } else { "open" });
-        }
-        if self.dialect == ZooKeeperDialect::Kazoo {
-            query.append_pair("dialect", "kazoo");
-        }
-        if let Some(TlsOptions { ca, identity, .. }) = &self.tls {
-            query.extend_pairs(ca.iter().map(|ca| ("ca", ca)));
-            query.extend_pairs(identity.iter().flat_map(|it| [("cert", &it.0), ("key", &it.1)]));
-        }
-        let (query, user) = (query.finish(), if self.credentials.is_some() { "***@" } else { "" });
-        let separator = if query.is_empty() { "" } else { "?" };
+        let user = hidden_credentials(self.credentials.is_some());
         let path = utf8_percent_encode(&self.path, PATH_ESCAPES);
-        write!(f, "zookeeper://{user}{}{path}{separator}{query}", self.endpoints.join(","))
-    }
-}
-
-impl fmt::Debug for ZooKeeperUrl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
+        write!(f, "zookeeper://{user}{}{path}", self.endpoints.join(","))?;
+        let acl = if self.creator_acl { "creator" } else { "open" };
+        let own = [
+            ("acl", (self.creator_acl != self.credentials.is_some()).then_some(acl)),
+            ("dialect", (self.dialect == ZooKeeperDialect::Kazoo).then_some("kazoo")),
+        ];
+        write_query(f, own.into_iter().chain(self.tls.iter().flat_map(TlsOptions::files)))
     }
 }
 
@@ -149,7 +126,7 @@ mod tests {
     fn every_part_is_parsed() {
         let query = "?acl=open&dialect=kazoo&ca=a&cert=c&key=k";
         let text = format!("zookeeper://us%40er:p,w@a,b:1,[::1]:2/my%20app/locks/{query}");
-        let Ok(StoreUrl::ZooKeeper(url)) = StoreUrl::parse(&text) else { panic!("{text}") };
+        let url = super::ZooKeeperUrl::parse(&text).unwrap();
         assert_eq!(url.credentials, Some(("us@er".to_owned(), "p,w".to_owned())));
         assert_eq!(url.path, "/my app/locks");
         let shown = format!("zookeeper://***@a:2181,b:1,[::1]:2/my%20app/locks{query}");

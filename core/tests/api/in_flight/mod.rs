@@ -12,15 +12,16 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use crate::common::millis;
-use leasehold::Runtime;
-use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::store::{
-    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
-    LeaseRef, LockInfo, ReleaseResponse, RenewResponse, WaitForGraph,
+use leasehold::internal::{MemoryStore, Shared};
+use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
+use leasehold::raw::{
+    AcquireRequest, BatchMode, Env, InspectQuery, LeaseRef, ReleaseResponse, RenewResponse,
+    Runtime, WaitForGraph,
 };
-use leasehold::sys::{BoxFuture, Env};
-use leasehold::{Client, ClientOptions, Error, ErrorKind, Name, Result};
+use leasehold::{
+    BoxFuture, Capabilities, Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions,
+    ForceReleaseResult, LockInfo, Name, Result,
+};
 use leasehold_testkit::VirtualRuntime;
 
 /// A memory store that counts renewals and injects faults into individual request types.
@@ -142,8 +143,7 @@ fn faulty_client() -> (VirtualRuntime, Arc<FaultyStore>, Client, Arc<Runtime>) {
         env: runtime.env(),
     });
     let client_runtime = Arc::new(Runtime::new(runtime.env()));
-    let options =
-        ClientOptions { runtime: Some(Arc::clone(&client_runtime)), ..ClientOptions::default() };
+    let options = ClientOptions::default().runtime(Arc::clone(&client_runtime));
     let client = Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
         .expect("client is created");
     (runtime, store, client, client_runtime)

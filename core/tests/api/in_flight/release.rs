@@ -57,7 +57,7 @@ fn release_retries_cover_unacknowledged_renewal() {
 fn release_retries_cover_longest_extension() {
     let (runtime, store, client, _) = faulty_client();
     let lease = runtime
-        .run(client.lock("a").ttl(seconds(10)).auto_renew(false).acquire())
+        .run(client.lock("a").ttl(seconds(10)).renew(false).acquire())
         .expect("lock is free");
     for ttl in [120, 10] {
         runtime.run(lease.extend(seconds(ttl))).expect("lock is held");
@@ -104,7 +104,7 @@ fn lost_lease_is_released_after_unacknowledged_renewal() {
 fn expired_lease_is_released_after_unacknowledged_extend() {
     let (runtime, store, client, _) = faulty_client();
     let lease = runtime
-        .run(client.lock("a").ttl(seconds(10)).auto_renew(false).acquire())
+        .run(client.lock("a").ttl(seconds(10)).renew(false).acquire())
         .expect("lock is free");
     runtime.advance(seconds(8));
     store.drop_responses.store(true, Ordering::Relaxed);
@@ -118,7 +118,7 @@ fn expired_lease_is_released_after_unacknowledged_extend() {
 #[test]
 fn expired_lease_is_released_after_unacknowledged_downgrade() {
     let (runtime, store, client, _) = faulty_client();
-    let writer = client.rwlock("a").write().ttl(seconds(10)).auto_renew(false);
+    let writer = client.rwlock("a").write().ttl(seconds(10)).renew(false);
     let lease = runtime.run(writer.acquire()).expect("lock is free");
     runtime.advance(seconds(4));
     store.drop_responses.store(true, Ordering::Relaxed);

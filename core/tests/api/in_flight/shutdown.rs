@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 
-use leasehold::store::queue::QueueBackend;
+use leasehold::raw::queue::QueueBackend;
 use leasehold::{Client, ClientOptions, ErrorKind, LostReason, ReleaseStatus};
 
 use super::{faulty_client, has_holder};
@@ -126,7 +126,7 @@ fn no_client_can_acquire_after_runtime_shutdown() {
     let lease = runtime.run(client.lock("a").acquire()).expect("lock is free");
     assert!(runtime.run(client_runtime.shutdown(seconds(1))), "shutdown should complete");
     assert_eq!(lease.lost_reason(), Some(LostReason::Shutdown));
-    let options = ClientOptions { runtime: Some(client_runtime), ..ClientOptions::default() };
+    let options = ClientOptions::default().runtime(client_runtime);
     let new_client =
         Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)
             .expect("client is created");

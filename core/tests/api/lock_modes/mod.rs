@@ -9,8 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Client, ErrorKind, Lease, Lock, LostReason, ReleaseStatus};
+use leasehold::{Client, ErrorKind, ForceReleaseOptions, Lease, Lock, LostReason, ReleaseStatus};
 
 use crate::common::{Fixture, is_free, record_losses, seconds, wait_for_state};
 

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Client, ErrorKind, Lease, Lock, LostReason, Owner, ReleaseStatus};
+use leasehold::{
+    Client, ErrorKind, ForceReleaseOptions, Lease, Lock, LostReason, Owner, ReleaseStatus,
+};
 
 use super::{TTL, can_acquire, hold};
 use crate::common::{Fixture, millis, record_losses, seconds};
@@ -27,7 +28,10 @@ fn owner_can_reenter_lock() {
         .run(owned_lock(&fixture.client, owner).try_acquire())
         .expect("store responds");
     let tried = tried.expect("try_acquire also re-enters");
-    assert_eq!([inner.fencing_token(), tried.fencing_token()], [outer.fencing_token(); 2]);
+    assert_eq!(
+        [inner.fencing_token().unwrap(), tried.fencing_token().unwrap()],
+        [outer.fencing_token().unwrap(); 2]
+    );
     assert_eq!(fixture.inspect("reentrant").holder_count, 1, "the store has a single lease");
     let losses = record_losses(&inner);
     assert_eq!(fixture.runtime.run(inner.release()), ReleaseStatus::Released);
@@ -75,7 +79,7 @@ fn upgraded_lease_can_be_reentered() {
         fixture.runtime.run(outer.upgrade()).expect("sole reader can upgrade");
         fixture.runtime.run(outer.upgrade()).expect("upgrade is idempotent");
         let inner = hold(&fixture, lock.write().owner(owner));
-        assert_eq!(inner.fencing_token(), outer.fencing_token());
+        assert_eq!(inner.fencing_token().unwrap(), outer.fencing_token().unwrap());
         fixture.runtime.run(outer.release());
         assert!(
             inner.is_held() && !can_acquire(&fixture, fixture.other.rwlock("reentrant").read())
@@ -120,7 +124,10 @@ fn nested_leases_are_lost_together() {
         assert_eq!(*losses[index].lock().unwrap(), [LostReason::Revoked]);
     }
     let next = hold(&fixture, owned_lock(&fixture.client, owner));
-    assert!(next.fencing_token() > leases[1].fencing_token(), "a lost lease is not re-entered");
+    assert!(
+        next.fencing_token().unwrap() > leases[1].fencing_token().unwrap(),
+        "a lost lease is not re-entered"
+    );
 }
 
 /// Listeners may be called by whichever operation detects the loss, including an acquire by the
@@ -141,7 +148,7 @@ fn listener_can_reacquire_lost_lock() {
         });
         fixture.runtime.pause(TTL);
         let next = hold(&fixture, owned_lock(&fixture.client, owner));
-        assert!(next.is_held() && next.fencing_token() > lost.fencing_token());
+        assert!(next.is_held() && next.fencing_token().unwrap() > lost.fencing_token().unwrap());
         done.send("reacquired".to_owned()).expect("receiver exists");
     });
     let timeout = Duration::from_secs(30);
@@ -193,11 +200,8 @@ fn concurrent_acquires_of_one_owner_share_grant() {
     fixture.runtime.settle();
     let mut leases = leases.lock().unwrap();
     assert_eq!(leases.len(), 5);
-    assert!(
-        leases
-            .iter()
-            .all(|lease| lease.is_held() && lease.fencing_token() == leases[0].fencing_token())
-    );
+    assert!(leases.iter().all(|lease| lease.is_held()
+        && lease.fencing_token().unwrap() == leases[0].fencing_token().unwrap()));
     leases.clear();
     drop(leases);
     assert!(can_acquire(&fixture, fixture.other.lock("reentrant")));

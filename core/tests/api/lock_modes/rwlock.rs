@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use leasehold::store::{ForceReleaseOptions, LockMode};
-use leasehold::{ErrorKind, LostReason};
+use leasehold::{ErrorKind, ForceReleaseOptions, LockMode, LostReason};
 
 use super::{TTL, can_acquire, hold, spawn_lock_loop};
 use crate::common::instrumented::instrumented_client;
@@ -94,7 +93,7 @@ fn reader_waits_for_at_most_one_writer() {
 fn readers_expire_independently() {
     let fixture = Fixture::new();
     let retained = hold(&fixture, fixture.client.rwlock("readers").read());
-    let non_renewing = fixture.other.rwlock("readers").read().ttl(seconds(10)).auto_renew(false);
+    let non_renewing = fixture.other.rwlock("readers").read().ttl(seconds(10)).renew(false);
     let expiring = fixture.runtime.run(non_renewing.acquire()).expect("shared");
     assert_eq!(fixture.inspect("readers").holder_count, 2);
     fixture.runtime.advance(seconds(12));
@@ -107,10 +106,10 @@ fn readers_expire_independently() {
 fn downgrade_keeps_token_and_upgrade_needs_sole_reader() {
     let fixture = Fixture::new();
     let lease = hold(&fixture, fixture.client.rwlock("down").write());
-    let token = lease.fencing_token();
+    let token = lease.fencing_token().unwrap();
     fixture.runtime.run(lease.downgrade()).expect("downgraded");
     assert_eq!(
-        (lease.mode(), lease.fencing_token(), lease.epoch()),
+        (lease.mode(), lease.fencing_token().unwrap(), lease.epoch()),
         (LockMode::Shared, token, Some(token))
     );
     let other = hold(&fixture, fixture.other.rwlock("down").read());
@@ -123,7 +122,7 @@ fn downgrade_keeps_token_and_upgrade_needs_sole_reader() {
     assert!(lease.is_held(), "the read lease is kept");
     fixture.runtime.run(other.release());
     fixture.runtime.run(lease.upgrade()).expect("sole reader can upgrade");
-    assert!(lease.mode() == LockMode::Exclusive && lease.fencing_token() > token);
+    assert!(lease.mode() == LockMode::Exclusive && lease.fencing_token().unwrap() > token);
     assert!(!can_acquire(&fixture, fixture.other.rwlock("down").read()));
     fixture.runtime.run(lease.release());
     assert!(can_acquire(&fixture, fixture.other.rwlock("down").write()));
@@ -188,7 +187,7 @@ fn downgrade_succeeds_after_unacknowledged_upgrade() {
         "the upgrade was executed"
     );
     runtime.run(lease.downgrade()).expect("the read lease is kept");
-    assert!(lease.is_held() && lease.epoch() == Some(lease.fencing_token()));
+    assert!(lease.is_held() && lease.epoch() == Some(lease.fencing_token().unwrap()));
     let other =
         runtime.run(lock.read().try_acquire()).expect("store responds").expect("readers share");
     assert_eq!(other.epoch(), lease.epoch());

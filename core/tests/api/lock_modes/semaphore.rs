@@ -14,7 +14,7 @@ fn permits_are_granted_up_to_capacity() {
     let (local, remote) =
         (fixture.client.semaphore("slots", 10), fixture.other.semaphore("slots", 10));
     let (light, heavy) = (hold(&fixture, local.permits(3)), hold(&fixture, remote.permits(7)));
-    assert_ne!(light.fencing_token(), heavy.fencing_token());
+    assert_ne!(light.fencing_token().unwrap(), heavy.fencing_token().unwrap());
     assert!(!can_acquire(&fixture, local.permits(1)));
     drop(light);
     assert!(!can_acquire(&fixture, local.permits(4)));
@@ -113,8 +113,8 @@ fn expired_permits_reach_every_waiter_promptly() {
         let permit = |client: &Client| client.semaphore("slots", 3).permits(1);
         let mut holders = Vec::new();
         for _ in 0..3 {
-            let expiry = runtime.now() + ttl + leasehold::options::lock_delay(ttl);
-            let lease = runtime.run(permit(&fixture.client).ttl(ttl).auto_renew(false).acquire());
+            let expiry = runtime.now() + ttl + leasehold::internal::lock_delay(ttl);
+            let lease = runtime.run(permit(&fixture.client).ttl(ttl).renew(false).acquire());
             holders.push((lease.expect("lock is free"), expiry));
             runtime.advance(millis(50));
         }

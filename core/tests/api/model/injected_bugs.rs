@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{BatchMode, LockMode, ReleaseResponse, RenewResponse, ResizeResponse};
-use leasehold::sys::Timestamp;
+use leasehold::LockMode;
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{BatchMode, ReleaseResponse, RenewResponse, ResizeResponse, Timestamp};
 use leasehold_testkit::model::{
     LockSnapshot, ModeMix, Op, Outcome, RulesSut, SystemUnderTest, histories, run_history,
 };

@@ -3,12 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use leasehold::LostReason;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{
-    BatchMode, CurrentHolder, ForceReleaseResult, LockMode, QueueOptions, RenewResponse,
-    ResizeResponse,
-};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{BatchMode, CurrentHolder, QueueOptions, RenewResponse, ResizeResponse};
+use leasehold::{ForceReleaseResult, LockMode, LostReason};
 use leasehold_testkit::contract::{SimRedisHarness, StoreHarness};
 use leasehold_testkit::model::{
     AcquireOp, LockSnapshot, Op, Outcome, RulesSut, StoreSut, SystemUnderTest, attempt_of,
@@ -242,12 +239,13 @@ fn normalize(
         Outcome::ForceRelease(ForceReleaseResult::Released {
             fencing_token: token,
             client_info,
+            ..
         }) => {
             assert!(
                 holder_attempts.contains(&attempt_of(client_info)),
                 "{client_info:?} was not a holder"
             );
-            (*token, *client_info) = (0, std::sync::Arc::default());
+            (*token, *client_info) = (None, std::sync::Arc::default());
         }
         Outcome::Resize(ResizeResponse::Changed { version }) => *version = 0,
         Outcome::Resize(ResizeResponse::Unchanged { current, version }) => {

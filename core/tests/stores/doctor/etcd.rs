@@ -1,6 +1,6 @@
 //! The checks of etcd.
 
-use leasehold::store::Finding;
+use leasehold::Finding;
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup, on_own_etcd};
 use libtest_mimic::Trial;
 

@@ -9,9 +9,8 @@ mod sql;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::Finding;
-use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Rng, Timestamp};
-use leasehold::{Client, ClientOptions, Runtime, block_on};
+use leasehold::raw::{BootTime, Clock, Env, Executor, Rng, Runtime, Timestamp};
+use leasehold::{BoxFuture, Client, ClientOptions, Finding, block_on};
 use libtest_mimic::Trial;
 
 use crate::support::{TIMEOUT, connect};
@@ -58,9 +57,9 @@ fn assert_matches(findings: &[Finding], expected: &[&str]) {
 /// Checks that a host whose clock is an hour ahead finds the skew of an otherwise healthy store.
 #[track_caller]
 fn assert_skew_is_found(url: &str) {
-    let host = Arc::new(SkewedHost(leasehold::runtime::default_env().expect("a runtime")));
-    let runtime = Some(Arc::new(Runtime::new(Env::new(host.clone(), host.clone(), host))));
-    let options = ClientOptions { runtime, ..ClientOptions::default() };
+    let host = Arc::new(SkewedHost(leasehold::raw::default_env().expect("a runtime")));
+    let runtime = Arc::new(Runtime::new(Env::new(host.clone(), host.clone(), host)));
+    let options = ClientOptions::default().runtime(runtime);
     let client = Client::with_options(url, options).expect("a client");
     assert_matches(&diagnose(&client), &["warning CLOCK_SKEW: s behind"]);
 }

@@ -6,9 +6,8 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc::channel;
 
-use leasehold::runtime::default_env;
-use leasehold::store::{self, LeaseRef, LockMode, RenewResponse, Store, WatchResponse};
-use leasehold::{Client, ErrorKind, LostReason, Name, ReleaseStatus, StoreUrl, block_on};
+use leasehold::raw::{LeaseRef, RenewResponse, Store, WatchResponse, default_env};
+use leasehold::{Client, ErrorKind, LockMode, LostReason, Name, ReleaseStatus, StoreUrl, block_on};
 use leasehold_testkit::contract::MINIMAL_ACL;
 use leasehold_testkit::proxy::Proxy;
 use leasehold_testkit::server::{RedisCluster, RedisServer, RedisSetup, ServerKind};
@@ -78,7 +77,7 @@ fn names_on(cluster: &RedisCluster, node: usize) -> impl Iterator<Item = String>
 
 fn open_store(cluster: &RedisCluster) -> Arc<dyn Store> {
     let url = StoreUrl::parse(&cluster.url()).expect("a URL");
-    store::open(&url, &default_env().expect("a runtime"), None).expect("a store")
+    leasehold::raw::open(&url, &default_env().expect("a runtime")).expect("a store")
 }
 
 fn hanging_node_fails_only_its_own_renewals() -> Outcome {
@@ -106,9 +105,9 @@ fn hanging_node_fails_only_its_own_renewals() -> Outcome {
 fn contend(client: &Client, last_token: &AtomicU64, grants: &AtomicU64, stop: &AtomicBool) {
     while !stop.load(SeqCst) {
         // A lease that is not renewed is confirmed first, so a slow migration cannot end it.
-        let lock = client.lock("{moving}contended").ttl(LONG_TTL).auto_renew(false).wait(TIMEOUT);
+        let lock = client.lock("{moving}contended").ttl(LONG_TTL).renew(false).wait(TIMEOUT);
         let lease = lock.acquire_blocking().expect("granted");
-        let token = lease.fencing_token();
+        let token = lease.fencing_token().unwrap();
         assert!(last_token.swap(token, SeqCst) < token);
         block_on(client.ping()).ok();
         assert_eq!(last_token.load(SeqCst), token, "another client held the lock");
@@ -186,7 +185,10 @@ fn failover_reports_the_leases_that_were_not_replicated(kind: ServerKind) -> Out
     cluster.nodes[0].pause();
     assert_eq!(replica.admin(&["CLUSTER", "FAILOVER", "TAKEOVER"]).text(), "OK");
     assert_eq!(await_loss(&missing), LostReason::Expired);
-    assert!(acquire(&client, &names[1], TTL).fencing_token() > missing.fencing_token());
+    assert!(
+        acquire(&client, &names[1], TTL).fencing_token().unwrap()
+            > missing.fencing_token().unwrap()
+    );
     eventually("the other lease is renewed", || block_on(kept.extend(LONG_TTL)).is_ok());
     Ok(())
 }

@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use leasehold::sys::BoxFuture;
 use leasehold::testing::TestStore;
 use leasehold::{
-    Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind, Result, block_on,
+    BoxFuture, Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind, Result,
+    block_on,
 };
 use leasehold_testkit::server::RedisServer;
 use libtest_mimic::Trial;
@@ -41,13 +41,12 @@ impl CredentialsProvider for Provider {
 }
 
 fn token(password: &str) -> Result<Credentials> {
-    Ok(Credentials { username: Some("locks".to_owned()), password: password.to_owned() })
+    Ok(Credentials::new(password).username("locks"))
 }
 
 fn client_with(url: &str, result: Result<Credentials>) -> (Client, Arc<Provider>) {
     let provider = Arc::new(Provider(Mutex::new(Some(result))));
-    let options =
-        ClientOptions { credentials: Some(Arc::clone(&provider) as _), ..ClientOptions::default() };
+    let options = ClientOptions::default().credentials(Arc::clone(&provider) as _);
     (Client::with_options(url, options).expect("a client"), provider)
 }
 
@@ -118,7 +117,7 @@ fn provider_errors_are_reported() -> Outcome {
 
 fn other_stores_reject_a_provider() -> Outcome {
     let provider = Arc::new(Provider(Mutex::new(None)));
-    let options = ClientOptions { credentials: Some(provider), ..ClientOptions::default() };
+    let options = ClientOptions::default().credentials(provider);
     let urls = ["memory://", "sqlite:///a.db", "etcd://a", "zookeeper://a", "redlock://a,b,c"];
     let custom = TestStore::new().expect("a store").client_with(options.clone());
     for result in

@@ -1,6 +1,6 @@
 //! Checking leases after a reconnect, and waiting for replicas.
 
-use leasehold::store::redis::{Dialect, LockKeys};
+use leasehold::internal::redis::{Dialect, LockKeys};
 use leasehold::{ErrorKind, LostReason, block_on};
 use leasehold_testkit::contract::MINIMAL_ACL;
 use leasehold_testkit::proxy::{Proxy, Selector};
@@ -30,7 +30,7 @@ fn reconnect_reports_only_the_missing_leases() -> Outcome {
     let primary = RedisServer::start(&setup())?;
     let (replica, proxy) = (primary.start_replica(&setup())?, Proxy::start(primary.address()));
     let client = connect(&proxy.url(&primary.url()));
-    let fixed = |name| client.lock(name).ttl(LONG_TTL).auto_renew(false).acquire_blocking();
+    let fixed = |name| client.lock(name).ttl(LONG_TTL).renew(false).acquire_blocking();
     let kept = fixed("kept").expect("free");
     primary.await_replica();
     replica.admin(&["REPLICAOF", "NO", "ONE"]);

@@ -106,7 +106,9 @@ fn polling_waiter_is_not_skipped() -> Outcome {
         block_on(holder.release());
         assert!(is_busy(&client, "job"));
     });
-    assert!(grant.recv().expect("granted").fencing_token() > holder.fencing_token());
+    assert!(
+        grant.recv().expect("granted").fencing_token().unwrap() > holder.fencing_token().unwrap()
+    );
     Ok(())
 }
 

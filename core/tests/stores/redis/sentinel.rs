@@ -74,12 +74,12 @@ fn failover_reports_the_leases_that_were_not_replicated(kind: ServerKind) -> Out
     servers.replica.stop_replicating();
     let missing = acquire(&client, "missing", LONG_TTL);
     std::thread::scope(|scope| {
-        let waiter = scope.spawn(|| acquire(&other, "missing", TTL).fencing_token());
+        let waiter = scope.spawn(|| acquire(&other, "missing", TTL).fencing_token().unwrap());
         await_waiters(&client, "missing", 1);
         servers.primary.pause();
         servers.fail_over();
         assert_ne!(await_loss(&missing), LostReason::StoreUnreachable);
-        assert!(waiter.join().expect("granted") > missing.fencing_token());
+        assert!(waiter.join().expect("granted") > missing.fencing_token().unwrap());
     });
     assert!(kept.is_held() && is_busy(&other, "kept"));
     assert_works(&client);

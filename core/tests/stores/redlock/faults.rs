@@ -21,10 +21,10 @@ fn survives(url: &str, fail: impl FnOnce()) {
         block_on(lease.extend(TTL)).expect("renewed");
         assert!(is_busy(&other, name));
         let holder = block_on(other.inspect(name)).expect("a response").holder.expect("held");
-        assert_eq!(holder.fencing_token, lease.fencing_token());
+        assert_eq!(holder.fencing_token, Some(lease.fencing_token().unwrap()));
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         let next = other.lock(name).wait(TTL / 2).acquire_blocking().expect("granted");
-        assert!(next.fencing_token() > lease.fencing_token());
+        assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
     }
 }
 
@@ -81,7 +81,7 @@ pub(super) fn renewal_copies_the_lease_to_a_node_that_lacks_it(nodes: &Redlock) 
         });
     }
     let holder = block_on(client.inspect("x")).expect("a response").holder.expect("held");
-    assert_eq!(holder.fencing_token, lease.fencing_token());
+    assert_eq!(holder.fencing_token, Some(lease.fencing_token().unwrap()));
     assert_eq!(holder.client_info.pid, std::process::id());
     assert!(is_busy(&connect(&nodes.url()), "x"));
 }
@@ -100,7 +100,10 @@ pub(super) fn loss_of_the_majority_ends_leases_and_is_reported(nodes: &Redlock) 
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| acquire(&client, "x", TTL));
         nodes.0[1].resume();
-        assert!(waiter.join().expect("granted").fencing_token() > lease.fencing_token());
+        assert!(
+            waiter.join().expect("granted").fencing_token().unwrap()
+                > lease.fencing_token().unwrap()
+        );
     });
 }
 
@@ -125,7 +128,7 @@ pub(super) fn restarted_node_does_not_vote_while_a_lease_may_be_valid(nodes: &Re
     nodes.0[1].restart();
     let successor = acquire(&other, "x", ttl);
     assert!(!lease.is_held());
-    assert!(successor.fencing_token() > lease.fencing_token());
+    assert!(successor.fencing_token().unwrap() > lease.fencing_token().unwrap());
 }
 
 /// This is the documented risk of `quarantine=no` on nodes that do not persist every write.
@@ -136,5 +139,5 @@ pub(super) fn restart_without_quarantine_admits_a_second_holder(nodes: &Redlock)
     let lease = acquire(&client, "x", TIMEOUT);
     nodes.0[1].restart();
     let second = acquire(&connect(&nodes.url()), "x", TTL);
-    assert!(lease.is_held() && second.fencing_token() > lease.fencing_token());
+    assert!(lease.is_held() && second.fencing_token().unwrap() > lease.fencing_token().unwrap());
 }

@@ -3,8 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
-use leasehold::{Client, ErrorKind, Lock, block_on};
+use leasehold::{Client, ErrorKind, ForceReleaseOptions, ForceReleaseResult, Lock, block_on};
 use leasehold_testkit::interop::{AcquireArgs, AcquireOutcome, Library, ReleaseOutcome};
 use leasehold_testkit::server::RedisServer;
 
@@ -60,7 +59,7 @@ pub(super) fn cohort_reserves_its_tokens(nodes: &Redlock) {
         for _ in 0..10 {
             let lease =
                 client.lock("x").fair(false).wait(TIMEOUT).acquire_blocking().expect("granted");
-            tokens.lock().expect("not poisoned").push(lease.fencing_token());
+            tokens.lock().expect("not poisoned").push(lease.fencing_token().unwrap());
             block_on(lease.release());
         }
     };
@@ -74,14 +73,17 @@ pub(super) fn cohort_reserves_its_tokens(nodes: &Redlock) {
 pub(super) fn foreign_keys_are_released_only_on_request(nodes: &Redlock) {
     let client = connect(&nodes.url());
     let force = |name, foreign| {
-        let options = ForceReleaseOptions { foreign, ..ForceReleaseOptions::because("a test") };
+        let options = ForceReleaseOptions::because("a test").foreign(foreign);
         block_on(client.force_release(name, &options))
     };
     nodes.occupy(0, "x");
     assert_eq!(force("x", true).expect("a response"), ForceReleaseResult::NotHeld, "a minority");
     nodes.occupy(1, "x");
     assert_eq!(force("x", false).expect_err("foreign").kind(), ErrorKind::InvalidInput);
-    assert!(matches!(force("x", true), Ok(ForceReleaseResult::Released { fencing_token: 0, .. })));
+    assert!(matches!(
+        force("x", true),
+        Ok(ForceReleaseResult::Released { fencing_token: None, .. })
+    ));
     assert!(acquire(&client, "x", TTL).is_held());
 
     nodes.0.iter().for_each(|node| _ = node.admin(&["LPUSH", "data", "1"]));
@@ -113,6 +115,6 @@ pub(super) fn redsync_and_leasehold_exclude_each_other(nodes: &Redlock) {
         assert!(is_busy(&client, name));
         assert_eq!(redsync.release(), ReleaseOutcome::Done);
         let next = client.lock(name).wait(TIMEOUT / 2).acquire_blocking().expect("granted");
-        assert!(next.fencing_token() > lease.fencing_token());
+        assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
     }
 }

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Client, Lease, ReleaseStatus, block_on};
+use leasehold::{Client, ForceReleaseOptions, Lease, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Fault, Proxy, Selector};
 
 use super::Redlock;

@@ -1,7 +1,8 @@
 //! Correct and incorrect configurations.
 
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
-use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
+use leasehold::{
+    ErrorKind, ForceReleaseOptions, ForceReleaseResult, LostReason, ReleaseStatus, block_on,
+};
 use leasehold_testkit::proxy::Proxy;
 use leasehold_testkit::server::RedisSetup;
 

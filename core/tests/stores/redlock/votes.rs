@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use leasehold::store::redis::{Dialect, LockKeys};
+use leasehold::internal::redis::{Dialect, LockKeys};
 use leasehold::{Client, Name, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 use leasehold_testkit::scaled;
@@ -29,7 +29,7 @@ fn token_without(nodes: &Redlock, client: &Client, absent: usize) -> u64 {
     let lease = acquire(client, "x", TTL);
     block_on(lease.release());
     nodes.delete(absent, "x");
-    lease.fencing_token()
+    lease.fencing_token().unwrap()
 }
 
 /// Only node 0 starts with the high token, so the others must have learned it from a client.
@@ -82,7 +82,7 @@ pub(super) fn delayed_abort_spares_a_later_round(nodes: &Redlock) {
     eventually("the abort script is loaded", || nodes.0[0].commandstats().contains_key("zadd"));
     let trigger = proxies[0].add_trigger(Direction::ToServer, "abort", Action::Hold, 1);
     let lease = std::thread::scope(|scope| {
-        let lock = client.lock("x").ttl(TIMEOUT).auto_renew(false).wait(TIMEOUT);
+        let lock = client.lock("x").ttl(TIMEOUT).renew(false).wait(TIMEOUT);
         let waiter = scope.spawn(|| lock.acquire_blocking().expect("granted"));
         proxies[0].wait_for(|stats| stats.fired(trigger) == 1);
         proxies[0].reset(Selector::All);
@@ -105,7 +105,7 @@ pub(super) fn late_vote_cannot_confirm_an_overtaken_token(nodes: &Redlock) {
     // The name of a script is an argument of its call. This pattern does not match its source.
     let trigger = proxies[1].add_trigger(Direction::ToServer, "\r\nconfirm\r\n", Action::Hold, 1);
     let token = std::thread::scope(|scope| {
-        let waiter = scope.spawn(|| acquire(&client, "x", TTL).fencing_token());
+        let waiter = scope.spawn(|| acquire(&client, "x", TTL).fencing_token().unwrap());
         proxies[1].wait_for(|stats| stats.fired(trigger) == 1);
         nodes.occupy(1, "x");
         proxies[2].heal();
@@ -127,7 +127,7 @@ fn contend(nodes: &Redlock) {
         for _ in 0..turns {
             let lease = acquire(&client, "x", TTL);
             assert!(!inside.swap(true, Ordering::SeqCst), "two holders");
-            tokens.lock().expect("not poisoned").push(lease.fencing_token());
+            tokens.lock().expect("not poisoned").push(lease.fencing_token().unwrap());
             block_on(client.ping()).expect("a response");
             inside.store(false, Ordering::SeqCst);
             block_on(lease.release());

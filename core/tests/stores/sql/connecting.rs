@@ -2,10 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use leasehold::sys::BoxFuture;
 use leasehold::{
-    Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind, ReleaseStatus,
-    Result, block_on,
+    BoxFuture, Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind,
+    ReleaseStatus, Result, block_on,
 };
 use leasehold_testkit::server::{SqlKind, SqlServer};
 use leasehold_testkit::tempdir;
@@ -67,10 +66,13 @@ fn minimal_role_works_once_the_tables_exist(server: &SqlServer) {
         let successor = scope.spawn(|| acquire(&waiter, "x", TTL));
         block_on(lease.extend(TTL)).expect("renewed");
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-        assert!(successor.join().expect("granted").fencing_token() > lease.fencing_token());
+        assert!(
+            successor.join().expect("granted").fencing_token().unwrap()
+                > lease.fencing_token().unwrap()
+        );
     });
-    let env = leasehold::runtime::default_env().expect("a runtime");
-    let store = leasehold::store::sql::SqlStore::new(&parse(&url), &env).expect("a store");
+    let env = leasehold::raw::default_env().expect("a runtime");
+    let store = leasehold::internal::SqlStore::new(&parse(&url), &env).expect("a store");
     block_on(store.sweep()).expect("swept");
 }
 
@@ -104,7 +106,7 @@ impl CredentialsProvider for Provider {
         let password = *self.0.lock().expect("not poisoned");
         Box::pin(async move {
             let password = password.ok_or(Error::invalid_input("no token"))?.to_owned();
-            Ok(Credentials { username: Some("provided".to_owned()), password })
+            Ok(Credentials::new(password).username("provided"))
         })
     }
 }
@@ -113,8 +115,7 @@ fn provider_is_called_for_each_connection(server: &SqlServer) {
     create_user(server, "provided");
     migrate(server, "provided_", "provided");
     let provider = Arc::new(Provider(Mutex::new(Some("outdated"))));
-    let options =
-        ClientOptions { credentials: Some(Arc::clone(&provider) as _), ..ClientOptions::default() };
+    let options = ClientOptions::default().credentials(Arc::clone(&provider) as _);
     let client =
         Client::with_options(&url(server, "unused:unused", "table_prefix=provided_"), options)
             .expect("a client");

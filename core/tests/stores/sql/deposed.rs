@@ -90,7 +90,10 @@ fn follow_promotion(primary: &SqlServer) {
         let successor = scope.spawn(|| acquire(&other, "x", TTL));
         assert!(is_busy(&connect(&standby.url()), "x"));
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-        assert!(successor.join().expect("granted").fencing_token() > lease.fencing_token());
+        assert!(
+            successor.join().expect("granted").fencing_token().unwrap()
+                > lease.fencing_token().unwrap()
+        );
     });
 }
 

@@ -39,7 +39,7 @@ fn survives_promotion(primary: &SqlServer) {
     block_on(lease.extend(TIMEOUT)).expect("still held");
     assert!(is_busy(&other, "x"));
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    assert!(acquire(&other, "x", TTL).fencing_token() > lease.fencing_token());
+    assert!(acquire(&other, "x", TTL).fencing_token().unwrap() > lease.fencing_token().unwrap());
 }
 
 fn demoted_primary_is_reported(server: &SqlServer) {

@@ -13,7 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use leasehold::StoreUrl;
-use leasehold::store::sql::SqlUrl;
+use leasehold::internal::SqlUrl;
 use leasehold_testkit::server::{SharedSqlServer, SqlKind, SqlServer, completion};
 use leasehold_testkit::soak;
 use libtest_mimic::Trial;
@@ -71,6 +71,9 @@ impl Deployment for SqlServer {
 }
 
 fn parse(url: &str) -> SqlUrl {
-    let Ok(StoreUrl::Sql(parsed)) = StoreUrl::parse(url) else { panic!("cannot parse {url}") };
-    *parsed
+    StoreUrl::parse(url).expect("a URL").downcast::<SqlUrl>().expect("a database URL").clone()
+}
+
+fn check_lease_sql(url: &str) -> String {
+    leasehold::fencing::sql::check_lease_sql(&url.parse().expect("a URL")).expect("a query")
 }

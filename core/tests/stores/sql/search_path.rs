@@ -36,7 +36,7 @@ fn roles_with_their_own_schemas_share_the_tables(server: &SqlServer) {
     let lease = acquire(&connect(&web), "x", TTL);
     assert!(is_busy(&connect(&worker), "x"));
     assert_eq!(schemas_with(server, "roles_locks"), ["public"]);
-    assert!(admin.has_row(&parse(&web).check_lease_sql(), "x", lease.fencing_token()));
+    assert!(admin.has_row(&super::check_lease_sql(&web), "x", lease.fencing_token().unwrap()));
 }
 
 fn search_path_in_the_url_names_the_schema(server: &SqlServer) {

@@ -4,8 +4,9 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::{ForceReleaseOptions, Severity};
-use leasehold::{Client, ErrorKind, LostReason, ReleaseStatus, block_on};
+use leasehold::{
+    Client, ErrorKind, ForceReleaseOptions, LostReason, ReleaseStatus, Severity, block_on,
+};
 use leasehold_testkit::binary;
 use leasehold_testkit::interop::{AcquireArgs, AcquireOutcome, Peer, SHEDLOCK, on_peers};
 use leasehold_testkit::server::{SharedSqlServer, SqlKind, SqlServer, completion};
@@ -90,7 +91,7 @@ fn a_lease_lasts_while_it_is_renewed(client: &Client, peer: &mut Peer) {
     block_on(lease.extend(2 * LONG_TTL)).expect("extended");
     assert!(remaining(client, "renewed") > Some(2 * LONG_TTL - TIMEOUT));
 
-    let lock = client.lock("unrenewed").ttl(SHORT_TTL).auto_renew(false);
+    let lock = client.lock("unrenewed").ttl(SHORT_TTL).renew(false);
     // Without its holder, only the row's expiry can free the lock.
     block_on(lock.acquire_blocking().expect("granted").detach()).expect("a ticket");
     eventually("the lease expires", || is_free(peer, "unrenewed"));
@@ -107,7 +108,7 @@ fn min_hold_outlasts_the_release(client: &Client, peer: &mut Peer) {
 
 fn force_release_ends_either_lock(client: &Client, peer: &mut Peer) {
     let force = |foreign| {
-        let options = ForceReleaseOptions { foreign, ..ForceReleaseOptions::default() };
+        let options = ForceReleaseOptions::default().foreign(foreign);
         block_on(client.force_release("forced", &options))
     };
     let lease = acquire(client, "forced", LONG_TTL);
@@ -147,6 +148,8 @@ fn the_cli_runs_a_command_once(url: &str, peer: &mut Peer) {
 }
 
 fn unsupported_requests_are_rejected(client: &Client) {
+    let error = acquire(client, "tokenless", LONG_TTL).fencing_token().expect_err("no token");
+    assert!(error.message().ends_with("the shedlock store issues none"), "{error}");
     let job = block_on(client.run_once("job", LONG_TTL, async |_| Ok::<_, String>(())));
     let status = block_on(client.last_run("job"));
     let shared = client.rwlock("shared").read().acquire_blocking();

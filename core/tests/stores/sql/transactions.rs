@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use leasehold::store::sql::SqlStore;
+use leasehold::internal::SqlStore;
 use leasehold::{LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 use leasehold_testkit::server::{SqlKind, SqlServer};
@@ -22,10 +22,10 @@ pub(super) const TESTS: &[Test] = tests![
 
 fn check_in_a_transaction_delays_the_next_holder(server: &SqlServer) {
     let url = format!("{}?table_prefix=checked_", server.url());
-    let (holder, other, check) = (connect(&url), connect(&url), parse(&url).check_lease_sql());
+    let (holder, other, check) = (connect(&url), connect(&url), super::check_lease_sql(&url));
     let (lease, mut user) = (acquire(&holder, "x", TTL), server.connect());
     user.run("BEGIN");
-    assert!(user.has_row(&check, "x", lease.fencing_token()));
+    assert!(user.has_row(&check, "x", lease.fencing_token().unwrap()));
     block_on(lease.extend(TTL * 2)).expect("the check does not block renewals");
     assert!(is_busy(&other, "x"));
     // Even an explicit release must wait, because it would let the next holder start.
@@ -36,8 +36,8 @@ fn check_in_a_transaction_delays_the_next_holder(server: &SqlServer) {
         user.run("COMMIT");
     });
     let successor = acquire(&other, "x", TTL);
-    assert!(!user.has_row(&check, "x", lease.fencing_token()));
-    assert!(user.has_row(&check, "x", successor.fencing_token()));
+    assert!(!user.has_row(&check, "x", lease.fencing_token().unwrap()));
+    assert!(user.has_row(&check, "x", successor.fencing_token().unwrap()));
 }
 
 fn client_that_stalls_in_a_transaction_does_not_block_the_lock(server: &SqlServer) {
@@ -85,13 +85,13 @@ fn unused_rows_are_deleted_without_reusing_tokens(server: &SqlServer) {
         "UPDATE swept_locks SET expires_at = expires_at - {two_hours}, \
          last_token = last_token - {two_hours} WHERE name = 'old'"
     ));
-    let env = leasehold::runtime::default_env().expect("a runtime");
+    let env = leasehold::raw::default_env().expect("a runtime");
     let store = SqlStore::new(&parse(&url), &env).expect("a store");
     eventually("one row is deleted", || {
         block_on(store.sweep()).expect("swept");
         admin.run("SELECT count(*) FROM swept_locks") == ["2"]
     });
-    assert!(acquire(&client, "old", TTL).fencing_token() > old.fencing_token());
+    assert!(acquire(&client, "old", TTL).fencing_token().unwrap() > old.fencing_token().unwrap());
     assert_eq!(block_on(held.release()), ReleaseStatus::Released);
 }
 

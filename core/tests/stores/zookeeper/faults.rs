@@ -91,18 +91,19 @@ pub(super) fn leases_survive_a_killed_leader_but_not_a_lost_quorum(servers: &Zoo
     let first_leader = servers.leader().expect("a leader");
     std::thread::scope(|scope| {
         let waiters = [1, 2].map(|count| {
-            let thread = scope.spawn(|| acquire(&waiter, "x", FAILOVER_TTL).fencing_token());
+            let thread =
+                scope.spawn(|| acquire(&waiter, "x", FAILOVER_TTL).fencing_token().unwrap());
             await_waiters(&holder, "x", count);
             thread
         });
         servers.kill(first_leader);
         eventually("the lease is renewed", || block_on(lease.extend(FAILOVER_TTL)).is_ok());
-        let new_token = acquire(&holder, "y", FAILOVER_TTL).fencing_token();
+        let new_token = acquire(&holder, "y", FAILOVER_TTL).fencing_token().unwrap();
         assert!(is_busy(&holder, "x") && waiters.iter().all(|thread| !thread.is_finished()));
         block_on(lease.release());
         // A waiter that had queued again would have a token from the new leader's epoch.
         let [first, second] = waiters.map(|thread| thread.join().expect("granted"));
-        assert!(lease.fencing_token() < first && first < second);
+        assert!(lease.fencing_token().unwrap() < first && first < second);
         assert!(second >> 32 < new_token >> 32, "{second:x} {new_token:x}");
     });
 
@@ -117,5 +118,5 @@ pub(super) fn leases_survive_a_killed_leader_but_not_a_lost_quorum(servers: &Zoo
     let error = newcomer.lock("z").wait(Duration::from_secs(6)).acquire_blocking().unwrap_err();
     assert!(error.message().contains("when the wait for"), "{error:?}");
     servers.restart_killed();
-    assert!(acquire(&holder, "z", TTL).fencing_token() > lease.fencing_token());
+    assert!(acquire(&holder, "z", TTL).fencing_token().unwrap() > lease.fencing_token().unwrap());
 }

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{ErrorKind, block_on};
+use leasehold::{ErrorKind, ForceReleaseOptions, block_on};
 use leasehold_testkit::interop::{AcquireArgs, AcquireOutcome, CURATOR, KAZOO, Library, on_peers};
 use leasehold_testkit::server::{Shared, ZooKeeperEnsemble, ZooKeeperSetup, completion};
 use libtest_mimic::Trial;

@@ -94,7 +94,7 @@ fn raw_client(servers: &ZooKeeperEnsemble) -> zk::Client {
     struct Spawner;
     impl spawns_core::Spawn for Spawner {
         fn spawn(&self, task: spawns_core::Task) {
-            leasehold::runtime::spawn(Box::into_pin(task.future)).expect("the runtime starts");
+            leasehold::internal::spawn(Box::into_pin(task.future)).expect("the runtime starts");
         }
     }
     let _scope = spawns_core::enter(&Spawner);

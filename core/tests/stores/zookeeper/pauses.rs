@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::sys::Clock;
+use leasehold::raw::Clock;
 use leasehold::{Lease, block_on};
 use leasehold_testkit::server::ZooKeeperEnsemble;
 use leasehold_testkit::{ManualClock, ManualPoller};
@@ -85,7 +85,7 @@ pub(super) fn hand_off_after_a_pause_waits_for_a_report(servers: &ZooKeeperEnsem
 
 pub(super) fn manual_extension_after_a_pause_waits_for_a_report(servers: &ZooKeeperEnsemble) {
     let (clock, client) = ManualClock::with_client(&servers.url());
-    let lock = client.lock("extended").ttl(TTL).auto_renew(false);
+    let lock = client.lock("extended").ttl(TTL).renew(false);
     let lease = lock.acquire_blocking().expect("free");
     assert_awaits_report(&clock, || {
         clock.run(&mut ManualPoller::new(lease.extend(TTL))).expect("extended");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use leasehold::{ErrorKind, Name, Owner, StoreUrl, block_on, store};
+use leasehold::{ErrorKind, Name, Owner, StoreUrl, block_on};
 use leasehold_testkit::server::ZooKeeperEnsemble;
 
 use super::raw_client;
@@ -16,7 +16,7 @@ const LONG_TTL: Duration = Duration::from_secs(100);
 pub(super) fn locks_share_a_session_that_outlives_an_expired_lease(servers: &ZooKeeperEnsemble) {
     let (client, raw) = (connect(&servers.url()), raw_client(servers));
     let renewed = acquire(&client, "renewed", 2 * SHORT_TTL);
-    let fixed = client.lock("fixed").ttl(2 * SHORT_TTL).auto_renew(false);
+    let fixed = client.lock("fixed").ttl(2 * SHORT_TTL).renew(false);
     let fixed = fixed.acquire_blocking().expect("free");
     let session_of = |name: &str| {
         let nodes = block_on(raw.list_children(&format!("/locks/{name}"))).expect("a lock");
@@ -41,9 +41,9 @@ pub(super) fn renewals_make_up_for_a_capped_session_timeout(servers: &ZooKeeperE
 pub(super) fn unsupported_operations_are_rejected(servers: &ZooKeeperEnsemble) {
     let client = connect(&servers.url());
     let lock = || client.lock("unsupported").wait(TTL);
-    let lease = client.lock("kept").auto_renew(false).acquire_blocking().expect("free");
+    let lease = client.lock("kept").renew(false).acquire_blocking().expect("free");
     for (error, words) in [
-        (lock().ttl(LONG_TTL).auto_renew(false).acquire_blocking().err(), "maxSessionTimeout"),
+        (lock().ttl(LONG_TTL).renew(false).acquire_blocking().err(), "maxSessionTimeout"),
         (lock().ttl(10 * LONG_TTL).acquire_blocking().err(), "maxSessionTimeout"),
         (block_on(lease.extend(TIMEOUT)).err(), "longest ttl"),
         (block_on(lease.detach()).err(), "zookeeper"),
@@ -88,10 +88,13 @@ pub(super) fn concurrent_count_downs_are_all_counted(servers: &ZooKeeperEnsemble
 }
 
 /// Writes the entry `name`, waits until it has expired, and returns the store.
-fn expire_entry(servers: &ZooKeeperEnsemble, name: &Name) -> std::sync::Arc<dyn store::Store> {
-    let env = leasehold::runtime::default_env().expect("the runtime starts");
+fn expire_entry(
+    servers: &ZooKeeperEnsemble,
+    name: &Name,
+) -> std::sync::Arc<dyn leasehold::raw::Store> {
+    let env = leasehold::raw::default_env().expect("the runtime starts");
     let url = StoreUrl::parse(&servers.url()).expect("a URL");
-    let store = store::open(&url, &env, None).expect("a store");
+    let store = leasehold::raw::open(&url, &env).expect("a store");
     let kv = store.kv().expect("a key-value API");
     assert!(block_on(kv.compare_and_set(name, 0, b"old", Some(SHORT_TTL))).expect("a response").0);
     eventually("the entry expires", || block_on(kv.get(name)).expect("a response").is_none());

@@ -36,7 +36,8 @@ fn survives(cluster: &EtcdCluster, member: usize, disrupt: impl FnOnce()) {
     block_on(lease.extend(FAILOVER_TTL)).expect("renewed");
     std::thread::scope(|scope| {
         let waiters = [1, 2].map(|count| {
-            let thread = scope.spawn(|| acquire(&waiter, "x", FAILOVER_TTL).fencing_token());
+            let thread =
+                scope.spawn(|| acquire(&waiter, "x", FAILOVER_TTL).fencing_token().unwrap());
             await_waiters(&holder, "x", count);
             thread
         });
@@ -47,7 +48,7 @@ fn survives(cluster: &EtcdCluster, member: usize, disrupt: impl FnOnce()) {
         let tokens = waiters.map(|thread| thread.join().expect("granted"));
         assert_eq!(
             tokens,
-            [1, 2].map(|position| lease.fencing_token() + position),
+            [1, 2].map(|position| lease.fencing_token().unwrap() + position),
             "they queued again"
         );
     });
@@ -77,7 +78,7 @@ fn holder_without_a_quorum_loses_its_lease(cluster: &EtcdCluster) {
     let error = newcomer.lock("y").wait(Duration::from_secs(6)).acquire_blocking().unwrap_err();
     assert!(error.message().contains("when the wait for"), "{error:?}");
     cluster.restart();
-    assert!(acquire(&client, "x", LONG).fencing_token() > lease.fencing_token());
+    assert!(acquire(&client, "x", LONG).fencing_token().unwrap() > lease.fencing_token().unwrap());
 }
 
 /// A leader that resumes after a long freeze sometimes revokes the sessions that it knows.
@@ -99,7 +100,7 @@ fn keep_alive_on_a_deposed_leader_does_not_count(cluster: &EtcdCluster) {
     const TTL: Duration = Duration::from_secs(20);
     let leader = cluster.leader();
     let client = connect(&cluster.url_from(leader));
-    let lease = client.lock("x").ttl(TTL).auto_renew(false).acquire_blocking().expect("free");
+    let lease = client.lock("x").ttl(TTL).renew(false).acquire_blocking().expect("free");
     let key = keys(cluster, "x/").remove(0);
     // Without a leader, there is no response.
     let ttl_in_majority = || {
@@ -158,7 +159,7 @@ fn restart_keeps_leases_and_token_order(cluster: &EtcdCluster) {
     cluster.restart();
     block_on(lease.extend(LONG)).expect("still held");
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    assert!(acquire(&client, "x", LONG).fencing_token() > lease.fencing_token());
+    assert!(acquire(&client, "x", LONG).fencing_token().unwrap() > lease.fencing_token().unwrap());
 }
 
 fn waiter_survives_compaction_of_the_release(cluster: &EtcdCluster) {
@@ -170,9 +171,15 @@ fn waiter_survives_compaction_of_the_release(cluster: &EtcdCluster) {
         proxy.refuse_connections();
         proxy.reset(Selector::All);
         block_on(lease.release());
-        cluster.etcdctl(&["compact", &acquire(&holder, "y", LONG).fencing_token().to_string()]);
+        cluster.etcdctl(&[
+            "compact",
+            &acquire(&holder, "y", LONG).fencing_token().unwrap().to_string(),
+        ]);
         proxy.accept_connections();
-        assert_eq!(waiter.join().expect("granted").fencing_token(), lease.fencing_token() + 1);
+        assert_eq!(
+            waiter.join().expect("granted").fencing_token().unwrap(),
+            lease.fencing_token().unwrap() + 1
+        );
     });
 }
 

@@ -3,8 +3,7 @@
 use std::process::Command;
 
 use etcd_client::{Txn, TxnOp};
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
-use leasehold::{ErrorKind, block_on, fencing};
+use leasehold::{ErrorKind, ForceReleaseOptions, ForceReleaseResult, block_on, fencing};
 use leasehold_testkit::Process;
 use leasehold_testkit::contract::required;
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup, on_own_etcd};
@@ -57,8 +56,8 @@ fn excludes(cluster: &EtcdCluster, start_peer: impl Fn() -> Process) {
             peer.signal(Signal::INT);
             let next = next.join().expect("no panic");
             assert!(
-                lease.fencing_token() < holder.fencing_token
-                    && holder.fencing_token < next.fencing_token()
+                Some(lease.fencing_token().unwrap()) < holder.fencing_token
+                    && holder.fencing_token < Some(next.fencing_token().unwrap())
             );
             block_on(next.release());
         });
@@ -78,8 +77,7 @@ fn a_foreign_key_is_deleted_only_on_request(cluster: &EtcdCluster) {
         "{error}"
     );
     assert_eq!(keys(cluster, "config/"), ["config/database"]);
-    let result =
-        block_on(client.force_release("config", &ForceReleaseOptions { foreign: true, ..options }));
+    let result = block_on(client.force_release("config", &options.foreign(true)));
     assert!(
         matches!(result, Ok(ForceReleaseResult::Released { .. })) && !is_busy(&client, "config")
     );

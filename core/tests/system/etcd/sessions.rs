@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{ErrorKind, LostReason, Owner, ReleaseStatus, block_on};
+use leasehold::{ErrorKind, ForceReleaseOptions, LostReason, Owner, ReleaseStatus, block_on};
 use leasehold_testkit::server::EtcdCluster;
 use leasehold_testkit::{ManualClock, ManualPoller};
 
@@ -109,7 +108,7 @@ fn a_force_release_is_noticed_while_the_session_lives(cluster: &EtcdCluster) {
 fn a_ttl_below_the_minimum_ends_at_its_deadline(cluster: &EtcdCluster) {
     let (client, ttl) = (connect(&cluster.url()), Duration::from_millis(400));
     block_on(client.ping()).expect("connected");
-    let lease = client.lock("x").ttl(ttl).auto_renew(false).acquire_blocking().expect("free");
+    let lease = client.lock("x").ttl(ttl).renew(false).acquire_blocking().expect("free");
     assert!(lease.remaining() < ttl);
     let _successor = acquire(&connect(&cluster.url()), "x", LONG);
     assert_eq!(lease.lost_reason(), Some(LostReason::Expired));

@@ -4,13 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::queue::{AcquireResponse, QueueBackend};
-use leasehold::store::{
-    AcquireRequest, BatchMode, ForceReleaseOptions, InspectQuery, LeaseRef, LockMode, QueueOptions,
-    RenewResponse,
+use leasehold::raw::queue::{AcquireResponse, QueueBackend};
+use leasehold::raw::{
+    AcquireRequest, BatchMode, Env, InspectQuery, LeaseRef, QueueOptions, RenewResponse,
 };
-use leasehold::sys::Env;
-use leasehold::{ErrorKind, Name, Result, block_on};
+use leasehold::{ErrorKind, ForceReleaseOptions, LockMode, Name, Result, block_on};
 use leasehold_testkit::backend::redis_at;
 use leasehold_testkit::contract::MINIMAL_ACL;
 
@@ -34,7 +32,7 @@ const FIND_PERMANENT_KEY: &str = "
     return ''";
 
 fn documented_acl_is_minimal(fixture: &Fixture<'_>) {
-    let env = leasehold::runtime::default_env().expect("create the default environment");
+    let env = leasehold::raw::default_env().expect("create the default environment");
     let commands: Vec<&str> = MINIMAL_ACL.split(' ').filter(|rule| rule.starts_with('+')).collect();
     assert!(commands.len() > 20, "{commands:?}");
     run_with_acl(fixture, &env, MINIMAL_ACL).expect("the documented ACL is sufficient");
@@ -80,7 +78,7 @@ fn denied_release_is_retried(fixture: &Fixture<'_>) {
 /// `PUBLISH` is revoked while waiters are queued. The failed release must not change their
 /// positions.
 fn denied_publish_keeps_queue_order(fixture: &Fixture<'_>) {
-    let env = leasehold::runtime::default_env().expect("create the default environment");
+    let env = leasehold::raw::default_env().expect("create the default environment");
     let store = connect_with_acl(fixture, MINIMAL_ACL, "");
     let acquire = |request: &AcquireRequest| {
         let responses =
@@ -101,7 +99,7 @@ fn denied_publish_keeps_queue_order(fixture: &Fixture<'_>) {
 
 /// The user loses access to one key of a batch of renewals or releases.
 fn denied_key_does_not_affect_other_locks(fixture: &Fixture<'_>) {
-    let env = leasehold::runtime::default_env().expect("create the default environment");
+    let env = leasehold::raw::default_env().expect("create the default environment");
     let store = connect_with_acl(fixture, MINIMAL_ACL, "");
     let other_ttl = AcquireRequest { ttl: LONG_TTL * 2, ..try_request(&env, "allowed 2") };
     let requests = [try_request(&env, "allowed 1"), try_request(&env, "denied"), other_ttl];
@@ -127,7 +125,7 @@ fn denied_key_does_not_affect_other_locks(fixture: &Fixture<'_>) {
 
 /// Every key and channel starts with the prefix, so a tenant needs no permissions outside it.
 fn prefix_only_acl_is_sufficient(fixture: &Fixture<'_>) {
-    let env = leasehold::runtime::default_env().expect("create the default environment");
+    let env = leasehold::raw::default_env().expect("create the default environment");
     let rules = MINIMAL_ACL.replace("~*", "~app:*").replace("&*leasehold:*", "&app:*");
     block_on(run_all_operations(&*connect_with_acl(fixture, &rules, "?prefix=app:"), &env))
         .expect("the ACL is sufficient");

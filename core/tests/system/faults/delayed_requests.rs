@@ -100,13 +100,8 @@ fn heartbeat_after_release_is_rejected(fixture: &Fixture<'_>) {
 /// only request in flight.
 fn delay_release(fixture: &Fixture<'_>, name: &str) {
     fixture.warm_up();
-    let lease = fixture
-        .client
-        .lock(name)
-        .ttl(SHORT_TTL)
-        .auto_renew(false)
-        .acquire_blocking()
-        .expect("acquire");
+    let lease =
+        fixture.client.lock(name).ttl(SHORT_TTL).renew(false).acquire_blocking().expect("acquire");
     let trigger = fixture.proxy.add_trigger(Direction::ToServer, name, Action::Hold, 1);
     assert_eq!(block_on(lease.release()), ReleaseStatus::Pending);
     assert_eq!(fixture.proxy.stats().fired(trigger), 1);
@@ -121,7 +116,7 @@ fn expiry_during_multi_release_is_not_a_loss(fixture: &Fixture<'_>) {
     fixture.warm_up();
     let round = |number: u32| {
         let lock = |label: &str| fixture.client.lock(format!("{label} {number}"));
-        let locks = [lock("short").ttl(SHORT_TTL).auto_renew(false), lock("long").ttl(LONG_TTL)];
+        let locks = [lock("short").ttl(SHORT_TTL).renew(false), lock("long").ttl(LONG_TTL)];
         let leases = block_on(fixture.client.multi_lock(locks).acquire()).expect("acquire");
         eventually("the short lease is about to expire", || leases[0].remaining() < SHORT_TTL / 8);
         fixture.server.pause();

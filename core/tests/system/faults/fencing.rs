@@ -21,30 +21,30 @@ fn stale_token_is_rejected(fixture: &Fixture<'_>) {
     };
     let sell = |token: u64| fenced(token, &["DECRBY", "{stock}:left", "3"]);
     let lock = || fixture.client.lock("stock");
-    let first = lock().ttl(Duration::from_millis(100)).auto_renew(false).acquire_blocking();
+    let first = lock().ttl(Duration::from_millis(100)).renew(false).acquire_blocking();
     let first = first.expect("acquire");
     assert_eq!(
-        fenced(first.fencing_token(), &["SET", "{stock}:left", "10"]),
+        fenced(first.fencing_token().unwrap(), &["SET", "{stock}:left", "10"]),
         Reply::Status("OK".to_owned())
     );
-    assert_eq!(sell(first.fencing_token()), Reply::Integer(7));
+    assert_eq!(sell(first.fencing_token().unwrap()), Reply::Integer(7));
     let second = lock().acquire_blocking().expect("the first lease expires");
-    assert_eq!(sell(second.fencing_token()), Reply::Integer(4));
-    let reply = sell(first.fencing_token());
+    assert_eq!(sell(second.fencing_token().unwrap()), Reply::Integer(4));
+    let reply = sell(first.fencing_token().unwrap());
     assert!(matches!(&reply, Reply::Error(text) if text.starts_with(STALE)), "{reply:?}");
     assert_eq!(fixture.server.admin(&["GET", "{stock}:left"]).text(), "4");
     assert_eq!(
-        sell(second.fencing_token()),
+        sell(second.fencing_token().unwrap()),
         Reply::Integer(1),
         "the current holder can still write"
     );
     // If the command fails, the script fails too, but the token is still recorded.
-    let wrong_type = fenced(second.fencing_token() + 1, &["LPUSH", "{stock}:left", "x"]);
+    let wrong_type = fenced(second.fencing_token().unwrap() + 1, &["LPUSH", "{stock}:left", "x"]);
     assert!(
         matches!(&wrong_type, Reply::Error(text) if text.contains("WRONGTYPE")),
         "{wrong_type:?}"
     );
-    for invalid in [fenced(second.fencing_token() + 2, &[]), sell(0)] {
+    for invalid in [fenced(second.fencing_token().unwrap() + 2, &[]), sell(0)] {
         assert!(matches!(invalid, Reply::Error(_)), "{invalid:?}");
     }
     block_on(second.release());

@@ -4,9 +4,9 @@
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use leasehold::store::redis::LockKeys;
-use leasehold::sys::{BootClock, BootTime, Clock};
-use leasehold::{Client, Lease, LostReason, Name, StoreUrl, block_on};
+use leasehold::internal::redis::LockKeys;
+use leasehold::raw::{BootClock, BootTime, Clock};
+use leasehold::{Client, Lease, LostReason, Name, block_on};
 use leasehold_testkit::proxy::{Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{RedisServer, RedisSetup, Reply};
 
@@ -102,8 +102,7 @@ impl<'s> Fixture<'s> {
     /// Returns the internal keys of a lock.
     pub(super) fn keys(&self, name: &str) -> LockKeys {
         let url = self.server.url() + self.layout.query;
-        let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(&url) else { panic!("not a Redis URL") };
-        let config = url.config();
+        let config = leasehold_testkit::backend::redis_url(&url).config();
         LockKeys::new(&config.prefix, config.dialect, &Name::new(name).expect("valid name"))
     }
 
@@ -138,7 +137,7 @@ impl<'s> Fixture<'s> {
         &self,
         name: &str,
         condition: &str,
-        done: impl Fn(&leasehold::store::LockInfo) -> bool,
+        done: impl Fn(&leasehold::LockInfo) -> bool,
     ) {
         eventually(&format!("lock {name} {condition}"), || {
             done(&block_on(self.other.inspect(name)).expect("inspect"))

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use leasehold::{ErrorKind, Lease, Owner, RequestReleaseOptions, RequestReleaseResult, block_on};
+use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
+use leasehold::{ErrorKind, Lease, Owner, block_on};
 use leasehold_testkit::proxy::Fault;
 
 use super::fixture::{Fixture, LONG_TTL, TIMEOUT, Test, now, report, test};
@@ -40,11 +41,7 @@ fn release_request_reaches_many_holders_in_time(fixture: &Fixture<'_>) {
     fixture.proxy.set_all(Fault::Delay(LATENCY));
     let start = now();
     let grace = Duration::from_secs(4);
-    let options = RequestReleaseOptions {
-        reason: "permits needed".to_owned(),
-        grace_period: grace,
-        fencing_token: None,
-    };
+    let options = RequestReleaseOptions::new("permits needed", grace);
     let result =
         block_on(fixture.client.request_release("pool", &options)).expect("request succeeds");
     report(&format!("{HOLDERS} permits released within {:.1?}", now().since(start)));
@@ -101,7 +98,7 @@ fn batch_of_one_owner_may_exceed_request_timeout(fixture: &Fixture<'_>) {
     let leases = results.into_iter().map(|it| it.expect("request succeeds").expect("acquire"));
     assert_eq!(leases.filter(Lease::is_held).count(), LOCKS);
     assert!(
-        elapsed > leasehold::options::REQUEST_TIMEOUT,
+        elapsed > leasehold::internal::REQUEST_TIMEOUT,
         "{elapsed:?} is too fast to test the timeout"
     );
 }

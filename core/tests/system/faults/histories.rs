@@ -100,7 +100,7 @@ fn run_client(
             Err(error) if error.kind() == ErrorKind::Timeout && wait.is_zero() => Ok(None),
             Err(error) => Err(error),
         };
-        match history.acquire(number, &name, acquire, |lease| lease.fencing_token()) {
+        match history.acquire(number, &name, acquire, |lease| lease.fencing_token().unwrap()) {
             Ok(Some((lease, mut recorder))) => {
                 // Some leases are held for longer than a fault lasts.
                 let max_checks = if random.below(4) == 0 { 150 } else { 25 };

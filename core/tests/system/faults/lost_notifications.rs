@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use leasehold::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
-use leasehold::sys::BootTime;
+use leasehold::internal::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
+use leasehold::raw::BootTime;
 use leasehold::{Client, Lease, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 
@@ -53,7 +53,7 @@ fn check_lost_notifications(fixture: &Fixture<'_>, clients: usize) {
                 let (held, granted) = (lease.is_held(), now());
                 lease.release().await;
                 assert!(held, "round {round}: the lease was already lost when granted");
-                (lease.fencing_token(), granted)
+                (lease.fencing_token().unwrap(), granted)
             })
         });
         let waiters: Vec<_> = waiters.collect();
@@ -75,7 +75,7 @@ fn check_lost_notifications(fixture: &Fixture<'_>, clients: usize) {
         });
         for ((task, released), old) in waiters.into_iter().zip(released).zip(holders) {
             let (token, granted) = runtime.block_on(task).expect("join");
-            assert!(token > old.fencing_token());
+            assert!(token > old.fencing_token().unwrap());
             delays.push(granted.since(released));
         }
         let fired = fixture.proxy.stats().fired(trigger);
@@ -110,7 +110,7 @@ fn heartbeat_finds_grant_after_dead_connection(fixture: &Fixture<'_>) {
         block_on(lease.release());
         let (next, granted) = waiter.join().expect("join");
         let elapsed = granted.since(released);
-        assert!(next.is_held() && next.fencing_token() > lease.fencing_token());
+        assert!(next.is_held() && next.fencing_token().unwrap() > lease.fencing_token().unwrap());
         report(&format!("granted {elapsed:.1?} after the release"));
         let bound = HEARTBEAT_INTERVAL + REQUEST_TIMEOUT + Duration::from_secs(1) + SLACK;
         assert!(elapsed <= bound, "{elapsed:?}");

@@ -35,7 +35,7 @@ fn acquire_is_idempotent(fixture: &Fixture<'_>) {
                 let info = block_on(fixture.other.inspect(&name)).expect("inspect");
                 assert_eq!(
                     info.holder.expect("the lock has a holder").fencing_token,
-                    lease.fencing_token()
+                    Some(lease.fencing_token().unwrap())
                 );
                 assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
             }
@@ -68,7 +68,7 @@ fn waiter_recovers_its_grant(fixture: &Fixture<'_>) {
         let info = block_on(fixture.other.inspect("granted")).expect("inspect");
         assert_eq!(
             info.holder.expect("the lock has a holder").fencing_token,
-            lease.fencing_token(),
+            Some(lease.fencing_token().unwrap()),
             "the retry changed the fencing token"
         );
         assert_eq!(info.waiter_count, 0);
@@ -88,7 +88,7 @@ fn handoff_confirmation_is_retried(fixture: &Fixture<'_>) {
         let name = format!("confirmed-{round}");
         let old = fixture.other.lock(&name).ttl(LONG_TTL).acquire_blocking().expect("acquire");
         std::thread::scope(|scope| {
-            let lock = fixture.client.lock(&name).ttl(LONG_TTL).auto_renew(false);
+            let lock = fixture.client.lock(&name).ttl(LONG_TTL).renew(false);
             let waiter = scope.spawn(|| lock.acquire_blocking());
             fixture.wait_for_waiters(&name, 1);
             let trigger =
@@ -96,7 +96,9 @@ fn handoff_confirmation_is_retried(fixture: &Fixture<'_>) {
             block_on(old.release());
             let lease = waiter.join().expect("join").expect("acquire");
             assert_eq!(fixture.proxy.wait_for(|stats| stats.fired(trigger) == 2).fired(trigger), 2);
-            assert!(lease.is_held() && lease.fencing_token() > old.fencing_token());
+            assert!(
+                lease.is_held() && lease.fencing_token().unwrap() > old.fencing_token().unwrap()
+            );
             assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         });
         fixture.wait_until_free(&name);
@@ -120,7 +122,10 @@ fn renewal_is_retried(fixture: &Fixture<'_>) {
         });
     }
     let info = block_on(fixture.other.inspect("renewed")).expect("inspect");
-    assert_eq!(info.holder.expect("the lock has a holder").fencing_token, lease.fencing_token());
+    assert_eq!(
+        info.holder.expect("the lock has a holder").fencing_token,
+        Some(lease.fencing_token().unwrap())
+    );
     let elapsed = now().since(start);
     report(&format!("held for {elapsed:.1?}, ttl {ttl:?}, {LOST_REPLIES} renewal replies lost"));
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
@@ -161,9 +166,11 @@ fn retried_release_keeps_next_lease(fixture: &Fixture<'_>) {
             let info = block_on(fixture.other.inspect("passed")).expect("inspect");
             assert_eq!(
                 info.holder.expect("the lock has a holder").fencing_token,
-                next.fencing_token()
+                Some(next.fencing_token().unwrap())
             );
-            assert!(next.is_held() && next.fencing_token() > lease.fencing_token());
+            assert!(
+                next.is_held() && next.fencing_token().unwrap() > lease.fencing_token().unwrap()
+            );
             block_on(next.extend(LONG_TTL + Duration::from_secs(1)))
                 .expect("the new lease is still held");
             assert_eq!(block_on(next.release()), ReleaseStatus::Released);

@@ -6,12 +6,11 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::queue::{AcquireResponse, QueueBackend};
-use leasehold::store::{
-    AcquireRequest, BatchMode, LeaseRef, LockMode, QueueOptions, ReleaseResponse,
+use leasehold::raw::queue::{AcquireResponse, QueueBackend};
+use leasehold::raw::{
+    AcquireRequest, AttemptId, BatchMode, BootTime, Env, LeaseRef, QueueOptions, ReleaseResponse,
 };
-use leasehold::sys::{AttemptId, BootTime, Env};
-use leasehold::{Lease, Name, ReleaseStatus, Result, block_on};
+use leasehold::{Lease, LockMode, Name, ReleaseStatus, Result, block_on};
 use leasehold_testkit::backend::redis_at;
 use leasehold_testkit::{Process, binary};
 
@@ -136,7 +135,7 @@ fn acquire_concurrently(fixture: &Fixture<'_>, names: &[String]) -> Vec<Result<u
                 let lease = lock.await?;
                 assert!(lease.is_held());
                 assert_eq!(lease.release().await, ReleaseStatus::Released);
-                Ok(lease.fencing_token())
+                Ok(lease.fencing_token().unwrap())
             })
         };
         let tasks: Vec<_> = names.iter().map(spawn_acquire).collect();
@@ -190,7 +189,10 @@ fn concurrent_acquires_wait_independently(fixture: &Fixture<'_>) {
             let tokens: Vec<u64> = tokens.collect();
             for ((previous, token), next) in held.iter().zip(tokens.iter().step_by(7)).zip(next) {
                 let next = next.join().expect("join").expect("acquire");
-                assert!(previous.fencing_token() < *token && *token < next.fencing_token());
+                assert!(
+                    previous.fencing_token().unwrap() < *token
+                        && *token < next.fencing_token().unwrap()
+                );
                 assert_eq!(block_on(next.release()), ReleaseStatus::Released);
             }
         });
@@ -208,7 +210,7 @@ fn hand_off_to_all(fixture: &Fixture<'_>) -> Vec<u64> {
                 let lease = lock.await.expect("acquire");
                 assert!(lease.is_held());
                 lease.release().await;
-                lease.fencing_token()
+                lease.fencing_token().unwrap()
             })
         };
         let mut tasks = Vec::new();
@@ -222,7 +224,7 @@ fn hand_off_to_all(fixture: &Fixture<'_>) -> Vec<u64> {
         }
         let start = start_measuring(fixture);
         holder.release().await;
-        let mut tokens = vec![holder.fencing_token()];
+        let mut tokens = vec![holder.fencing_token().unwrap()];
         for task in tasks {
             tokens.push(task.await.expect("join"));
         }
@@ -244,7 +246,7 @@ fn four_processes_get_unique_tokens(fixture: &Fixture<'_>) {
     fixture.wait_for_waiters(NAME, WAITERS as u64);
     let start = start_measuring(fixture);
     block_on(holder.release());
-    let mut tokens = vec![holder.fencing_token()];
+    let mut tokens = vec![holder.fencing_token().unwrap()];
     for process in &mut processes {
         process.wait_for("done");
         let grants: Vec<u64> = process
@@ -330,7 +332,7 @@ impl Queue {
 /// Compares 10,000 waiters with 10. The two alternate on one server, so that they see the same
 /// noise.
 fn script_time_is_independent_of_queue_length(fixture: &Fixture<'_>) {
-    let env = leasehold::runtime::default_env().expect("create the default environment");
+    let env = leasehold::raw::default_env().expect("create the default environment");
     let store = redis_at(&fixture.server.url(), |_| {});
     let queue = |count: usize| {
         block_on(Queue::new(&*store, &env, &format!("queue-{count}"), count))

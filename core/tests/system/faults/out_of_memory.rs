@@ -62,7 +62,7 @@ fn waiter_keeps_waiting(fixture: &Fixture<'_>) {
         remove_memory_limit(fixture);
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
         let next = waiter.join().expect("join").expect("acquire");
-        assert!(next.fencing_token() > lease.fencing_token());
+        assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
         block_on(next.release());
     });
 }
@@ -85,10 +85,10 @@ fn eviction_is_reported_as_loss(fixture: &Fixture<'_>) {
     ));
     let next = fixture.other.lock("held").ttl(LONG_TTL).acquire_blocking().expect("acquire");
     assert!(
-        next.fencing_token() > lease.fencing_token(),
+        next.fencing_token().unwrap() > lease.fencing_token().unwrap(),
         "{} after {}",
-        next.fencing_token(),
-        lease.fencing_token()
+        next.fencing_token().unwrap(),
+        lease.fencing_token().unwrap()
     );
     block_on(next.release());
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::options::HANDOFF_TTL;
+use leasehold::internal::HANDOFF_TTL;
 use leasehold::{LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 
@@ -94,7 +94,7 @@ fn check_partition(fixture: &Fixture<'_>, cut: fn(&Fixture<'_>)) {
         assert!(lost_at <= deadline + SLACK, "reported {:?} late", lost_at.since(deadline));
         assert!(deadline.since(start) <= SHORT_TTL, "the deadline is more than one ttl away");
         let (next, granted) = next.join().expect("join");
-        assert!(next.fencing_token() > lease.fencing_token());
+        assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
         report(&format!(
             "loss reported {:.1?} after the cut, {:.2?} after the deadline, {:.0?} before the next grant",
             lost_at.since(start),
@@ -131,7 +131,7 @@ fn check_server_outage(fixture: &Fixture<'_>, cut: fn(&Fixture<'_>), restore: fn
     // A renewal that was queued during the pause may have extended the lock. The client then
     // releases it.
     let next = fixture.other.lock(NAME).acquire_blocking().expect("acquire");
-    assert!(next.fencing_token() > lease.fencing_token() && !lease.is_held());
+    assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap() && !lease.is_held());
 }
 
 /// After an outage that is shorter than the ttl, the lease is renewed promptly.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use leasehold::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
+use leasehold::internal::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
 use leasehold::{ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 
@@ -174,7 +174,7 @@ fn check_observer(fixture: &Fixture<'_>, failure: Failure) {
         block_on(fixture.other.election("observed").campaign().ttl(LONG_TTL).acquire())
             .expect("campaign");
     let mut observer = fixture.client.election("observed").observe();
-    block_on(observer.next()).expect("request succeeds").expect("there is a leader");
+    block_on(observer.recv()).expect("request succeeds").expect("there is a leader");
     let rounds: u8 = if failure == Failure::LostNotification { 10 } else { 1 };
     let bound = match failure {
         Failure::LostNotification => HEARTBEAT_INTERVAL + SLACK,
@@ -185,7 +185,7 @@ fn check_observer(fixture: &Fixture<'_>, failure: Failure) {
     let (mut max_delay, mut cuts) = (Duration::ZERO, 0);
     for round in 1..=rounds {
         std::thread::scope(|scope| {
-            let watcher = scope.spawn(|| (block_on(observer.next()), now()));
+            let watcher = scope.spawn(|| (block_on(observer.recv()), now()));
             // Wait until the server has registered the watch.
             eventually("the watch is registered", || {
                 let keys = fixture.server.admin(&["KEYS", "leasehold:{*}:watchers:observed"]);

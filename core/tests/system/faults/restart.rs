@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use leasehold::options::HEARTBEAT_INTERVAL;
-use leasehold::sys::BootTime;
+use leasehold::internal::HEARTBEAT_INTERVAL;
+use leasehold::raw::BootTime;
 use leasehold::{ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::server::RedisSetup;
 use tokio::task::JoinHandle;
@@ -53,7 +53,7 @@ impl Workload {
                     let (held, at) = (lease.is_held(), now());
                     lease.release().await;
                     assert!(held, "the lease was already lost when granted");
-                    (lease.fencing_token(), at)
+                    (lease.fencing_token().unwrap(), at)
                 })
             })
             .collect();
@@ -69,7 +69,7 @@ impl Workload {
         let mut last = since;
         for (task, old) in self.waiters.into_iter().zip(&self.held) {
             let (token, at) = self.runtime.block_on(task).expect("join");
-            assert!(token > old.fencing_token());
+            assert!(token > old.fencing_token().unwrap());
             last = last.max(at);
         }
         last.since(since)

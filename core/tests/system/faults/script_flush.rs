@@ -27,8 +27,8 @@ fn flush_before_every_call_is_recovered(fixture: &Fixture<'_>) {
         block_on(lease.extend(LONG_TTL)).expect("extend");
         flush();
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-        assert!(lease.fencing_token() > last_token);
-        last_token = lease.fencing_token();
+        assert!(lease.fencing_token().unwrap() > last_token);
+        last_token = lease.fencing_token().unwrap();
     }
     let calls = fixture.server.commandstats()["evalsha"].0;
     let missed = error_counts(fixture).get("NOSCRIPT").copied().unwrap_or_default();
@@ -91,7 +91,7 @@ fn hold_and_wait(fixture: &Fixture<'_>) {
     }
     for (task, old) in waiters.into_iter().zip(&held) {
         let lease = runtime.block_on(task).expect("join");
-        assert!(lease.is_held() && lease.fencing_token() > old.fencing_token());
+        assert!(lease.is_held() && lease.fencing_token().unwrap() > old.fencing_token().unwrap());
         assert_eq!(runtime.block_on(lease.release()), ReleaseStatus::Released);
     }
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Client, ErrorKind, LostReason, ReleaseStatus, block_on};
+use leasehold::{Client, ErrorKind, ForceReleaseOptions, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 use leasehold_testkit::server::ServerKind;
 
@@ -36,7 +35,7 @@ fn acquire_and_release_are_one_command_each(fixture: &Fixture<'_>) {
     let client = scriptless_client(fixture);
     let cycle = || {
         let lease = client.lock("cheap").acquire_blocking().expect("acquire");
-        assert!(lease.is_held() && lease.fencing_token() == 0);
+        assert!(lease.is_held() && lease.fencing_token().is_err());
         assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
     };
     cycle();
@@ -161,7 +160,7 @@ fn waits_for_key_of_another_type(fixture: &Fixture<'_>) {
     fixture.server.admin(&["HSET", "hash", "foreign-owner", "1"]);
     let client = scriptless_client(fixture);
     assert!(block_on(client.lock("hash").try_acquire()).expect("request succeeds").is_none());
-    let options = ForceReleaseOptions { foreign: true, ..ForceReleaseOptions::because("stuck") };
+    let options = ForceReleaseOptions::because("stuck").foreign(true);
     let error = block_on(client.force_release("hash", &options))
         .expect_err("the key may hold application data");
     assert_eq!(error.kind(), ErrorKind::StoreFailed, "{error}");

@@ -68,7 +68,7 @@ fn check_renewal(fixture: &Fixture<'_>, runtime: &Runtime, client: &Client) {
     let ttl = Duration::from_secs(4);
     let lock = client.lock("starved").ttl(ttl);
     let lease = runtime.block_on(runtime.spawn(lock.acquire())).expect("join").expect("acquire");
-    let token = lease.fencing_token();
+    let token = lease.fencing_token().unwrap();
     while_blocked(runtime, || {
         let renewals = fixture.proxy.add_trigger(Direction::ToServer, "starved", Action::Count, 5);
         let start = now();
@@ -80,7 +80,7 @@ fn check_renewal(fixture: &Fixture<'_>, runtime: &Runtime, client: &Client) {
         report(&format!("held for {:.1?}, ttl {ttl:?}", now().since(start)));
     });
     let info = leasehold::block_on(fixture.other.inspect("starved")).expect("inspect");
-    assert_eq!(info.holder.expect("the lock has a holder").fencing_token, token);
+    assert_eq!(info.holder.expect("the lock has a holder").fencing_token, Some(token));
     let released = runtime.spawn(async move { lease.release().await });
     assert_eq!(runtime.block_on(released).expect("join"), ReleaseStatus::Released);
 }

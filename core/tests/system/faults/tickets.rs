@@ -23,7 +23,7 @@ fn lost_replies_do_not_consume_ticket(fixture: &Fixture<'_>) {
     let resumed = block_on(fixture.client.resume(&ticket)).expect("resume");
     assert_eq!([first, second].map(|trigger| fixture.proxy.stats().fired(trigger)), [2, 2]);
 
-    assert_eq!(resumed.fencing_token(), lease.fencing_token());
+    assert_eq!(resumed.fencing_token().unwrap(), lease.fencing_token().unwrap());
     assert_eq!(
         block_on(fixture.other.resume(&ticket)).expect_err("the ticket is already used").kind(),
         ErrorKind::Lost

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
-use leasehold::store::redis::{ConnectionRole, Standalone, TcpConnector, Transport, open};
-use leasehold::sys::BoxFuture;
-use leasehold::{Client, ClientOptions, StoreUrl, block_on};
+use leasehold::internal::redis::{Standalone, TcpConnector, open};
+use leasehold::raw::redis::{ConnectionRole, Transport};
+use leasehold::{BoxFuture, Client, ClientOptions, block_on};
 use redis::{Cmd, Value};
 
 use super::fixture::{Fixture, TIMEOUT, Test, eventually, test};
@@ -39,9 +39,9 @@ impl Transport for WithoutPubSub {
 }
 
 fn polling_client(url: &str) -> Client {
-    let Ok(StoreUrl::Redis(url)) = StoreUrl::parse(url) else { panic!("not a Redis URL") };
+    let url = leasehold_testkit::backend::redis_url(url);
     let (config, env) =
-        (url.config(), leasehold::runtime::default_env().expect("create the default environment"));
+        (url.config(), leasehold::raw::default_env().expect("create the default environment"));
     let transport = WithoutPubSub(Standalone::new(Arc::new(TcpConnector::new(url)), &env, &config));
     let backend = open(Arc::new(transport), &env, &config);
     Client::from_queue_backend(backend, ClientOptions::default()).expect("create a client")
@@ -59,7 +59,7 @@ fn polling_waiters_keep_their_order(fixture: &Fixture<'_>) {
             let granted = granted.clone();
             scope.spawn(move || {
                 let lease = client.lock("x").wait(TIMEOUT).acquire_blocking().expect("acquire");
-                granted.send((position, lease.fencing_token())).expect("send");
+                granted.send((position, lease.fencing_token().unwrap())).expect("send");
             });
             let waiters =
                 || block_on(fixture.other.inspect("x")).expect("request succeeds").waiter_count;

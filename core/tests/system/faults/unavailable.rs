@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::thread;
 use std::time::Duration;
 
-use leasehold::Runtime;
+use leasehold::raw::Runtime;
 use leasehold::{Client, ClientOptions, ErrorKind, Lease, ReleaseStatus, block_on};
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
@@ -235,8 +235,8 @@ fn reconnects_after_idle_disconnect(fixture: &Fixture<'_>) {
 
 fn virtual_time_client(fixture: &Fixture<'_>) -> (VirtualRuntime, Client) {
     let virtual_runtime = VirtualRuntime::new(0);
-    let runtime = Some(Arc::new(Runtime::new(virtual_runtime.env())));
-    let options = ClientOptions { runtime, ..ClientOptions::default() };
+    let runtime = Arc::new(Runtime::new(virtual_runtime.env()));
+    let options = ClientOptions::default().runtime(runtime);
     let url = fixture.proxy.url(&fixture.server.url());
     (virtual_runtime, Client::with_options(&url, options).expect("create a client"))
 }

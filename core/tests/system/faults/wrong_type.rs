@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
-use leasehold::{ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
+use leasehold::{
+    ErrorKind, ForceReleaseOptions, ForceReleaseResult, Lease, LostReason, ReleaseStatus, block_on,
+};
 use leasehold_testkit::server::Reply;
 
 use super::fixture::{Fixture, LONG_TTL, SHORT_TTL, Test, connect, now, test};
@@ -39,12 +40,11 @@ fn queue_expires_after_foreign_lock_replaces_readers(fixture: &Fixture<'_>) {
         let queue = fixture.keys("read").queue;
         let remaining_ms = fixture.server.admin(&["PTTL", &queue]).integer();
         assert!(remaining_ms > 0, "the queue has no expiry");
-        let options =
-            ForceReleaseOptions { foreign: true, ..ForceReleaseOptions::because("stuck") };
+        let options = ForceReleaseOptions::because("stuck").foreign(true);
         let result =
             block_on(fixture.client.force_release("read", &options)).expect("request succeeds");
         assert!(
-            matches!(result, ForceReleaseResult::Released { fencing_token: 0, .. }),
+            matches!(result, ForceReleaseResult::Released { fencing_token: None, .. }),
             "{result:?}"
         );
         drop(waiter.join().expect("join").expect("acquire"));
@@ -88,8 +88,7 @@ fn force_release_of_foreign_key_needs_option(fixture: &Fixture<'_>) {
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error}");
         assert!(error.message().contains("`foreign`"), "{error}");
         assert_eq!(fixture.server.admin(&["GET", name]).text(), "data");
-        let confirmed =
-            ForceReleaseOptions { foreign: true, ..ForceReleaseOptions::because("stuck") };
+        let confirmed = ForceReleaseOptions::because("stuck").foreign(true);
         block_on(client.force_release(name, &confirmed)).expect(name);
         assert_eq!(fixture.server.admin(&["EXISTS", name]), Reply::Integer(0), "{name}");
     }
@@ -166,7 +165,7 @@ fn token_exhaustion_rolls_back_multi_lock(fixture: &Fixture<'_>) {
 /// ends.
 fn missing_state_does_not_free_read_lock(fixture: &Fixture<'_>) {
     let read =
-        |ttl| fixture.client.rwlock("shared").read().ttl(ttl).auto_renew(false).acquire_blocking();
+        |ttl| fixture.client.rwlock("shared").read().ttl(ttl).renew(false).acquire_blocking();
     let (short, long) =
         (read(SHORT_TTL).expect("acquire"), read(LONG_TTL).expect("readers share the lock"));
     let state = fixture.keys("shared").state;

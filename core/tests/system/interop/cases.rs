@@ -83,7 +83,7 @@ fn check_wait_for_peer(fixture: &InteropFixture<'_>, args: AcquireArgs<'_>) -> S
     let requests = script_calls() - calls_before;
     assert!(requests < 200, "the waiter busy-polled, with {requests} requests");
     assert!(delay <= MAX_DETECTION_DELAY, "granted {delay:.1?} after the release");
-    assert!(lease.is_held() && lease.fencing_token() > 0);
+    assert!(lease.is_held() && lease.fencing_token().unwrap() > 0);
     assert_ne!(fixture.holder_token(), peer_token);
     let args = AcquireArgs::new(NAME, LONG_TTL);
     assert_eq!(peer.acquire(args), AcquireOutcome::Busy);

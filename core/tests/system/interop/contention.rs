@@ -189,7 +189,7 @@ fn run_client(
     for _ in 0..ROUNDS {
         let lock = client.lock(&config.lock_name).ttl(LONG_TTL).wait(LONG_TTL * 2);
         let lease = lock.acquire_blocking().expect("acquire");
-        grants.push((boot_nanos(), lease.fencing_token()));
+        grants.push((boot_nanos(), lease.fencing_token().unwrap()));
         critical_section(server, &mut log, group);
         assert_eq!(leasehold::block_on(lease.release()), ReleaseStatus::Released);
     }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::store::AcquireRequest;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::redis::Dialect;
+use leasehold::internal::redis::Dialect;
+use leasehold::raw::AcquireRequest;
+use leasehold::raw::queue::AcquireResponse;
 use leasehold_testkit::contract::{Fixture, HEARTBEAT_INTERVAL, RedisHarness, RedisVariant};
 use leasehold_testkit::server::{RedisConnection, ServerKind};
 

@@ -6,11 +6,13 @@ use std::sync::mpsc;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-use leasehold::options::HEARTBEAT_INTERVAL;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::redis::Dialect;
-use leasehold::store::{BatchMode, ForceReleaseOptions, ForceReleaseResult, RenewResponse};
-use leasehold::{Client, Lease, LostReason, ReleaseStatus, block_on};
+use leasehold::internal::HEARTBEAT_INTERVAL;
+use leasehold::internal::redis::Dialect;
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{BatchMode, RenewResponse};
+use leasehold::{
+    Client, ForceReleaseOptions, ForceReleaseResult, Lease, LostReason, ReleaseStatus, block_on,
+};
 use leasehold_testkit::contract::{Fixture, RedisHarness, RedisVariant};
 use leasehold_testkit::oracle::boot_nanos;
 use leasehold_testkit::server::{RedisServer, Reply, ServerKind};
@@ -135,7 +137,10 @@ pub(super) fn clients_share_one_queue(server: &RedisServer) -> String {
                 release(&previous);
                 let (label, lease) = next_grant(&grants);
                 assert_eq!(label, expected, "{dialect}");
-                assert!(lease.fencing_token() > previous.fencing_token(), "{dialect}: {label}");
+                assert!(
+                    lease.fencing_token().unwrap() > previous.fencing_token().unwrap(),
+                    "{dialect}: {label}"
+                );
                 assert_eq!(keys.held(), (dual, true), "{dialect}: {label}");
                 previous = lease;
             }
@@ -178,7 +183,10 @@ pub(super) fn dual_waiter_needs_both_keys(server: &RedisServer) -> String {
             for _ in 0..2 {
                 let (_, lease) = next_grant(&grants);
                 max_delay = max_delay.max(between(freed_at, boot_nanos()));
-                assert!(lease.fencing_token() > previous.fencing_token(), "{dialect}");
+                assert!(
+                    lease.fencing_token().unwrap() > previous.fencing_token().unwrap(),
+                    "{dialect}"
+                );
                 assert_eq!(keys.held(), (true, true), "{dialect}");
                 release(&lease);
                 previous = lease;
@@ -218,10 +226,8 @@ pub(super) fn losing_either_key_ends_lease(server: &RedisServer) -> String {
 
         // A client that knows only the new key force-releases the lease.
         let lease = acquire_both(&keys);
-        let options = ForceReleaseOptions {
-            fencing_token: Some(lease.fencing_token()),
-            ..ForceReleaseOptions::because("a test")
-        };
+        let options =
+            ForceReleaseOptions::because("a test").fencing_token(lease.fencing_token().unwrap());
         let result =
             block_on(keys.client(false).force_release(NAME, &options)).expect("force_release");
         assert!(matches!(result, ForceReleaseResult::Released { .. }), "{result:?}");
@@ -244,8 +250,7 @@ pub(super) fn losing_either_key_ends_lease(server: &RedisServer) -> String {
 
         // With `foreign`, the holder of the old key is force-released too.
         keys.set_foreign_holder();
-        let options =
-            ForceReleaseOptions { foreign: true, ..ForceReleaseOptions::because("a test") };
+        let options = ForceReleaseOptions::because("a test").foreign(true);
         block_on(client.force_release(NAME, &options)).expect("force_release");
         assert_eq!(keys.held(), (false, false), "{dialect}: foreign holder force-released");
     }

@@ -4,10 +4,11 @@
 use std::sync::{Arc, Mutex};
 
 use leasehold::manager::{Config, Manager, Permissions};
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult};
+use leasehold::observability::{AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink};
+use leasehold::recipes::RequestReleaseResult;
 use leasehold::{
-    AuditAction, AuditEvent, AuditFile, AuditOutcome, AuditSink, ClientOptions, Error, ErrorKind,
-    LockOptions, RequestReleaseResult, Result, block_on,
+    ClientOptions, Error, ErrorKind, ForceReleaseOptions, ForceReleaseResult, LockOptions, Result,
+    block_on,
 };
 use leasehold_testkit::tempdir;
 
@@ -56,15 +57,15 @@ impl AuditSink for RecordingSink {
 }
 
 fn options(sink: &Arc<RecordingSink>) -> ClientOptions {
-    ClientOptions {
-        audit: Some(Arc::clone(sink) as _),
-        defaults: LockOptions { note: "manual".to_owned(), ..LockOptions::default() },
-        ..ClientOptions::default()
-    }
+    ClientOptions::default()
+        .audit(Arc::clone(sink) as _)
+        .defaults(LockOptions::default().note("manual"))
 }
 
 fn force_options(token: Option<u64>) -> ForceReleaseOptions {
-    ForceReleaseOptions { fencing_token: token, ..ForceReleaseOptions::because("host is down") }
+    let mut options = ForceReleaseOptions::because("host is down");
+    options.fencing_token = token;
+    options
 }
 
 async fn force_release_is_audited_before_and_after(fixture: &Fixture) {
@@ -79,7 +80,7 @@ async fn force_release_is_audited_before_and_after(fixture: &Fixture) {
         seen,
         [
             (AuditOutcome::Started, None),
-            (AuditOutcome::ForceReleased, Some(lease.fencing_token())),
+            (AuditOutcome::ForceReleased, Some(lease.fencing_token().unwrap())),
             (AuditOutcome::Started, Some(7)),
             (AuditOutcome::NotHeld, Some(7)),
         ]
@@ -88,7 +89,7 @@ async fn force_release_is_audited_before_and_after(fixture: &Fixture) {
         assert_eq!((event.action, event.lock.as_str()), (AuditAction::ForceRelease, "forced"));
         assert_eq!((event.reason.as_str(), event.actor.note.as_str()), ("host is down", "manual"));
         assert_eq!((event.actor.pid, event.actor.language.as_str()), (std::process::id(), "rust"));
-        assert!(!event.actor.host.is_empty() && event.at_us > 0, "{event:?}");
+        assert!(!event.actor.host.is_empty() && event.at > std::time::UNIX_EPOCH, "{event:?}");
     }
     let holder = events[1].holder.as_ref().expect("the event names the holder");
     assert_eq!((holder.pid, holder.note.as_str()), (std::process::id(), ""));
@@ -107,7 +108,7 @@ async fn release_request_is_audited_before_and_after(fixture: &Fixture) {
     let (result, _) = tokio::join!(client.request_release("requested", &request), release);
     assert!(matches!(result, Ok(RequestReleaseResult::Released { .. })), "{result:?}");
     client.request_release("requested", &request_options(LONG)).await.expect("request release");
-    let token = Some(lease.fencing_token());
+    let token = Some(lease.fencing_token().unwrap());
     let seen: Vec<_> =
         sink.take().iter().map(|item| (item.action, item.outcome, item.fencing_token)).collect();
     let requested = |outcome, token| (AuditAction::RequestRelease, outcome, token);
@@ -179,13 +180,13 @@ fn denied_action_is_audited() {
             manager.request_release("kept", &request_options(SHORT)).await,
             Ok(RequestReleaseResult::StillHeld { .. })
         ));
-        let permitted = config().permissions(Permissions { force_release: true });
+        let permitted = config().permissions(Permissions::default().force_release(true));
         let manager = Manager::with_options(permitted, options(&sink)).expect("create a manager");
         let lease = manager.lock("kept").expect("create the lock").await.expect("acquire");
         let forced =
             manager.force_release("kept", &force_options(None)).await.expect("force release");
         assert!(
-            matches!(forced, ForceReleaseResult::Released { fencing_token: token, .. } if token == lease.fencing_token())
+            matches!(forced, ForceReleaseResult::Released { fencing_token: token, .. } if token == Some(lease.fencing_token().unwrap()))
         );
     });
 }
@@ -202,7 +203,7 @@ fn concurrent_writers_do_not_interleave_lines() {
             let path = &path;
             scope.spawn(move || {
                 let file = AuditFile::open(path).expect("access the audit file");
-                let options = ClientOptions { audit: Some(Arc::new(file)), ..Default::default() };
+                let options = ClientOptions::default().audit(Arc::new(file));
                 let client =
                     leasehold::Client::with_options("memory://", options).expect("create a client");
                 for event in 0..EVENTS {
@@ -239,7 +240,7 @@ fn truncated_line_does_not_corrupt_next_event() {
     let path = dir.path().join("audit.jsonl");
     std::fs::write(&path, "{\"action\":\"evi").expect("access the audit file");
     let file = AuditFile::open(&path).expect("access the audit file");
-    let options = ClientOptions { audit: Some(Arc::new(file)), ..Default::default() };
+    let options = ClientOptions::default().audit(Arc::new(file));
     let client = leasehold::Client::with_options("memory://", options).expect("create a client");
     for _ in 0..2 {
         block_on(client.force_release("kept", &force_options(None))).expect("force release");
@@ -261,7 +262,7 @@ fn unwritable_audit_file_is_an_error() {
         return;
     }
     let file = AuditFile::open(full).expect("open /dev/full");
-    let options = ClientOptions { audit: Some(Arc::new(file)), ..Default::default() };
+    let options = ClientOptions::default().audit(Arc::new(file));
     let client = leasehold::Client::with_options("memory://", options).expect("create a client");
     let lease = client.lock("kept").acquire_blocking().expect("acquire");
     let error = block_on(client.force_release("kept", &force_options(None)))

@@ -61,51 +61,43 @@ fn toml_supports_every_option() {
         .and_then(|config| config.store("local", "sqlite:///tmp/locks.db"))
         .map(|config| {
             config
-                .defaults(LockConfig {
-                    store: Some("main".to_owned()),
-                    ttl: Some(Duration::from_secs(20)),
-                    wait: Some(WaitTimeout::Unbounded),
-                    ..LockConfig::default()
-                })
-                .permissions(Permissions { force_release: true })
+                .defaults(
+                    LockConfig::default()
+                        .store("main")
+                        .ttl(Duration::from_secs(20))
+                        .wait(WaitTimeout::Unbounded),
+                )
+                .permissions(Permissions::default().force_release(true))
         })
         .and_then(|config| {
             config.name(
                 "nightly report",
-                LockConfig {
-                    ttl: Some(Duration::from_secs(3900)),
-                    wait: Some(WaitTimeout::NoWait),
-                    renew: Some(false),
-                    max_hold: Some(Duration::from_secs(7200)),
-                    priority: Some(-3),
-                    max_queue: Some(7),
-                    fair: Some(false),
-                    deadlock_priority: Some(2),
-                    note: Some("the report".to_owned()),
-                    ..LockConfig::default()
-                },
+                LockConfig::default()
+                    .ttl(Duration::from_secs(3900))
+                    .wait(WaitTimeout::NoWait)
+                    .renew(false)
+                    .max_hold(Duration::from_secs(7200))
+                    .priority(-3)
+                    .max_queue(7)
+                    .fair(false)
+                    .deadlock_priority(2)
+                    .note("the report"),
             )
         })
         .and_then(|config| {
             config.prefix(
                 "slots:",
-                LockConfig {
-                    store: Some("local".to_owned()),
-                    kind: Some(LockType::Semaphore),
-                    capacity: Some(10),
-                    wait: Some(WaitTimeout::After(Duration::from_millis(2500))),
-                    ..LockConfig::default()
-                },
+                LockConfig::default()
+                    .store("local")
+                    .kind(LockType::Semaphore)
+                    .capacity(10)
+                    .wait(WaitTimeout::After(Duration::from_millis(2500))),
             )
         })
         .and_then(|config| {
             config.prefix(
                 "prices:",
-                LockConfig {
-                    kind: Some(LockType::RwLock),
-                    wait: Some(WaitTimeout::NoWait),
-                    ..LockConfig::default()
-                },
+                LockConfig::default().kind(LockType::RwLock).wait(WaitTimeout::NoWait),
             )
         });
     let parsed = parsed.expect("valid config");
@@ -270,10 +262,7 @@ fn builder_errors_name_the_rule() {
     let manager = Manager::new(
         config()
             .store("other", "memory://")
-            .and_then(|config| {
-                let store = Some("other".to_owned());
-                config.name("x", LockConfig { store, ..LockConfig::default() })
-            })
+            .and_then(|config| config.name("x", LockConfig::default().store("other")))
             .expect("valid config"),
     )
     .expect("valid config");
@@ -347,18 +336,14 @@ fn longest_prefix_wins() {
         proptest::collection::vec(text(), 1..20),
     );
     property(300, &inputs, |(prefixes, names, lookups)| {
-        let lock_config = |ttl: &u32| LockConfig {
-            ttl: Some(Duration::from_secs(u64::from(*ttl))),
-            ..LockConfig::default()
-        };
+        let lock_config =
+            |ttl: &u32| LockConfig::default().ttl(Duration::from_secs(u64::from(*ttl)));
         let to_rules = |rules: &BTreeMap<String, u32>| {
             rules.iter().map(|(rule, ttl)| (rule.clone(), lock_config(ttl))).collect()
         };
-        let config = Config {
-            name: to_rules(names),
-            prefix: to_rules(prefixes),
-            ..Config::new().store("main", "memory://").expect("add to the config")
-        };
+        let mut config = Config::new().store("main", "memory://").expect("add to the config");
+        config.name = to_rules(names);
+        config.prefix = to_rules(prefixes);
         let manager = Manager::new(config).map_err(|error| error.to_string())?;
         for name in lookups {
             let longest = prefixes

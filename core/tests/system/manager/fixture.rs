@@ -5,12 +5,10 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use leasehold::Runtime;
-use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::{
-    Client, ClientOptions, Lease, ReleaseRequest, RequestReleaseOptions, RequestReleaseResult,
-    Result,
-};
+use leasehold::internal::{MemoryStore, Shared};
+use leasehold::raw::Runtime;
+use leasehold::recipes::{ReleaseRequest, RequestReleaseOptions, RequestReleaseResult};
+use leasehold::{Client, ClientOptions, Lease, Result};
 use leasehold_testkit::server::RedisServer;
 use leasehold_testkit::{Process, binary};
 use rusqlite::Connection;
@@ -73,7 +71,7 @@ impl Fixture {
     /// Creates a client with its own runtime, so that closing it does not wait for other tests'
     /// leases.
     pub(crate) fn isolated_client(&self) -> Client {
-        self.client_with(ClientOptions { runtime: Some(runtime()), ..ClientOptions::default() })
+        self.client_with(ClientOptions::default().runtime(runtime()))
     }
 
     /// Creates another client of the same store.
@@ -161,18 +159,16 @@ impl Fixture {
 
 /// Creates a runtime that is not shared with other tests.
 pub(crate) fn runtime() -> Arc<Runtime> {
-    Arc::new(Runtime::new(
-        leasehold::runtime::default_env().expect("create the default environment"),
-    ))
+    Arc::new(Runtime::new(leasehold::raw::default_env().expect("create the default environment")))
 }
 
 fn memory_store(shared: &Arc<Shared>) -> Arc<MemoryStore> {
-    let env = leasehold::runtime::default_env().expect("create the default environment");
+    let env = leasehold::raw::default_env().expect("create the default environment");
     Arc::new(MemoryStore::new(Arc::clone(shared), env.clock()))
 }
 
 pub(crate) fn request_options(grace_period: Duration) -> RequestReleaseOptions {
-    RequestReleaseOptions { reason: "maintenance".to_owned(), grace_period, fencing_token: None }
+    RequestReleaseOptions::new("maintenance", grace_period)
 }
 
 /// Requests a release in a background task.

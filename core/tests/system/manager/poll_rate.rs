@@ -5,16 +5,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use leasehold::Runtime;
-use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::store::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::store::{
-    AcquireRequest, BatchMode, Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery,
-    KvEntry, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse, WaitForGraph,
-    WatchResponse,
+use leasehold::internal::{MemoryStore, Shared};
+use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
+use leasehold::raw::{
+    AcquireRequest, BatchMode, InspectQuery, KvEntry, KvStore, LeaseRef, ReleaseResponse,
+    RenewResponse, Runtime, WaitForGraph, WatchResponse,
 };
-use leasehold::sys::BoxFuture;
-use leasehold::{Client, ClientOptions, Name, RequestReleaseOptions, RequestReleaseResult, Result};
+use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
+use leasehold::{
+    BoxFuture, Capabilities, Client, ClientOptions, ForceReleaseOptions, ForceReleaseResult,
+    LockInfo, Name, Result,
+};
 use leasehold_testkit::VirtualRuntime;
 
 pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
@@ -126,8 +127,8 @@ fn fixture(notifications: bool) -> Fixture {
         Arc::new(CountingStore { store, polls, renewals, notifications })
     };
     let client = |store: &Arc<CountingStore>| {
-        let client_runtime = Some(Arc::new(Runtime::new(runtime.env())));
-        let options = ClientOptions { runtime: client_runtime, ..ClientOptions::default() };
+        let client_runtime = Arc::new(Runtime::new(runtime.env()));
+        let options = ClientOptions::default().runtime(client_runtime);
         Client::from_queue_backend(Arc::clone(store) as _, options).expect("create a client")
     };
     let (holder_store, requester_store) = (store(notifications), store(true));
@@ -186,11 +187,7 @@ fn delivery_delay(notifications: bool) -> Duration {
     }
     runtime.advance(Duration::from_millis(1500));
     let sent_at = runtime.now();
-    let request = RequestReleaseOptions {
-        reason: "maintenance".to_owned(),
-        grace_period: Duration::from_secs(20),
-        fencing_token: None,
-    };
+    let request = RequestReleaseOptions::new("maintenance", Duration::from_secs(20));
     let result =
         runtime.run(requester.request_release("requested", &request)).expect("request release");
     assert!(matches!(result, RequestReleaseResult::StillHeld { .. }), "{result:?}");

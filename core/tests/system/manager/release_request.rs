@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult, MAX_LISTED};
-use leasehold::{
-    ErrorKind, LostReason, ReleaseStatus, RequestReleaseOptions, RequestReleaseResult,
-};
+use leasehold::internal::MAX_LISTED;
+use leasehold::recipes::RequestReleaseResult;
+use leasehold::{ErrorKind, ForceReleaseOptions, ForceReleaseResult, LostReason, ReleaseStatus};
 
 use super::fixture::{
     Fixture, LONG, SHORT, TTL, assert_no_request, next_request, request_options, spawn_request,
@@ -57,12 +56,15 @@ async fn holder_receives_request_and_releases(fixture: &Fixture) {
     );
     assert!(lease.is_held(), "a request must not end the lease");
     assert_eq!(lease.release().await, ReleaseStatus::Released);
-    let RequestReleaseResult::Released { fencing_token: token, client_info } =
+    let RequestReleaseResult::Released { fencing_token: token, client_info, .. } =
         pending.await.expect("join").expect("request release")
     else {
         panic!("expected Released");
     };
-    assert_eq!((token, client_info.pid), (lease.fencing_token(), std::process::id()));
+    assert_eq!(
+        (token, client_info.pid),
+        (Some(lease.fencing_token().unwrap()), std::process::id())
+    );
     fixture.await_cleanup().await;
 }
 
@@ -75,7 +77,7 @@ async fn holder_that_ignores_request_keeps_lease(fixture: &Fixture) {
     else {
         panic!("expected StillHeld");
     };
-    assert_eq!((token, others), (lease.fencing_token(), vec![]));
+    assert_eq!((token, others), (Some(lease.fencing_token().unwrap()), vec![]));
     assert!(lease.is_held());
     // A request is delivered once, and never after its grace period.
     assert_no_request(&lease).await;
@@ -95,14 +97,12 @@ async fn holder_that_ignores_request_can_be_force_released(fixture: &Fixture) {
     let RequestReleaseResult::StillHeld { fencing_token: token, .. } = result else {
         panic!("{result:?}")
     };
-    let options = ForceReleaseOptions {
-        fencing_token: Some(token),
-        ..ForceReleaseOptions::because("the request was ignored")
-    };
+    let options =
+        ForceReleaseOptions::because("the request was ignored").fencing_token(token.unwrap());
     let released =
         fixture.clients[1].force_release("forced", &options).await.expect("force release");
     assert!(
-        matches!(released, ForceReleaseResult::Released { fencing_token: token, .. } if token == lease.fencing_token())
+        matches!(released, ForceReleaseResult::Released { fencing_token: token, .. } if token == Some(lease.fencing_token().unwrap()))
     );
     assert_eq!(lease.lost().await, LostReason::Revoked);
 }
@@ -152,17 +152,17 @@ async fn request_does_not_reach_later_lease(fixture: &Fixture) {
     // The target lease ends and another begins while the request is pending.
     let pending = spawn_request(&fixture.clients[1], "late", LONG);
     next_request(&first).await;
-    let old_token = first.fencing_token();
+    let old_token = first.fencing_token().unwrap();
     first.release().await;
     let next = fixture.acquire("late").await;
     assert_no_request(&next).await;
     let result = pending.await.expect("join").expect("request release");
     assert!(
-        matches!(result, RequestReleaseResult::Released { fencing_token: token, .. } if token == old_token),
+        matches!(result, RequestReleaseResult::Released { fencing_token: token, .. } if token == Some(old_token)),
         "{result:?}"
     );
     // A request for the old fencing token reaches no holder.
-    let late = RequestReleaseOptions { fencing_token: Some(old_token), ..request_options(LONG) };
+    let late = request_options(LONG).fencing_token(old_token);
     let result = fixture.clients[1].request_release("late", &late).await.expect("request release");
     assert_eq!(result, RequestReleaseResult::NotHeld);
     assert_no_request(&next).await;
@@ -176,7 +176,7 @@ async fn expiring_request_does_not_remove_another(fixture: &Fixture) {
         (lock.clone().await.expect("acquire"), lock.clone().await.expect("acquire"));
     let long_request = spawn_request(&fixture.clients[1], "two", LONG);
     next_request(&probe).await;
-    let urgent = RequestReleaseOptions { reason: "urgent".to_owned(), ..request_options(SHORT) };
+    let urgent = request_options(SHORT).reason("urgent");
     let (result, second) =
         tokio::join!(fixture.clients[2].request_release("two", &urgent), async {
             next_request(&probe).await
@@ -224,9 +224,9 @@ async fn all_readers_and_permit_holders_receive_request(fixture: &Fixture) {
     let RequestReleaseResult::StillHeld { fencing_token: token, others, .. } = result else {
         panic!("{result:?}")
     };
-    let mut tokens = permits.each_ref().map(|permit| permit.fencing_token());
+    let mut tokens = permits.each_ref().map(|permit| permit.fencing_token().unwrap());
     tokens.sort_unstable();
-    assert_eq!((token, others), (tokens[0], vec![tokens[1]]));
+    assert_eq!((token, others), (Some(tokens[0]), vec![tokens[1]]));
     fixture.await_cleanup().await;
 }
 
@@ -239,12 +239,12 @@ async fn unlisted_holder_is_reported_as_still_holding(fixture: &Fixture) {
         leases.push(pool(TTL).await.expect("acquire"));
     }
     let info = fixture.clients[0].inspect("pool").await.expect("inspect");
-    let last = info.others.last().expect("other holders are listed").fencing_token;
-    let one = RequestReleaseOptions { fencing_token: Some(last), ..request_options(4 * SHORT) };
+    let last = info.others.last().expect("other holders are listed").fencing_token.unwrap();
+    let one = request_options(4 * SHORT).fencing_token(last);
     let newcomers = async {
         let target = leases
             .iter()
-            .find(|lease| lease.fencing_token() == last)
+            .find(|lease| lease.fencing_token().unwrap() == last)
             .expect("find the target lease");
         next_request(target).await;
         let mut newcomers = Vec::new();
@@ -257,7 +257,7 @@ async fn unlisted_holder_is_reported_as_still_holding(fixture: &Fixture) {
         tokio::join!(fixture.clients[1].request_release("pool", &one), newcomers);
     let result = result.expect("request release");
     assert!(
-        matches!(result, RequestReleaseResult::StillHeld { fencing_token: token, .. } if token == last),
+        matches!(result, RequestReleaseResult::StillHeld { fencing_token: token, .. } if token == Some(last)),
         "{result:?}"
     );
     for lease in newcomers.iter().chain(&leases) {
@@ -281,7 +281,7 @@ async fn upgraded_lease_receives_request(fixture: &Fixture) {
     lease.release().await;
     let result = pending.await.expect("join").expect("request release");
     assert!(
-        matches!(result, RequestReleaseResult::Released { fencing_token: token, .. } if token == lease.fencing_token())
+        matches!(result, RequestReleaseResult::Released { fencing_token: token, .. } if token == Some(lease.fencing_token().unwrap()))
     );
 }
 
@@ -292,7 +292,7 @@ async fn upgrade_does_not_count_as_release(fixture: &Fixture) {
     lease.upgrade().await.expect("upgrade");
     let result = pending.await.expect("join").expect("request release");
     assert!(
-        matches!(result, RequestReleaseResult::StillHeld { fencing_token: token, .. } if token == lease.fencing_token())
+        matches!(result, RequestReleaseResult::StillHeld { fencing_token: token, .. } if token == Some(lease.fencing_token().unwrap()))
     );
 }
 
@@ -361,7 +361,7 @@ async fn request_for_writer_does_not_reach_later_reader(fixture: &Fixture) {
     assert_no_request(&reader).await;
     let result = pending.await.expect("join").expect("request release");
     assert!(
-        matches!(result, RequestReleaseResult::Released { fencing_token: token, .. } if token == writer.fencing_token())
+        matches!(result, RequestReleaseResult::Released { fencing_token: token, .. } if token == Some(writer.fencing_token().unwrap()))
     );
 }
 
@@ -372,10 +372,7 @@ async fn request_without_matching_holder_returns_not_held(fixture: &Fixture) {
         .expect("request release");
     assert_eq!(free, RequestReleaseResult::NotHeld);
     let lease = fixture.acquire("other").await;
-    let wrong_token = RequestReleaseOptions {
-        fencing_token: Some(lease.fencing_token() + 1),
-        ..request_options(LONG)
-    };
+    let wrong_token = request_options(LONG).fencing_token(lease.fencing_token().unwrap() + 1);
     let result =
         fixture.clients[1].request_release("other", &wrong_token).await.expect("request release");
     assert_eq!(result, RequestReleaseResult::NotHeld);
@@ -392,7 +389,7 @@ async fn subscription_ends_with_lease(fixture: &Fixture) {
     assert_eq!(subscription.await.expect("join").expect("wait for a release request"), None);
     assert_eq!(lease.release_requests().await.expect("wait for a release request"), None);
 
-    let lost = fixture.clients[0].lock("lost").ttl(SHORT).auto_renew(false).await.expect("acquire");
+    let lost = fixture.clients[0].lock("lost").ttl(SHORT).renew(false).await.expect("acquire");
     assert_eq!(lost.release_requests().await.expect("wait for a release request"), None);
     assert_eq!(lost.lost_reason(), Some(LostReason::Expired));
 
@@ -433,8 +430,7 @@ async fn callback_runs_for_each_request(fixture: &Fixture) {
         });
     }
     for round in 0..3 {
-        let options =
-            RequestReleaseOptions { reason: format!("round {round}"), ..request_options(LONG) };
+        let options = request_options(LONG).reason(format!("round {round}"));
         let pending = {
             let client = fixture.clients[1].clone();
             tokio::spawn(async move { client.request_release("called", &options).await })
@@ -478,11 +474,7 @@ async fn invalid_requests_are_rejected(fixture: &Fixture) {
         ("", request_options(LONG), "the lock name"),
         ("invalid", request_options(Duration::ZERO), "365 days, got 0ns"),
         ("invalid", request_options(Duration::MAX), "the grace period must be"),
-        (
-            "invalid",
-            RequestReleaseOptions { reason: long, ..request_options(LONG) },
-            "the reason has 257 bytes",
-        ),
+        ("invalid", request_options(LONG).reason(long), "the reason has 257 bytes"),
     ];
     for (name, request, expected) in cases {
         let error = fixture.clients[1].request_release(name, &request).await.expect_err(expected);
@@ -505,7 +497,7 @@ async fn other_process_receives_request_and_releases(fixture: &Fixture) {
     let (_holder, _) = wait_for_line(holder, "released Released").await;
     let result = pending.await.expect("join").expect("request release");
     assert!(
-        matches!(result, RequestReleaseResult::Released { fencing_token: other, .. } if other == token)
+        matches!(result, RequestReleaseResult::Released { fencing_token: other, .. } if other == Some(token))
     );
 }
 

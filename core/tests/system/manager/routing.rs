@@ -2,10 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use leasehold::internal::REQUEST_TIMEOUT;
 use leasehold::manager::{Config, LockConfig, Manager, Permissions, RevokeResult};
-use leasehold::options::REQUEST_TIMEOUT;
-use leasehold::store::{ForceReleaseOptions, ForceReleaseResult, LockMode};
-use leasehold::{Client, ClientOptions, ErrorKind, LostReason, Result, block_on};
+use leasehold::{
+    Client, ClientOptions, ErrorKind, ForceReleaseOptions, ForceReleaseResult, LockMode,
+    LostReason, Result, block_on,
+};
 use leasehold_testkit::proxy::{Fault, Proxy};
 use leasehold_testkit::server::RedisServer;
 use leasehold_testkit::tempdir;
@@ -57,7 +59,7 @@ kind = "rwlock"
 
 fn manager(fixture: &Fixture, can_force_release: bool) -> Manager {
     let config = Config::new().store("main", &fixture.url).expect("add to the config");
-    Manager::new(config.permissions(Permissions { force_release: can_force_release }))
+    Manager::new(config.permissions(Permissions::default().force_release(can_force_release)))
         .expect("valid config")
 }
 
@@ -68,11 +70,16 @@ async fn manager_and_client_exclude_each_other(fixture: &Fixture) {
     let lease = lock.acquire().await.expect("acquire");
     assert!(manager.is_locked("both").await.expect("query the lock"));
     let holder = manager.holder("both").await.expect("query the holder").expect("the lock is held");
-    assert_eq!((holder.fencing_token, holder.mode), (lease.fencing_token(), LockMode::Exclusive));
+    assert_eq!(
+        (holder.fencing_token, holder.mode),
+        (Some(lease.fencing_token().unwrap()), LockMode::Exclusive)
+    );
     let client_info = &holder.client_info;
     assert_eq!((client_info.pid, client_info.note.as_str()), (std::process::id(), "plain client"));
     assert!(
-        !client_info.host.is_empty() && client_info.since_us > 0 && client_info.language == "rust"
+        !client_info.host.is_empty()
+            && client_info.since.is_some()
+            && client_info.language == "rust"
     );
     let busy = manager.lock("both").expect("create the lock").try_acquire().await;
     assert!(busy.expect("try to acquire").is_none());
@@ -80,14 +87,12 @@ async fn manager_and_client_exclude_each_other(fixture: &Fixture) {
     assert_eq!(listed.len(), 1);
     assert_eq!((listed[0].store.as_str(), listed[0].lock.name.as_str()), ("main", "both"));
 
-    let options = ForceReleaseOptions {
-        fencing_token: Some(lease.fencing_token()),
-        ..ForceReleaseOptions::because("maintenance")
-    };
+    let options =
+        ForceReleaseOptions::because("maintenance").fencing_token(lease.fencing_token().unwrap());
     let forced = manager.force_release("both", &options).await.expect("force release");
     assert!(matches!(forced, ForceReleaseResult::Released { .. }), "{forced:?}");
     let next = manager.lock("both").expect("create the lock").await.expect("acquire");
-    assert!(next.fencing_token() > lease.fencing_token());
+    assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
     assert!(lease.extend(LONG).await.is_err());
     assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
     let [health] = &manager.health().await[..] else { panic!("expected one store") };
@@ -110,14 +115,14 @@ async fn revoke_force_releases_after_grace_period(fixture: &Fixture) {
     let (result, _) = tokio::join!(manager.revoke("mine", &request), release);
     let result = result.expect("revoke");
     assert!(
-        matches!(result, RevokeResult::Released { fencing_token: token, .. } if token == cooperative.fencing_token())
+        matches!(result, RevokeResult::Released { fencing_token: token, .. } if token == Some(cooperative.fencing_token().unwrap()))
     );
     assert_eq!(cooperative.lost_reason(), None);
 
     let unresponsive = fixture.acquire("mine").await;
     let result = manager.revoke("mine", &request_options(SHORT)).await.expect("revoke");
     assert!(
-        matches!(result, RevokeResult::ForceReleased { fencing_token: token, .. } if token == unresponsive.fencing_token()),
+        matches!(result, RevokeResult::ForceReleased { fencing_token: token, .. } if token == Some(unresponsive.fencing_token().unwrap())),
         "{result:?}"
     );
     assert_eq!(unresponsive.lost().await, LostReason::Revoked);
@@ -141,7 +146,7 @@ async fn revoke_force_releases_all_permit_holders(fixture: &Fixture) {
 fn name_is_routed_to_its_store() {
     let dir = tempdir("routing").expect("create a directory");
     let urls = ["a", "b"].map(|name| format!("sqlite://{}", dir.path().join(name).display()));
-    let store = |store: &str| LockConfig { store: Some(store.to_owned()), ..LockConfig::default() };
+    let store = |store: &str| LockConfig::default().store(store);
     let config = Config::new()
         .store("a", &urls[0])
         .and_then(|config| config.store("b", &urls[1]))
@@ -320,7 +325,7 @@ pub(super) fn health_check_queries_unresponsive_stores_concurrently(server: &Red
 }
 
 fn close_waits_for_work_that_uses_several_stores() {
-    let options = ClientOptions { runtime: Some(runtime()), ..ClientOptions::default() };
+    let options = ClientOptions::default().runtime(runtime());
     let config = Config::from_toml(TOML).expect("valid config");
     let manager = Manager::with_options(config, options).expect("valid config");
     block_on(async {

@@ -112,14 +112,12 @@ fn held_waiting_and_idle_handles_are_counted() {
     assert_eq!(counts(&manager), None);
     let lock = manager.lock("counted").expect("create the lock");
     assert_eq!(counts(&manager), Some((0, 0, 1)));
-    assert_eq!(manager.usage("counted").and_then(|item| item.last_used_us), None);
+    assert_eq!(manager.usage("counted").and_then(|item| item.last_used), None);
     block_on(async {
         let lease = lock.clone().acquire().await.expect("acquire");
         assert_eq!(counts(&manager), Some((1, 0, 1)), "a clone counts as the same handle");
-        let last_used = manager
-            .usage("counted")
-            .and_then(|item| item.last_used_us)
-            .expect("last use is recorded");
+        let last_used =
+            manager.usage("counted").and_then(|item| item.last_used).expect("last use is recorded");
         let mut waiting = Box::pin(lock.clone().wait(Duration::from_secs(60)).acquire());
         std::future::poll_fn(|context| {
             assert!(waiting.as_mut().poll(context).is_pending());
@@ -138,7 +136,7 @@ fn held_waiting_and_idle_handles_are_counted() {
         assert_eq!(counts(&manager), Some((1, 0, 1)), "the released lease counts as idle");
         drop(lease);
         assert_eq!(counts(&manager), Some((1, 0, 0)));
-        assert!(manager.usage("counted").and_then(|item| item.last_used_us) >= Some(last_used));
+        assert!(manager.usage("counted").and_then(|item| item.last_used) >= Some(last_used));
         let busy = manager.lock("counted").expect("create the lock").try_acquire().await;
         assert!(busy.expect("try to acquire").is_none());
         assert_eq!(counts(&manager), Some((1, 0, 0)), "a failed attempt is not counted");
@@ -160,7 +158,7 @@ fn lost_lease_is_not_counted_as_held() {
     let manager = manager();
     block_on(async {
         let lock = manager.lock("lost").expect("create the lock").ttl(Duration::from_millis(50));
-        let lease = lock.auto_renew(false).acquire().await.expect("acquire");
+        let lease = lock.renew(false).acquire().await.expect("acquire");
         lease.lost().await;
         // The loss callback that updates the count may not have run yet.
         let deadline = std::time::Instant::now() + Duration::from_secs(30);

@@ -90,7 +90,7 @@ impl Workload {
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         let Self { name, capacity, ttl, hold, is_control } = self;
         // Tokens follow the clock, so those of separate stores would be in order too.
-        let token = if *is_control { id } else { lease.fencing_token() };
+        let token = if *is_control { id } else { lease.fencing_token().unwrap() };
         let start = boot_nanos();
         let mut now = start;
         while lease.is_held() {

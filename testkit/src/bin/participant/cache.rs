@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use leasehold::{CacheOptions, Client, Error, block_on};
+use leasehold::recipes::CacheOptions;
+use leasehold::{Client, Error, block_on};
 
 use super::{RunResult, lines};
 
 pub(crate) fn get(client: &Client, name: &str, lease_ttl_ms: u64, callers: u32) -> RunResult {
-    let lease_ttl = Some(Duration::from_millis(lease_ttl_ms));
-    let options = CacheOptions { lease_ttl, ..CacheOptions::new(Duration::from_secs(300)) };
+    let lease_ttl = Duration::from_millis(lease_ttl_ms);
+    let options = CacheOptions::new(Duration::from_secs(300)).lease_ttl(lease_ttl);
     let cache = client.cache(name, options)?;
     println!("ready");
     if !lines().any(|line| line == "go") {

@@ -6,9 +6,9 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::runtime::default_env;
-use leasehold::sys::{BootTime, BoxFuture, Clock, Env, Executor, Timestamp};
-use leasehold::{Client, ClientOptions, MissedTicks, Runtime, Schedule, block_on};
+use leasehold::raw::{BootTime, Clock, Env, Executor, Runtime, Timestamp, default_env};
+use leasehold::recipes::{MissedTicks, Schedule};
+use leasehold::{BoxFuture, Client, ClientOptions, block_on};
 use leasehold_testkit::SeededRandom;
 
 use super::RunResult;
@@ -50,17 +50,21 @@ impl Executor for Skewed {
 pub(super) fn run(url: &str, name: &str, skew_ms: i64, log: &str, hang_at: usize) -> RunResult {
     let skewed = Arc::new(Skewed { real: default_env()?, skew_us: skew_ms * 1000 });
     let random = Arc::new(SeededRandom::new(std::process::id().into()));
-    let runtime = Some(Arc::new(Runtime::new(Env::new(Arc::clone(&skewed) as _, random, skewed))));
-    let client = Client::with_options(url, ClientOptions { runtime, ..ClientOptions::default() })?;
+    let runtime = Arc::new(Runtime::new(Env::new(Arc::clone(&skewed) as _, random, skewed)));
+    let client = Client::with_options(url, ClientOptions::default().runtime(runtime))?;
     let job = client.scheduled(name, Schedule::every(Duration::from_millis(100))?);
     let job = job.missed(MissedTicks::All).ttl(Duration::from_secs(4));
     let mut file = std::fs::OpenOptions::new().append(true).open(log)?;
     Ok(block_on(job.run(async |tick| {
         let earlier_runs = std::fs::read_to_string(log)?.matches("start").count();
-        file.write_all(format!("start {}\n", tick.scheduled_us()).as_bytes())?;
+        file.write_all(
+            format!("start {}\n", leasehold::internal::to_micros(tick.scheduled_at())).as_bytes(),
+        )?;
         if earlier_runs == hang_at {
             std::future::pending::<()>().await;
         }
-        file.write_all(format!("end {}\n", tick.scheduled_us()).as_bytes())
+        file.write_all(
+            format!("end {}\n", leasehold::internal::to_micros(tick.scheduled_at())).as_bytes(),
+        )
     }))?)
 }

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use leasehold::runtime::default_env;
+use leasehold::raw::default_env;
 use leasehold::{Client, block_on};
 
 use super::{RunResult, USAGE, lines};

@@ -8,7 +8,8 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::time::Duration;
 
-use leasehold::{Client, SagaFailure, SagaStep, block_on};
+use leasehold::recipes::{SagaFailure, SagaStep};
+use leasehold::{Client, block_on};
 
 use super::{RunResult, lines};
 

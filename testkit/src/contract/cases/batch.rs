@@ -1,8 +1,8 @@
 //! Batches: multiple locks in one call, acquired atomically or independently.
 
-use leasehold::ErrorKind;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{AcquireRequest, BatchMode, LockMode};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, BatchMode};
+use leasehold::{ErrorKind, LockMode};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};

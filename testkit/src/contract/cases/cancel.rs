@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{LeaseRef, ReleaseResponse};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{LeaseRef, ReleaseResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, ClientId, Fixture, HANDOFF_TTL, LOCK_DELAY, TTL};
@@ -62,7 +62,7 @@ fn release_by_unknown_attempt_does_nothing(fixture: &mut Fixture<'_>) {
     assert_eq!(fixture.release(&unknown), ReleaseResponse::NotHeld);
     assert_eq!(fixture.cancel(&unknown, TOMBSTONE_TTL), ReleaseResponse::NotHeld);
     let info = fixture.inspect("foreign");
-    assert_eq!(info.holder.map(|holder| holder.fencing_token), Some(token));
+    assert_eq!(info.holder.and_then(|holder| holder.fencing_token), Some(token));
     assert_eq!(info.waiter_count, 1);
 }
 
@@ -87,7 +87,7 @@ fn cancelling_holder_frees_lock(fixture: &mut Fixture<'_>) {
         "a cancelled attempt cannot reacquire"
     );
     fixture.grant(&next);
-    assert!(matches!(fixture.renew(&holder), leasehold::store::RenewResponse::Lost(_)));
+    assert!(matches!(fixture.renew(&holder), leasehold::raw::RenewResponse::Lost(_)));
 }
 
 fn cancelled_waiter_is_never_granted(fixture: &mut Fixture<'_>) {

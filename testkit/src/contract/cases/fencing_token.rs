@@ -1,8 +1,8 @@
 //! A lock's fencing tokens always increase, however the previous lease ended.
 
-use leasehold::ErrorKind;
-use leasehold::store::queue::rules::MAX_FENCING_TOKEN;
-use leasehold::store::{AcquireRequest, BatchMode, TokenSource};
+use leasehold::internal::rules::MAX_FENCING_TOKEN;
+use leasehold::raw::{AcquireRequest, BatchMode};
+use leasehold::{ErrorKind, TokenSource};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, ClientId, Fixture, HANDOFF_TTL, LOCK_DELAY, TTL};

@@ -1,8 +1,8 @@
 //! Force release. The revoked holder learns of the loss, and its later requests are rejected.
 
-use leasehold::LostReason;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{ForceReleaseResult, ReleaseResponse, RenewResponse};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{ReleaseResponse, RenewResponse};
+use leasehold::{ForceReleaseResult, LostReason};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Fixture, HANDOFF_TTL, LOCK_DELAY, TTL};
@@ -30,7 +30,7 @@ fn force_release_ends_lease_and_reports_holder(fixture: &mut Fixture<'_>) {
     let client_info = holder.client_info.clone();
     assert_eq!(
         fixture.force_release("ended", None),
-        ForceReleaseResult::Released { fencing_token: token, client_info }
+        ForceReleaseResult::released((token > 0).then_some(token), client_info)
     );
     assert_eq!(fixture.holder_token("ended"), None);
     fixture.grant(&next);
@@ -75,7 +75,7 @@ fn force_release_hands_off(fixture: &mut Fixture<'_>) {
     let info = fixture.inspect("over").holder.expect("the lock was handed off");
     assert_eq!(info.client_info, waiter.client_info);
     assert!(
-        info.provisional && info.store_ttl <= HANDOFF_TTL && info.fencing_token > token,
+        info.provisional && info.store_ttl <= HANDOFF_TTL && info.fencing_token > Some(token),
         "{info:?}"
     );
 }

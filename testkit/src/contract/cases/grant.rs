@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::ErrorKind;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{
-    AcquireRequest, BatchMode, LockMode, ReleaseResponse, RenewResponse, TokenSource,
-};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, BatchMode, ReleaseResponse, RenewResponse};
+use leasehold::{ErrorKind, LockMode, TokenSource};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, ClientId, Fixture, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL};
@@ -236,10 +234,10 @@ fn repeated_request_extends_lease(fixture: &mut Fixture<'_>) {
 }
 
 fn max_ttl_is_honored(fixture: &mut Fixture<'_>) {
-    let year = leasehold::options::MAX_TTL;
+    let year = leasehold::internal::MAX_TTL;
     let request = AcquireRequest {
         ttl: year,
-        lock_delay: leasehold::options::lock_delay(year),
+        lock_delay: leasehold::internal::lock_delay(year),
         ..fixture.request("year")
     };
     let token = fixture.grant(&request);

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use leasehold::store::{AcquireRequest, MAX_LISTED};
+use leasehold::internal::MAX_LISTED;
+use leasehold::raw::AcquireRequest;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Fixture, LOCK_DELAY, TTL, WAITER_TTL};
@@ -30,7 +31,10 @@ fn inspect_shows_holder(fixture: &mut Fixture<'_>) {
     let request = fixture.request("shown");
     let token = fixture.grant(&request);
     let holder = fixture.inspect("shown").holder.expect("held");
-    assert_eq!((holder.fencing_token, &holder.client_info), (token, &request.client_info));
+    assert_eq!(
+        (holder.fencing_token.unwrap_or(0), &holder.client_info),
+        (token, &request.client_info)
+    );
     assert!(!holder.provisional);
     assert!(
         holder.remaining_ttl <= TTL && holder.remaining_ttl > TTL / 2,

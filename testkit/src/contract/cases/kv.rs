@@ -6,8 +6,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::ErrorKind;
-use leasehold::store::queue::rules::MAX_FENCING_TOKEN;
-use leasehold::store::{KvEntry, KvStore, WatchResponse};
+use leasehold::internal::rules::MAX_FENCING_TOKEN;
+use leasehold::raw::{KvEntry, KvStore, WatchResponse};
 
 use crate::contract::case::cases;
 use crate::contract::fixture::parse_name;

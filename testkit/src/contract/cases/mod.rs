@@ -18,7 +18,8 @@ mod scale;
 mod shared;
 mod wait_graph;
 
-use leasehold::store::{AcquireRequest, LockMode};
+use leasehold::LockMode;
+use leasehold::raw::AcquireRequest;
 
 use super::Case;
 

@@ -1,7 +1,7 @@
 //! Names are compared as bytes, so different names never refer to the same lock.
 
 use leasehold::Name;
-use leasehold::store::queue::AcquireResponse;
+use leasehold::raw::queue::AcquireResponse;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Fixture};
@@ -26,7 +26,7 @@ fn assert_separate_locks(fixture: &mut Fixture<'_>, names: &[String]) {
         let name = request.name.as_str();
         let holder = fixture.inspect(name).holder.expect("all locks are held");
         assert_eq!(
-            (holder.fencing_token, &holder.client_info),
+            (holder.fencing_token.unwrap_or(0), &holder.client_info),
             (*token, &request.client_info),
             "lock {}",
             request.name

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::{AcquireRequest, BatchMode};
+use leasehold::raw::{AcquireRequest, BatchMode};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Fixture, WAITER_TTL};

@@ -1,7 +1,7 @@
 //! Hand-off notifications, which go only to the waiter's client.
 
-use leasehold::store::AcquireRequest;
-use leasehold::store::queue::AcquireResponse;
+use leasehold::raw::AcquireRequest;
+use leasehold::raw::queue::AcquireResponse;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};
@@ -29,7 +29,8 @@ fn assert_notified(fixture: &Fixture<'_>, client: ClientId, request: &AcquireReq
     assert_eq!(grants[0].attempt_id, request.attempt_id, "the notification is for the waiter");
     let holder = fixture.inspect(request.name.as_str()).holder.expect("the lock was handed off");
     assert_eq!(
-        grants[0].fencing_token, holder.fencing_token,
+        Some(grants[0].fencing_token),
+        holder.fencing_token,
         "the notification has the lease's token"
     );
 }

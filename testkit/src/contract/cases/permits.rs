@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{
-    AcquireRequest, BatchMode, ForceReleaseResult, LockMode, ReleaseResponse, RenewResponse,
-};
-use leasehold::{ErrorKind, LostReason};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, BatchMode, ReleaseResponse, RenewResponse};
+use leasehold::{ErrorKind, ForceReleaseResult, LockMode, LostReason};
 
 use super::with_permits;
 use crate::contract::case::cases;
@@ -261,10 +259,7 @@ fn force_release_by_token_revokes_one_holder(fixture: &mut Fixture<'_>) {
     fixture.grant(&other);
     fixture.enqueue(&waiter);
     let result = fixture.force_release("revoke", Some(token));
-    assert_eq!(
-        result,
-        ForceReleaseResult::Released { fencing_token: token, client_info: one.client_info.clone() }
-    );
+    assert_eq!(result, ForceReleaseResult::released(Some(token), one.client_info.clone()));
     fixture.assert_holders("revoke", &[&other, &waiter]);
     assert_eq!(fixture.renew(&one), RenewResponse::Lost(LostReason::Revoked));
     assert!(matches!(fixture.renew(&other), RenewResponse::Renewed { .. }));

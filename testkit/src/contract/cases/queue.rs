@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{AcquireRequest, ReleaseResponse, RenewResponse};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, ReleaseResponse, RenewResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{
@@ -159,7 +159,7 @@ fn hand_off_is_confirmed_by_acquire(fixture: &mut Fixture<'_>) {
     let provisional = fixture.inspect("confirm").holder.expect("the lock was handed off");
     assert!(provisional.provisional && provisional.store_ttl <= HANDOFF_TTL, "{provisional:?}");
     assert_eq!(
-        fixture.grant(&waiter),
+        Some(fixture.grant(&waiter)),
         provisional.fencing_token,
         "confirmation keeps the hand-off's token"
     );

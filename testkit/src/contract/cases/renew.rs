@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold::LostReason;
-use leasehold::store::{AcquireRequest, LeaseRef, RenewResponse};
+use leasehold::raw::{AcquireRequest, LeaseRef, RenewResponse};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Fixture, LOCK_DELAY, TTL};

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::ErrorKind;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::queue::rules::RESIZE_RETENTION;
-use leasehold::store::{AcquireRequest, BatchMode, LockMode, RenewResponse, ResizeResponse};
+use leasehold::internal::rules::RESIZE_RETENTION;
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, BatchMode, RenewResponse, ResizeResponse};
+use leasehold::{ErrorKind, LockMode};
 
 use super::with_permits;
 use crate::contract::case::cases;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use leasehold::store::AcquireRequest;
+use leasehold::raw::AcquireRequest;
 
 use crate::contract::case::cases;
 use crate::contract::{Case, Fixture};

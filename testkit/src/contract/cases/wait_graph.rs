@@ -1,8 +1,8 @@
 //! The wait-for graph, which deadlock detection reads.
 
-use leasehold::Owner;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{AcquireRequest, LockMode};
+use leasehold::raw::AcquireRequest;
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::{LockMode, Owner};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, ClientId, Fixture, HANDOFF_TTL, WAITER_TTL};
@@ -55,7 +55,7 @@ fn owner_has_one_edge_per_wait(fixture: &mut Fixture<'_>) {
         );
         assert_eq!((&edge.client_info, edge.priority), (&request.client_info, priority));
         let [holder] = &edge.holders[..] else { panic!("expected one holder: {edge:?}") };
-        assert_eq!((holder.fencing_token, holder.owner), (token, holder_owner));
+        assert_eq!((holder.fencing_token, holder.owner), (Some(token), holder_owner));
     }
     assert!(fixture.wait_edges(owner(1)).is_empty(), "the holder is not waiting");
 }
@@ -105,7 +105,10 @@ fn edges_cover_readers_and_permits(fixture: &mut Fixture<'_>) {
         let [edge] = &fixture.wait_edges(owner(6))[..] else { panic!("expected one edge") };
         assert_eq!((edge.mode, edge.holders.len()), (mode(2), 1));
         let holder = &edge.holders[0];
-        assert_eq!((holder.mode, holder.owner, holder.fencing_token), (mode(4), owner(5), token));
+        assert_eq!(
+            (holder.mode, holder.owner, holder.fencing_token),
+            (mode(4), owner(5), Some(token))
+        );
     }
 }
 
@@ -135,5 +138,5 @@ fn edge_points_to_provisional_holder(fixture: &mut Fixture<'_>) {
     let [edge] = &fixture.wait_edges(owner(3))[..] else { panic!("expected one edge") };
     let [holder] = &edge.holders[..] else { panic!("expected one holder: {edge:?}") };
     assert_eq!((holder.owner, holder.provisional), (owner(2), true));
-    assert!(holder.fencing_token > before);
+    assert!(holder.fencing_token > Some(before));
 }

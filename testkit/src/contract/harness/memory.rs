@@ -5,8 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::memory::{MemoryStore, Shared};
-use leasehold::store::queue::{BackendListener, QueueBackend};
+use leasehold::internal::{MemoryStore, Shared};
+use leasehold::raw::queue::{BackendListener, QueueBackend};
 
 use crate::VirtualRuntime;
 use crate::contract::{ClientId, RecordingListener, StoreHarness};

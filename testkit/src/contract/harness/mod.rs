@@ -10,7 +10,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use leasehold::store::queue::QueueBackend;
+use leasehold::raw::queue::QueueBackend;
 
 use super::RecordingListener;
 

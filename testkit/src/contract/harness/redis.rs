@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use leasehold::store::queue::{BackendListener, QueueBackend};
-use leasehold::store::redis::Dialect;
+use leasehold::internal::redis::Dialect;
+use leasehold::raw::queue::{BackendListener, QueueBackend};
 
 use crate::contract::{ClientId, RecordingListener, StoreHarness};
 use crate::server::{RedisConnection, RedisServer, RedisSetup, Reply, ServerKind};

@@ -8,10 +8,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use leasehold::store::queue::{BackendListener, QueueBackend};
-use leasehold::store::redis::{ByteStream, ConnectionRole, Connector, Dialect, RedisConfig};
+use leasehold::internal::redis::{ByteStream, Connector, Dialect, RedisConfig};
+use leasehold::raw::queue::{BackendListener, QueueBackend};
+use leasehold::raw::redis::ConnectionRole;
 
-use leasehold::sys::{BoxFuture, Env};
+use leasehold::BoxFuture;
+use leasehold::raw::Env;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::VirtualRuntime;

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold::store::KvStore;
-use leasehold::store::queue::{BackendListener, QueueBackend};
-use leasehold::store::sql::{SqlStore, SqlUrl};
+use leasehold::internal::{SqlStore, SqlUrl};
+use leasehold::raw::KvStore;
+use leasehold::raw::queue::{BackendListener, QueueBackend};
 use leasehold::{Name, StoreUrl};
 
 use crate::contract::{ClientId, RecordingListener, StoreHarness};
@@ -42,20 +42,15 @@ impl SqlHarness {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let prefix = format!("case{}_", NEXT.fetch_add(1, Ordering::Relaxed));
         let text = format!("{}?table_prefix={prefix}&sslmode=disable", server.url());
-        let Ok(StoreUrl::Sql(url)) = StoreUrl::parse(&text) else { panic!("cannot parse {text}") };
+        let url = StoreUrl::parse(&text).expect("a URL");
+        let url = url.downcast::<SqlUrl>().expect("a database URL").clone();
         let mut admin = server.connect();
         admin.run(&url.create_tables_sql());
         admin.run(&format!(
             "CREATE TABLE {prefix}clock (us BIGINT); INSERT INTO {prefix}clock VALUES ({START_WALL_US})"
         ));
         let clock = &*format!("(SELECT us FROM {prefix}clock)").leak();
-        Self {
-            clients: open(&url, clock),
-            url: *url,
-            clock,
-            admin: Mutex::new(admin),
-            _server: server,
-        }
+        Self { clients: open(&url, clock), url, clock, admin: Mutex::new(admin), _server: server }
     }
 
     fn run(&self, sql: &str) -> Vec<String> {
@@ -64,7 +59,7 @@ impl SqlHarness {
 }
 
 fn open(url: &SqlUrl, clock: &'static str) -> [Client; 2] {
-    let env = leasehold::runtime::default_env().expect("the runtime starts");
+    let env = leasehold::raw::default_env().expect("the runtime starts");
     [(); 2].map(|()| {
         let store = SqlStore::with_clock(url, &env, Some(clock)).expect("a store");
         let listener = Arc::<RecordingListener>::default();

@@ -9,10 +9,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::queue::{BackendListener, QueueBackend};
-use leasehold::store::sqlite::SqliteStore;
+use leasehold::internal::SqliteStore;
+use leasehold::raw::queue::{BackendListener, QueueBackend};
 
-use leasehold::sys::Env;
+use leasehold::raw::Env;
 use rusqlite::{Connection, OpenFlags};
 use tempfile::TempDir;
 
@@ -50,7 +50,7 @@ impl SqliteHarness {
     /// # Errors
     /// Fails if the file cannot be created.
     pub fn real() -> Result<Self, String> {
-        let env = leasehold::runtime::default_env().map_err(|error| format!("{error:?}"))?;
+        let env = leasehold::raw::default_env().map_err(|error| format!("{error:?}"))?;
         Self::with(Time::Real(env))
     }
 

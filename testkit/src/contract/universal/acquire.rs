@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use leasehold::ErrorKind;
-use leasehold::store::LockMode::{Exclusive, Shared};
-use leasehold::store::{
-    AcquireRequest, BatchMode, InspectQuery, LeaseRef, LockMode, ReleaseResponse, RenewResponse,
+use leasehold::LockMode::{self, Exclusive, Shared};
+use leasehold::raw::{
+    AcquireRequest, BatchMode, BootTime, InspectQuery, LeaseRef, ReleaseResponse, RenewResponse,
     TryAcquire, Wait,
 };
-use leasehold::sys::BootTime;
 
 use super::{Fixture, TTL, granted, name, permits, rejected, release, renew, try_one};
 

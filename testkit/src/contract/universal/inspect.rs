@@ -1,8 +1,8 @@
 //! Inspection and the wait-for graph.
 
-use leasehold::Owner;
-use leasehold::store::LockMode::{Exclusive, Shared};
-use leasehold::store::{AcquireRequest, LockInfo};
+use leasehold::LockMode::{Exclusive, Shared};
+use leasehold::raw::AcquireRequest;
+use leasehold::{LockInfo, Owner};
 
 use super::{Fixture, TTL, granted, release, try_one};
 
@@ -17,7 +17,7 @@ pub(super) async fn inspect_shows_holders_and_waiters(fixture: &Fixture) {
         panic!("expected one holder and one waiter");
     };
     assert_eq!(
-        (holder.mode, Some(holder.fencing_token), &*holder.client_info.note),
+        (holder.mode, holder.fencing_token, &*holder.client_info.note),
         (Exclusive, grant.fencing_token, "wants x")
     );
     assert!(

@@ -4,9 +4,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::select;
-use leasehold::store::LockMode::Exclusive;
-use leasehold::store::WatchResponse;
-use leasehold::sys::BootTime;
+use leasehold::LockMode::Exclusive;
+use leasehold::raw::{BootTime, WatchResponse};
 
 use super::{Fixture, SHORT_TTL, TTL, name};
 

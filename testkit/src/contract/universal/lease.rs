@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
-use leasehold::store::LockMode::{Exclusive, Shared};
-use leasehold::store::{
-    AcquireRequest, ForceReleaseOptions, ForceReleaseResult, LeaseRef, LockMode, ReleaseResponse,
-    RenewResponse, Store, TransferRequest, Wait,
+use leasehold::LockMode::{self, Exclusive, Shared};
+use leasehold::raw::{
+    AcquireRequest, BootTime, LeaseRef, ReleaseResponse, RenewResponse, Store, TransferRequest,
+    Wait,
 };
-use leasehold::sys::BootTime;
-use leasehold::{ErrorKind, Owner};
+use leasehold::{ErrorKind, ForceReleaseOptions, ForceReleaseResult, Owner};
 
 use super::{
     Fixture, LOCK_DELAY, SHORT_TTL, TTL, granted, permits, rejected, release, renew, try_one,
@@ -64,13 +63,11 @@ pub(super) async fn force_release_ends_only_specified_lease(fixture: &Fixture) {
     let (bystander, _) = fixture.hold("y", Exclusive).await;
     let request = fixture.waiting("x", Exclusive);
     let waiter = fixture.enqueue(&request).await;
-    let options = ForceReleaseOptions {
-        fencing_token: grant.fencing_token,
-        ..ForceReleaseOptions::because("a test")
-    };
+    let mut options = ForceReleaseOptions::because("a test");
+    options.fencing_token = grant.fencing_token;
     let result = fixture.b.force_release(&victim.name, &options).await.expect("a response");
     assert!(
-        matches!(result, ForceReleaseResult::Released { fencing_token, .. } if Some(fencing_token) == grant.fencing_token)
+        matches!(result, ForceReleaseResult::Released { fencing_token, .. } if fencing_token == grant.fencing_token)
     );
     waiter.await.expect("granted");
     assert_eq!(

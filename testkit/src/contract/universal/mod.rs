@@ -12,12 +12,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use leasehold::store::{
-    self, AcquireRequest, BatchMode, Grant, InspectQuery, LeaseRef, LockInfo, LockMode,
+use leasehold::raw::{
+    AcquireRequest, AttemptId, BatchMode, BootTime, Env, Grant, InspectQuery, LeaseRef,
     QueueOptions, ReleaseResponse, RenewResponse, Store, StoreListener, TryAcquire, Wait,
 };
-use leasehold::sys::{AttemptId, BootTime, Env};
-use leasehold::{ClientInfo, ErrorKind, LostReason, Name, Result, StoreUrl, block_on};
+use leasehold::{
+    ClientInfo, ErrorKind, LockInfo, LockMode, LostReason, Name, Result, StoreUrl, block_on,
+};
 use tokio::sync::Notify;
 
 const TTL: Duration = Duration::from_secs(60);
@@ -90,11 +91,11 @@ type Waiter<'a> = Pin<Box<dyn Future<Output = Result<Grant>> + 'a>>;
 impl Fixture {
     fn run(url: &str, case: impl AsyncFnOnce(&Self)) {
         let (env, url) = (
-            leasehold::runtime::default_env().expect("the runtime starts"),
+            leasehold::raw::default_env().expect("the runtime starts"),
             StoreUrl::parse(url).expect("a URL"),
         );
         let listener = Arc::<Listener>::default();
-        let [a, b] = [(); 2].map(|()| store::open(&url, &env, None).expect("a store"));
+        let [a, b] = [(); 2].map(|()| leasehold::raw::open(&url, &env).expect("a store"));
         for store in [&a, &b] {
             store.subscribe(Arc::downgrade(&listener) as _);
         }
@@ -107,6 +108,10 @@ impl Fixture {
     }
 
     fn request(&self, lock: &str, mode: LockMode) -> AcquireRequest {
+        let mut client_info = ClientInfo::default();
+        client_info.note = format!("wants {lock}");
+        client_info.traceparent =
+            Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into());
         AcquireRequest {
             name: name(lock),
             mode,
@@ -116,11 +121,7 @@ impl Fixture {
             auto_renew: true,
             wait: None,
             owner: None,
-            client_info: Arc::new(ClientInfo {
-                note: format!("wants {lock}"),
-                traceparent: Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into()),
-                ..ClientInfo::default()
-            }),
+            client_info: Arc::new(client_info),
         }
     }
 

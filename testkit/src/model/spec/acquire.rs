@@ -1,8 +1,8 @@
 //! Checks the responses to acquire requests.
 
-use leasehold::store::LockMode;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::sys::Timestamp;
+use leasehold::LockMode;
+use leasehold::raw::Timestamp;
+use leasehold::raw::queue::AcquireResponse;
 
 use super::{CheckResult, Spec, ensure, has_capacity};
 use crate::model::op::LOCK_COUNT;

@@ -17,11 +17,10 @@ mod acquire;
 
 use std::time::Duration;
 
-use leasehold::LostReason;
-use leasehold::store::{
-    BatchMode, ForceReleaseResult, LockMode, ReleaseResponse, RenewResponse, ResizeResponse,
+use leasehold::raw::{
+    BatchMode, BootTime, ReleaseResponse, RenewResponse, ResizeResponse, Timestamp,
 };
-use leasehold::sys::{BootTime, Timestamp};
+use leasehold::{ForceReleaseResult, LockMode, LostReason};
 
 use super::Op;
 use super::op::{ATTEMPT_COUNT, LOCK_COUNT};
@@ -214,11 +213,17 @@ impl Spec {
         let is_target = |held: &Lease| !check_token || held.token == lock.last_token;
         let (released, kept) = lock.holders.iter().cloned().partition::<Vec<_>, _>(is_target);
         match (released.last().map(|lease| lease.mode), response) {
-            (Some(mode), ForceReleaseResult::Released { fencing_token: token, client_info }) => {
+            (
+                Some(mode),
+                ForceReleaseResult::Released { fencing_token: token, client_info, .. },
+            ) => {
                 let reported =
                     released.iter().find(|lease| lease.attempt == attempt_of(client_info));
                 let reported = reported.ok_or("the reported client was not a released holder")?;
-                ensure!(*token == reported.token, "the reported token is not the holder's");
+                ensure!(
+                    token.unwrap_or(0) == reported.token,
+                    "the reported token is not the holder's"
+                );
                 for lease in &released {
                     let tombstone = &mut lock.tombstones[lease.attempt];
                     tombstone.expires_at = tombstone.expires_at.max(at.now + MIN_TOMBSTONE_TTL);
@@ -237,6 +242,7 @@ impl Spec {
             (None, ForceReleaseResult::Released { .. }) => {
                 Err("force-released although no lease matched".to_owned())
             }
+            (_, other) => panic!("unknown result {other:?}"),
         }
     }
 

@@ -21,7 +21,7 @@ impl Checker {
         self.collect_attempt_ids();
         let now = self.scheduler.now();
         for (index, id) in ops.clone().enumerate() {
-            let (token, mode) = (leases[index].fencing_token(), leases[index].mode());
+            let (token, mode) = (leases[index].fencing_token().unwrap(), leases[index].mode());
             let mut state = self.state();
             // A reentrant acquisition generates no attempt id.
             let is_reentrant = state.ops[id].attempts.is_empty();
@@ -58,7 +58,7 @@ impl Checker {
 
     /// Records that the lease of operation `id` has been upgraded or downgraded.
     pub(crate) fn on_converted(&self, id: usize, lease: &Lease) {
-        let (token, mode) = (lease.fencing_token(), Mode::from(lease.mode()));
+        let (token, mode) = (lease.fencing_token().unwrap(), Mode::from(lease.mode()));
         let mut state = self.state();
         state.result.coverage.record_grant(if mode == Mode::Shared {
             "downgrade"

@@ -1,8 +1,7 @@
 //! Checks the leases that clients consider valid against each other, the server and the clocks
 //! (O1, O6).
 
-use leasehold::store::LockMode;
-use leasehold::{LostReason, ReleaseStatus};
+use leasehold::{LockMode, LostReason, ReleaseStatus};
 
 use super::ops::{LeaseHandle, Op, Outcome};
 use super::state::Checker;
@@ -55,7 +54,8 @@ impl Checker {
             let holder = op.attempt().and_then(|id| state.locks[op.request.lock].holders.get(id));
             (holder.map(|holder| holder.mode), op.exempt)
         };
-        let sample = lease.with(|lease| (lease.remaining(), lease.mode(), lease.fencing_token()));
+        let sample =
+            lease.with(|lease| (lease.remaining(), lease.mode(), lease.fencing_token().unwrap()));
         let Some((remaining, mode, token)) = sample else { return };
         if remaining.is_zero() {
             return self.check_unreported_loss(id, node);

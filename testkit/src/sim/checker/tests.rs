@@ -4,8 +4,9 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use leasehold::store::memory::MemoryStore;
-use leasehold::{Client, ClientOptions, MultiLease, Runtime};
+use leasehold::internal::MemoryStore;
+use leasehold::raw::Runtime;
+use leasehold::{Client, ClientOptions, MultiLease};
 
 use super::ops::LeaseHandle;
 use super::{Checker, OpRequest};
@@ -54,14 +55,14 @@ fn unreported_loss_is_violation() {
     let (scheduler, checker, ops) = begin_op_at(0);
     let env = scheduler.env(scheduler.incarnation(0));
     let store = MemoryStore::new(Arc::default(), env.clock());
-    let runtime = Some(Arc::new(Runtime::new(env)));
-    let options = ClientOptions { runtime, ..ClientOptions::default() };
+    let runtime = Arc::new(Runtime::new(env));
+    let options = ClientOptions::default().runtime(runtime);
     let client =
         Client::from_queue_backend(Arc::new(store), options).expect("the options are valid");
     let granted = Arc::<OnceLock<Arc<MultiLease>>>::default();
     let slot = Arc::clone(&granted);
     let acquire = async move {
-        let lock = client.lock("lock").ttl(Duration::from_millis(200)).auto_renew(false);
+        let lock = client.lock("lock").ttl(Duration::from_millis(200)).renew(false);
         let lease = lock.acquire().await.expect("the lock is free");
         // Without an `on_lost` listener, the checker sees a watchdog that reports nothing.
         let _ = slot.set(Arc::new(MultiLease::from(lease)));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use leasehold::store::redis::ConnectionRole;
+use leasehold::raw::redis::ConnectionRole;
 
 use super::pipe::{Packet, Pipe};
 use super::stream::ReceiveBuffer;

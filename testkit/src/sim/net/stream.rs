@@ -5,9 +5,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use leasehold::store::redis::{ByteStream, ConnectionRole, Connector};
-use leasehold::sys::BoxFuture;
-use leasehold::{Error, ErrorKind};
+use leasehold::internal::redis::{ByteStream, Connector};
+use leasehold::raw::redis::ConnectionRole;
+use leasehold::{BoxFuture, Error, ErrorKind};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::network::ConnectError;

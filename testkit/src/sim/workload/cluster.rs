@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use leasehold::store::redis::RedisConfig;
-use leasehold::{Client, ClientOptions, MultiLease, Runtime};
+use leasehold::internal::redis::RedisConfig;
+use leasehold::raw::Runtime;
+use leasehold::{Client, ClientOptions, MultiLease};
 
 use super::worker::Worker;
 use crate::SeededRandom;
@@ -81,8 +82,7 @@ impl Cluster {
         }
         let connector = SimConnector { net: Arc::clone(&self.net), process };
         let backend = redis_on(connector, &self.scheduler.env(process), &RedisConfig::default());
-        let options =
-            ClientOptions { runtime: Some(Arc::clone(runtime)), ..ClientOptions::default() };
+        let options = ClientOptions::default().runtime(Arc::clone(runtime));
         let shared = Arc::new(ClientState {
             client: Client::from_queue_backend(backend, options).expect("the options are valid"),
             runtime: Arc::clone(runtime),

@@ -4,8 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::store::LockMode;
-use leasehold::{ErrorKind, MultiLease, Result};
+use leasehold::{ErrorKind, LockMode, MultiLease, Result};
 
 use super::plan::{Plan, Wait, nanos};
 use super::worker::Worker;
@@ -126,7 +125,7 @@ impl Worker {
             }
         }
         for (op, lease) in ops.clone().zip(leases.iter()) {
-            checker.check_token_unchanged(op, lease.fencing_token());
+            checker.check_token_unchanged(op, lease.fencing_token().unwrap());
         }
         if plan.leak {
             checker.on_leaked(ops.start);

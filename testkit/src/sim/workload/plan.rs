@@ -48,7 +48,7 @@ impl Worker {
         let mut plan = self.plan(self.random_lock(), wait);
         plan.leak = leak;
         if no_renewal {
-            plan.lock = plan.lock.auto_renew(false);
+            plan.lock = plan.lock.renew(false);
         }
         if let Some(max_hold) = max_hold {
             plan.lock = plan.lock.max_hold(max_hold);

@@ -6,8 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
-use leasehold::store::ForceReleaseOptions;
-use leasehold::{Client, ErrorKind, Owner};
+use leasehold::{Client, ErrorKind, ForceReleaseOptions, Owner};
 
 use super::cluster::{ClientState, Cluster};
 use crate::SeededRandom;

@@ -19,6 +19,7 @@ use super::grant_policy::{
 };
 use super::resize::resolve_capacity;
 use super::table::{HandOff, LeaseRecord, LockTable, TombstoneReason, WaiterRecord};
+use crate::store::issued_token;
 use crate::store::queue::AcquireResponse;
 use crate::store::{
     AcquireRequest, CurrentHolder, ForceReleaseOptions, ForceReleaseResult, LeaseRef, LockMode,
@@ -257,7 +258,7 @@ pub fn force_release<T: LockTable>(
     allocate_tokens(table, 1, at)?;
     grant_waiters(table, kept.into_iter().next(), Some(lease.mode), None, at, handoffs)?;
     Ok(ForceReleaseResult::Released {
-        fencing_token: lease.fencing_token,
+        fencing_token: issued_token(lease.fencing_token),
         client_info: lease.client_info,
     })
 }

@@ -159,7 +159,7 @@ impl RedisUrl {
     }
 
     /// Returns the parameters that differ from their defaults, except for credentials.
-    pub(super) fn query(&self) -> String {
+    pub(super) fn parameters(&self) -> impl Iterator<Item = (&str, Option<String>)> {
         let (tls, text) = (&self.tls_options, |text: &str| text.to_owned());
         let is_socket = matches!(self.topology, Topology::Unix(_));
         let entry = |(from, to): &(Address, Address)| [from, to].map(format_address).join("=");
@@ -185,10 +185,7 @@ impl RedisUrl {
             ("confirm_primary", is_unconfirmed.then(|| text("no"))),
             ("address_map", Some(map.collect::<Vec<_>>().join(","))),
         ];
-        let present = parameters.into_iter().filter_map(|(name, value)| {
-            value.filter(|value| !value.is_empty()).map(|value| (name, value))
-        });
-        url::form_urlencoded::Serializer::new(String::new()).extend_pairs(present).finish()
+        parameters.into_iter().map(|(name, value)| (name, value.filter(|value| !value.is_empty())))
     }
 }
 

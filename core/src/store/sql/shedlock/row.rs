@@ -10,6 +10,7 @@ use crate::store::sql::driver::Row;
 use crate::store::sql::statements::{number, unexpected_row};
 use crate::store::{CurrentHolder, HolderInfo, LockInfo};
 use crate::sys::AttemptId;
+use crate::sys::wall_time;
 use crate::{ClientInfo, Name, Result};
 
 /// Precedes the attempt id in `locked_by`.
@@ -46,7 +47,7 @@ impl ShedLockRow {
         let client_info = Arc::new(ClientInfo {
             host: host.to_owned(),
             pid,
-            since_us: number(&locked_at_us).unwrap_or(0),
+            since: number(&locked_at_us).map(wall_time::from_micros),
             note: note.to_owned(),
             ..ClientInfo::default()
         });

@@ -224,7 +224,7 @@ impl QueueBackend for ShedLockStore {
                     )))
                 }
                 Some(ShedLockRow { client_info, .. }) => {
-                    Ok(ForceReleaseResult::Released { fencing_token: 0, client_info })
+                    Ok(ForceReleaseResult::Released { fencing_token: None, client_info })
                 }
             }
         })

@@ -1,7 +1,8 @@
 //! Finds ShedLock's table on PostgreSQL, if the URL does not name its schema.
 
+use crate::store::postgres_catalog as catalog;
 use crate::store::sql::driver::Row;
-use crate::store::sql::{SqlDialect, SqlUrl, catalog};
+use crate::store::sql::{SqlDialect, SqlUrl};
 use crate::{Error, ErrorKind, Result};
 
 /// Returns the query that lists the candidates, or `None` if the URL identifies the table.

@@ -1,7 +1,8 @@
 //! Upgrading a read lock and downgrading a write lock.
 
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{AcquireRequest, BatchMode, LockMode, RenewResponse};
+use leasehold::LockMode;
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, BatchMode, RenewResponse};
 
 use super::{as_shared, reader, waiting_reader};
 use crate::contract::case::cases;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{AcquireRequest, BatchMode, LockMode, ReleaseResponse};
+use leasehold::LockMode;
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, BatchMode, ReleaseResponse};
 
 use super::{reader, waiting_reader};
 use crate::contract::case::cases;

@@ -3,12 +3,9 @@
 pub(super) mod convert;
 pub(super) mod fairness;
 
-use leasehold::LostReason;
-use leasehold::store::queue::AcquireResponse;
-use leasehold::store::{
-    AcquireRequest, BatchMode, ForceReleaseResult, LeaseRef, LockMode, ReleaseResponse,
-    RenewResponse,
-};
+use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::{AcquireRequest, BatchMode, LeaseRef, ReleaseResponse, RenewResponse};
+use leasehold::{ForceReleaseResult, LockMode, LostReason};
 
 use crate::contract::case::cases;
 use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 ///
 /// # Errors
 /// Fails if the password database cannot be read or has no entry for the uid.
-pub fn home() -> std::io::Result<PathBuf> {
+pub(crate) fn home() -> std::io::Result<PathBuf> {
     let uid = rustix::process::geteuid().as_raw();
     let mut buffer = vec![0; 1024];
     loop {

@@ -14,6 +14,7 @@
 //! the parent closes its databases before each fork. See [`before_fork`].
 
 #![allow(unsafe_code)]
+#![cfg_attr(not(feature = "sqlite"), allow(dead_code, reason = "only SQLite needs all of it"))]
 
 use std::mem::ManuallyDrop;
 use std::ops::Deref;
@@ -48,19 +49,19 @@ const BLOCKER_POLL_INTERVAL: Duration = Duration::from_micros(50);
 
 /// Registers `quiesce` to run in the forking thread before each fork, after waiting for all
 /// [`ForkBlocker`]s. It must be fast. Only the first registration in a process takes effect.
-pub fn before_fork(quiesce: fn()) {
+pub(crate) fn before_fork(quiesce: fn()) {
     let _ = generation();
     let _ = QUIESCE.set(quiesce);
 }
 
 /// A guard that delays forks until it is dropped, once [`before_fork`] has been called.
 #[derive(Debug)]
-pub struct ForkBlocker(u64);
+pub(crate) struct ForkBlocker(u64);
 
 /// Waits for any fork in progress, then delays further forks until the guard is dropped. The
 /// guarded work must be short and must not run user code.
 #[must_use]
-pub fn block_fork() -> ForkBlocker {
+pub(crate) fn block_fork() -> ForkBlocker {
     loop {
         BLOCKERS.fetch_add(1, Ordering::SeqCst);
         if FORKING.load(Ordering::SeqCst) == 0 {
@@ -125,7 +126,7 @@ static SLOTS: AtomicPtr<Slot> = AtomicPtr::new(ptr::null_mut());
 /// A `flock` belongs to the open file, not to the process. A child that kept its copy would keep
 /// holding the lock after the parent was killed.
 #[derive(Debug)]
-pub struct CloseOnForkFd {
+pub(crate) struct CloseOnForkFd {
     file: ManuallyDrop<OwnedFd>,
     slot: &'static AtomicI32,
 }
@@ -133,14 +134,14 @@ pub struct CloseOnForkFd {
 impl CloseOnForkFd {
     /// Takes ownership of `file` and registers it to be closed in forked children.
     #[must_use]
-    pub fn new(file: OwnedFd) -> Self {
+    pub(crate) fn new(file: OwnedFd) -> Self {
         let slot = claim_slot(file.as_raw_fd());
         Self { file: ManuallyDrop::new(file), slot }
     }
 
     /// Returns the descriptor.
     #[must_use]
-    pub fn file(&self) -> &OwnedFd {
+    pub(crate) fn file(&self) -> &OwnedFd {
         &self.file
     }
 }
@@ -160,7 +161,7 @@ impl Drop for CloseOnForkFd {
 ///
 /// The guard must be dropped before the owner closes the descriptor.
 #[derive(Debug)]
-pub struct CloseOnForkGuard {
+pub(crate) struct CloseOnForkGuard {
     fd: RawFd,
     slot: &'static AtomicI32,
 }
@@ -168,7 +169,7 @@ pub struct CloseOnForkGuard {
 impl CloseOnForkGuard {
     /// Registers `fd` to be closed in forked children.
     #[must_use]
-    pub fn new(fd: BorrowedFd<'_>) -> Self {
+    pub(crate) fn new(fd: BorrowedFd<'_>) -> Self {
         let fd = fd.as_raw_fd();
         Self { fd, slot: claim_slot(fd) }
     }

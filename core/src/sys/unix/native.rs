@@ -1,9 +1,8 @@
 //! The clock, random numbers and threads of Linux and macOS.
 
-use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::{BootTime, Clock, Rng, Timestamp};
+use crate::sys::{BootTime, Clock, Rng, Timestamp};
 
 /// The system's boot clock. It is CLOCK_BOOTTIME on Linux. On macOS it is CLOCK_MONOTONIC, which
 /// includes suspend there (like `mach_continuous_time`, unlike CLOCK_UPTIME_RAW).
@@ -53,7 +52,10 @@ pub fn thread(name: &str, body: impl FnOnce() + Send + 'static) -> std::io::Resu
 ///
 /// # Errors
 /// Fails if the id cannot be read from the operating system.
-pub fn boot_id() -> std::io::Result<&'static str> {
+#[cfg(feature = "sqlite")]
+pub(crate) fn boot_id() -> std::io::Result<&'static str> {
+    use std::sync::OnceLock;
+
     static BOOT: OnceLock<String> = OnceLock::new();
     if let Some(id) = BOOT.get() {
         return Ok(id);
@@ -62,12 +64,12 @@ pub fn boot_id() -> std::io::Result<&'static str> {
     Ok(BOOT.get_or_init(|| id))
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(all(feature = "sqlite", target_os = "linux"))]
 fn read_boot_id() -> std::io::Result<String> {
     Ok(std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
-#[cfg(not(target_os = "linux"))]
+#[cfg(all(feature = "sqlite", not(target_os = "linux")))]
 fn read_boot_id() -> std::io::Result<String> {
     let output = std::process::Command::new("/usr/sbin/sysctl")
         .args(["-n", "kern.bootsessionuuid"])
@@ -78,6 +80,6 @@ fn read_boot_id() -> std::io::Result<String> {
 
 /// Returns this machine's host name, for diagnostics.
 #[must_use]
-pub fn host_name() -> String {
+pub(crate) fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }

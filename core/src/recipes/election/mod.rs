@@ -4,6 +4,8 @@
 //! fencing token. An observer reports a leader only if the record's token matches the lock
 //! holder's, so a delayed write by a former leader is never reported.
 
+mod observer;
+
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,13 +17,14 @@ use super::record;
 use crate::client::KvClient;
 use crate::client::UpdateAction;
 use crate::runtime::timeout_at;
-use crate::store::{KvEntry, LockMode};
+use crate::store::KvEntry;
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::OnClose;
 use crate::{
-    Client, ClientInfo, Error, ErrorKind, Lease, Lock, LockOptions, LostReason, Name,
-    ReleaseStatus, Result,
+    Client, Error, ErrorKind, Lease, Lock, LockOptions, LostReason, Name, ReleaseStatus, Result,
 };
+
+pub use observer::{Leader, LeaderObserver};
 
 pub(super) const RECORD_TAG: &str = "election";
 /// How long `resign` waits for the resignation to be recorded.
@@ -36,11 +39,11 @@ const RESIGN_TIMEOUT: Duration = Duration::from_secs(1);
 /// let election = client.election("primary");
 /// let leadership = election.campaign().value("10.0.0.7:5432").await?;
 /// let mut observer = election.observe();
-/// let leader = observer.next().await?.expect("a leader was elected");
+/// let leader = observer.recv().await?.expect("a leader was elected");
 /// assert_eq!(leader.value, b"10.0.0.7:5432");
 /// assert_eq!(leader.fencing_token, leadership.fencing_token());
 /// leadership.resign().await;
-/// assert!(observer.next().await?.is_none());
+/// assert!(observer.recv().await?.is_none());
 /// # Ok(()) }) }
 /// ```
 #[derive(Clone, Debug)]
@@ -66,32 +69,6 @@ pub struct Leadership {
     kv_client: KvClient,
     /// The record that was last written, from which a lost one is restored.
     proclaimed: Arc<Mutex<Vec<u8>>>,
-}
-
-/// The leader of an election, as an observer sees it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Leader {
-    /// The fencing token of the leader's lease, greater than that of every earlier leader.
-    pub fencing_token: u64,
-    /// The value that the leader last proclaimed.
-    pub value: Vec<u8>,
-    /// The leader's process, and the time at which it started to campaign.
-    pub client_info: Arc<ClientInfo>,
-}
-
-/// Reports changes of an election's leader. A clone continues from the same position.
-#[derive(Clone)]
-pub struct LeaderObserver {
-    client: Client,
-    name: Result<Name, String>,
-    /// The highest fencing token seen so far.
-    highest_token: u64,
-    last_reported: Option<Option<Leader>>,
-    /// The version of the record that was last read, and the time at which to read again even if it
-    /// has not changed.
-    watch: Option<(u64, BootTime)>,
-    /// The earliest time at which the reported leader's record can expire.
-    record_expiry: BootTime,
 }
 
 /// The header of the KV record, which precedes the leader's value.
@@ -120,24 +97,15 @@ impl Election {
     /// Returns the current leader, or `None` if there is none.
     ///
     /// # Errors
-    /// The errors of [`LeaderObserver::next`].
+    /// The errors of [`LeaderObserver::recv`].
     pub async fn leader(&self) -> Result<Option<Leader>> {
-        self.observe().next().await
+        self.observe().recv().await
     }
 
     /// Returns an observer that reports changes of leader.
     #[must_use]
     pub fn observe(&self) -> LeaderObserver {
-        let (client, name) = (self.client.clone(), self.name.clone());
-        let record_expiry = BootTime::default();
-        LeaderObserver {
-            client,
-            name,
-            highest_token: 0,
-            last_reported: None,
-            watch: None,
-            record_expiry,
-        }
+        LeaderObserver::new(self.client.clone(), self.name.clone())
     }
 }
 
@@ -170,8 +138,8 @@ impl Campaign {
     }
 
     /// Replaces all options of the underlying lock.
-    pub fn options(mut self, options: LockOptions) -> Self {
-        self.lock = self.lock.options(options);
+    pub fn with_options(mut self, options: LockOptions) -> Self {
+        self.lock = self.lock.with_options(options);
         self
     }
 
@@ -217,7 +185,7 @@ impl Campaign {
         let env = &kv_client.runtime.env;
         let until = self.lock.wait_deadline(env);
         let (attempt, reader) = (self.election.client.attempt()?, kv_client.until(until));
-        let policy = self.lock.get_options().on_unavailable;
+        let policy = self.lock.options().on_unavailable;
         let entry = attempt.fail_fast(policy, &name, Box::pin(reader.get(&name))).await?;
         record::read::<LeaderRecord>(RECORD_TAG, &name, entry.as_ref())?;
         if no_wait {
@@ -247,7 +215,7 @@ impl Campaign {
         lease.on_close(OnClose::Stop);
         // If the lease is lost, for example at shutdown, mark the record so that observers do not
         // have to wait for the lease to expire.
-        let (callback_client, fencing_token) = (kv_client.clone(), lease.fencing_token());
+        let (callback_client, fencing_token) = (kv_client.clone(), lease.stored_token());
         lease.on_lost(move |reason| {
             drop(spawn_mark_resigned(
                 callback_client,
@@ -281,7 +249,7 @@ impl Leadership {
     /// Returns the lease's fencing token.
     #[must_use]
     pub fn fencing_token(&self) -> u64 {
-        self.lease.fencing_token()
+        self.lease.stored_token()
     }
 
     /// Returns whether the lease is still held, without contacting the store. Once it returns
@@ -302,7 +270,7 @@ impl Leadership {
     }
 
     fn keep_record_alive(&self) {
-        let (name, fencing_token) = (self.lease.name().clone(), self.lease.fencing_token());
+        let (name, fencing_token) = (self.lease.name().clone(), self.lease.stored_token());
         let proclaimed = Arc::clone(&self.proclaimed);
         record::keep_alive(&self.lease, move |entry| {
             Ok(match record::read::<LeaderRecord>(RECORD_TAG, &name, entry)? {
@@ -316,7 +284,7 @@ impl Leadership {
     }
 
     async fn write(&self, kv_client: &KvClient, value: &[u8]) -> Result<()> {
-        let (name, fencing_token) = (self.lease.name(), self.lease.fencing_token());
+        let (name, fencing_token) = (self.lease.name(), self.lease.stored_token());
         check_value_len(name, value)?;
         self.lease.check(Duration::ZERO)?;
         let encoded =
@@ -371,7 +339,7 @@ impl Leadership {
         spawn_mark_resigned(
             self.kv_client.clone(),
             self.lease.name().clone(),
-            self.lease.fencing_token(),
+            self.lease.stored_token(),
             true,
         )
     }
@@ -424,83 +392,6 @@ async fn mark_resigned(kv_client: &KvClient, name: &Name, fencing_token: u64) {
     }
 }
 
-impl LeaderObserver {
-    /// Returns the leader, or `None` if there is no leader. The first call returns the current
-    /// state. Later calls wait until the leader or its value changes.
-    ///
-    /// Of several rapid changes, only the last may be reported. The reported fencing tokens never
-    /// decrease. A resignation or a new leader is reported immediately. A crash or a force release
-    /// is reported when the lease would have expired, or when the next leader is elected.
-    ///
-    /// This method is cancel safe: if the future is dropped, the next call misses nothing.
-    ///
-    /// # Errors
-    /// * [`InvalidInput`](ErrorKind::InvalidInput) if the name is invalid or another recipe uses
-    ///   it.
-    /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support.
-    /// * [`StateLost`](ErrorKind::StateLost) if the store lost the current leader's lock and value,
-    ///   so that the leader may still be acting.
-    /// * [`StoreUnavailable`](ErrorKind::StoreUnavailable) after an outage of 15 s.
-    ///
-    /// The observer can be used again after either of the last two.
-    pub async fn next(&mut self) -> Result<Option<Leader>> {
-        let name = self.name.clone().map_err(Error::invalid_input)?;
-        let kv_client = self.client.kv_client()?;
-        loop {
-            if let Some((version, until)) = self.watch {
-                kv_client.changed(&name, version, until).await?;
-            }
-            let found = self.read_leader(&kv_client, &name).await?;
-            if self.last_reported.as_ref() != Some(&found) {
-                self.last_reported = Some(found.clone());
-                return Ok(found);
-            }
-        }
-    }
-
-    async fn read_leader(&mut self, kv_client: &KvClient, name: &Name) -> Result<Option<Leader>> {
-        // Read the record first. If the holder is newer than the record, it is not reported yet.
-        let read_at = kv_client.runtime.env.now();
-        let entry = kv_client.get(name).await?;
-        let record = record::read::<LeaderRecord>(RECORD_TAG, name, entry.as_ref())?;
-        let sent = kv_client.runtime.env.now();
-        let view = kv_client.inspect(name).await?;
-        let holder = view.holder.filter(|holder| holder.mode == LockMode::Exclusive);
-        let tokens = [
-            record.as_ref().map(|(record, _)| record.fencing_token),
-            holder.as_ref().map(|it| it.fencing_token),
-        ];
-        self.highest_token = tokens.into_iter().flatten().fold(self.highest_token, u64::max);
-        let until = holder.as_ref().map_or(BootTime::NEVER, |holder| {
-            // Read again just after the lease expires. Counting from the response avoids being
-            // early.
-            kv_client.runtime.env.now().max(sent) + holder.store_ttl + Duration::from_millis(1)
-        });
-        self.watch = Some((entry.as_ref().map_or(0, |entry| entry.version), until));
-        let expiry = entry.and_then(|entry| entry.remaining_ttl).map(|left| read_at + left);
-        let expected_until = std::mem::replace(&mut self.record_expiry, expiry.unwrap_or_default());
-        if let (None, Some(Some(leader))) = (&record, &self.last_reported) {
-            if holder.as_ref().is_some_and(|holder| holder.fencing_token == leader.fencing_token) {
-                // The lock decides who leads, and the leader restores its record.
-                self.record_expiry = expected_until;
-                return Ok(Some(leader.clone()));
-            }
-            if sent < expected_until {
-                (self.last_reported, self.watch) = (None, None);
-                return Err(record::vanished(RECORD_TAG, name));
-            }
-        }
-        Ok(match (record, holder) {
-            (Some((LeaderRecord { fencing_token, over: false }, value)), Some(holder))
-                if fencing_token == holder.fencing_token && fencing_token == self.highest_token =>
-            {
-                Some(Leader { fencing_token, value, client_info: holder.client_info })
-            }
-            _ => None,
-        })
-    }
-}
-
 fn check_value_len(name: &Name, value: &[u8]) -> Result<()> {
     let (len, max) = (value.len(), Election::MAX_VALUE);
     debug_assert!(max < KvEntry::MAX_VALUE);
@@ -515,11 +406,5 @@ fn check_value_len(name: &Name, value: &[u8]) -> Result<()> {
 impl fmt::Debug for Leadership {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Leadership").field(&self.lease).finish()
-    }
-}
-
-impl fmt::Debug for LeaderObserver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LeaderObserver").field("name", &self.name).finish_non_exhaustive()
     }
 }
