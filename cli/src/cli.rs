@@ -1,4 +1,4 @@
-//! Command-line parsing.
+//! Parses the command line, and runs the selected subcommand.
 //!
 //! Usage errors exit with 64 (EX_USAGE) instead of clap's 2, because programs that run under a lock
 //! often exit with 2. Arguments that clap echoes are escaped, so that they cannot inject terminal
@@ -6,15 +6,14 @@
 
 use std::ffi::OsString;
 
-use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::error::ErrorKind;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
     advise, completions, cron, doctor, elect, force_release, ls, man, migrate, request_release,
     reshard, run, show,
 };
-use crate::exit::{Exit, code};
+use crate::exit::{Exit, Failure, code};
 use crate::output;
 
 /// Runs programs under distributed locks, and inspects and releases locks.
@@ -23,28 +22,28 @@ use crate::output;
     disable_help_subcommand = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
-    pub(crate) global: GlobalArgs,
+    global: GlobalArgs,
     #[command(subcommand)]
-    pub(crate) command: Command,
+    command: Command,
 }
 
 /// Options that every subcommand accepts.
 #[derive(Debug, Args)]
-pub(crate) struct GlobalArgs {
+struct GlobalArgs {
     /// The store's URL, such as sqlite:///var/lib/app/locks.db
     ///
     /// Default: $LEASEHOLD_URL, or else the effective user's ~/.local/state/leasehold/locks.db, which
     /// is local to this user and host. Put a URL that contains a password in LEASEHOLD_URL, because
     /// other users can read the command line.
     #[arg(long, global = true, value_name = "URL")]
-    pub(crate) store: Option<OsString>,
+    store: Option<OsString>,
     /// Logs events to stderr; -vv and -vvv add detail
     #[arg(short, long, global = true, action = clap::ArgAction::Count)]
-    pub(crate) verbose: u8,
+    verbose: u8,
 }
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum Command {
+enum Command {
     Run(run::RunArgs),
     Elect(elect::ElectArgs),
     Cron(cron::CronArgs),
@@ -82,6 +81,31 @@ Exit status (run and elect return their program's):
   74  the store is unusable: permission denied, disk full, not a database
   75  request-release: the lock is still held";
 
+/// Runs the selected subcommand.
+pub(crate) fn execute(cli: Cli) -> Result<Exit, Failure> {
+    crate::logging::init(cli.global.verbose);
+    let store = cli.global.store.as_deref();
+    match cli.command {
+        Command::Run(args) => run::execute(args, store),
+        Command::Elect(args) => elect::execute(args, store),
+        Command::Cron(args) => cron::execute(args, store),
+        Command::Ls(args) => ls::execute(&args, store),
+        Command::Show(args) => show::execute(&args, store),
+        #[cfg(feature = "top")]
+        Command::Top(args) => crate::commands::top::execute(args, store),
+        #[cfg(feature = "serve")]
+        Command::Serve(args) => crate::commands::serve::execute(args, store),
+        Command::RequestRelease(args) => request_release::execute(args, store),
+        Command::ForceRelease(args) => force_release::execute(args, store),
+        Command::Doctor(args) => doctor::execute(&args, store),
+        Command::Migrate(args) => migrate::execute(&args, store),
+        Command::Reshard(args) => reshard::execute(&args),
+        Command::Advise(args) => advise::execute(args),
+        Command::Completions(args) => completions::execute(&args, Cli::command()),
+        Command::Man(args) => man::execute(&args, Cli::command()),
+    }
+}
+
 /// Parses the command line. For `--help`, `--version` and usage errors, prints the message and
 /// returns the exit status as `Err`.
 pub(crate) fn parse() -> Result<Cli, Exit> {
@@ -115,29 +139,4 @@ fn redact_argument(argument: OsString) -> OsString {
     let text = argument.to_string_lossy();
     let redacted = leasehold::internal::redact::value(&text);
     if redacted == text { argument } else { redacted.into() }
-}
-
-/// Parses a UTF-8 argument. The error message includes the invalid value.
-pub(crate) fn text() -> impl TypedValueParser<Value = String> {
-    OsStringValueParser::new().try_map(|value| {
-        value.into_string().map_err(|value| format!("{value:?} is not valid UTF-8"))
-    })
-}
-
-/// Parses `COUNT/CAPACITY`, such as `2/10`.
-pub(crate) fn permits() -> impl TypedValueParser<Value = (u32, u32)> {
-    text().try_map(|value| {
-        let parts = value.split_once('/').map(|(count, capacity)| {
-            Some((count.parse::<u32>().ok()?, capacity.parse::<u32>().ok()?))
-        });
-        match parts.flatten() {
-            Some((count, capacity)) if 0 < count && count <= capacity => Ok((count, capacity)),
-            _ => Err("expected COUNT/CAPACITY with 1 <= COUNT <= CAPACITY, such as 2/10"),
-        }
-    })
-}
-
-/// Parses a duration, such as `30s` or `1h 5m`.
-pub(crate) fn duration() -> impl TypedValueParser<Value = std::time::Duration> {
-    text().try_map(|value| leasehold::internal::parse_duration("the duration", &value))
 }

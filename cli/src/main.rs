@@ -17,6 +17,7 @@ mod supervise;
 mod table;
 #[cfg(feature = "top")]
 mod top;
+mod value_parsers;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -29,7 +30,7 @@ fn main() -> ExitCode {
         return supervise::killer_main();
     }
     let exit = match cli::parse() {
-        Ok(cli) => commands::execute(cli).unwrap_or_else(|failure| failure.report()),
+        Ok(cli) => cli::execute(cli).unwrap_or_else(|failure| failure.report()),
         Err(exit) => exit,
     };
     leasehold::release_all(EXIT_RELEASE_TIMEOUT);

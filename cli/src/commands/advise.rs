@@ -8,7 +8,7 @@ use leasehold::manager::advisor::{
 };
 
 use crate::exit::{Exit, Failure};
-use crate::{cli, json, output};
+use crate::{json, output, value_parsers};
 
 /// Recommends a store, lock type, ttl, deployment, monitoring and security set-up
 ///
@@ -30,7 +30,7 @@ pub(crate) struct AdviseArgs {
     #[arg(long, value_name = "EXTENT", default_value_t = Requirements::default().geography)]
     geography: Geography,
     /// The target for the 99th percentile of an uncontended acquire
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration())]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration())]
     latency: Option<Duration>,
     /// The downtime that a failed server may cause: acceptable, minimal or zero-downtime
     #[arg(long, value_name = "LEVEL", default_value_t = Requirements::default().failure_tolerance)]

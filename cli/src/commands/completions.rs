@@ -1,9 +1,8 @@
 //! `leasehold completions`: generates shell completion scripts.
 
-use clap::{Args, CommandFactory};
+use clap::{Args, Command};
 use clap_complete::Shell;
 
-use crate::cli::Cli;
 use crate::exit::{Exit, Failure};
 
 /// Prints a shell completion script
@@ -15,9 +14,9 @@ pub(crate) struct CompletionsArgs {
     shell: Shell,
 }
 
-pub(crate) fn execute(args: &CompletionsArgs) -> Result<Exit, Failure> {
+pub(crate) fn execute(args: &CompletionsArgs, mut root: Command) -> Result<Exit, Failure> {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "leasehold", &mut script);
+    clap_complete::generate(args.shell, &mut root, "leasehold", &mut script);
     crate::output::write_stdout(&script)?;
     Ok(Exit::Code(0))
 }

@@ -12,7 +12,7 @@ use super::run::kill_after;
 use crate::exit::{Exit, Failure};
 use crate::supervise::{LockTarget, RunConfig, run};
 use crate::table::format_timestamp;
-use crate::{cli, json};
+use crate::{json, value_parsers};
 
 /// Runs a program on a schedule, on one host per tick
 ///
@@ -26,40 +26,40 @@ use crate::{cli, json};
     group(ArgGroup::new("mode").required(true).args(["schedule", "every", "status"])))]
 pub(crate) struct CronArgs {
     /// The job name: 1 to 1,024 bytes of UTF-8
-    #[arg(value_parser = cli::text())]
+    #[arg(value_parser = value_parsers::text())]
     name: String,
     /// A cron expression: five fields, six with leading seconds, or an alias such as @daily
-    #[arg(value_parser = cli::text())]
+    #[arg(value_parser = value_parsers::text())]
     schedule: Option<String>,
     /// Runs at every multiple of this period since the Unix epoch, instead of on a cron schedule
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     every: Option<Duration>,
     /// Prints the last run as JSON, instead of running a program
     #[arg(long, conflicts_with_all = ["command", "timezone", "missed", "grace", "ttl", "max_hold",
         "kill_after"])]
     status: bool,
     /// The time zone of the cron expression, such as Europe/Berlin or +05:30
-    #[arg(long, value_name = "ZONE", value_parser = cli::text(), default_value = "UTC",
+    #[arg(long, value_name = "ZONE", value_parser = value_parsers::text(), default_value = "UTC",
         conflicts_with = "every", allow_hyphen_values = true)]
     timezone: String,
     /// Which missed ticks run: the most recent if it is within --grace, the most recent, or all
     #[arg(long, value_name = "POLICY", value_parser = ["skip", "latest", "all"], default_value = "skip")]
     missed: String,
     /// How late a tick may start with --missed skip. At least 1s. Default: 1m
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     grace: Option<Duration>,
     /// How long a run's lease lasts without a renewal, which bounds how long a crash delays later
     /// ticks. 10ms to 365 days. Default: 30s
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     ttl: Option<Duration>,
     /// The maximum time of each run. The program receives SIGTERM --kill-after before the limit, and
     /// SIGKILL at the limit. Default: no limit
     #[arg(long, visible_alias = "max-run-time", value_name = "DURATION",
-        value_parser = cli::duration(), allow_hyphen_values = true)]
+        value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     max_hold: Option<Duration>,
     /// The delay between SIGTERM and SIGKILL if the lease is ending. At most half of --ttl and
     /// --max-hold. Default: a sixth
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     kill_after: Option<Duration>,
     /// The program and its arguments, passed unchanged
     #[arg(last = true, required_unless_present = "status", value_name = "CMD")]

@@ -13,7 +13,7 @@ use crate::exit::{Exit, Failure};
 use crate::supervise::{
     LockTarget, RETRY_DELAY, RunConfig, Signals, event_loop, exit_for_cancelled_wait, run,
 };
-use crate::{cli, json};
+use crate::{json, value_parsers};
 
 /// Campaigns in an election, and runs a program while it is the leader
 ///
@@ -24,28 +24,28 @@ use crate::{cli, json};
 #[command(after_long_help = AFTER_HELP)]
 pub(crate) struct ElectArgs {
     /// The election name: 1 to 1,024 bytes of UTF-8
-    #[arg(value_parser = cli::text())]
+    #[arg(value_parser = value_parsers::text())]
     name: String,
     /// Prints the current leader and every change as JSON lines, instead of running a program
     #[arg(long, conflicts_with_all = ["command", "ttl", "wait", "kill_after", "value", "note"])]
     observe: bool,
     /// The value that observers see while this process is the leader, at most 60 KiB
-    #[arg(long, value_name = "TEXT", value_parser = cli::text(), default_value = "",
+    #[arg(long, value_name = "TEXT", value_parser = value_parsers::text(), default_value = "",
         hide_default_value = true)]
     value: String,
     /// How long leadership lasts without a renewal, which bounds the failover time after a crash.
     /// 10ms to 365 days. Default: 30s
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     ttl: Option<Duration>,
     /// How long each campaign waits for leadership; 0 does not wait. Default: forever
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     wait: Option<Duration>,
     /// The delay between SIGTERM and SIGKILL if the lease cannot be renewed. SIGKILL is sent by the
     /// lease deadline. At most half of --ttl. Default: a sixth
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     kill_after: Option<Duration>,
     /// Free text that is shown when the election is inspected, at most 256 bytes
-    #[arg(long, value_name = "TEXT", value_parser = cli::text(), default_value = "",
+    #[arg(long, value_name = "TEXT", value_parser = value_parsers::text(), default_value = "",
         hide_default_value = true)]
     note: String,
     /// The program and its arguments, passed unchanged

@@ -7,7 +7,7 @@ use clap::Args;
 use leasehold::{ForceReleaseOptions, ForceReleaseResult};
 
 use crate::exit::{Exit, Failure};
-use crate::{cli, output, table};
+use crate::{output, table, value_parsers};
 
 /// Releases a lock without its holder's consent, so that the next waiter acquires it
 ///
@@ -17,7 +17,7 @@ use crate::{cli, output, table};
 #[derive(Debug, Args)]
 pub(crate) struct ForceReleaseArgs {
     /// The lock name
-    #[arg(value_parser = cli::text())]
+    #[arg(value_parser = value_parsers::text())]
     name: String,
     /// Releases only the lease with this fencing token, as printed by `show`
     #[arg(long, value_name = "TOKEN")]
@@ -26,7 +26,7 @@ pub(crate) struct ForceReleaseArgs {
     #[arg(long)]
     foreign: bool,
     /// The reason, which is recorded by --audit and -v
-    #[arg(long, value_name = "TEXT", value_parser = cli::text())]
+    #[arg(long, value_name = "TEXT", value_parser = value_parsers::text())]
     reason: String,
     /// Appends audit events to this file as JSON lines. Default: $LEASEHOLD_AUDIT
     #[arg(long, value_name = "FILE")]

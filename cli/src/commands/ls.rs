@@ -6,7 +6,7 @@ use clap::Args;
 use leasehold::LockInfo;
 
 use crate::exit::{Exit, Failure};
-use crate::{cli, json, output, table};
+use crate::{json, output, table, value_parsers};
 
 /// The number of locks fetched per request.
 const PAGE_SIZE: u32 = 500;
@@ -18,7 +18,7 @@ JSON output:
   {\"locks\": [ … ]}, sorted by name; each entry is as in `leasehold show --json`.")]
 pub(crate) struct LsArgs {
     /// Lists only locks whose names start with this prefix
-    #[arg(value_parser = cli::text(), default_value = "", hide_default_value = true)]
+    #[arg(value_parser = value_parsers::text(), default_value = "", hide_default_value = true)]
     prefix: String,
     /// Prints one JSON document
     #[arg(long)]

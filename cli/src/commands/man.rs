@@ -1,9 +1,8 @@
 //! `leasehold man`: generates manual pages from the same definitions as `--help`.
 
-use clap::{Args, CommandFactory};
+use clap::{Args, Command};
 use clap_mangen::Man;
 
-use crate::cli::Cli;
 use crate::exit::{Exit, Failure, code};
 
 /// Prints the manual page of leasehold or of one of its commands
@@ -15,8 +14,7 @@ pub(crate) struct ManArgs {
     command: Option<String>,
 }
 
-pub(crate) fn execute(args: &ManArgs) -> Result<Exit, Failure> {
-    let mut root = Cli::command();
+pub(crate) fn execute(args: &ManArgs, mut root: Command) -> Result<Exit, Failure> {
     // Gives the subcommands their full names and the global options.
     root.build();
     let page = match &args.command {

@@ -8,7 +8,7 @@ use clap::Args;
 use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
 
 use crate::exit::{Exit, Failure, code};
-use crate::{cli, output, table};
+use crate::{output, table, value_parsers};
 
 /// Asks the holder of a lock to release it, and waits for the release
 ///
@@ -20,16 +20,16 @@ use crate::{cli, output, table};
 #[derive(Debug, Args)]
 pub(crate) struct RequestReleaseArgs {
     /// The lock name
-    #[arg(value_parser = cli::text())]
+    #[arg(value_parser = value_parsers::text())]
     name: String,
     /// How long the holder has to release the lock
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = cli::duration())]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = value_parsers::duration())]
     grace_period: Duration,
     /// Asks only the holder with this fencing token, as printed by `show`
     #[arg(long, value_name = "TOKEN")]
     fencing_token: Option<u64>,
     /// The reason, which is passed to the holder; at most 256 bytes
-    #[arg(long, value_name = "TEXT", value_parser = cli::text())]
+    #[arg(long, value_name = "TEXT", value_parser = value_parsers::text())]
     reason: String,
     /// Appends audit events to this file as JSON lines. Default: $LEASEHOLD_AUDIT
     #[arg(long, value_name = "FILE")]

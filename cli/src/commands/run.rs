@@ -7,9 +7,9 @@ use clap::Args;
 use leasehold::internal::{DEFAULT_TTL, MAX_TTL};
 use leasehold::{LockOptions, WaitTimeout};
 
-use crate::cli;
 use crate::exit::{Exit, Failure, code};
 use crate::supervise::{LockTarget, RunConfig, run};
+use crate::value_parsers;
 
 /// Acquires a lock, runs a program, and releases the lock when the program exits
 ///
@@ -22,29 +22,29 @@ use crate::supervise::{LockTarget, RunConfig, run};
 #[command(after_long_help = AFTER_HELP)]
 pub(crate) struct RunArgs {
     /// The lock name: 1 to 1,024 bytes of UTF-8
-    #[arg(value_parser = cli::text())]
+    #[arg(value_parser = value_parsers::text())]
     name: String,
     /// How long the lease lasts without a renewal, which bounds how long a crash blocks other clients.
     /// 10ms to 365 days. Default: 30s, or --min-hold if that is longer
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     ttl: Option<Duration>,
     /// How long to wait for the lock; 0 does not wait. Default: forever, or 0 with --min-hold
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     wait: Option<Duration>,
     /// The delay between SIGTERM and SIGKILL if the lease cannot be renewed. SIGKILL is sent by the
     /// lease deadline. At most half of --ttl and --max-hold. Default: a sixth
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     kill_after: Option<Duration>,
     /// The program's maximum run time. It receives SIGTERM --kill-after before the limit, and SIGKILL
     /// at the limit. Default: no limit
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     max_hold: Option<Duration>,
     /// Keeps the lock for at least this long after it was acquired, even if the program exits earlier
     ///
     /// A short job that multiple hosts start at about the same time then runs once. leasehold still
     /// exits with the program, and the lock expires in the store. If the program cannot be started, the
     /// lock is released immediately. At most --ttl. Implies --wait 0 unless --wait is given.
-    #[arg(long, value_name = "DURATION", value_parser = cli::duration(), allow_hyphen_values = true)]
+    #[arg(long, value_name = "DURATION", value_parser = value_parsers::duration(), allow_hyphen_values = true)]
     min_hold: Option<Duration>,
     /// Whether to keep waiting for the lock, or to fail, if the store becomes unavailable
     // `local` is not offered: each run is a client of its own, so it would exclude nothing.
@@ -55,11 +55,11 @@ pub(crate) struct RunArgs {
     shared: bool,
     /// Acquires COUNT of CAPACITY semaphore permits, such as 2/10. All users of the name must specify
     /// the same CAPACITY
-    #[arg(long, value_name = "COUNT/CAPACITY", value_parser = cli::permits(),
+    #[arg(long, value_name = "COUNT/CAPACITY", value_parser = value_parsers::permits(),
         allow_hyphen_values = true)]
     permits: Option<(u32, u32)>,
     /// Free text that is shown when the lock is inspected, at most 256 bytes
-    #[arg(long, value_name = "TEXT", value_parser = cli::text(), default_value = "",
+    #[arg(long, value_name = "TEXT", value_parser = value_parsers::text(), default_value = "",
         hide_default_value = true)]
     note: String,
     /// The program and its arguments, passed unchanged

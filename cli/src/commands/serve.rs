@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli;
 use crate::exit::{Exit, Failure};
 use crate::monitor::{Monitor, MonitorArgs};
 use crate::serve::{self, Access, App, Prometheus};
+use crate::value_parsers;
 
 /// Serves a web dashboard, a JSON API and Prometheus metrics, and runs automatic operations
 ///
@@ -29,14 +29,14 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:9470")]
     listen: SocketAddr,
     /// Accepts requests for this host name, besides localhost and IP addresses; can be repeated
-    #[arg(long, value_name = "NAME", value_parser = cli::text())]
+    #[arg(long, value_name = "NAME", value_parser = value_parsers::text())]
     allow_host: Vec<String>,
     /// Reports metrics for the locks with this prefix, as for the prefixes in --config; can be
     /// repeated
-    #[arg(long, value_name = "PREFIX", value_parser = cli::text())]
+    #[arg(long, value_name = "PREFIX", value_parser = value_parsers::text())]
     group: Vec<String>,
     /// The Prometheus server from which the dashboard reads the history of alerts
-    #[arg(long, value_name = "URL", value_parser = cli::text())]
+    #[arg(long, value_name = "URL", value_parser = value_parsers::text())]
     prometheus: Option<String>,
     /// The audit log, which write actions and policies require. Default: $LEASEHOLD_AUDIT
     #[arg(long, value_name = "FILE")]

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use clap::Args;
 
 use crate::exit::{Exit, Failure};
-use crate::{cli, json, output, table};
+use crate::{json, output, table, value_parsers};
 
 /// Shows a lock's holders and waiters
 ///
@@ -15,7 +15,7 @@ use crate::{cli, json, output, table};
 #[command(after_long_help = AFTER_HELP)]
 pub(crate) struct ShowArgs {
     /// The lock name
-    #[arg(value_parser = cli::text())]
+    #[arg(value_parser = value_parsers::text())]
     name: String,
     /// Prints one JSON document
     #[arg(long)]

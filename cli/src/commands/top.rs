@@ -5,9 +5,9 @@ use std::io::IsTerminal;
 
 use clap::Args;
 
-use crate::cli;
 use crate::exit::{Exit, Failure, code};
 use crate::monitor::{Monitor, MonitorArgs};
+use crate::value_parsers;
 
 /// Shows locks, their holders and their waiters, and keeps the view up to date
 #[derive(Debug, Args)]
@@ -20,7 +20,7 @@ Keys:
   q           quit")]
 pub(crate) struct TopArgs {
     /// Shows only locks whose names start with this prefix
-    #[arg(value_parser = cli::text(), default_value = "", hide_default_value = true)]
+    #[arg(value_parser = value_parsers::text(), default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
     monitor: MonitorArgs,

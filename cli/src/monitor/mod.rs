@@ -14,7 +14,7 @@ use leasehold::manager::{Config, Manager, Permissions, StoreLockInfo};
 use leasehold::raw::Env;
 
 use crate::exit::{Failure, code};
-use crate::{cli, store};
+use crate::{store, value_parsers};
 pub(crate) use query::{Sort, select};
 pub(crate) use snapshot::{Holder, LockState, Snapshot, Totals, Waiter, mode_name};
 use tracker::Tracker;
@@ -37,7 +37,7 @@ pub(crate) struct MonitorArgs {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// The pause between scans of the store; it is longer after a slow scan
-    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = cli::duration())]
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = value_parsers::duration())]
     interval: Duration,
 }
 
