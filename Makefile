@@ -212,12 +212,12 @@ docs: docs-tools docs-rust build-node build-wasm build-kotlin build-swift ## Bui
 clean: ## Remove build output, downloads and the virtual environment
 	rm -rf $(CARGO_TARGET_DIR) $(VENV) .cache dist packaging/test/node_modules
 	find . -name __pycache__ -prune -exec rm -rf {} +
-	rm -rf integrations/node/node_modules node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
+	rm -rf examples/frameworks/node/node_modules node/node_modules node/dist node/build node/binaries node/binaries.* node/LICENSE-*
 	rm -rf bindings/kotlin/target bindings/kotlin/generated bindings/kotlin/generated.* bindings/kotlin/binaries bindings/kotlin/binaries.*
-	rm -rf integrations/jvm/spring-boot/target
+	rm -rf examples/frameworks/jvm/spring-boot/target
 	git clean -dfqX bindings/wasm bindings/swift cli/tests/dashboard
 	rm -rf docs/site/node_modules
-	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so integrations/python/django/db.sqlite3
+	rm -rf python/.pytest_cache python/.mypy_cache python/python/leasehold/*.so examples/frameworks/python/django/db.sqlite3
 
 ##@ Individual steps
 
@@ -407,17 +407,17 @@ test-dashboard: build cli/tests/dashboard/node_modules/ready ## Test the dashboa
 	fi
 
 .PHONY: test-frameworks-node
-test-frameworks-node: test-build integrations/node/node_modules/ready ## Test the Express and BullMQ examples
-	@if [ ! -e integrations/node/node_modules/ready ]; then $(SUITE) absent frameworks-node "Node or the npm dependencies are missing"; \
+test-frameworks-node: test-build examples/frameworks/node/node_modules/ready ## Test the Express and BullMQ examples
+	@if [ ! -e examples/frameworks/node/node_modules/ready ]; then $(SUITE) absent frameworks-node "Node or the npm dependencies are missing"; \
 	elif reason=$$({ $(NODE_BUILT); } && scripts/servers $(LEASEHOLD_SERVERS) redis 2>&1); then \
-	  ln -sfn ../../../node integrations/node/node_modules/leasehold; \
-	  $(SUITE) run frameworks-node -- npm test --silent --prefix integrations/node; \
+	  ln -sfn ../../../../node examples/frameworks/node/node_modules/leasehold; \
+	  $(SUITE) run frameworks-node -- npm test --silent --prefix examples/frameworks/node; \
 	else $(SUITE) absent frameworks-node "$${reason##*$$'\n'}"; fi
 
 .PHONY: test-frameworks-jvm
 test-frameworks-jvm: test-build ## Test the Spring Boot example
 	@if reason=$$(scripts/preflight --kotlin && scripts/servers $(LEASEHOLD_SERVERS) redis 2>&1); then \
-	  MAVEN_PROJECT=integrations/jvm/spring-boot $(SUITE) run frameworks-jvm --absent 2 -- $(MAVEN) verify; \
+	  MAVEN_PROJECT=examples/frameworks/jvm/spring-boot $(SUITE) run frameworks-jvm --absent 2 -- $(MAVEN) verify; \
 	else $(SUITE) absent frameworks-jvm "$${reason##*$$'\n'}"; fi
 
 .PHONY: test-swift
@@ -465,7 +465,7 @@ test-samples: peers test-build ## Run the code samples under docs/ (ARGS="-k 'tu
 
 # The frameworks have their own environment, so that the package is tested and checked without them.
 FRAMEWORKS_VENV := $(CURDIR)/.cache/frameworks-python
-$(FRAMEWORKS_VENV)/ready: integrations/python/requirements.txt $(VENV)/ready
+$(FRAMEWORKS_VENV)/ready: examples/frameworks/python/requirements.txt $(VENV)/ready
 	$(PYTHON) -m venv --clear $(FRAMEWORKS_VENV)
 	$(FRAMEWORKS_VENV)/bin/python -m pip install --quiet --requirement $<
 	echo $(CURDIR)/python/python >"$$(echo $(FRAMEWORKS_VENV)/lib/*/site-packages)/leasehold.pth"
@@ -475,12 +475,12 @@ $(FRAMEWORKS_VENV)/ready: integrations/python/requirements.txt $(VENV)/ready
 test-frameworks-python: test-build $(FRAMEWORKS_VENV)/ready ## Test the FastAPI, Django, Celery and APScheduler examples
 	@if reason=$$(scripts/servers $(LEASEHOLD_SERVERS) redis 2>&1); then \
 	  $(SUITE) run frameworks-python -- $(FRAMEWORKS_VENV)/bin/python -m pytest -p no:cacheprovider \
-	    --numprocesses 3 --dist worksteal integrations/python/tests $(ARGS); \
+	    --numprocesses 3 --dist worksteal examples/frameworks/python/tests $(ARGS); \
 	else $(SUITE) absent frameworks-python "$${reason##*$$'\n'}"; fi
 
 .PHONY: check-frameworks-python
 check-frameworks-python: $(FRAMEWORKS_VENV)/ready
-	@$(SUITE) run frameworks-python-types -- bash -c 'cd integrations/python && \
+	@$(SUITE) run frameworks-python-types -- bash -c 'cd examples/frameworks/python && \
 	  $(VENV)/bin/ruff check --no-cache . && $(VENV)/bin/ruff format --no-cache --check . && \
 	  for project in */; do (cd $$project && $(FRAMEWORKS_VENV)/bin/python -m mypy --config-file ../mypy.ini \
 	    --cache-dir $(FRAMEWORKS_VENV)/mypy .) || exit; done'
@@ -536,7 +536,7 @@ check-apple: preflight-check
 check-types: preflight-check python
 	@$(SUITE) run types -- bash -c 'cd python && $(VENV)/bin/python -m mypy --strict . && \
 	  $(VENV)/bin/ruff check . && $(VENV)/bin/ruff format --check . && \
-	  $(VENV)/bin/python -m mypy.stubtest leasehold && cd .. && $(VENV)/bin/python -m mypy --strict examples && \
+	  $(VENV)/bin/python -m mypy.stubtest leasehold && cd .. && $(VENV)/bin/python -m mypy --strict --exclude frameworks examples && \
 	  $(VENV)/bin/python -m mypy --strict scripts/scenarios && $(VENV)/bin/python -m mypy --strict docs/site ops/tests && $(VENV)/bin/python -m mypy --strict docs/tests && \
 	  $(VENV)/bin/ruff check --config python/pyproject.toml scripts/scenarios docs/site docs/tests ops/tests'
 

@@ -1,4 +1,4 @@
-//! Fuzz targets for the parsers. `fuzz/README.md` explains how to run them.
+//! Fuzz targets for the parsers. `testkit/fuzz/README.md` explains how to run them.
 //!
 //! They are in this crate because most store parsers are private. A unit test runs them on their seeds,
 //! so that both keep up with the code.
@@ -14,7 +14,7 @@ use crate::store::{redis, redlock, sql, zookeeper};
 /// Parses an input, and returns whether it was accepted. Panics if a property does not hold.
 pub type Target = fn(&str) -> bool;
 
-/// The targets, each with the name of its file in `fuzz/seeds`.
+/// The targets, each with the name of its file in `testkit/fuzz/seeds`.
 pub const TARGETS: &[(&str, Target)] = &[
     ("config", config::parse),
     ("cron", values::cron),
@@ -43,7 +43,7 @@ mod tests {
     /// A rejected seed would leave the fuzzer outside the code that it was written for.
     #[test]
     fn every_seed_is_accepted() {
-        let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/seeds");
+        let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../testkit/fuzz/seeds");
         assert_eq!(dir.read_dir().unwrap().count(), TARGETS.len(), "one file for each target");
         for (name, target) in TARGETS {
             for seed in std::fs::read_to_string(dir.join(format!("{name}.txt"))).unwrap().lines() {

@@ -63,9 +63,7 @@ fn mentioned_paths_exist() {
         "bench/",
         "examples/",
         "docs/",
-        "integrations/",
         "packaging/",
-        "fuzz/",
         "scripts/",
         ".ci/",
     ];

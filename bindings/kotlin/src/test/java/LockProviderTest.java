@@ -28,7 +28,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** The contract of ShedLock's {@code LockProvider}. integrations/jvm tests it in Spring Boot. */
+/** The contract of ShedLock's {@code LockProvider}. examples/frameworks/jvm tests it in Spring Boot. */
 @Timeout(60)
 class LockProviderTest {
     private final TestStore store = new TestStore();

@@ -25,7 +25,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** The contract of Spring Integration's {@code LockRegistry}. integrations/jvm tests it in Spring Boot. */
+/** The contract of Spring Integration's {@code LockRegistry}. examples/frameworks/jvm tests it in Spring Boot. */
 @Timeout(60)
 class LockRegistryTest {
     private final TestStore store = new TestStore();

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "leasehold";
 
 const EXAMPLES = join(import.meta.dirname, "..");
-const TARGET_DIR = process.env.CARGO_TARGET_DIR ?? join(EXAMPLES, "../../target");
+const TARGET_DIR = process.env.CARGO_TARGET_DIR ?? join(EXAMPLES, "../../../target");
 
 /** The limit for any wait, in milliseconds. It only detects hangs. */
 const TIMEOUT = 60_000;

@@ -41,7 +41,7 @@ class TwoInstancesIT {
     @BeforeAll
     static void start() throws Exception {
         // See testkit/src/bin/redis.rs. The server exits when its stdin is closed.
-        Path target = Path.of(System.getenv().getOrDefault("CARGO_TARGET_DIR", "../../../target"));
+        Path target = Path.of(System.getenv().getOrDefault("CARGO_TARGET_DIR", "../../../../target"));
         redis = new ProcessBuilder(target.resolve("debug/redis").toString()).start();
         String status = redis.inputReader().readLine();
         assertTrue(status.startsWith("ready "), status);

@@ -10,7 +10,7 @@ use libfuzzer_sys::{fuzz_mutator, fuzz_target, fuzzer_mutate};
 static TARGET: LazyLock<Target> = LazyLock::new(|| {
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
     let found = TARGETS.iter().find(|(known, _)| *known == name);
-    found.expect("FUZZ_TARGET must be the name of a file in fuzz/seeds, without .txt").1
+    found.expect("FUZZ_TARGET must be the name of a file in testkit/fuzz/seeds, without .txt").1
 });
 
 fuzz_target!(|input: &[u8]| {

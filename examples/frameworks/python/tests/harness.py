@@ -36,7 +36,7 @@ class Redis:
     """A Redis server behind the testkit's fault proxy: see testkit/src/bin/redis.rs."""
 
     def __init__(self, cleanup: contextlib.ExitStack) -> None:
-        target = Path(os.environ.get("CARGO_TARGET_DIR", TESTS.parents[2] / "target"))
+        target = Path(os.environ.get("CARGO_TARGET_DIR", TESTS.parents[3] / "target"))
         child = subprocess.Popen(
             [target / "debug/redis"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
