@@ -19,12 +19,13 @@ import {
   eventually,
   waitUntilFree,
   waitForWaiters,
+  scaled,
   seededRandom,
   runScript,
   leaderValue,
 } from "./helpers.mjs";
 
-const ITERATIONS = 200;
+const ITERATIONS = scaled(40, 200);
 const ttl = "1h";
 const reason = new Error("aborted by the test");
 

@@ -10,9 +10,16 @@ import { describe, test } from "node:test";
 import { connect } from "leasehold";
 import type { Client, Lease } from "leasehold";
 
-import { STORES, blockEventLoop, waitUntilFree, waitForWaiters, seededRandom } from "./helpers.mjs";
+import {
+  STORES,
+  blockEventLoop,
+  waitUntilFree,
+  waitForWaiters,
+  scaled,
+  seededRandom,
+} from "./helpers.mjs";
 
-const ITERATIONS = 1000;
+const ITERATIONS = scaled(200, 1000);
 const ttl = "1h";
 
 /** Resolves to the attempt's lease or to its error. */

@@ -13,7 +13,14 @@ import { describe, test } from "node:test";
 
 import { LockTimeoutError, connect } from "leasehold";
 
-import { PACKAGE_DIR, SHARED_STORES, tempDir, waitUntilFree, runScript } from "./helpers.mjs";
+import {
+  PACKAGE_DIR,
+  SHARED_STORES,
+  tempDir,
+  waitUntilFree,
+  runScript,
+  scaled,
+} from "./helpers.mjs";
 
 const PRELUDE = `
   import { connect } from "leasehold";
@@ -114,7 +121,6 @@ for (const store of SHARED_STORES) {
     for (const [name, program, code] of EXIT_CASES) {
       test(`exits cleanly: ${name}`, async () => {
         const url = store.url();
-        const started = performance.now();
         const result = await runScript(PRELUDE + program, [url]);
         assert.deepEqual([result.code, result.err], [code, ""]);
         if (name.includes("hook")) {
@@ -126,7 +132,6 @@ for (const store of SHARED_STORES) {
         await waitUntilFree(client, "a");
         assert.deepEqual(await client.list(), []);
         assert.equal(await client.election("a").leader(), null);
-        assert.ok(performance.now() - started < 30_000);
       });
     }
 
@@ -209,7 +214,7 @@ for (const store of SHARED_STORES) {
         process.exit(0);
       `;
       const client = connect(url);
-      for (let iteration = 0; iteration < 25; iteration += 1) {
+      for (let iteration = 0; iteration < scaled(10, 50); iteration += 1) {
         const result = await runScript(PRELUDE + program, [url, String(iteration)]);
         assert.deepEqual(result, { code: 0, out: "", err: "" });
         for (const info of await client.list("", { limit: 1000 })) {

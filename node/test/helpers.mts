@@ -18,6 +18,11 @@ import type { Client, Leader } from "leasehold";
 /** The limit for any wait, in milliseconds. It only detects hangs, because the machine may be slow. */
 export const TEST_TIMEOUT = 60_000;
 
+/** Returns the iteration count `normal`, or `full` in `make soak`. */
+export function scaled(normal: number, full: number): number {
+  return process.env["LEASEHOLD_SOAK"] ? full : normal;
+}
+
 /** The package's directory. */
 export const PACKAGE_DIR = join(import.meta.dirname, "..");
 

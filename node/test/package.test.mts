@@ -1,10 +1,10 @@
 /**
- * A package that is packed from source works in other runtimes and compilers, and explains a missing
+ * A package that is packed from source works with other compilers, and explains a missing
  * or broken binary. packaging/test/npm tests the released packages.
  */
 
 import assert from "node:assert/strict";
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import {
   cpSync,
   mkdirSync,
@@ -18,40 +18,15 @@ import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { promisify } from "node:util";
 
-import { PACKAGE_DIR, TEST_TIMEOUT, tempDir, runScript } from "./helpers.mjs";
+import { PACKAGE_DIR, tempDir, runScript } from "./helpers.mjs";
+import { installPackedPackage } from "./packed.mjs";
 
 const exec = promisify(execFile);
 
 describe("the packed package", () => {
   const project = tempDir();
-  const url = `sqlite://${project}/locks.db`;
 
-  before(async () => {
-    const options = { cwd: project, timeout: 2 * TEST_TIMEOUT };
-    await exec("npm", ["pack", "--silent", "--pack-destination", project, PACKAGE_DIR], options);
-    const packed = readdirSync(project).find((name) => name.endsWith(".tgz")) ?? "";
-    writeFileSync(join(project, "package.json"), '{ "private": true }');
-    await exec("npm", ["install", "--offline", "--no-audit", "--no-fund", `./${packed}`], options);
-  });
-
-  for (const [runtime, ...args] of [["bun"], ["deno", "run", "--allow-all"]] as const) {
-    const skip = spawnSync(runtime, ["--version"]).status !== 0 && `${runtime} is not on PATH`;
-    test(`${runtime} waits for a lock, and releases it at exit`, { skip }, async () => {
-      const program = `
-        import { connect } from "leasehold";
-        const client = connect(${JSON.stringify(url)});
-        await client.acquire("${runtime}", { ttl: 200, renew: false, wait: "5s" });
-        console.log(String((await client.acquire("${runtime}", { ttl: "1h" })).isHeld));
-      `;
-      writeFileSync(join(project, "runtime.mjs"), program);
-      // The second run acquires the lock only if the first has released it.
-      for (let round = 0; round < 2; round += 1) {
-        const options = { cwd: project, timeout: TEST_TIMEOUT };
-        const { stdout } = await exec(runtime, [...args, "runtime.mjs"], options);
-        assert.equal(stdout, "true\n");
-      }
-    });
-  }
+  before(() => installPackedPackage(project));
 
   test("has types for ES modules and CommonJS", async () => {
     const body = `

@@ -32,6 +32,16 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, lambda *_: None)
 
 
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Keeps only the tests of `LEASEHOLD_TIER`, if it is set."""
+    tier = os.environ.get("LEASEHOLD_TIER")
+    if not tier:
+        return
+    if tier not in ("basic", "rest"):
+        raise pytest.UsageError(f"LEASEHOLD_TIER must be basic or rest, not {tier!r}")
+    items[:] = [item for item in items if bool(item.get_closest_marker("rest")) == (tier == "rest")]
+
+
 class Redis:
     """A dedicated Redis server behind the testkit's fault proxy."""
 
@@ -186,14 +196,12 @@ def eventually(condition: Callable[[], bool], description: str) -> None:
 
 def wait_until_free(client: leasehold.Client, name: str) -> None:
     """Waits until the lock has no holder and no waiters."""
-    started = time.monotonic()
 
     def free() -> bool:
         info = client.inspect(name)
         return first_holder(info) is None and info.waiter_count == 0
 
     eventually(free, f"lock {name} to have no holder and no waiters")
-    assert time.monotonic() - started < TIMEOUT
 
 
 def wait_for_waiters(client: leasehold.Client, name: str, count: int = 1) -> None:

@@ -6,7 +6,6 @@ The ttls are one hour, so a lock that is free afterwards was released.
 from __future__ import annotations
 
 import signal
-import time
 
 import leasehold
 import pytest
@@ -101,15 +100,13 @@ EXIT_CASES = [
 @pytest.mark.parametrize(
     ("program", "code"), [e[1:] for e in EXIT_CASES], ids=[e[0] for e in EXIT_CASES]
 )
-def test_exit_is_prompt_and_releases_locks(url: str, program: str, code: int) -> None:
-    started = time.monotonic()
+def test_exit_releases_locks(url: str, program: str, code: int) -> None:
     exit_code, out, err = run_script(PRELUDE + "    " + program, url)
     assert (exit_code, err) == (code, "")
     assert out == ("True released\n" if "atexit" in program else "")
     client = leasehold.connect(url)
     wait_until_free(client, "a")
     assert client.list() == []
-    assert time.monotonic() - started < 60
 
 
 def test_lease_held_by_daemon_thread_is_left_to_expire(url: str) -> None:

@@ -126,6 +126,7 @@ def connection_factory(database: Database) -> Callable[[], Any]:
     return partial(import_module("pymysql").connect, **options)
 
 
+@pytest.mark.rest
 def test_fencing_on_database_server(database: Database) -> None:
     """Covers a stale holder, two concurrent writers, and a fencing column."""
     connect = connection_factory(database)
@@ -230,6 +231,7 @@ def test_row_count_of_earlier_statement_is_not_trusted(defer: Callable[[], objec
             fencing.FencingTable("fences", "sqlite").validate(cursor, "the log", 7)
 
 
+@pytest.mark.rest
 def test_cursor_can_be_reused_after_changing_a_row(database: Database) -> None:
     dialect: Literal["postgresql", "mariadb"]
     dialect = "postgresql" if database.name == "postgresql" else "mariadb"

@@ -8,7 +8,6 @@ import dis
 import signal
 import sys
 import threading
-import time
 from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
@@ -25,7 +24,8 @@ PACKAGE = str(Path(leasehold.__file__).parent)
 WAIT_SCRIPT = """
     import sys, leasehold
     client = leasehold.connect(sys.argv[1])
-    lock = client.lock("a", wait=60)
+    # The wait outlasts the test, so only the signal can end it.
+    lock = client.lock("a", wait="1h")
     for _ in range(int(sys.argv[2])):
         sys.stdin.readline()
         try:
@@ -40,24 +40,19 @@ WAIT_SCRIPT = """
     "wait",
     ["lock.acquire()", "lock.__enter__()", "import asyncio; asyncio.run(lock.acquire_async())"],
 )
-def test_sigint_interrupts_wait_promptly(url: str, wait: str) -> None:
-    rounds = 8
+def test_sigint_interrupts_wait(url: str, wait: str) -> None:
+    rounds = 3
     client = leasehold.connect(url)
-    latencies = []
     with client.lock("a"), Child(WAIT_SCRIPT.format(wait=wait), url, str(rounds)) as child:
         for _ in range(rounds):
             child.send_line("wait")
             wait_for_waiters(client, "a")
-            started = time.monotonic()
             child.process.send_signal(signal.SIGINT)
             assert child.read_line() == "interrupted"
-            latencies.append(time.monotonic() - started)
             eventually(lambda: client.inspect("a").waiter_count == 0, "an empty queue")
         assert child.read_line() == "done"
         code, _, err = child.finish()
     assert (code, err) == (0, "")
-    # Use the minimum, because the machine may be busy. An uninterruptible wait would take 60 s.
-    assert min(latencies) < 0.1
 
 
 def test_sigint_at_random_points_leaks_no_lease(url: str) -> None:

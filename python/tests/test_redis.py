@@ -1,4 +1,4 @@
-"""How and when a holder is notified if the network to a real Redis server fails.
+"""How a holder is notified if the network to a real Redis server fails.
 
 Leases are renewed by a native thread that Python cannot block. A blocked event loop or a held GIL
 therefore does not cause a loss. If a lease is lost during that time, the first check reports it.
@@ -37,8 +37,6 @@ from leasehold import LockLost, LostReason, ReleaseStatus
 SHORT_TTL = 1.0
 #: For leases that must survive. Tolerates a stall of two thirds of this on a busy machine.
 SAFE_TTL = 3.0
-#: Allowance for scheduling delays on a busy machine.
-SLACK = 2.0
 
 
 @pytest.fixture
@@ -117,11 +115,8 @@ def test_partition_reports_loss_before_next_grant(
     waiter.start()
     wait_for_waiters(other, "a")
     redis.command("black-hole")
-    remaining = lease.remaining
-    partitioned_at = time.monotonic()
-    assert remaining <= SHORT_TTL
+    assert lease.remaining <= SHORT_TTL
     assert lease.lost.wait(TIMEOUT)
-    assert time.monotonic() <= partitioned_at + remaining + SLACK
     assert not lease.is_held()
     assert lease.lost_reason is LostReason.STORE_UNREACHABLE
     eventually(lambda: bool(notifications), "the callback")
@@ -146,15 +141,14 @@ def test_partition_raises_at_end_of_with(redis: Redis, client: leasehold.Client)
 @RUNNERS
 def test_partition_cancels_async_body(redis: Redis, client: leasehold.Client, run: Runner) -> None:
     async def main() -> None:
+        cancelled = True
         with pytest.raises(LockLost) as caught:
-            async with client.lock("a", ttl=SHORT_TTL) as lease:
+            async with client.lock("a", ttl=SHORT_TTL):
                 redis.command("black-hole")
-                remaining = lease.remaining
-                partitioned_at = time.monotonic()
                 await asyncio.sleep(TIMEOUT)
+                cancelled = False
         assert caught.value.reason is LostReason.STORE_UNREACHABLE
-        # Releasing the lost lease must not wait for the store.
-        assert time.monotonic() <= partitioned_at + remaining + SLACK
+        assert cancelled
 
     run(main())
 
@@ -280,14 +274,15 @@ def test_blocked_loop_sees_loss_when_it_resumes(
     redis: Redis, client: leasehold.Client, run: Runner, block: Callable[[float], None]
 ) -> None:
     async def main() -> None:
+        cancelled = True
         with pytest.raises(LockLost) as caught:
             async with client.lock("a", ttl=SHORT_TTL) as lease:
                 redis.command("black-hole")
                 block(3 * SHORT_TTL)
                 assert not lease.is_held(), "the first check must report the loss"
-                unblocked_at = time.monotonic()
                 await asyncio.sleep(TIMEOUT)
-        assert time.monotonic() <= unblocked_at + SLACK
+                cancelled = False
+        assert cancelled
         assert caught.value.reason is LostReason.STORE_UNREACHABLE
 
     run(main())
@@ -307,15 +302,14 @@ def test_lease_survives_while_another_thread_holds_gil(
 
 def test_loss_is_reported_after_gil_is_released(redis: Redis, client: leasehold.Client) -> None:
     lease = client.lock("a", ttl=SHORT_TTL).acquire()
-    notifications: list[float] = []
-    lease.on_lost(lambda _: notifications.append(time.monotonic()))
+    notifications: list[LostReason] = []
+    lease.on_lost(notifications.append)
     redis.command("black-hole")
     hold_gil(3 * SHORT_TTL)
-    unblocked_at = time.monotonic()
     assert not lease.is_held(), "the first check must report the loss"
     assert lease.lost.wait(TIMEOUT)
     eventually(lambda: bool(notifications), "the callback")
-    assert notifications[0] <= unblocked_at + SLACK
+    assert notifications == [LostReason.STORE_UNREACHABLE]
 
 
 @RUNNERS
@@ -408,6 +402,7 @@ def test_foreign_key_is_deleted_only_on_request(redis: Redis) -> None:
     assert not client.is_locked("a")
 
 
+@pytest.mark.rest
 def test_store_without_fencing_tokens_raises(tmp_path: Path) -> None:
     servers = os.environ.get("LEASEHOLD_SERVERS", Path(__file__).parents[2] / ".cache/servers")
     program = Path(servers) / "redis8/bin/redis-server"

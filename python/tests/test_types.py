@@ -1,34 +1,12 @@
-"""The package's type annotations are correct."""
+"""The package is typed, documented and quick to import. `make check` verifies the annotations."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 from importlib import resources
-from pathlib import Path
 
 import leasehold
-
-PROJECT_DIR = Path(__file__).parent.parent
-
-
-def run_module(*arguments: str) -> None:
-    done = subprocess.run(
-        [sys.executable, "-m", *arguments],
-        cwd=PROJECT_DIR,
-        capture_output=True,
-        text=True,
-        timeout=300,
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-
-
-def test_package_passes_strict_mypy() -> None:
-    run_module("mypy", "--strict", "python/leasehold", "tests/typed.py")
-
-
-def test_native_stub_matches_module() -> None:
-    run_module("mypy.stubtest", "leasehold._native", "--mypy-config-file", "pyproject.toml")
 
 
 def test_py_typed_marker_is_present() -> None:

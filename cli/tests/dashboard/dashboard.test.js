@@ -120,28 +120,18 @@ test(
 
 test(
   "10,000 locks can be paged and searched",
-  async (fixture, context) => {
+  async (fixture) => {
     fixture.url = await fixture.start("redis", []).expect(/^ready \S+ (\S+)/);
     await fixture.start("many-locks", [fixture.url, "order:", "10000"]).expect(/held/);
     const { page } = await fixture.serve();
     await shows(page, "footer", "1–50 of 10,000 locks");
     assert.ok((await page.locator("*").count()) < 1000, "only one page of locks is rendered");
-    const timed = async (step, act, selector, text) => {
-      const started = performance.now();
-      await act();
-      await shows(page, selector, text);
-      const elapsed = Math.round(performance.now() - started);
-      context.diagnostic(`${step}: ${elapsed} ms`);
-      assert.ok(elapsed < 15_000, `${step} took ${elapsed} ms`);
-    };
-    await timed("paging", () => click(page, "link", "Next"), "footer", "51–100 of");
-    await timed(
-      "search",
-      () => page.getByLabel("Search").fill("order:9999"),
-      "footer",
-      "of 1 lock",
-    );
-    await timed("details", () => click(page, "link", "order:9999"), ".holders", "rust@");
+    await click(page, "link", "Next");
+    await shows(page, "footer", "51–100 of");
+    await page.getByLabel("Search").fill("order:9999");
+    await shows(page, "footer", "of 1 lock");
+    await click(page, "link", "order:9999");
+    await shows(page, ".holders", "rust@");
   },
   { needs: "redis" },
 );

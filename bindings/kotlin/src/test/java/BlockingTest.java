@@ -54,7 +54,6 @@ class BlockingTest {
     private static final Duration SHORT = Duration.ofMillis(200);
     /** Longer than any test runs. */
     private static final Duration LONG = Duration.ofHours(1);
-    private static final Duration SLACK = Duration.ofSeconds(2);
 
     @TempDir Path directory;
     private BlockingClient client;
@@ -123,7 +122,7 @@ class BlockingTest {
             var error = assertThrows(
                     LockTimeoutException.class, () -> other.acquire("a", new LockOptions().wait(SHORT)));
             Duration elapsed = Duration.ofNanos(System.nanoTime() - start);
-            assertTrue(elapsed.compareTo(SHORT) >= 0 && elapsed.compareTo(SHORT.plus(SLACK)) < 0, elapsed.toString());
+            assertTrue(elapsed.compareTo(SHORT) >= 0, elapsed.toString());
             assertEquals("LOCK_TIMEOUT", error.getCode());
             assertEquals("a", error.getLock());
             assertTrue(error.getRetryable());

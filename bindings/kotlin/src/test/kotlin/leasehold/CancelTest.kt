@@ -33,7 +33,7 @@ import org.junit.jupiter.params.provider.EnumSource
  * The locks have a ttl of one hour, so a lock that becomes free was released and did not expire.
  */
 internal class CancelTest {
-    private val iterations = 1000
+    private val iterations = scaled(200, 1000)
     private fun Client.hourLock() = lock("a", ttl = 1.hours)
 
     @ParameterizedTest

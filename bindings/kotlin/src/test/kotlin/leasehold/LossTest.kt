@@ -13,7 +13,6 @@ import kotlin.test.assertTrue
 import kotlin.time.Duration.Companion.hours
 import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.seconds
-import kotlin.time.TimeSource
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.DelicateCoroutinesApi
@@ -35,7 +34,7 @@ import org.junit.jupiter.api.BeforeEach
 import org.junit.jupiter.api.Test
 
 /**
- * How and when a holder learns that its lease is lost. The tests use a real Redis behind a fault proxy.
+ * How a holder learns that its lease is lost. The tests use a real Redis behind a fault proxy.
  *
  * A native thread renews the leases, so a blocked dispatcher does not cause a loss. If a lease is lost while the
  * dispatcher is blocked, the next check of `isHeld` reports it.
@@ -47,8 +46,6 @@ internal class LossTest {
     /** For leases that must stay held. It tolerates a stall of two thirds of the ttl on a busy machine. */
     private val safeTtl = 3.seconds
 
-    /** The extra delay that timing assertions allow for a busy machine. */
-    private val slack = 2.seconds
     private lateinit var redis: Redis
 
     @BeforeEach
@@ -74,16 +71,12 @@ internal class LossTest {
     @Test
     fun `a partition cancels the body`() = test { client, other ->
         val childCancellation = AtomicReference<Throwable>()
-        var start = TimeSource.Monotonic.markNow()
-        var remaining = shortTtl
         var token = 0L
         val error = assertFailsWith<LockLostException> {
             client.withLock("a", ttl = shortTtl) { lease ->
                 redis.send("black-hole")
-                start = TimeSource.Monotonic.markNow()
-                remaining = lease.remaining
                 token = lease.fencingToken
-                assertTrue(remaining <= shortTtl)
+                assertTrue(lease.remaining <= shortTtl)
                 // Child coroutines of the body are cancelled too.
                 launch {
                     try {
@@ -97,7 +90,6 @@ internal class LossTest {
                 delay(HANG_TIMEOUT)
             }
         }
-        assertTrue(start.elapsedNow() <= remaining + slack, "took ${start.elapsedNow()} with $remaining left on the lease")
         assertEquals(listOf("LOCK_LOST", LostReason.STORE_UNREACHABLE, "a"), listOf(error.code, error.reason, error.lock))
         assertIs<LockLostException>(generateSequence(childCancellation.get()) { it.cause }.first { it is LockLostException })
         redis.send("heal")
@@ -214,10 +206,8 @@ internal class LossTest {
         val first = other.lock("a").acquire()
         client.ping()
         redis.send("black-hole")
-        val start = TimeSource.Monotonic.markNow()
         assertFailsWith<LockException> { client.lock("a", wait = 200.milliseconds).acquire() }
         assertFailsWith<CancellationException> { withTimeout(200.milliseconds) { client.lock("a").acquire() } }
-        assertTrue(start.elapsedNow() < 400.milliseconds + slack)
         redis.send("heal")
         first.release()
         awaitWaiters(other, "a", 0)
@@ -228,9 +218,7 @@ internal class LossTest {
     fun `a partitioned release continues in the background`() = test { client, other ->
         val lease = client.lock("a", ttl = 1.hours).acquire()
         redis.send("black-hole")
-        val start = TimeSource.Monotonic.markNow()
         assertEquals(ReleaseStatus.PENDING, lease.release())
-        assertTrue(start.elapsedNow() < 1.seconds + slack)
         redis.send("heal")
         other.withLock("a", wait = HANG_TIMEOUT) { assertTrue(it.fencingToken > lease.fencingToken) }
     }

@@ -34,7 +34,7 @@ import org.junit.jupiter.params.provider.EnumSource
  * The leases have a ttl of one hour, so a lock that becomes free was released and did not expire.
  */
 internal class RecipesCancelTest {
-    private val iterations = 200
+    private val iterations = scaled(40, 200)
 
     /** Cancellable operations that acquire lock "a". [acquire] returns a function that releases what it acquired. */
     private enum class Acquisition(val acquire: suspend (Client) -> suspend () -> ReleaseStatus) {
