@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -138,20 +138,13 @@ def swift(samples: list[Sample], directory: Path) -> list[Command]:
     return [[directory / "samples", sample.identifier] for sample in samples]
 
 
-def rust_libraries() -> list[str]:
-    """Returns rustc's options for the crates that a sample may use."""
-    crates = ("leasehold", "tokio", "tokio_util", "futures_util", "serde", "serde_json", "rusqlite")
-    # `--examples` selects the same features as `make build`, so nothing is compiled again.
-    build = "cargo build --workspace --features etcd --bin first --examples --message-format json"
-    options = []
-    for message in map(json.loads, run_tool(*build.split()).splitlines()):
-        # The copies of a crate that build scripts use have no debug information.
-        if message["reason"] == "compiler-artifact" and message["profile"]["debuginfo"]:
-            if (name := message["target"]["name"]) in crates:
-                options += ["--extern", f"{name}={message['filenames'][0]}"]
-        elif message["reason"] == "build-script-executed":
-            options += [f"-L{path}" for path in message["linked_paths"]]
-    return [*options, f"-Ldependency={ROOT}/target/debug/deps"]
+def cargo_build(source: Path, program: Path) -> None:
+    """Builds ``source`` as the workspace's example `doc-samples`, and copies it to ``program``."""
+    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+    # The selection is that of `make build`, so no dependency is compiled again.
+    build = "cargo build --workspace --features etcd,doc-samples --example doc-samples"
+    run_tool("env", f"LEASEHOLD_SAMPLES={source}", *build.split())
+    shutil.copy(target / "debug/examples/doc-samples", program)
 
 
 def rust(samples: list[Sample], directory: Path) -> list[Command]:
@@ -164,10 +157,8 @@ def rust(samples: list[Sample], directory: Path) -> list[Command]:
         fn main() -> std::process::ExitCode {{
             match std::env::args().nth(1).unwrap().as_str() {{ {arms} _ => unreachable!() }}
         }}"""
-    source, program = write(directory / "main.rs", main), directory / "samples"
-    run_tool(
-        "rustc", "--edition=2024", "-Cstrip=debuginfo", *rust_libraries(), "-o", program, source
-    )
+    program = directory / "samples"
+    cargo_build(write(directory / "main.rs", main), program)
     return [[program, sample.identifier] for sample in samples]
 
 
