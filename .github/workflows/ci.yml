@@ -27,7 +27,6 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update && apt-get install --yes python3-venv default-jdk-headless maven
           rustup component add clippy rustfmt
-          rustup target add wasm32-unknown-unknown
       - uses: actions/setup-node@v5
         with: { node-version: "20" }
       - uses: actions/setup-go@v6
@@ -48,4 +47,6 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/toolchains
-      - run: make test-quick test-python test-node test-kotlin test-swift SERVERS=redis
+      # Many of the other Rust tests use Linux's /proc.
+      - run: make test-rust TESTS="--lib --test api --test contract"
+      - run: make test-python test-node test-kotlin test-swift SERVERS=

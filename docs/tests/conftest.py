@@ -33,7 +33,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> ByLanguag
 @pytest.fixture
 def redis_url(tmp_path: Path) -> Iterator[str]:
     program = shutil.which("redis-server", path=f"{SERVERS}/redis/bin:{os.environ['PATH']}")
-    assert program, "redis-server is missing: run `make servers`"
+    assert program, "redis-server is missing: run `make test-samples`"
     log = []
     # Another process can take the port before Redis binds it.
     for _ in range(5):

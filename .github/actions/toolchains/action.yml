@@ -3,7 +3,7 @@ description: Installs the oldest supported Rust, Python, Node and Java, and Redi
 runs:
   using: composite
   steps:
-    - run: rustup toolchain install 1.95.0 --profile minimal --target wasm32-unknown-unknown && rustup default 1.95.0
+    - run: rustup toolchain install 1.95.0 --profile minimal && rustup default 1.95.0
       shell: bash
     - uses: actions/setup-python@v6
       with: { python-version: "3.11" }

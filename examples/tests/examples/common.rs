@@ -22,7 +22,7 @@ pub(crate) fn leasehold() -> PathBuf {
 
 fn program(variable: &str, default: PathBuf) -> PathBuf {
     let path = std::env::var_os(variable).map_or(default, PathBuf::from);
-    assert!(path.is_file(), "{} is missing: run `make build python`", path.display());
+    assert!(path.is_file(), "{} is missing: run `make build`", path.display());
     path
 }
 

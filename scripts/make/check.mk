@@ -1,0 +1,99 @@
+##@ Steps of `make check`
+
+# The first list keeps cargo busy, and the second downloads and runs the other tools.
+CARGO_CHECKS := check-format check-lints check-docs check-features check-wasm32 check-apple
+OTHER_CHECKS := check-scripts check-workflows check-licenses check-python check-frameworks-python check-node
+.PHONY: checks preflight-check $(CARGO_CHECKS) $(OTHER_CHECKS) check-stubs
+checks: $(VENV)/ready
+	@code=0; $(call together,$(CARGO_CHECKS),$(OTHER_CHECKS)) || code=$$?; $(SUBMAKE) check-stubs; exit $$code
+
+preflight-check:
+	@scripts/preflight --check
+
+check-format: preflight-check ## Check the formatting of the Rust code
+	@$(SUITE) run format -- cargo fmt --all --check
+
+# `--all-targets` would check each program a second time, as a test.
+CLIPPY_TARGETS := --lib --bins --tests
+check-lints: preflight-check $(VENV)/ready ## Run Clippy
+	@$(SUITE) run lints -- cargo clippy $(WORKSPACE) $(CLIPPY_TARGETS) -- -D warnings
+
+check-docs: preflight-check $(VENV)/ready ## Check the Rust documentation
+	@$(SUITE) run docs -- $(CARGO_DOC)
+
+# $(call clippy_each,PACKAGE,FEATURES) is a script that runs Clippy with each feature alone.
+clippy_each = for feature in $2; do \
+  cargo clippy -p $1 --no-default-features --features "$$feature" -- -D warnings; done
+
+# Each selection checks most dependencies again, so `make soak-features` has the full list.
+check-features: preflight-check $(VENV)/ready ## Run Clippy with no store, with Redis alone, and with the demo's features
+	@$(SUITE) run features -- bash -exc '$(call clippy_each,leasehold,native redis); \
+	  cargo clippy $(DEMO_PACKAGES) $(DEMO_TARGETS) -- -D warnings'
+
+check-wasm32: preflight-check ## Run Clippy for WebAssembly
+	@$(SUITE) run wasm32 --needs '$(TOOLCHAIN) rust $(WASM_TARGET)' -- \
+	  cargo clippy --target $(WASM_TARGET) -p leasehold-wasm -- -D warnings
+
+# Nothing is linked, so `true` replaces the C tools, and pyo3 needs no Python for macOS.
+APPLE_TARGET := aarch64-apple-darwin
+APPLE_ENV := env -u PYO3_PYTHON PYO3_NO_PYTHON=1 SDKROOT=/ $(addsuffix _$(subst -,_,$(APPLE_TARGET))=true,CC CXX AR RANLIB)
+check-apple: preflight-check ## Type-check for macOS, to find uses of Linux's own APIs
+	@$(SUITE) run apple --needs '$(TOOLCHAIN) rust $(APPLE_TARGET)' -- \
+	  $(APPLE_ENV) cargo check --target $(APPLE_TARGET) $(addprefix -p leasehold-,cli python node uniffi)
+
+WITH_VENV := PATH=$(VENV)/bin:$$PATH
+check-python: $(VENV)/for-check ## Check the types, lints and formatting of the Python code
+	@$(WITH_VENV) MYPYPATH=$(CURDIR)/python/python $(SUITE) run python-types -- bash -exc ' \
+	  mypy --strict --exclude frameworks examples; \
+	  mypy --strict scripts/scenarios; \
+	  mypy --strict docs/site ops/tests; \
+	  mypy --strict docs/tests; \
+	  ruff check --config python/pyproject.toml scripts/scenarios docs/site docs/tests ops/tests; \
+	  cd python; mypy --strict .; ruff check .; ruff format --check .'
+
+# `make test` reuses this build.
+check-stubs: preflight $(VENV)/for-check ## Compare the Python package with its type annotations
+	@$(WITH_VENV) $(SUITE) run python-stubs -- bash -exc ' \
+	  cargo build $(WORKSPACE) --exclude leasehold-uniffi --lib --examples; \
+	  python/scripts/place $(PROGRAMS) $(VENV); \
+	  cd python; stubtest leasehold'
+
+check-frameworks-python: $(VENV)/for-check $(FRAMEWORKS_VENV)/ready ## Check the Python framework examples
+	@$(WITH_VENV) $(SUITE) run frameworks-python-types -- bash -exc ' \
+	  cd $(FRAMEWORKS)/python; ruff check --no-cache .; ruff format --no-cache --check .; \
+	  for project in */; do \
+	    (cd $$project; $(FRAMEWORKS_VENV)/bin/mypy --config-file ../mypy.ini --cache-dir $(FRAMEWORKS_VENV)/mypy .); \
+	  done'
+
+# The tests import the package by its name, so its declarations must be built first.
+check-node: node/node_modules/ready ## Check the types and formatting of the TypeScript and JavaScript code
+	@$(SUITE) run node-types --needs '$(TOOLCHAIN) node node' -- bash -exc ' \
+	  npm run --silent --prefix node build; \
+	  npm run --silent --prefix node check'
+
+check-licenses: ## Check the licences and sources of the Rust dependencies against deny.toml
+	@$(SUITE) run licenses --needs '$(FETCH_TOOL) cargo-deny' -- \
+	  $(TOOLS)/cargo-deny/bin/cargo-deny --locked check licenses bans sources
+
+# actionlint also runs shellcheck, on the workflows' scripts.
+WITH_LINTERS := PATH=$$PATH:$(TOOLS)/shellcheck/bin:$(TOOLS)/actionlint/bin
+need_linter = command -v $1 || $(FETCH_TOOL) $1
+check-workflows: ## Check the GitHub workflows
+	@$(WITH_LINTERS) $(SUITE) run actionlint --needs '$(call need_linter,actionlint)' -- actionlint .github/workflows/*.yml
+
+SCRIPT_DIRS := .ci scripts docs/site packaging packaging/build packaging/test examples testkit/contenders \
+  $(addsuffix /scripts,python node bindings/kotlin bindings/swift)
+SCRIPTS = $(shell grep -lsE '^(.!.*[ /](ba)?sh$$|. shellcheck shell=)' $(wildcard $(addsuffix /*,$(SCRIPT_DIRS))))
+check-scripts: ## Check the shell scripts
+	@$(WITH_LINTERS) $(SUITE) run shellcheck --needs '$(call need_linter,shellcheck)' -- shellcheck --severity=warning $(SCRIPTS)
+
+.PHONY: fix-rust fix-python fix-node
+fix-rust: preflight-check $(VENV)/ready
+	cargo fmt --all
+	cargo clippy $(WORKSPACE) $(CLIPPY_TARGETS) --fix --allow-dirty --allow-staged
+
+fix-python: $(VENV)/for-check
+	cd python && $(VENV)/bin/ruff check --quiet --fix . && $(VENV)/bin/ruff format --quiet .
+
+fix-node: node/node_modules/ready
+	@if $(TOOLCHAIN) node node; then npm run --silent --prefix node fix; fi

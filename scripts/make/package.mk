@@ -1,0 +1,32 @@
+##@ Packages
+
+# The Rust targets to package for, and the packages: the names of the scripts in packaging/build and packaging/test.
+TARGETS ?= $(shell rustc --print host-tuple | sed '/-gnu$$/{p;s/gnu$$/musl/;}')
+PACKAGES ?= cli wheel sdist npm wasm jar swift crate
+
+.cache/packaging/ready: packaging/build/requirements.txt
+	$(create_venv)
+	@touch $@
+
+.cache/packaging-test/ready: packaging/test/requirements.txt
+	$(create_venv)
+	@touch $@
+
+# The two halves of `make package`. A release runs the first on a machine for each target, and the second once.
+.PHONY: package-native package-assemble
+package-native: preflight .cache/packaging/ready ## Compile the native code of the packages (TARGETS=x86_64-unknown-linux-musl)
+	packaging/build/native $(TARGETS)
+
+package-assemble: .cache/packaging/ready node/node_modules/ready $(if $(filter wasm,$(PACKAGES)),build-wasm) ## Assemble the packages from that code
+	@for package in $(PACKAGES); do echo "== $$package"; packaging/build/$$package $(TARGETS); done
+	@wc -c dist/*/* | awk '$$2 != "total" { printf "%6.1f MB  %s\n", $$1 / 1e6, $$2 }'
+
+.PHONY: test-packages
+test-packages: .cache/packaging-test/ready packaging/test/node_modules/ready node/node_modules/ready ## Install each package from dist into an empty project, and test it there
+	@[ -d dist ] || { echo "there are no packages to test: run \`make package\` first" >&2; exit 1; }
+	@$(FETCH_SERVER) redis
+	$(if $(filter swift,$(PACKAGES)),@$(TOOLCHAIN) swift)
+	@$(call summarize,$(addprefix test-package-,$(PACKAGES)))
+
+test-package-%:
+	@$(SUITE) run package-$* -- packaging/test/$*

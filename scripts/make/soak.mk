@@ -1,0 +1,35 @@
+##@ Parts of `make soak`
+
+.PHONY: soak-features soak-rust soak-model soak-bindings soak-clusters soak-fuzz simulate mutants mutants-lock
+soak-rust soak-model soak-bindings: export LEASEHOLD_SOAK := 1
+
+soak-features: preflight-check $(VENV)/ready ## Run Clippy with each Cargo feature alone
+	$(call clippy_each,leasehold,sqlite etcd zookeeper postgres mysql manager opentelemetry)
+	$(call clippy_each,leasehold-cli,serve top)
+
+soak-rust: rest-set-up ## Run the Rust tests, except the model tests, with full matrices and iteration counts
+	cargo build --release $(WORKSPACE) --bins --examples
+	LEASEHOLD_PROGRAMS=$(CARGO_TARGET_DIR)/release cargo test --release $(WORKSPACE) --no-fail-fast --test '*' -- --skip model:: $(ARGS)
+	cargo test -p leasehold --features zookeeper-tls --test stores -- zookeeper::tls
+
+soak-model: preflight $(VENV)/ready ## Check 20,000 random histories of each lock mode on each store (PROPTEST_CASES=2000)
+	cargo test --release $(WORKSPACE) --test api -- --show-output model:: $(ARGS)
+
+soak-bindings: rest-set-up ## Test the bindings on every store, with full iteration counts
+	@TIER=all $(call together,test-python test-node,test-kotlin test-wasm test-swift,$(REST_SET_UP))
+
+soak-clusters: server-redis servers $(VENV)/ready ## Partition, pause and kill real clusters; needs root, iproute2 and nftables (ARGS="etcd sentinel")
+	cargo build --release $(WORKSPACE) --examples --bin cluster-faults
+	$(CARGO_TARGET_DIR)/release/cluster-faults $(ARGS)
+
+soak-fuzz: preflight ## Fuzz each parser for FUZZ_SECONDS, by default 120 (ARGS="url ticket")
+	@$(SUITE) run fuzz -- scripts/fuzz $(ARGS)
+
+simulate: preflight ## Simulate 112,500 Redis fault schedules, to get 100,000 that count (ARGS="--schedules 1000")
+	cargo run --release -p leasehold-testkit --bin simulate -- --schedules 112500 --jobs 2 $(ARGS)
+
+mutants: server-redis servers ## Inject known bugs of other lock libraries, one at a time, and check that tests detect each
+	@$(SUITE) run mutants -- scripts/mutants $(ARGS)
+
+mutants-lock: preflight ## Mutation-test the lock state machine with cargo-mutants (ARGS="--re 'in admits'")
+	@$(SUITE) run mutants-lock --absent 2 -- scripts/mutants-lock $(ARGS)
