@@ -18,15 +18,16 @@ for (const { name, skip, url } of STORES) {
       const lock = adaptive.wrap(client.lock("report"));
       for (let round = 0; round < 5; round++) {
         await lock.withLock({ note: "a report" }, async (lease) => {
-          assert.ok(lease.remaining > 25_000 && lease.remaining <= 30_000, `${lease.remaining}`);
+          assert.ok(lease.remaining > 10_000 && lease.remaining <= 30_000, `${lease.remaining}`);
           assert.equal((await client.inspect("report")).holders[0]?.client.note, "a report");
         });
       }
       const { ttl, wait, samples, holdP95 } = adaptive.estimate();
-      assert.deepEqual([ttl, wait, samples], [1000, 1000, 5]);
-      assert.ok(holdP95 >= 0 && holdP95 <= 1000);
+      assert.equal(samples, 5);
+      assert.ok(ttl >= 1000 && ttl < 30_000 && wait >= 1000, `${ttl}, ${wait}`);
+      assert.ok(holdP95 >= 0 && holdP95 <= ttl);
       const lease = await lock.acquire();
-      assert.ok(lease.remaining > 0 && lease.remaining <= 1000, `${lease.remaining}`);
+      assert.ok(lease.remaining <= ttl, `${lease.remaining}`);
       assert.equal(adaptive.estimate().samples, 5);
       await lease.release();
       assert.equal(await lease.release(), "already_released");

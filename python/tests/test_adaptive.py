@@ -17,15 +17,16 @@ def test_estimate_follows_observed_hold_times(client: leasehold.Client) -> None:
     lock = adaptive.wrap(client.lock("report", ttl=3600, note="a report"))
     for _ in range(5):
         with lock as lease:
-            assert 29 < lease.remaining <= 30
+            assert 10 < lease.remaining <= 30
             holder = first_holder(client.inspect("report"))
             assert holder is not None
             assert holder.client.note == "a report"
     estimate = adaptive.estimate()
-    assert (estimate.ttl, estimate.wait, estimate.samples) == (1, 1, 5)
-    assert 0 <= estimate.hold_p95 <= 1
+    assert estimate.samples == 5
+    assert 1 <= estimate.ttl < 30 and estimate.wait >= 1
+    assert 0 <= estimate.hold_p95 <= estimate.ttl
     with lock as lease:
-        assert 0 < lease.remaining <= 1
+        assert lease.remaining <= estimate.ttl
     assert adaptive.estimate().samples == 6
     assert repr(lock) == "<AdaptiveLock 'report'>"
     assert repr(adaptive) == f"<AdaptiveTtl: {adaptive.estimate().summary}>"

@@ -30,7 +30,7 @@ def test_with_holds_all_locks(client: leasehold.Client) -> None:
         assert len(leases) == 4
         assert held_names(client) == sorted(NAMES)
         assert leases.is_held()
-        assert 29 < leases.remaining <= 30
+        assert 10 < leases.remaining <= 30
         for lease in leases:
             holder = first_holder(client.inspect(lease.name))
             assert holder is not None

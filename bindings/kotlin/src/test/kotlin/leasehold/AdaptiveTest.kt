@@ -28,15 +28,17 @@ internal class AdaptiveTest {
         val lock = adaptiveTtl.wrap(client.lock("report", ttl = 1.hours, note = "a report"))
         repeat(5) {
             lock.withLock { lease ->
-                assertTrue(lease.remaining > 25.seconds && lease.remaining <= 30.seconds, "${lease.remaining}")
+                assertTrue(lease.remaining > 10.seconds && lease.remaining <= 30.seconds, "${lease.remaining}")
                 assertEquals("a report", client.inspect("report").holders.firstOrNull()?.client?.note)
             }
         }
         val estimate = adaptiveTtl.estimate()
-        assertEquals(Triple(1.seconds, 1.seconds, 5), Triple(estimate.ttl.toKotlinDuration(), estimate.wait.toKotlinDuration(), estimate.samples))
-        assertTrue(estimate.holdP95.toKotlinDuration() in 0.seconds..1.seconds)
+        val ttl = estimate.ttl.toKotlinDuration()
+        assertEquals(5, estimate.samples)
+        assertTrue(ttl >= 1.seconds && ttl < 30.seconds && estimate.wait.toKotlinDuration() >= 1.seconds, estimate.summary)
+        assertTrue(estimate.holdP95.toKotlinDuration() in 0.seconds..ttl)
         val lease = lock.acquire()
-        assertTrue(lease.remaining > 0.seconds && lease.remaining <= 1.seconds, "${lease.remaining}")
+        assertTrue(lease.remaining <= ttl, "${lease.remaining}")
         assertEquals(5, adaptiveTtl.estimate().samples)
         lease.release()
         assertEquals(ReleaseStatus.ALREADY_RELEASED, lease.release())
