@@ -68,9 +68,9 @@ else ifeq ($(TIER),rest)
   TIER_SET_UP := rest-set-up
   IN_TIER := env LEASEHOLD_TIER=rest
   TIER_SUFFIX := -rest
-  # Only a test binary with a harness of its own can select by tier. All other tests are `basic`.
+  # These packages select by tier in the test binaries that have their own harness. All other tests are `basic`.
   TESTS := $(shell awk -F '"' '/^name = / { name = $$2 } /^harness = false/ { print "--test", name }' \
-    core/Cargo.toml testkit/Cargo.toml bindings/ffi/Cargo.toml examples/Cargo.toml)
+    core/Cargo.toml testkit/Cargo.toml bindings/ffi/Cargo.toml)
 else ifeq ($(TIER),all)
   TIER_SET_UP := rest-set-up
 else
@@ -168,7 +168,7 @@ test-scenarios:
 .PHONY: scenarios
 scenarios: rest-set-up ## Run the scenarios in all languages, and update the tables in FEATURES.md
 	rm -rf $(SCENARIO_RESULTS)
-	$(CARGO_TEST) --test contract --test scenarios
+	$(CARGO_TEST) --test contract --test behaviour
 	$(PYTEST) $(PYTEST_WORKERS) --quiet python/tests/test_scenarios.py
 	npm test --silent --prefix node scenarios
 	npm test --silent --prefix bindings/wasm scenarios

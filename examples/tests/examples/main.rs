@@ -1,9 +1,7 @@
 //! Runs the examples and the demo, and checks the documentation against the project.
 
-mod bank;
 mod common;
 mod demo;
 mod docs;
 mod first;
-mod flash_sale;
 mod nightly;

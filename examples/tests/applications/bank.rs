@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
+use leasehold_testkit::server::RedisServer;
 use rusqlite::Connection;
 use sha2::{Digest, Sha256};
 
@@ -48,17 +48,12 @@ fn verify_changed(ledger: &Path, head: &str, change: &str, rehash: bool) -> Outp
     Command::new(BANK).arg("verify").arg(path).args(["--head", head]).output().unwrap()
 }
 
-#[test]
-fn survives_faults_on_redis() {
+pub(crate) fn survives_faults_on_redis(redis: &RedisServer) {
     let dir = tempfile::tempdir().unwrap();
-    match RedisServer::start(&RedisSetup::new(ServerKind::Redis)) {
-        Ok(redis) => drop(run(&redis.url(), &dir.path().join("ledger.db"))),
-        Err(reason) => println!("skipped: {reason}"),
-    }
+    run(&redis.url(), &dir.path().join("ledger.db"));
 }
 
-#[test]
-fn survives_faults_on_sqlite_and_detects_tampering() {
+pub(crate) fn survives_faults_on_sqlite_and_detects_tampering() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = dir.path().join("ledger.db");
     let head = run("sqlite", &ledger);

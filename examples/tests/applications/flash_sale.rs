@@ -2,14 +2,9 @@
 
 use std::process::Command;
 
-use crate::common::{examples_dir, stdout_of};
+use crate::common::stdout_of;
 
-#[test]
-fn all_stages_run_and_stock_survives_kills_and_pauses() {
-    let required = std::env::var("REQUIRE").is_ok_and(|it| it.split(' ').any(|it| it == "redis"));
-    if !required && !examples_dir().join("../.cache/servers/redis").exists() {
-        return eprintln!("skipped: `make servers` has not installed Redis");
-    }
+pub(crate) fn all_stages_run_and_stock_survives_kills_and_pauses() {
     let mut sale = Command::new(env!("CARGO_BIN_EXE_flash-sale"));
     let output = sale.args(["--duration", "100ms"]).output().expect("the flash sale starts");
     let report = stdout_of("flash-sale", &output);
