@@ -11,7 +11,14 @@ import { Worker } from "node:worker_threads";
 
 import { connect } from "leasehold";
 
-import { PACKAGE_DIR, SHARED_STORES, tempDir, waitUntilFree, runScript } from "./helpers.mjs";
+import {
+  PACKAGE_DIR,
+  SHARED_STORES,
+  tempDir,
+  waitUntilFree,
+  runScript,
+  scaled,
+} from "./helpers.mjs";
 
 const PRELUDE = `
   const { parentPort, workerData } = require("node:worker_threads");
@@ -116,7 +123,7 @@ for (const store of STORES) {
       const url = store.url();
       const client = connect(url);
       const mainLease = await client.acquire("main", { ttl: "1h" });
-      for (let iteration = 0; iteration < 20; iteration += 1) {
+      for (let iteration = 0; iteration < scaled(8, 20); iteration += 1) {
         const { worker } = await startWorker(
           url,
           `const held = Array.from({ length: 20 }, (_, n) => client.acquire("n" + n, { ttl }));
@@ -183,7 +190,7 @@ for (const store of SHARED_STORES) {
         await new Promise((resolve) => setImmediate(resolve));
       }
     })();`;
-    for (let iteration = 0; iteration < 10; iteration += 1) {
+    for (let iteration = 0; iteration < scaled(4, 10); iteration += 1) {
       const url = store.url();
       const program = `
         import { once } from "node:events";
