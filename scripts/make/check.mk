@@ -18,8 +18,15 @@ CLIPPY_TARGETS := --lib --bins --tests
 check-lints: preflight-check $(VENV)/ready ## Run Clippy
 	@$(SUITE) run lints -- cargo clippy $(WORKSPACE) $(CLIPPY_TARGETS) -- -D warnings
 
-check-docs: preflight-check $(VENV)/ready ## Check the Rust documentation
+check-docs: preflight-check $(VENV)/ready ## Check the Rust documentation, and compare the API with core/public-api.txt
 	@$(SUITE) run docs -- $(CARGO_DOC)
+	@$(SUITE) run public-api -- bash -ec '$(PUBLIC_API) | diff -u core/public-api.txt - || \
+	  { echo "the API has changed: if that is intended, run make public-api"; exit 1; }'
+
+PUBLIC_API := $(PYTHON) scripts/public-api $(CARGO_TARGET_DIR)/doc/leasehold
+.PHONY: public-api
+public-api: docs-rust ## Update core/public-api.txt
+	$(PUBLIC_API) >core/public-api.txt
 
 # $(call clippy_each,PACKAGE,FEATURES) is a script that runs Clippy with each feature alone.
 clippy_each = for feature in $2; do \
@@ -46,9 +53,10 @@ check-python: $(VENV)/for-check ## Check the types, lints and formatting of the 
 	@$(WITH_VENV) MYPYPATH=$(CURDIR)/python/python $(SUITE) run python-types -- bash -exc ' \
 	  mypy --strict --exclude frameworks examples; \
 	  mypy --strict scripts/scenarios; \
+	  mypy --strict scripts/public-api; \
 	  mypy --strict docs/site ops/tests; \
 	  mypy --strict docs/tests; \
-	  ruff check --config python/pyproject.toml scripts/scenarios docs/site docs/tests ops/tests; \
+	  ruff check --config python/pyproject.toml scripts/scenarios scripts/public-api docs/site docs/tests ops/tests; \
 	  cd python; mypy --strict .; ruff check .; ruff format --check .'
 
 # `make test` reuses this build.

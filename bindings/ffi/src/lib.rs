@@ -39,6 +39,7 @@ pub use lease::LeaseHandle;
 pub use leasehold::Error;
 #[cfg(feature = "native")]
 pub use leasehold::internal::stop_renewing;
+#[cfg(feature = "native")]
 pub use leasehold::{release_all, shutdown};
 pub use operation::{Operation, Output};
 pub use subscription::Subscription;

@@ -9,13 +9,13 @@ pub(super) mod tls;
 
 /// The TLS settings of a store URL. Files are read for each new connection, so they can be rotated.
 #[derive(Clone, PartialEq, Eq, Hash, Default, Debug)]
-pub struct TlsOptions {
+pub(crate) struct TlsOptions {
     /// How the server's certificate is verified.
-    pub verify: TlsVerify,
+    pub(crate) verify: TlsVerify,
     /// A PEM file of certificates to trust instead of the system's.
-    pub ca: Option<String>,
+    pub(crate) ca: Option<String>,
     /// The PEM files of the client's certificate and private key.
-    pub identity: Option<(String, String)>,
+    pub(crate) identity: Option<(String, String)>,
 }
 
 #[cfg(any(feature = "etcd", feature = "zookeeper"))]
@@ -30,7 +30,7 @@ impl TlsOptions {
 
 /// How a server's certificate is verified.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default, Debug)]
-pub enum TlsVerify {
+pub(crate) enum TlsVerify {
     /// It must be signed by a trusted CA and match the host name, or be a trusted certificate itself.
     #[default]
     Full,

@@ -59,6 +59,7 @@ pub use transport::{
 };
 pub use url::RedisUrl;
 pub(super) use url::SCHEMES;
+#[cfg(any(feature = "redis", test, leasehold_fuzz))]
 pub(crate) use url::Topology;
 #[cfg(feature = "redis")]
 use url::{Address, Seeds, SentinelService};

@@ -25,7 +25,7 @@ const MAX_SCHEMA_LEN: usize = 63;
 
 /// The kind of database server.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum SqlDialect {
+pub(crate) enum SqlDialect {
     /// PostgreSQL.
     Postgres,
     /// MySQL or MariaDB.
@@ -35,7 +35,7 @@ pub enum SqlDialect {
 impl SqlDialect {
     /// Returns `postgres` or `mysql`.
     #[must_use]
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Postgres => "postgres",
             Self::Mysql => "mysql",
@@ -50,40 +50,40 @@ impl SqlDialect {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct SqlUrl {
     /// The kind of server.
-    pub dialect: SqlDialect,
+    pub(crate) dialect: SqlDialect,
     /// The hosts and ports. The first one that accepts writes is used.
-    pub hosts: Vec<(String, u16)>,
+    pub(crate) hosts: Vec<(String, u16)>,
     /// The user.
-    pub user: String,
+    pub(crate) user: String,
     /// The password.
-    pub password: Option<String>,
+    pub(crate) password: Option<String>,
     /// A file with the password, which is read for each new connection: `?password_file=`.
-    pub password_file: Option<String>,
+    pub(crate) password_file: Option<String>,
     /// libpq's password file, which is read if there is no other password: `?passfile=`.
-    pub passfile: Option<String>,
+    pub(crate) passfile: Option<String>,
     /// The database.
-    pub database: String,
+    pub(crate) database: String,
     /// The PostgreSQL schema of the tables: `?schema=`, or the search path in `?options=`. By default
     /// it is `public`, or the schema in which ShedLock's table exists.
-    pub schema: Option<String>,
+    pub(crate) schema: Option<String>,
     /// The start of the tables' names: `?table_prefix=`. Default `leasehold_`.
-    pub table_prefix: String,
+    pub(crate) table_prefix: String,
     /// ShedLock's table, which `?dialect=shedlock` uses instead: `?table=`. Default `shedlock`.
-    pub shedlock_table: Option<String>,
+    pub(crate) shedlock_table: Option<String>,
     /// The TLS settings, or `None` if TLS is disabled.
-    pub tls: Option<TlsOptions>,
+    pub(crate) tls: Option<TlsOptions>,
     /// Whether a server that does not offer TLS is rejected.
-    pub require_tls: bool,
+    pub(crate) require_tls: bool,
     /// The most connections for requests other than renewals: `?max_connections=`. Default 4.
-    pub max_connections: usize,
+    pub(crate) max_connections: usize,
     /// Whether to try PostgreSQL's `LISTEN`. It is turned off by `?listen=no`.
-    pub listen: bool,
+    pub(crate) listen: bool,
     /// The name that PostgreSQL shows for the connections: `?application_name=`.
-    pub application_name: Option<String>,
+    pub(crate) application_name: Option<String>,
     /// PostgreSQL's settings for each session: `?options=`.
-    pub options: Option<String>,
+    pub(crate) options: Option<String>,
     /// Whether SCRAM authentication is bound to the TLS connection: `?channel_binding=`.
-    pub channel_binding: Option<String>,
+    pub(crate) channel_binding: Option<String>,
     /// The query string, which contains no secrets.
     parameters: Vec<(String, String)>,
 }
