@@ -8,8 +8,6 @@ use std::process::ExitCode;
 use leasehold::ErrorKind;
 use rustix::process::Signal;
 
-use crate::output;
-
 /// The exit codes of `leasehold` itself, as opposed to those of the supervised program.
 pub(crate) mod code {
     /// EX_USAGE: invalid usage or input.
@@ -93,12 +91,11 @@ impl Failure {
         &self.message
     }
 
-    /// Prints the message and its causes to stderr, and returns the exit status.
-    pub(crate) fn report(&self) -> Exit {
-        output::print_error(&self.message);
-        for cause in &self.causes {
-            output::print_error(&format!("  caused by: {cause}"));
-        }
+    pub(crate) fn causes(&self) -> &[String] {
+        &self.causes
+    }
+
+    pub(crate) fn exit(&self) -> Exit {
         Exit::Code(self.code)
     }
 }

@@ -30,7 +30,10 @@ fn main() -> ExitCode {
         return supervise::killer_main();
     }
     let exit = match cli::parse() {
-        Ok(cli) => cli::execute(cli).unwrap_or_else(|failure| failure.report()),
+        Ok(cli) => cli::execute(cli).unwrap_or_else(|failure| {
+            output::print_failure(&failure);
+            failure.exit()
+        }),
         Err(exit) => exit,
     };
     leasehold::release_all(EXIT_RELEASE_TIMEOUT);

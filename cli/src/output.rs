@@ -58,6 +58,14 @@ pub(crate) fn write_stdout(bytes: &[u8]) -> Result<bool, Failure> {
     }
 }
 
+/// Prints a failure's message and its causes to stderr.
+pub(crate) fn print_failure(failure: &Failure) {
+    print_error(failure.message());
+    for cause in failure.causes() {
+        print_error(&format!("  caused by: {cause}"));
+    }
+}
+
 /// Writes a line of already escaped text to stderr, ignoring write errors.
 pub(crate) fn write_stderr(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{text}");

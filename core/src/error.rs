@@ -50,7 +50,7 @@ pub enum ErrorKind {
 
 impl ErrorKind {
     /// All error kinds, in declaration order.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: &[Self] = &[
         Self::InvalidInput,
         Self::Unsupported,
         Self::Timeout,

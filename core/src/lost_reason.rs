@@ -29,7 +29,7 @@ pub enum LostReason {
 
 impl LostReason {
     /// All reasons, in declaration order.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: &[Self] = &[
         Self::Expired,
         Self::Revoked,
         Self::Superseded,

@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::LockOptions;
 use crate::sys::{Timestamp, wall_time};
 
-/// An explicit identity that all locks of one unit of work share. Reentrancy and deadlock detection
-/// use only this identity, never the thread, the task or an inherited context.
+/// An explicit identity that all locks of one unit of work share.
+///
+/// Reentrancy and deadlock detection use only this identity, never the thread, the task or an
+/// inherited context.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Owner(u128);
 

@@ -7,8 +7,9 @@ use crate::{Error, ErrorKind, Result};
 
 static DEFAULT_STORE_LOGGED: Once = Once::new();
 
-/// Returns `LEASEHOLD_URL` if it is set, or else the URL of the current user's SQLite file. See
-/// [`Client::connect_default`](crate::Client::connect_default).
+/// Returns `LEASEHOLD_URL` if it is set, or else the URL of the current user's SQLite file.
+///
+/// See [`Client::connect_default`](crate::Client::connect_default).
 ///
 /// # Errors
 /// Fails if `LEASEHOLD_URL` is empty or not UTF-8, or if the home directory is needed and cannot be found.

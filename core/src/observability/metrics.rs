@@ -183,7 +183,7 @@ impl Builder<'_> {
         self.family("leasehold_losses", help, MetricKind::Counter);
         for Row { group, .. } in rows {
             // A forked child does not count its parent's leases.
-            let losses = LostReason::ALL.into_iter().zip(group.counters.losses);
+            let losses = LostReason::ALL.iter().copied().zip(group.counters.losses);
             for (reason, count) in losses.filter(|(reason, _)| *reason != LostReason::Forked) {
                 let labels = [("group", &*group.label), ("reason", reason.code())];
                 self.series(&labels, count as f64, &[]);

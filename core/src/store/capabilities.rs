@@ -115,6 +115,7 @@ impl Capabilities {
     /// [`Unsupported`](ErrorKind::Unsupported) for a mode or option that the store lacks;
     /// [`InvalidInput`](ErrorKind::InvalidInput) for permits that could never be granted, or a ttl
     /// above [`max_ttl`](Self::max_ttl).
+    #[doc(hidden)]
     pub fn ensure_supported(&self, requests: &[AcquireRequest]) -> Result<()> {
         for AcquireRequest { name, mode, wait, ttl, .. } in requests {
             self.ensure_within_max_ttl("ttl", *ttl, name)?;
@@ -143,6 +144,7 @@ impl Capabilities {
     /// # Errors
     /// [`Unsupported`](ErrorKind::Unsupported) if it has no semaphores;
     /// [`InvalidInput`](ErrorKind::InvalidInput) for a capacity of 0.
+    #[doc(hidden)]
     pub fn ensure_resizable(&self, name: &Name, request: &ResizeRequest) -> Result<()> {
         if !self.modes.permits {
             return Err(self.unsupported("permits", name));

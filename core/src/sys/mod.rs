@@ -30,8 +30,9 @@ pub(crate) use unix::native::{OsRandom, host_name};
 #[cfg(feature = "sqlite")]
 pub(crate) use unix::{home_dir, native::boot_id};
 
-/// A future in a box, as the methods of this crate's traits return it. `Box::pin(async { … })`
-/// creates one.
+/// A future in a box, as the methods of this crate's traits return it.
+///
+/// `Box::pin(async { … })` creates one.
 pub type BoxFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Locks a mutex, ignoring poisoning. No critical section in this crate can panic halfway through

@@ -14,13 +14,17 @@ pub(crate) fn shared_runtime() -> Result<Arc<Runtime>> {
     SHARED.get_or_try_init(|| default_env().map(Runtime::new))
 }
 
-/// Calls [`Runtime::release_all`] for the whole process, and blocks until it returns. Call it before
-/// the process exits.
+/// Releases all leases of this process. Call it before the process exits.
+///
+/// It cancels all waits, reports each lease to its holder as lost (`shutdown`), and blocks for at
+/// most `timeout`. Returns whether it finished in that time. Locks can be acquired again afterwards.
 pub fn release_all(timeout: Duration) -> bool {
     SHARED.get().is_none_or(|runtime| block_on(runtime.release_all(timeout)))
 }
 
-/// Calls [`Runtime::shutdown`] for the whole process, and blocks until it returns.
+/// Like [`release_all`], but also rejects later acquires.
+///
+/// Use it if other threads keep running until the process exits.
 pub fn shutdown(timeout: Duration) -> bool {
     SHARED.get().is_none_or(|runtime| block_on(runtime.shutdown(timeout)))
 }

@@ -152,7 +152,7 @@ fn out_of_range_token_is_rejected_and_not_recorded() {
 #[test]
 fn unsafe_sql_identifiers_are_rejected() {
     for invalid in ["", "1st", "a b", "a;DROP TABLE b", "a\"b", "é", &"a".repeat(64)] {
-        for dialect in Dialect::ALL {
+        for &dialect in Dialect::ALL {
             let errors = [
                 FencingTable::new(dialect, invalid).err(),
                 FencingColumn::new(dialect, invalid, "?").err(),
@@ -176,11 +176,11 @@ fn unsafe_sql_identifiers_are_rejected() {
 
 #[test]
 fn dialect_and_param_style_parse_from_names() {
-    for dialect in Dialect::ALL {
+    for &dialect in Dialect::ALL {
         assert_eq!(dialect.to_string().parse::<Dialect>().expect("name round-trips"), dialect);
     }
     assert_eq!("mariadb".parse::<Dialect>().expect("alias of mysql"), Dialect::Mysql);
-    for style in ParamStyle::ALL {
+    for &style in ParamStyle::ALL {
         assert_eq!(style.name().parse::<ParamStyle>().expect("name round-trips"), style);
     }
     for invalid in ["", "SQLite", "postgres ", "oracle"] {

@@ -104,12 +104,12 @@ fn row(text: &str, first: &str) -> Option<Vec<String>> {
 #[test]
 fn every_error_code_and_lost_reason_is_documented() {
     let text = page("docs/errors.md");
-    for kind in ErrorKind::ALL {
+    for &kind in ErrorKind::ALL {
         let cells = row(&text, kind.code()).unwrap_or_else(|| panic!("no row for {kind:?}"));
         assert_eq!(cells[2] == "yes", kind.is_retryable(), "{kind:?} in {cells:?}");
         assert_eq!(cells[3], format!("`{kind:?}`"), "{cells:?}");
     }
-    for reason in LostReason::ALL {
+    for &reason in LostReason::ALL {
         assert!(row(&text, reason.code()).is_some(), "no row for {reason:?}");
     }
     let rows = text.lines().filter(|line| line.starts_with("| `")).count();

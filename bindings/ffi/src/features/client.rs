@@ -238,6 +238,6 @@ impl Request for ErrorCodes {
     type Response = Vec<&'static str>;
 
     async fn run(self, _: Handle) -> Result<Vec<&'static str>> {
-        Ok(ErrorKind::ALL.map(ErrorKind::code).into())
+        Ok(ErrorKind::ALL.iter().map(|kind| kind.code()).collect())
     }
 }

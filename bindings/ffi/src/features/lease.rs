@@ -248,6 +248,12 @@ impl Request for Detach {
 #[test]
 fn the_stubs_have_every_lost_reason() {
     let schema = schemars::schema_for!(LostReason).to_value();
-    let codes: Vec<_> = schema["oneOf"].as_array().unwrap().iter().map(|it| &it["const"]).collect();
-    assert_eq!(codes, leasehold::LostReason::ALL.map(|it| serde_json::json!(it.code())).each_ref());
+    let codes: Vec<_> = schema["oneOf"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| it["const"].as_str().unwrap())
+        .collect();
+    let expected: Vec<_> = leasehold::LostReason::ALL.iter().map(|reason| reason.code()).collect();
+    assert_eq!(codes, expected);
 }

@@ -21,7 +21,7 @@ pub enum Dialect {
 
 impl Dialect {
     /// All dialects.
-    pub const ALL: [Self; 3] = [Self::Sqlite, Self::Postgres, Self::Mysql];
+    pub const ALL: &[Self] = &[Self::Sqlite, Self::Postgres, Self::Mysql];
 
     /// `sqlite`, `postgresql` or `mysql`.
     #[must_use]
@@ -79,8 +79,8 @@ pub enum ParamStyle {
 
 impl ParamStyle {
     /// All styles.
-    pub const ALL: [Self; 6] =
-        [Self::Question, Self::Dollar, Self::Numeric, Self::Named, Self::Format, Self::Pyformat];
+    pub const ALL: &[Self] =
+        &[Self::Question, Self::Dollar, Self::Numeric, Self::Named, Self::Format, Self::Pyformat];
 
     /// `qmark`, `dollar`, `numeric`, `named`, `format` or `pyformat`.
     #[must_use]
@@ -118,14 +118,14 @@ impl FromStr for ParamStyle {
 }
 
 /// Returns the element of `all` with the given name.
-fn find_by_name<T: Copy, const N: usize>(
+fn find_by_name<T: Copy>(
     what: &str,
     name: &str,
-    all: [T; N],
+    all: &[T],
     name_of: impl Fn(T) -> &'static str,
 ) -> Result<T> {
-    all.into_iter().find(|it| name_of(*it) == name).ok_or_else(|| {
-        let names = all.map(name_of).join(", ");
+    all.iter().copied().find(|value| name_of(*value) == name).ok_or_else(|| {
+        let names = all.iter().copied().map(name_of).collect::<Vec<_>>().join(", ");
         Error::invalid_input(format!("unknown {what} {name:?}: expected one of {names}"))
     })
 }

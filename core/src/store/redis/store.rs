@@ -233,7 +233,7 @@ impl QueueBackend for RedisStore {
                 self.scripts.renew.call_each(&transport, ConnectionRole::Renewal, &calls).await?;
             let parse = |reply: &Value| match text(reply)? {
                 "renewed" => Some(None),
-                reason => LostReason::ALL.into_iter().find(|it| it.code() == reason).map(Some),
+                reason => LostReason::ALL.iter().copied().find(|it| it.code() == reason).map(Some),
             };
             let result = |reply| match decode("renew", reply, parse)? {
                 None => transport.ensure_acknowledged().map(|()| None),

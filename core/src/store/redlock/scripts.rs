@@ -95,9 +95,9 @@ impl Reply {
             ("busy", [id, fields @ ..]) => {
                 Self::Busy { id: text(id)?.to_owned(), holder: parse_holder(fields)? }
             }
-            ("lost", [reason]) => {
-                Self::Lost(LostReason::ALL.into_iter().find(|it| Some(it.code()) == text(reason))?)
-            }
+            ("lost", [reason]) => Self::Lost(
+                LostReason::ALL.iter().copied().find(|it| Some(it.code()) == text(reason))?,
+            ),
             ("cancelled", []) => Self::Cancelled,
             ("released", []) => Self::Released,
             ("not_held", []) => Self::NotHeld,
