@@ -50,7 +50,7 @@ export class Lease extends LeaseBase {
     return this.#details().mode;
   }
 
-  /** For a read lease, the fencing token of the last writer before it. */
+  /** For a read lease, at least the previous writer's fencing token, and below the next one's. */
   get epoch(): number | undefined {
     return this.#details().epoch ?? undefined;
   }

@@ -257,7 +257,7 @@ export interface Leader {
 /** The properties of a single lease that have no getter. */
 export interface LeaseDetails {
   readonly mode: LockMode;
-  /** For a read lease, the fencing token of the last writer before it. */
+  /** For a read lease, at least the previous writer's fencing token, and below the next one's. */
   readonly epoch: number | null;
   /** The owner's id, in hexadecimal. */
   readonly owner: string | null;

@@ -249,8 +249,8 @@ impl Lease {
 
     /// Returns the epoch of a read lease, or `None` in other modes.
     ///
-    /// The lease was granted after all writers whose fencing token is at most the epoch, and before
-    /// all other writers. Concurrent readers have the same epoch.
+    /// The epoch is at least the previous writer's fencing token, and below the next writer's.
+    /// Concurrent readers can have different epochs.
     #[must_use]
     pub fn epoch(&self) -> Option<u64> {
         (self.mode() == LockMode::Shared).then(|| self.stored_token())

@@ -22,7 +22,7 @@ use crate::{Error, ErrorKind, Lease, Lock, Result};
 /// let client = leasehold::Client::connect("memory://")?;
 /// let prices = client.rwlock("prices");
 /// let (one, other) = (prices.read().await?, prices.read().await?);
-/// assert_eq!(one.epoch(), other.epoch());
+/// assert!(one.is_held() && other.is_held());
 /// one.release().await;
 /// other.release().await;
 /// let lease = prices.write().await?;
@@ -54,8 +54,8 @@ impl RwLock {
 impl Lease {
     /// Atomically converts a write lease to a read lease, so that no other writer can intervene.
     ///
-    /// The lease keeps its fencing token, which becomes the [`epoch`](Self::epoch) of the readers
-    /// that join it. Downgrading a read lease has no effect.
+    /// The lease keeps its fencing token, which becomes its [`epoch`](Self::epoch).
+    /// Downgrading a read lease has no effect.
     ///
     /// # Errors
     /// [`InvalidInput`](ErrorKind::InvalidInput) for semaphore permits, during another upgrade or

@@ -3,7 +3,7 @@
 //!
 //! A request is a KV entry whose key contains the holder's fencing token, so a delayed request
 //! never reaches a later holder. Readers of one epoch share a key, as do the local holders of one
-//! store lease with `fair = false`. A reader's epoch is the previous writer's token, so readers
+//! store lease with `fair = false`. A reader's epoch can equal a writer's token, so readers
 //! ignore the requests that were addressed to that writer.
 //!
 //! The entry expires after the grace period, and the requester removes it earlier if it is no

@@ -21,16 +21,39 @@ pub struct Capabilities {
     pub modes: SupportedModes,
     /// Where its fencing tokens come from.
     pub token_source: TokenSource,
-    /// Whether waiters are notified. Otherwise they poll.
+    /// Whether waiters are notified. Otherwise they poll. It becomes false if the client finds that
+    /// a proxy or connection pooler delivers no notifications.
     pub push: bool,
     /// Whether waiters are served in arrival order.
     pub queue: bool,
+    /// Whether one client's concurrent requests join a queue in the order in which they were made.
+    pub ordered_requests: bool,
+    /// Whether a writer's release admits all waiting readers, even those behind another writer.
+    pub phase_fair: bool,
+    /// Whether a release skips a waiter as soon as its client's connection has closed. Otherwise
+    /// the waiter of a dead process delays the next one until a timeout.
+    pub skips_dead_waiters: bool,
     /// Whether waiters can have priorities.
     pub priorities: bool,
     /// Whether a shared lease can be upgraded to an exclusive one.
     pub upgrade: bool,
     /// Whether a lease can move to another attempt, which `detach` and `min_hold` need.
     pub transfer: bool,
+    /// Whether a lease can be extended by more than the ttl that it was acquired with.
+    pub ttl_increase: bool,
+    /// Whether a semaphore's capacity can be changed while it is in use.
+    pub resize: bool,
+    /// Whether it has key-value entries, which the recipes need.
+    pub kv: bool,
+    /// Whether it reports a change of a watched entry, even if it has to poll for that. Otherwise
+    /// the recipes notice changes only at their next heartbeat.
+    pub watch_events: bool,
+    /// Whether clients can read its clock. Otherwise a rate limiter relies on each client's own.
+    pub readable_clock: bool,
+    /// Whether it has a wait-for graph, without which deadlocks are not detected.
+    pub deadlock_detection: bool,
+    /// Whether locks and key-value entries can be listed by prefix.
+    pub listing: bool,
     /// Whether a delayed request of a cancelled attempt is rejected. Otherwise it can keep the lock
     /// busy for one ttl.
     pub tombstones: bool,
@@ -97,14 +120,54 @@ impl Capabilities {
             token_source: TokenSource::Clock,
             push: true,
             queue: true,
+            ordered_requests: true,
+            phase_fair: true,
+            skips_dead_waiters: true,
             priorities: true,
             upgrade: true,
             transfer: true,
+            ttl_increase: true,
+            resize: true,
+            kv: true,
+            watch_events: true,
+            readable_clock: true,
+            deadlock_detection: true,
+            listing: true,
             tombstones: true,
             max_atomic_batch: usize::MAX,
             max_ttl: None,
             unrenewed_leases_expire: true,
             local_clock,
+            fault_tolerance,
+        }
+    }
+
+    /// Returns the capabilities of a store that has only exclusive locks, whose waiters poll.
+    pub(crate) fn minimal(store: &'static str, fault_tolerance: FaultTolerance) -> Self {
+        Self {
+            store,
+            modes: SupportedModes { exclusive: true, shared: false, permits: false },
+            token_source: TokenSource::None,
+            push: false,
+            queue: false,
+            ordered_requests: false,
+            phase_fair: false,
+            skips_dead_waiters: false,
+            priorities: false,
+            upgrade: false,
+            transfer: false,
+            ttl_increase: true,
+            resize: false,
+            kv: false,
+            watch_events: false,
+            readable_clock: false,
+            deadlock_detection: false,
+            listing: false,
+            tombstones: false,
+            max_atomic_batch: 1,
+            max_ttl: None,
+            unrenewed_leases_expire: true,
+            local_clock: false,
             fault_tolerance,
         }
     }

@@ -261,7 +261,10 @@ class Lease(_NamedLease):
 
     @property
     def epoch(self) -> int | None:
-        """For a read lease, the fencing token of the last writer before it. Otherwise ``None``."""
+        """The position of a read lease among the writers, or ``None`` in other modes.
+
+        It is at least the previous writer's fencing token, and below the next writer's.
+        """
         return self._call_local(_protocol.describe_lease()).epoch
 
     @property

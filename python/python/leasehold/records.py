@@ -307,7 +307,7 @@ class LeaseDetails:
     """The properties of a single lease that have no getter."""
 
     mode: LockMode
-    #: For a read lease, the fencing token of the last writer before it.
+    #: For a read lease, at least the previous writer's fencing token, and below the next one's.
     epoch: int | None
     #: The owner's id, in hexadecimal.
     owner: str | None

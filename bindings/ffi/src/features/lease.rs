@@ -100,7 +100,7 @@ impl LostReason {
 #[schemars(extend("internal" = true))]
 struct LeaseDetails {
     mode: LockMode,
-    /// For a read lease, the fencing token of the last writer before it.
+    /// For a read lease, at least the previous writer's fencing token, and below the next one's.
     epoch: Option<u64>,
     /// The owner's id, in hexadecimal.
     owner: Option<String>,

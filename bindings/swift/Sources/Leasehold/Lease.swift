@@ -35,7 +35,7 @@ public class Lease: @unchecked Sendable, CustomStringConvertible {
     /// The mode in which the lock is held.
     public var mode: LockMode { details.mode }
 
-    /// For a read lease, the fencing token of the last writer before it. Otherwise nil.
+    /// For a read lease, at least the previous writer's fencing token, and below the next one's. Otherwise nil.
     public var epoch: Int? { details.epoch }
 
     /// The owner with which the lock was acquired.

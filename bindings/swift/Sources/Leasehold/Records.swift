@@ -259,7 +259,7 @@ public struct Leader: Sendable, Hashable {
 /// The properties of a single lease that have no getter.
 struct LeaseDetails: Sendable, Hashable {
     let mode: LockMode
-    /// For a read lease, the fencing token of the last writer before it.
+    /// For a read lease, at least the previous writer's fencing token, and below the next one's.
     let epoch: Int?
     /// The owner's id, in hexadecimal.
     let owner: String?

@@ -22,7 +22,7 @@ use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules}
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, CurrentHolder, Finding, ForceReleaseOptions,
     ForceReleaseResult, HolderInfo, InspectQuery, LeaseRef, LockInfo, ReleaseResponse,
-    RenewResponse, SupportedModes, TokenSource,
+    RenewResponse,
 };
 use crate::sys::{AttemptId, BootTime, BoxFuture, Env, lock};
 use crate::{Error, ErrorKind, LostReason, Name, Result};
@@ -104,18 +104,7 @@ impl Previous {
 
 impl ScriptlessStore {
     pub(super) fn new(transport: Arc<dyn Transport>, env: &Env, config: &RedisConfig) -> Self {
-        let capabilities = Capabilities {
-            modes: SupportedModes { exclusive: true, shared: false, permits: false },
-            token_source: TokenSource::None,
-            push: false,
-            queue: false,
-            priorities: false,
-            upgrade: false,
-            transfer: false,
-            tombstones: false,
-            max_atomic_batch: 1,
-            ..Capabilities::of_queue_store("redis-without-lua", false, FAULT_TOLERANCE)
-        };
+        let capabilities = Capabilities::minimal("redis-without-lua", FAULT_TOLERANCE);
         Self {
             env: env.clone(),
             notifications: Notifications::new(&*transport),

@@ -41,7 +41,6 @@ pub(super) struct RedisStore {
     pub(super) scripts: Scripts,
     config: RedisConfig,
     channel: String,
-    pubsub: PubSub,
     notifications: Arc<Notifications>,
     capabilities: Capabilities,
     /// The result of [`Transport::is_restricted`], once it is known.
@@ -56,9 +55,13 @@ impl RedisStore {
         let pubsub = transport.subscribe(&channel, Arc::clone(&notifications) as _);
         let mut capabilities = Capabilities::of_queue_store("redis", false, FAULT_TOLERANCE);
         capabilities.push = pubsub != PubSub::Unsupported;
+        capabilities.watch_events = capabilities.push;
+        capabilities.skips_dead_waiters = pubsub == PubSub::Counted;
         // Other libraries' layouts have room for one holder only.
         let plain = config.dialect == Dialect::Plain && config.dual.is_none();
         (capabilities.modes.shared, capabilities.modes.permits) = (plain, plain);
+        (capabilities.upgrade, capabilities.phase_fair) = (plain, plain);
+        capabilities.resize = plain;
         if config.mode == ServerMode::Cluster {
             capabilities.max_atomic_batch = 1;
         }
@@ -70,12 +73,14 @@ impl RedisStore {
             scripts: Scripts::new(config),
             config: config.clone(),
             channel,
-            pubsub,
             notifications,
             restricted: restricted.unwrap_or_default(),
             // A sharding proxy would write all locks of a batch to the first one's server.
             restricted_capabilities: Capabilities {
                 push: false,
+                skips_dead_waiters: false,
+                watch_events: false,
+                listing: false,
                 max_atomic_batch: 1,
                 ..capabilities
             },
@@ -135,7 +140,7 @@ impl RedisStore {
             let Some(wait) = &request.wait else { return call.arg(0) };
             call.arg((millis(wait.waiter_ttl).max(1), millis(wait.handoff_ttl)))
                 .arg((wait.max_queue, wait.priority))
-                .arg((self.channel(), self.capabilities().push && self.pubsub == PubSub::Counted))
+                .arg((self.channel(), self.capabilities().skips_dead_waiters))
         })
     }
 

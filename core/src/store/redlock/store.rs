@@ -19,8 +19,8 @@ use crate::store::redis::{ConnectionRole, LockKeys};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding,
     ForceReleaseOptions, ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo,
-    ReleaseResponse, RenewResponse, Store, StoreListener, SupportedModes, TokenSource,
-    TransferRequest, TryAcquire, Wait, WaitForGraph,
+    ReleaseResponse, RenewResponse, Store, StoreListener, TokenSource, TransferRequest, TryAcquire,
+    Wait, WaitForGraph,
 };
 use crate::sys::{BoxFuture, Env};
 use crate::{Name, Result};
@@ -44,25 +44,18 @@ pub(in crate::store) struct RedlockStore {
 impl RedlockStore {
     /// Creates a store that connects on first use.
     pub(in crate::store) fn new(url: &RedlockUrl, env: &Env) -> Self {
+        let fault_tolerance = FaultTolerance {
+            holder_crash: true,
+            store_restart: url.max_ttl.is_some(),
+            clock_step: false,
+        };
         let capabilities = Capabilities {
-            store: "redlock",
-            modes: SupportedModes { exclusive: true, shared: false, permits: false },
             token_source: TokenSource::Clock,
-            push: false,
-            queue: false,
-            priorities: false,
-            upgrade: false,
             transfer: true,
+            listing: true,
             tombstones: true,
-            max_atomic_batch: 1,
             max_ttl: url.max_ttl,
-            unrenewed_leases_expire: true,
-            local_clock: false,
-            fault_tolerance: FaultTolerance {
-                holder_crash: true,
-                store_restart: url.max_ttl.is_some(),
-                clock_step: false,
-            },
+            ..Capabilities::minimal("redlock", fault_tolerance)
         };
         Self {
             env: env.clone(),

@@ -96,6 +96,11 @@ impl Notifier {
         if lock(&self.state).subscription == Subscription::Active { self.own_channel } else { 0 }
     }
 
+    /// Returns whether this client will never be notified.
+    pub(super) fn always_polls(&self) -> bool {
+        lock(&self.state).subscription == Subscription::Unsupported
+    }
+
     pub(super) fn is_waiting(&self, attempt_id: AttemptId) -> bool {
         lock(&self.state).waiters.contains_key(&attempt_id)
     }

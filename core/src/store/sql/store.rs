@@ -38,6 +38,8 @@ pub struct SqlStore {
     renewals: Arc<Pool>,
     pub(super) notifier: Arc<Notifier>,
     capabilities: Capabilities,
+    /// Replaces `capabilities` if notifications are off or do not arrive.
+    polling_capabilities: Capabilities,
     request_count: AtomicUsize,
 }
 
@@ -61,10 +63,18 @@ impl SqlStore {
     pub(super) fn on(connector: Arc<Connector>) -> Self {
         let (env, store) = (&connector.env, connector.sql.url.dialect.name());
         let requests = Pool::new(&connector, Role::Requests);
+        let capabilities = Capabilities {
+            // Concurrent requests use different connections.
+            ordered_requests: false,
+            // `NOTIFY` does not report whether a client is listening.
+            skips_dead_waiters: false,
+            ..Capabilities::of_queue_store(store, false, FAULT_TOLERANCE)
+        };
         Self {
             renewals: Pool::new(&connector, Role::Renewals),
             notifier: Notifier::new(&connector, &requests),
-            capabilities: Capabilities::of_queue_store(store, false, FAULT_TOLERANCE),
+            polling_capabilities: Capabilities { push: false, ..capabilities },
+            capabilities,
             // A random start lets short-lived clients do their share of the sweeps.
             request_count: AtomicUsize::new(
                 u128::from_be_bytes(*env.attempt_id().as_bytes()) as usize
@@ -82,6 +92,14 @@ impl SqlStore {
         let statements = [Table::Locks, Table::Kv].map(|table| self.connector.sql.sweep(table));
         let pool = Arc::clone(&self.requests);
         async move { pool.query(statements.join("; ")).await.map(drop) }
+    }
+
+    /// Drops the tables, for tests that must leave nothing behind.
+    #[doc(hidden)]
+    pub async fn drop_tables(&self) -> Result<()> {
+        let url = &self.connector.sql.url;
+        let statement = format!("DROP TABLE IF EXISTS {}, {}", url.table("locks"), url.table("kv"));
+        self.requests.query(statement).await.map(drop)
     }
 
     /// Returns whether PostgreSQL notifies this client. It subscribes when it first has to wait.
@@ -305,7 +323,7 @@ pub(super) fn row_was_deleted() -> SqlError {
 
 impl QueueBackend for SqlStore {
     fn capabilities(&self) -> &Capabilities {
-        &self.capabilities
+        if self.notifier.always_polls() { &self.polling_capabilities } else { &self.capabilities }
     }
 
     fn acquire<'a>(

@@ -49,7 +49,10 @@ impl SqliteStore {
     pub fn open(path: &Path, env: &Env) -> Result<Self> {
         let fault_tolerance =
             FaultTolerance { holder_crash: true, store_restart: true, clock_step: true };
-        let capabilities = Capabilities::of_queue_store("sqlite", true, fault_tolerance);
+        let capabilities = Capabilities {
+            readable_clock: false,
+            ..Capabilities::of_queue_store("sqlite", true, fault_tolerance)
+        };
         let inner = Inner {
             db: Db::new(path, env.clock()),
             notifier: Notifier::new(path, env.clone()),

@@ -46,10 +46,21 @@ impl ZooKeeperStore {
             token_source: TokenSource::Revision,
             push: true,
             queue: true,
+            ordered_requests: false,
+            phase_fair: false,
+            skips_dead_waiters: false,
             priorities: false,
             upgrade: false,
             // An ephemeral node cannot move to another session.
             transfer: false,
+            // A node stays in the session that it was created in, whose timeout is fixed.
+            ttl_increase: false,
+            resize: false,
+            kv: true,
+            watch_events: true,
+            readable_clock: true,
+            deadlock_detection: true,
+            listing: true,
             tombstones: true,
             // A transaction cannot depend on the other children of a lock.
             max_atomic_batch: 1,

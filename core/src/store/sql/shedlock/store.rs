@@ -16,8 +16,7 @@ use crate::store::sql::statements::unexpected_row;
 use crate::store::sql::store::FAULT_TOLERANCE;
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, Finding, ForceReleaseOptions, ForceReleaseResult,
-    InspectQuery, LeaseRef, LockInfo, ReleaseResponse, RenewResponse, SupportedModes, TokenSource,
-    TransferRequest,
+    InspectQuery, LeaseRef, LockInfo, ReleaseResponse, RenewResponse, TransferRequest,
 };
 use crate::sys::{BootTime, BoxFuture};
 use crate::{Error, LostReason, Name, Result};
@@ -39,15 +38,9 @@ pub(in crate::store::sql) struct ShedLockStore {
 impl ShedLockStore {
     pub(in crate::store::sql) fn new(connector: Arc<Connector>) -> Self {
         let capabilities = Capabilities {
-            modes: SupportedModes { exclusive: true, shared: false, permits: false },
-            token_source: TokenSource::None,
-            push: false,
-            queue: false,
-            priorities: false,
-            upgrade: false,
-            tombstones: false,
-            max_atomic_batch: 1,
-            ..Capabilities::of_queue_store("shedlock", false, FAULT_TOLERANCE)
+            transfer: true,
+            listing: true,
+            ..Capabilities::minimal("shedlock", FAULT_TOLERANCE)
         };
         let [requests, renewals] =
             [Role::Requests, Role::Renewals].map(|role| Pool::new(&connector, role));

@@ -19,7 +19,7 @@ public open class BlockingLease internal constructor(internal val lease: Lease) 
     /** The mode in which the lock is held. */
     public val mode: LockMode get() = lease.mode
 
-    /** For a read lease, the fencing token of the last writer before it. Otherwise null. */
+    /** For a read lease, at least the previous writer's fencing token, and below the next one's. Otherwise null. */
     public val epoch: Long? get() = lease.epoch
 
     /** The owner with which the lock was acquired. */

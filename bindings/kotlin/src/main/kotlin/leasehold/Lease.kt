@@ -62,7 +62,7 @@ public open class Lease internal constructor(
     /** The mode in which the lock is held. */
     public val mode: LockMode get() = details().mode
 
-    /** For a read lease, the fencing token of the last writer before it. Otherwise null. */
+    /** For a read lease, at least the previous writer's fencing token, and below the next one's. Otherwise null. */
     public val epoch: Long? get() = details().epoch
 
     /** The owner with which the lock was acquired. */

@@ -267,7 +267,7 @@ public data class Leader(
 /** The properties of a single lease that have no getter. */
 internal data class LeaseDetails(
     val mode: LockMode,
-    /** For a read lease, the fencing token of the last writer before it. */
+    /** For a read lease, at least the previous writer's fencing token, and below the next one's. */
     val epoch: Long?,
     /** The owner's id, in hexadecimal. */
     val owner: String?,
