@@ -35,7 +35,7 @@ export const REPO_ROOT = join(
 /** Cargo's target directory. */
 export const TARGET_DIR = process.env["CARGO_TARGET_DIR"] ?? join(REPO_ROOT, "target");
 
-/** A private Redis server behind the testkit's fault proxy (testkit/src/bin/redis.rs). */
+/** A private Redis server behind the testkit's fault proxy (testkit/src/bin/deployment.rs). */
 export class Redis {
   /** The URL that goes through the proxy. */
   readonly url: string;
@@ -50,11 +50,11 @@ export class Redis {
 
   /** Starts a server, or returns the reason why it is unavailable. */
   static async start(): Promise<Redis | string> {
-    const program = join(TARGET_DIR, "debug", "redis");
+    const program = join(TARGET_DIR, "debug", "deployment");
     if (!existsSync(program)) {
       return `${program} is missing: cargo build -p leasehold-testkit --bins`;
     }
-    const child = spawn(program, { stdio: ["pipe", "pipe", "inherit"] });
+    const child = spawn(program, ["redis"], { stdio: ["pipe", "pipe", "inherit"] });
     const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
     const readLine = async (): Promise<string> =>
       (await lines.next()).value ?? "error the process exited";
@@ -90,11 +90,11 @@ export const redis = typeof started === "string" ? undefined : started;
 export const noRedis = typeof started === "string" ? started : false;
 
 /**
- * Starts a private database server (testkit/src/bin/database.rs). Returns its URL, or the reason
+ * Starts a private database server (testkit/src/bin/deployment.rs). Returns its URL, or the reason
  * why it is unavailable.
  */
 export async function startDatabase(name: "postgresql" | "mariadb"): Promise<URL | string> {
-  const program = join(TARGET_DIR, "debug", "database");
+  const program = join(TARGET_DIR, "debug", "deployment");
   const start = async (): Promise<URL | string> => {
     if (!existsSync(program)) {
       return `${program} is missing: cargo build -p leasehold-testkit --bins`;
@@ -105,7 +105,7 @@ export async function startDatabase(name: "postgresql" | "mariadb"): Promise<URL
     const [status, ...rest] = ((await lines.next()).value ?? "absent the process exited").split(
       " ",
     );
-    return status === "ready" ? new URL(rest.join(" ")) : rest.join(" ");
+    return status === "ready" ? new URL(rest[1]) : rest.join(" ");
   };
   const started = await start();
   if (typeof started === "string" && required.includes(name)) {

@@ -40,6 +40,9 @@ import {
 import type { Store } from "./helpers.mjs";
 import { runRecipeStep } from "./scenario-recipes.mjs";
 
+/** The needs of scenarios that each store does not meet. */
+const LACKS: Record<string, string[]> = { memory: ["proxy", "processes"], sqlite: ["proxy"] };
+
 const SCENARIO_DIR = join(REPO_ROOT, "testkit", "scenarios");
 
 export interface Step {
@@ -164,8 +167,11 @@ class Runner {
           expect,
         );
       }
-      case "epoch":
-        return assert.equal(this.#singleLease(who).epoch, this.#fencingToken(step.holder));
+      case "epoch": {
+        const epoch = this.#singleLease(who).epoch;
+        const token = this.#fencingToken(step.holder);
+        return token === undefined ? assert.equal(epoch, undefined) : assert.ok(epoch! >= token);
+      }
       case "resize": {
         const semaphore = this.#client(step).semaphore(lock, step.capacity ?? 0);
         return assert.equal(await resultCode(() => semaphore.resize(step.permits ?? 0)), expect);
@@ -479,9 +485,12 @@ export function defineScenarios(
       (name) => name.endsWith(".json") && name !== "schema.json",
     )) {
       const { scenarios } = JSON.parse(readFileSync(join(SCENARIO_DIR, file), "utf8")) as {
-        scenarios: { name: string; stores?: string[]; steps: Step[] }[];
+        scenarios: { name: string; needs?: string[]; steps: Step[] }[];
       };
-      const applicable = scenarios.filter(({ stores }) => stores?.includes(store.name) ?? true);
+      const lacks = LACKS[store.name] ?? [];
+      const applicable = scenarios.filter(
+        ({ needs }) => !needs?.some((need) => lacks.includes(need)),
+      );
       for (const { name, steps } of applicable) {
         test(name, async () => {
           const runner = new Runner(

@@ -47,7 +47,7 @@ class Redis:
 
     def __init__(self, program: Path) -> None:
         self._child = subprocess.Popen(
-            [program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [program, "redis"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
         ready, _, rest = self._read_line().partition(" ")
         self.absent = rest if ready == "absent" else None
@@ -55,7 +55,7 @@ class Redis:
         self.url, self.direct_url = ("", "") if self.absent is not None else rest.split()
 
     def command(self, command: str) -> str:
-        """Sends a command (see testkit/src/bin/redis.rs) and waits for it to complete."""
+        """Sends a command (see testkit/src/bin/deployment.rs) and waits for it to complete."""
         assert self._child.stdin is not None
         self._child.stdin.write(command + "\n")
         self._child.stdin.flush()
@@ -82,7 +82,7 @@ class Database:
         assert self._child.stdout is not None
         ready, _, rest = self._child.stdout.readline().rstrip("\n").partition(" ")
         self.absent = rest if ready == "absent" else None
-        self.url = rest
+        self.url = rest.rpartition(" ")[2]
         self._count = 0
 
     def next_id(self) -> int:
@@ -103,7 +103,7 @@ def _skip_or_fail(reason: str, name: str = "redis") -> None:
 @pytest.fixture(scope="session", params=["postgresql", "mariadb"])
 def database(request: pytest.FixtureRequest) -> Iterator[Database]:
     """Each database server. Skips the test if the server is missing, unless `REQUIRE` lists it."""
-    program = TARGET / "debug" / "database"
+    program = TARGET / "debug" / "deployment"
     if not program.exists():
         _skip_or_fail(
             f"{program} is missing: cargo build -p leasehold-testkit --bins", request.param
@@ -125,7 +125,7 @@ ON_REDIS = ["redis"] if SOAK or REDIS_URL else []
 @pytest.fixture(scope="session")
 def shared_redis() -> Iterator[Redis]:
     """One server for all tests. Skips the test if Redis is missing, unless `REQUIRE` lists it."""
-    program = TARGET / "debug" / "redis"
+    program = TARGET / "debug" / "deployment"
     if not program.exists():
         _skip_or_fail(f"{program} is missing: cargo build -p leasehold-testkit --bins")
     redis = Redis(program)

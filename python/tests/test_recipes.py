@@ -1,4 +1,4 @@
-"""The Python API of latches and barriers. The behaviour is tested in core/tests/recipes."""
+"""The Python API of latches and barriers. The behaviour is tested in core/tests/behaviour/recipes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The Python API of release requests. The behaviour is tested in core/tests/system/manager."""
+"""The Python API of release requests. The behaviour is tested in core/tests/behaviour/manager."""
 
 from __future__ import annotations
 

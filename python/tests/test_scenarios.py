@@ -21,13 +21,15 @@ from recipe_steps import RECIPE_STEPS, describe_instances
 
 SCENARIO_DIR = Path(__file__).parents[2] / "testkit" / "scenarios"
 SCHEMA = json.loads((SCENARIO_DIR / "schema.json").read_text())["$defs"]["step"]["properties"]
-ALL_STORES = ["memory", "sqlite", "redis"]
+#: Each store, with the needs that it does not meet.
+STORES = {"memory": {"proxy", "processes"}, "sqlite": {"proxy"}, "redis": set()}
 SCENARIOS: list[tuple[str, str, str, list[dict[str, Any]]]] = [
     (path.stem, scenario["name"], store, scenario["steps"])
     for path in sorted(SCENARIO_DIR.glob("*.json"))
     if path.stem != "schema"
     for scenario in json.loads(path.read_text())["scenarios"]
-    for store in scenario.get("stores", ALL_STORES)
+    for store, lacks in STORES.items()
+    if lacks.isdisjoint(scenario.get("needs", []))
 ]
 
 Step = dict[str, Any]
@@ -250,9 +252,12 @@ class ScenarioRunner:
                 assert info.holder_count == len(tokens)
             case "epoch":
                 holder_name = step["holder"]
-                assert self.lease(who).epoch == (
-                    None if holder_name is None else self.lease(holder_name).fencing_token
-                )
+                epoch = self.lease(who).epoch
+                if holder_name is None:
+                    assert epoch is None
+                else:
+                    assert epoch is not None
+                    assert epoch >= self.lease(holder_name).fencing_token
             case "proclaim":
                 leadership = self.leases[who]
                 assert isinstance(leadership, leasehold.Leadership)

@@ -70,7 +70,7 @@ else ifeq ($(TIER),rest)
   TIER_SUFFIX := -rest
   # These packages select by tier in the test binaries that have their own harness. All other tests are `basic`.
   TESTS := $(shell awk -F '"' '/^name = / { name = $$2 } /^harness = false/ { print "--test", name }' \
-    core/Cargo.toml testkit/Cargo.toml bindings/ffi/Cargo.toml)
+    core/Cargo.toml testkit/Cargo.toml)
 else ifeq ($(TIER),all)
   TIER_SET_UP := rest-set-up
 else

@@ -20,6 +20,8 @@ pub mod backend;
 #[cfg(feature = "full")]
 pub mod contract;
 #[cfg(feature = "full")]
+pub mod deployments;
+#[cfg(feature = "full")]
 mod fenced_resource;
 #[cfg(feature = "full")]
 pub mod history;
@@ -31,6 +33,8 @@ mod manual_clock;
 mod manual_poller;
 #[cfg(feature = "full")]
 pub mod model;
+#[cfg(feature = "full")]
+mod need;
 #[cfg(feature = "full")]
 mod process;
 #[cfg(feature = "full")]
@@ -45,6 +49,10 @@ mod scale;
 pub mod server;
 #[cfg(feature = "full")]
 pub mod sim;
+#[cfg(feature = "full")]
+pub mod suite;
+#[cfg(feature = "full")]
+pub mod tier;
 #[cfg(feature = "full")]
 mod virtual_time;
 #[cfg(feature = "full")]

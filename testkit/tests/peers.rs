@@ -13,8 +13,9 @@ use leasehold_testkit::interop::{
 };
 use leasehold_testkit::oracle::{Log, boot_nanos, check_logs};
 use leasehold_testkit::server::{RedisServer, RedisSetup, Reply, ServerKind, on_redis};
+use leasehold_testkit::suite::{self, Test};
 use leasehold_testkit::tempdir;
-use libtest_mimic::{Arguments, Trial};
+use leasehold_testkit::tier::Tier;
 
 /// A ttl that does not expire during a test.
 const LONG_TTL: Duration = Duration::from_secs(60);
@@ -46,12 +47,9 @@ const CASES: [Case; 9] = [
     ("renews_until_paused", |library| library.supports_renewal, renews_until_paused),
 ];
 
-fn main() {
+fn main() -> std::process::ExitCode {
     // These tests cover only pinned third-party code, so they run only in soak mode.
     // core/tests/system/interop tests leasehold against the same libraries.
-    if !leasehold_testkit::soak() {
-        return;
-    }
     let mut trials = Vec::new();
     for library in LIBRARIES {
         for (case, applies, body) in CASES {
@@ -82,18 +80,15 @@ fn main() {
     }));
     let layouts = vec![Library::by_name("redis-py"), Library::by_name("redisson")];
     trials.push(trial("layouts_exclude_each_other", layouts, layouts_exclude_each_other));
-    let mut arguments = Arguments::from_args();
-    // The tests mostly wait for expiries and polls.
-    arguments.test_threads.get_or_insert(6);
-    libtest_mimic::run(&arguments, trials).exit();
+    suite::run("peers", 6, trials)
 }
 
 fn trial(
     name: &str,
     libraries: Vec<&'static Library>,
     body: impl FnOnce(&RedisServer) + Send + 'static,
-) -> Trial {
-    Trial::ignorable_test(name, move || {
+) -> Test {
+    Test::new(Tier::Soak, name, move || {
         on_peers(&libraries, || on_redis(&RedisSetup::new(ServerKind::Redis), body))
     })
 }

@@ -10,7 +10,8 @@ use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{
     RedisConnection, RedisServer, RedisSetup, Reply, ServerKind, on_redis,
 };
-use libtest_mimic::{Arguments, Trial};
+use leasehold_testkit::suite::{self, Test};
+use leasehold_testkit::tier::Tier;
 
 use Direction::{ToClient, ToServer};
 
@@ -46,15 +47,15 @@ const TESTS: [(&str, Body); 23] = [
     ("trigger_matches_across_two_reads", holds_from_pattern),
 ];
 
-fn main() {
+fn main() -> std::process::ExitCode {
     let trial = |(name, body): (&str, Body)| {
-        Trial::ignorable_test(name, move || {
+        Test::new(Tier::Basic, name, move || {
             on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
                 body(server, &Proxy::start(server.address()));
             })
         })
     };
-    libtest_mimic::run(&Arguments::from_args(), TESTS.map(trial).into()).exit();
+    suite::run("proxy", 4, TESTS.map(trial))
 }
 
 fn client(proxy: &Proxy) -> RedisConnection {

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use leasehold_testkit::Process;
 use leasehold_testkit::server::{
-    RedisConnection, RedisServer, RedisSetup, Reply, ServerKind, SharedSqlServer, SqlKind,
-    SqlServer, on_redis,
+    RedisConnection, RedisServer, RedisSetup, Reply, ServerKind, SqlKind, SqlServer, bin_dir,
+    on_redis,
 };
-use libtest_mimic::{Arguments, Trial};
+use leasehold_testkit::suite::{self, Test};
+use leasehold_testkit::tier::Tier;
 
 /// A timeout for replies that are not expected to arrive.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
@@ -36,27 +37,30 @@ const TESTS: [(&str, Setup, Body); 12] = [
     ("exits_when_the_test_is_killed", default_setup, redis_exits_with_test),
 ];
 
-fn main() {
+fn main() -> std::process::ExitCode {
     // The `exits_when_the_test_is_killed` tests run this executable as the child that they kill.
     if let Ok(kind) = std::env::var(SERVE_VAR) {
-        return serve(&kind);
+        serve(&kind);
+        return std::process::ExitCode::SUCCESS;
     }
     let mut trials = Vec::new();
     for kind in ServerKind::ALL {
         for (name, setup, body) in TESTS {
             let setup = setup(RedisSetup::new(kind));
             let name = format!("{}::{name}", kind.name());
-            trials.push(Trial::ignorable_test(name, move || on_redis(&setup, body)));
+            trials.push(Test::new(Tier::of_server(kind.name()), name, move || {
+                on_redis(&setup, body)
+            }));
         }
     }
     for kind in SqlKind::ALL {
         // core/tests/system covers persistence across restarts.
         let name = format!("{}::exits_when_the_test_is_killed", kind.name());
-        trials.push(Trial::ignorable_test(name, move || {
-            SharedSqlServer::new(kind).run(|_| sql_exits_with_test(kind))
+        trials.push(Test::new(Tier::of_server(kind.name()), name, move || {
+            suite::completion(kind.name(), bin_dir(kind.name()).map(|_| sql_exits_with_test(kind)))
         }));
     }
-    libtest_mimic::run(&Arguments::from_args(), trials).exit();
+    suite::run("servers", 4, trials)
 }
 
 fn default_setup(setup: RedisSetup) -> RedisSetup {

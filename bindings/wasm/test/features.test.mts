@@ -47,3 +47,19 @@ test("a deadlock error names the cycle", async () => {
   await held.release();
   await waiter;
 });
+
+test("an unfair lock is handed off locally", async () => {
+  await using client = connect("memory://");
+  const tokens: number[] = [];
+  const hold = async () => {
+    const lease = await client.acquire("hot", { fair: false });
+    tokens.push(lease.fencingToken);
+    await new Promise((resolve) => setTimeout(resolve, 2));
+    await lease.release();
+  };
+  await Promise.all(Array.from({ length: 50 }, hold));
+  const steps = tokens.slice(1).map((token, index) => token - tokens[index]!);
+  assert.ok(steps.every((step) => step > 0));
+  // Tokens from the store are clock readings, at least a millisecond apart here.
+  assert.ok(steps.includes(1));
+});

@@ -101,7 +101,7 @@ test("a protected server asks for its token, and a read-only one offers no actio
 test(
   "an outage of the store or the server is shown, and the page recovers",
   async (fixture) => {
-    const redis = fixture.start("redis", []);
+    const redis = fixture.start("deployment", ["redis"]);
     const [proxied, direct] = (await redis.expect(/^ready (.*)/)).split(" ");
     await fixture.contend("job", "--store", direct).expect(/held/);
     const { server, page } = await fixture.serve({ args: ["--store", proxied] });
@@ -121,7 +121,7 @@ test(
 test(
   "10,000 locks can be paged and searched",
   async (fixture) => {
-    fixture.url = await fixture.start("redis", []).expect(/^ready \S+ (\S+)/);
+    fixture.url = await fixture.start("deployment", ["redis"]).expect(/^ready \S+ (\S+)/);
     await fixture.start("many-locks", [fixture.url, "order:", "10000"]).expect(/held/);
     const { page } = await fixture.serve();
     await shows(page, "footer", "1–50 of 10,000 locks");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::common::{AcquireFuture, Fixture, millis, seconds, seed};
 use leasehold::observability::DeadlockStats;
 use leasehold::{Client, ClientOptions, ErrorKind, Lease, Lock, Owner, Result};
-use leasehold_testkit::{SeededRandom, tempdir};
+use leasehold_testkit::SeededRandom;
 
 fn owner(number: u128) -> Owner {
     Owner::from_id(number)
@@ -420,22 +420,4 @@ fn ordered_locking_causes_no_false_deadlock() {
     println!("{stats:?}, {granted} grants, {waited} waits seen");
     assert_eq!((stats.cycles_found, stats.victims), (0, 0));
     assert!(granted > 1000 && waited > 1000);
-}
-
-#[test]
-fn cycles_across_processes_are_detected_on_sqlite() {
-    let dir = tempdir("cycles").expect("temp dir is created");
-    crate::common::deadlock_cycle::assert_cycles_are_detected(&format!(
-        "sqlite://{}",
-        dir.path().join("locks.db").display()
-    ));
-}
-
-#[test]
-fn ordered_locking_causes_no_false_deadlock_on_sqlite() {
-    let dir = tempdir("chains").expect("temp dir is created");
-    crate::common::ordered_locking::assert_no_false_deadlocks(
-        &format!("sqlite://{}", dir.path().join("locks.db").display()),
-        seed(),
-    );
 }

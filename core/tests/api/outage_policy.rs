@@ -1,26 +1,24 @@
 //! `on_unavailable`, the retry policy and the circuit breaker, in virtual time.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
 use leasehold::OnUnavailable::{self, Fail, Local};
 use leasehold::internal::{MemoryStore, Shared};
 use leasehold::manager::Manager;
-use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::raw::{
-    AcquireRequest, BatchMode, BootTime, Env, InspectQuery, LeaseRef, ReleaseResponse,
-    RenewResponse, Runtime,
-};
+use leasehold::raw::queue::QueueBackend;
+use leasehold::raw::{BootTime, Env, Runtime};
 use leasehold::recipes::Batcher;
 use leasehold::testing::TestStore;
 use leasehold::{
-    BoxFuture, Capabilities, Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions,
-    ForceReleaseResult, Lease, Lock, LockInfo, LockOptions, LostReason, Name, ReleaseStatus,
-    Result, RetryPolicy, block_on, fencing,
+    BoxFuture, Client, ClientOptions, Error, ErrorKind, Lease, Lock, LockOptions, LostReason,
+    ReleaseStatus, Result, RetryPolicy, block_on, fencing,
 };
 use leasehold_testkit::VirtualRuntime;
+
+use crate::common::hooked::{Hooked, Hooks, Request, Response};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -36,20 +34,27 @@ enum Health {
     WrongPassword,
 }
 
-/// A memory store behind a connection that can fail.
+/// A connection that can fail.
 struct Connection {
     env: Env,
-    store: MemoryStore,
     health: Mutex<Health>,
     requests: Mutex<Vec<(&'static str, BootTime)>>,
 }
 
-impl Connection {
-    fn send<'a, T: 'a>(
+impl Hooks for Connection {
+    fn handle<'a, T: Send + 'a>(
         &'a self,
-        operation: &'static str,
-        request: impl FnOnce() -> BoxFuture<'a, Result<T>> + Send + 'a,
-    ) -> BoxFuture<'a, Result<T>> {
+        _: &'a MemoryStore,
+        request: Request<'a>,
+        send: impl FnOnce() -> Response<'a, T> + Send + 'a,
+    ) -> Response<'a, T> {
+        let operation = match request {
+            Request::Acquire(..) => "acquire",
+            Request::Renew(_) => "renew",
+            Request::Release => "release",
+            Request::KvRead | Request::KvWrite => "kv",
+            Request::Other(operation) => operation,
+        };
         self.requests.lock().unwrap().push((operation, self.env.now()));
         let health = *self.health.lock().unwrap();
         Box::pin(async move {
@@ -60,61 +65,15 @@ impl Connection {
                 Health::Silent => std::future::pending().await,
                 Health::WrongPassword => return Err(Error::new(ErrorKind::StoreFailed, "denied")),
             }
-            request().await
+            send().await
         })
-    }
-}
-
-impl QueueBackend for Connection {
-    fn capabilities(&self) -> &Capabilities {
-        self.store.capabilities()
-    }
-
-    fn acquire<'a>(
-        &'a self,
-        requests: &'a [AcquireRequest],
-        mode: BatchMode,
-    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
-        self.send("acquire", move || self.store.acquire(requests, mode))
-    }
-
-    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        self.send("renew", move || self.store.renew(leases))
-    }
-
-    fn release<'a>(
-        &'a self,
-        leases: &'a [LeaseRef],
-        tombstone_ttl: Option<Duration>,
-    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        self.send("release", move || self.store.release(leases, tombstone_ttl))
-    }
-
-    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
-        self.send("inspect", move || self.store.inspect(query))
-    }
-
-    fn force_release<'a>(
-        &'a self,
-        name: &'a Name,
-        options: &'a ForceReleaseOptions,
-    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
-        self.send("force_release", move || self.store.force_release(name, options))
-    }
-
-    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
-        self.store.subscribe(listener);
-    }
-
-    fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        self.send("ping", move || self.store.ping())
     }
 }
 
 /// A client whose connection can fail, and another that always reaches the same store.
 struct Fixture {
     time: VirtualRuntime,
-    connection: Arc<Connection>,
+    connection: Arc<Hooked<Connection>>,
     client: Client,
     other: Client,
 }
@@ -131,7 +90,8 @@ impl Fixture {
             Client::from_queue_backend(backend, options).unwrap()
         };
         let (health, requests) = (Mutex::new(Health::Up), Mutex::default());
-        let connection = Arc::new(Connection { env: time.env(), store: store(), health, requests });
+        let connection = Connection { env: time.env(), health, requests };
+        let connection = Arc::new(Hooked::with_hooks(&time, &shared, connection));
         let (client, other) = (client(connection.clone()), client(Arc::new(store())));
         Self { time, connection, client, other }
     }

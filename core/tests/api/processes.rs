@@ -11,8 +11,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use leasehold::{Client, block_on};
-use leasehold_testkit::contract::required;
 use leasehold_testkit::oracle::{CheckResult, boot_nanos, check_logs};
+use leasehold_testkit::suite::required;
 use leasehold_testkit::{
     FencedResource, Language, Process, binary, pause_between_transactions, scaled, tempdir,
 };

@@ -1,28 +1,57 @@
-//! Generates the table of capabilities in `docs/stores.md`.
+//! Generates the tables of capabilities in `docs/stores.md`. The shared suites ignore the cases
+//! that a store does not support, so only this test notices if a store drops a capability.
 
-use leasehold::{StoreUrl, TokenSource};
+use leasehold::Client;
+use leasehold_testkit::suite::Need;
 
-const HEADER: &str = "\
-| store | read-write lock | semaphore | arrival order | priorities | atomic multi-lock | fencing tokens | tickets, `min_hold` | recipes | deadlock detection |
-|---|---|---|---|---|---|---|---|---|---|
-";
+type Column = (&'static str, Need);
 
-fn row(title: &str, url: &str) -> String {
-    let env = leasehold::raw::default_env().expect("the runtime starts");
-    let store = leasehold::raw::open(&StoreUrl::parse(url).expect("a URL"), &env).expect("a store");
-    let supports = store.capabilities();
-    let cells = [
-        supports.modes.shared,
-        supports.modes.permits,
-        supports.queue,
-        supports.priorities,
-        supports.max_atomic_batch > 1,
-        supports.token_source != TokenSource::None,
-        supports.transfer,
-        store.kv().is_some(),
-        store.wait_graph().is_some(),
-    ];
-    format!("| {title} | {} |\n", cells.map(|cell| if cell { "yes" } else { "no" }).join(" | "))
+const FEATURES: &[Column] = &[
+    ("read-write lock", Need::Shared),
+    ("upgrade", Need::Upgrade),
+    ("semaphore", Need::Permits),
+    ("resize", Need::Resize),
+    ("atomic multi-lock", Need::AtomicBatch),
+    ("fencing tokens", Need::Tokens),
+    ("tickets, `min_hold`", Need::Transfer),
+    ("`extend` beyond the ttl", Need::TtlIncrease),
+    ("recipes", Need::Kv),
+    ("listing", Need::Listing),
+];
+
+const WAITING: &[Column] = &[
+    ("arrival order", Need::Queue),
+    ("also for one client's concurrent calls", Need::OrderedRequests),
+    ("priorities", Need::Priorities),
+    ("read and write phases alternate", Need::PhaseFair),
+    ("notifications", Need::Push),
+    ("a dead waiter is skipped at once", Need::SkipsDeadWaiters),
+    ("a cancelled request cannot take effect late", Need::Tombstones),
+    ("`fair = false`", Need::ClockTokens),
+    ("deadlock detection", Need::DeadlockDetection),
+];
+
+fn table(columns: &[Column], stores: &[(&str, &str)]) -> String {
+    let titles: Vec<_> = columns.iter().map(|(title, _)| *title).collect();
+    let rule = "---|".repeat(columns.len());
+    let mut table = format!(
+        "| store | {} |
+|---|{rule}
+",
+        titles.join(" | ")
+    );
+    for (title, url) in stores {
+        let capabilities = Client::connect(url).and_then(|client| client.capabilities());
+        let capabilities = capabilities.expect("a store");
+        let cell = |(_, need): &Column| if need.is_met(&capabilities, &[]) { "yes" } else { "no" };
+        let cells: Vec<_> = columns.iter().map(cell).collect();
+        table += &format!(
+            "| {title} | {} |
+",
+            cells.join(" | ")
+        );
+    }
+    table
 }
 
 #[test]
@@ -42,6 +71,6 @@ fn documented_capabilities_are_current() {
         ("etcd", "etcd://host"),
         ("ZooKeeper", "zookeeper://host"),
     ];
-    let table = HEADER.to_owned() + &stores.map(|(title, url)| row(title, url)).concat();
+    let table = [FEATURES, WAITING].map(|columns| table(columns, &stores)).join("\n");
     assert!(include_str!("../../../docs/stores.md").contains(&table), "expected:\n{table}");
 }

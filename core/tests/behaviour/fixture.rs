@@ -1,42 +1,53 @@
-//! The fixture and helpers for the recipe tests.
+//! Three clients of one store, for cases that are asynchronous functions.
 
 use std::future::poll_fn;
 use std::process::Command;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use leasehold::Client;
+use leasehold::{Client, ClientOptions};
+use leasehold_testkit::deployments::Target;
 use leasehold_testkit::{Process, binary};
 
+use crate::common::eventually;
+
+/// A case that runs for longer than this is considered hung.
+const CASE_TIMEOUT: Duration = Duration::from_secs(120);
+
 pub(crate) const SHORT_TTL: Duration = Duration::from_secs(1);
-/// When a `SHORT_TTL` lease must have expired: the ttl, the lock-delay, and a margin for load.
-pub(crate) const EXPIRY_TIMEOUT: Duration = Duration::from_millis(1000 + 500 + 3000);
+/// Long after a `SHORT_TTL` lease has expired, and long before a `LONG` one does.
+pub(crate) const EXPIRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Lets a waiter start to watch, which has no event. If it takes longer, the case checks less.
+pub(crate) const TIME_TO_WATCH: Duration = Duration::from_millis(100);
 /// A duration much longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(300);
 
-pub(crate) struct Fixture {
+pub(crate) struct Fixture<'t> {
     pub(crate) clients: [Client; 3],
-    pub(crate) url: String,
+    pub(crate) target: &'t Target<'t>,
 }
 
-impl Fixture {
-    pub(crate) fn new(url: &str) -> Self {
-        let clients = [(); 3].map(|()| Client::connect(url).expect("create a client"));
-        Self { clients, url: url.to_owned() }
+impl Fixture<'_> {
+    pub(crate) fn run(target: &Target<'_>, case: impl AsyncFnOnce(&Fixture<'_>)) {
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let runtime = builder.worker_threads(2).enable_all().build().expect("create a runtime");
+        let clients = [(); 3].map(|()| Client::connect(target.url()).expect("create a client"));
+        clients.iter().for_each(await_connection);
+        let fixture = Fixture { clients, target };
+        let result =
+            runtime.block_on(async { tokio::time::timeout(CASE_TIMEOUT, case(&fixture)).await });
+        result.expect("the case ends in time");
+    }
+
+    /// Creates another client of the same store.
+    pub(crate) fn client_with(&self, options: ClientOptions) -> Client {
+        Client::with_options(self.target.url(), options).expect("create a client")
     }
 
     /// Starts testkit's `participant` process.
     pub(crate) fn spawn_participant(&self, arguments: &[&str]) -> Process {
         let mut command = Command::new(binary("leasehold-testkit", "participant"));
-        Process::start(command.arg(&self.url).args(arguments))
-    }
-
-    /// Pauses a process. On SQLite, one that is paused in a transaction would block all clients.
-    pub(crate) fn pause(&self, process: &Process) {
-        match self.url.strip_prefix("sqlite://") {
-            Some(path) => leasehold_testkit::pause_between_transactions(process, path.as_ref()),
-            None => process.pause(),
-        }
+        Process::start(command.arg(self.target.url()).args(arguments))
     }
 
     /// Waits until the lock has no holders.
@@ -60,6 +71,11 @@ impl Fixture {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
+}
+
+/// Connects in advance, because on a busy machine that can take longer than a case's short waits.
+fn await_connection(client: &Client) {
+    eventually("the store responds", || leasehold::block_on(client.ping()).is_ok());
 }
 
 /// Polls `future` at most `polls` times. Returns its output, or drops it and returns `None`.

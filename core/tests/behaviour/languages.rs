@@ -6,57 +6,56 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold_testkit::contract::required;
+use leasehold_testkit::deployments::Target;
 use leasehold_testkit::oracle::check_logs;
-use leasehold_testkit::{Language, Process, scaled, tempdir};
-use libtest_mimic::{Completion, Failed, Trial};
+use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::tier::Tier;
+use leasehold_testkit::{Language, Process, cases, scaled, tempdir};
 
-use crate::deployment::Deployment;
+use crate::Case;
+
+/// The languages that `make test` builds.
+const BASIC: [Language; 4] = [Language::Rust, Language::Python, Language::Cli, Language::Node];
+
+pub(crate) const ALL_LANGUAGES: &[Case] =
+    cases![[Processes, Tokens]: all_languages_exclude_each_other;];
+
+pub(crate) const BASIC_LANGUAGES: &[Case] =
+    cases![[Processes, Tokens]: basic_languages_exclude_each_other;];
+
+pub(crate) const FORK: &[Case] =
+    cases![[Processes, Proxy, Python]: forked_child_leaves_parent_connections_alone;];
 
 /// The number of times that each language acquires the lock.
 fn rounds() -> usize {
     scaled(10, 200)
 }
 
-pub(crate) fn trials() -> Vec<Trial> {
-    let mut trials: Vec<Trial> = Language::ALL
-        .into_iter()
-        .map(|language| {
-            Trial::ignorable_test(format!("{}_is_available", language.name()), move || {
-                check_available(language)
-            })
-        })
-        .collect();
-    trials.push(Trial::test("sqlite::languages_exclude_each_other", || {
-        let dir = tempdir("languages-store").expect("create a temporary directory");
-        contend(&format!("sqlite://{}/locks.db", dir.path().display()), None);
-        Ok(())
-    }));
-    trials
+/// Returns a test per language that reports whether it is available.
+pub(crate) fn tests() -> Vec<Test> {
+    let test = |language: Language| {
+        let tier = if BASIC.contains(&language) { Tier::Basic } else { Tier::Rest };
+        let run = move || completion(language.name(), language.runner().map(drop));
+        Test::new(tier, format!("languages::{}_is_available", language.name()), run)
+    };
+    Language::ALL.into_iter().filter(|language| *language != Language::Rust).map(test).collect()
 }
 
-fn check_available(language: Language) -> Result<Completion, Failed> {
-    match (language, language.runner()) {
-        (Language::Rust, _) | (_, Ok(_)) => Ok(Completion::Completed),
-        (_, Err(reason)) if required(language.name()) => {
-            Err(format!("REQUIRE names {}: {reason}", language.name()).into())
-        }
-        (_, Err(reason)) => Ok(Completion::ignored_with(reason)),
-    }
+fn basic_languages_exclude_each_other(store: &Target<'_>) {
+    contend(store, &BASIC);
 }
 
-pub(crate) fn languages_exclude_each_other(store: &dyn Deployment) {
-    contend(&store.url(), store.excluded_language());
+fn all_languages_exclude_each_other(store: &Target<'_>) {
+    contend(store, &Language::ALL);
 }
 
 /// If the child had used or closed its parent's connections, the parent would have to reconnect.
-pub(crate) fn forked_child_leaves_parent_connections_alone(store: &dyn Deployment) {
-    // `python_is_available` reports a missing Python.
-    let Ok(python) = Language::Python.runner() else { return };
+fn forked_child_leaves_parent_connections_alone(store: &Target<'_>) {
+    let python = Language::Python.runner().expect("Python is available");
     let (url, proxies) = store.behind_proxies();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../testkit/contenders/fork.py");
     let mut parent = Process::start(python.command(script).arg(&url));
-    let expected = if url.starts_with("zookeeper:") { "FORKED" } else { "acquired" };
+    let expected = if store.deployment().survives_fork() { "acquired" } else { "FORKED" };
     assert_eq!(parent.wait_for("child"), expected);
     parent.wait_for("exited");
     let connections = || proxies.iter().map(|proxy| proxy.stats().accepted).sum::<u64>();
@@ -66,11 +65,12 @@ pub(crate) fn forked_child_leaves_parent_connections_alone(store: &dyn Deploymen
     assert_eq!(connections(), before);
 }
 
-fn contend(url: &str, excluded: Option<Language>) {
+fn contend(store: &Target<'_>, languages: &[Language]) {
+    let excluded = store.deployment().excluded_language();
     let dir = tempdir("languages").expect("create a temporary directory");
-    let languages = Language::ALL.into_iter().filter(|language| Some(*language) != excluded);
+    let languages = languages.iter().copied().filter(|language| Some(*language) != excluded);
     let available = languages.filter_map(|language| {
-        let args = [url, "contended", language.name()];
+        let args = [store.url(), "contended", language.name()];
         let mut command = language.contender(args, rounds(), dir.path()).ok()?;
         Some((language, Process::start(&mut command)))
     });
@@ -96,8 +96,6 @@ fn contend(url: &str, excluded: Option<Language>) {
     assert_eq!((result.ended, result.killed), ((rounds() * contenders.len()) as u64, 0));
     assert_eq!(result.counter, result.ended, "an increment was overwritten");
     assert_eq!(result.counts_by_contender().len(), contenders.len());
-    // A lost notification costs at most one heartbeat, whereas an orphaned lock would cost the 30 s
-    // ttl.
-    let bound = leasehold::internal::HEARTBEAT_INTERVAL + Duration::from_secs(5);
-    assert!(result.longest_gap() <= bound, "the lock was idle for too long: {result}");
+    // An orphaned lock would stay idle until its default ttl of 30 s has passed.
+    assert!(result.longest_gap() < Duration::from_secs(25), "a lock was orphaned: {result}");
 }

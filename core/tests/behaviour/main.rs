@@ -1,144 +1,90 @@
-//! The recipes on each store in real time, with multiple clients and with processes that are killed.
+//! The shared suites: what every store must do, run on each deployment that has what a case needs.
+//!
+//! `leasehold_testkit::deployments` lists the deployments. With `LEASEHOLD_TEST_URL`, the only one
+//! is the store at that URL.
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
 #[path = "../common/mod.rs"]
 mod common;
 
-mod advisor;
-mod barrier;
-mod cache;
-mod election;
+mod cohort;
+mod deadlock;
+mod external;
+mod faults;
 mod fixture;
-mod job;
-mod job_virtual;
-mod latch;
-mod rate_limiter;
-mod rate_limiter_stores;
-mod registry;
-mod saga;
-mod saga_virtual;
-mod sharding;
+mod languages;
+mod lock_modes;
+mod manager;
+mod names;
+mod recipes;
+mod recovery;
+mod scenarios;
+mod universal;
+mod unsupported;
 
-use std::pin::Pin;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
 
-use fixture::Fixture;
-use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
-use leasehold_testkit::tempdir;
-use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use leasehold_testkit::deployments::{MatrixCase, Scope, Target, external_url, matrix};
+use leasehold_testkit::suite;
+use leasehold_testkit::tier::Tier;
 
 /// The cases mostly wait, so more of them run at once than there are cores.
-const THREADS: usize = 6;
-/// A case that runs for longer than this is considered hung.
-const CASE_TIMEOUT: Duration = Duration::from_secs(120);
+const THREADS: usize = 8;
+/// The user's store may limit the number of connections.
+const EXTERNAL_THREADS: usize = 4;
 
-/// A test that runs once on each store.
-#[derive(Clone, Copy)]
-struct Case {
-    name: &'static str,
-    /// Whether the case needs a store that processes can share.
-    multi_process: bool,
-    run: fn(Fixture) -> Pin<Box<dyn Future<Output = ()>>>,
-}
-
-/// Lists the cases that run on any store, then those that need a store that processes can share.
-macro_rules! cases {
-    (single_process: $($single_process:ident),* $(,)?; multi_process: $($multi_process:ident),* $(,)? $(;)?) => {
-        &[
-            $(super::Case {
-                name: concat!(module_path!(), "::", stringify!($single_process)),
-                multi_process: false,
-                run: |fixture| Box::pin($single_process(fixture)),
-            },)*
-            $(super::Case {
-                name: concat!(module_path!(), "::", stringify!($multi_process)),
-                multi_process: true,
-                run: |fixture| Box::pin($multi_process(fixture)),
-            },)*
-        ]
-    };
-}
-use cases;
-
-/// Lists tests that need no store.
-macro_rules! plain_tests {
-    ($($test:ident),* $(,)?) => {
-        vec![$(libtest_mimic::Trial::test(
-            concat!(module_path!(), "::", stringify!($test)).trim_start_matches("recipes::"),
-            || {
-                $test();
-                Ok(())
-            },
-        )),*]
-    };
-}
-use plain_tests;
+type Case = suite::Case<fn(&Target<'_>)>;
 
 fn main() -> ExitCode {
-    let mut arguments = Arguments::from_args();
-    arguments.test_threads.get_or_insert(THREADS);
-    libtest_mimic::run(&arguments, trials()).exit_code()
-}
-
-fn trials() -> Vec<Trial> {
-    let cases: Vec<&Case> = [
-        barrier::CASES,
-        cache::CASES,
-        election::CASES,
-        job::CASES,
-        latch::CASES,
-        rate_limiter::CASES,
-        registry::CASES,
-        saga::CASES,
-        sharding::CASES,
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    let mut trials = Vec::new();
-    for case in cases {
-        let name = case.name.trim_start_matches("recipes::");
-        let case = *case;
-        if !case.multi_process {
-            trials.push(Trial::test(format!("memory::{name}"), move || {
-                run_case(case, &format!("memory://{}", case.name.replace("::", "-")));
-                Ok(())
-            }));
+    let mut tests = match matrix(&cases()) {
+        Ok(tests) => tests,
+        Err(reason) => {
+            eprintln!("{reason}");
+            return ExitCode::FAILURE;
         }
-        trials.push(Trial::test(format!("sqlite::{name}"), move || {
-            let dir = tempdir("recipes").map_err(|error| error.to_string())?;
-            run_case(case, &format!("sqlite://{}", dir.path().join("locks.db").display()));
-            Ok(())
-        }));
-        trials.push(Trial::ignorable_test(format!("redis::{name}"), move || run_on_redis(case)));
-        #[cfg(feature = "etcd")]
-        trials.push(Trial::ignorable_test(format!("etcd::{name}"), move || {
-            leasehold_testkit::server::on_etcd(|url| run_case(case, url))
-        }));
+    };
+    if external_url().is_some() {
+        return suite::run("external", EXTERNAL_THREADS, tests);
     }
-    trials.push(Trial::ignorable_test("redis::job::lost_response", job::lost_response));
-    trials.extend(job_virtual::trials());
-    trials.extend(rate_limiter_stores::trials());
-    trials.extend(saga_virtual::trials());
-    trials.extend(advisor::trials());
-    trials.extend(sharding::trials());
-    trials
+    let others = [languages::tests(), recipes::tests(), manager::tests(), external::tests()];
+    tests.extend(others.into_iter().flatten());
+    suite::run("behaviour", THREADS, tests)
 }
 
-fn run_on_redis(case: Case) -> Result<Completion, Failed> {
-    on_redis(&RedisSetup::new(ServerKind::Redis), |server| run_case(case, &server.url()))
+/// The slowest suites come first, so that the threads finish together.
+fn cases() -> Vec<(Scope, MatrixCase)> {
+    let suites: [(Scope, &[&[Case]]); 7] = [
+        (Scope::Fixed(Tier::Soak), &[recovery::CASES]),
+        (Scope::Fixed(Tier::Rest), &[languages::ALL_LANGUAGES]),
+        (Scope::Essential, &[faults::CASES, languages::FORK]),
+        (Scope::Sampled, &[languages::BASIC_LANGUAGES]),
+        (Scope::Sampled, recipes::CASES),
+        (Scope::Sampled, manager::CASES),
+        (Scope::Essential, &[universal::CASES, unsupported::CASES]),
+    ];
+    let mut cases = Vec::new();
+    for (scope, lists) in suites {
+        for Case { name, needs, run } in lists.iter().copied().flatten() {
+            cases.push((scope, MatrixCase { name, needs, run }));
+        }
+    }
+    cases.extend(scenarios::cases().into_iter().map(|case| (Scope::Sampled, case)));
+    let busy = [lock_modes::CASES, cohort::CASES, deadlock::CASES, names::CASES].concat();
+    let spacing = cases.len() / busy.len();
+    for (index, case) in busy.into_iter().enumerate() {
+        cases.insert(index * spacing, (Scope::Sampled, throttled(index, case)));
+    }
+    cases
 }
 
-fn run_case(case: Case, url: &str) {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .expect("create a runtime");
-    let fixture = Fixture::new(url);
-    runtime.block_on(async {
-        let result = tokio::time::timeout(CASE_TIMEOUT, (case.run)(fixture)).await;
-        result.unwrap_or_else(|_| panic!("{} timed out", case.name));
-    });
+/// Lets only two cases run at a time whose threads never rest. More would starve the other cases'
+/// renewals, which share one watchdog thread.
+fn throttled(index: usize, case: Case) -> MatrixCase {
+    static SLOTS: [Mutex<()>; 2] = [const { Mutex::new(()) }; 2];
+    let run = move |target: &Target<'_>| {
+        let _slot = SLOTS[index % SLOTS.len()].lock().unwrap_or_else(PoisonError::into_inner);
+        (case.run)(target);
+    };
+    MatrixCase { name: case.name, needs: case.needs, run: Box::leak(Box::new(run)) }
 }

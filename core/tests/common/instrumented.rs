@@ -1,27 +1,23 @@
 //! A memory store that records requests and can simulate outages and delays.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use leasehold::internal::{MemoryStore, Shared};
-use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::raw::{
-    AcquireRequest, BatchMode, Env, InspectQuery, KvEntry, KvStore, LeaseRef, ReleaseResponse,
-    RenewResponse, WatchResponse,
-};
-use leasehold::{
-    BoxFuture, Capabilities, Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions,
-    ForceReleaseResult, LockInfo, Name, Result,
-};
+use leasehold::raw::Env;
+use leasehold::{Client, ClientOptions, Error, ErrorKind};
 use leasehold_testkit::VirtualRuntime;
+
+use super::hooked::{Hooked, Hooks, Request, Response};
 
 /// The simulated latency of a KV request.
 const KV_LATENCY: Duration = Duration::from_millis(1);
 
-pub struct InstrumentedStore {
+pub type InstrumentedStore = Hooked<Instruments>;
+
+pub struct Instruments {
     env: Env,
-    store: MemoryStore,
     batch_sizes: Mutex<Vec<usize>>,
     /// Acquire, renew and KV requests fail immediately.
     pub unavailable: AtomicBool,
@@ -42,34 +38,42 @@ impl InstrumentedStore {
 
     /// Creates a store that shares its data with other stores.
     pub fn with_shared(runtime: &VirtualRuntime, shared: &Arc<Shared>) -> Self {
-        let store = MemoryStore::new(Arc::clone(shared), runtime.env().clock());
-        Self {
+        let instruments = Instruments {
             env: runtime.env(),
-            store,
             batch_sizes: Mutex::default(),
             unavailable: AtomicBool::new(false),
             unresponsive: AtomicBool::new(false),
             next_delay: Mutex::default(),
             kv_writes: AtomicUsize::new(0),
             drop_notifications: AtomicBool::new(false),
-        }
+        };
+        Self::with_hooks(runtime, shared, instruments)
     }
 
     /// Returns the batch size of each acquire call since this method was last called.
     pub fn take_batch_sizes(&self) -> Vec<usize> {
         std::mem::take(&mut self.batch_sizes.lock().expect("not poisoned"))
     }
+}
 
-    fn inner_kv(&self) -> &dyn KvStore {
-        self.store.kv().expect("memory store supports KV")
-    }
-
-    /// Executes `request` unless there is an outage, and delays its response by `delay`.
-    fn respond<'a, T: Send + 'a>(
+impl Hooks for Instruments {
+    fn handle<'a, T: Send + 'a>(
         &'a self,
-        delay: Duration,
-        request: BoxFuture<'a, Result<T>>,
-    ) -> BoxFuture<'a, Result<T>> {
+        _: &'a MemoryStore,
+        request: Request<'a>,
+        send: impl FnOnce() -> Response<'a, T> + Send + 'a,
+    ) -> Response<'a, T> {
+        let next_delay = || std::mem::take(&mut *self.next_delay.lock().expect("not poisoned"));
+        let delay = match request {
+            Request::Acquire(requests, _) => {
+                self.batch_sizes.lock().expect("not poisoned").push(requests.len());
+                next_delay()
+            }
+            Request::Renew(_) => next_delay(),
+            Request::KvRead | Request::KvWrite => KV_LATENCY,
+            Request::Release | Request::Other(_) => return send(),
+        };
+        let response = send();
         Box::pin(async move {
             if self.unavailable.load(Ordering::Relaxed) {
                 return Err(Error::new(ErrorKind::StoreUnavailable, "the network is down"));
@@ -77,45 +81,20 @@ impl InstrumentedStore {
             if self.unresponsive.load(Ordering::Relaxed) {
                 std::future::pending::<()>().await;
             }
-            let response = request.await;
+            let response = response.await;
             if !delay.is_zero() {
                 self.env.sleep_until(self.env.now() + delay).await;
             }
             response
         })
     }
-}
 
-impl KvStore for InstrumentedStore {
-    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
-        self.respond(KV_LATENCY, self.inner_kv().get(name))
+    fn on_kv_write(&self) {
+        self.kv_writes.fetch_add(1, Ordering::Relaxed);
     }
-    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
-        self.respond(KV_LATENCY, self.inner_kv().list(prefix))
-    }
-    fn compare_and_set<'a>(
-        &'a self,
-        name: &'a Name,
-        version: u64,
-        value: &'a [u8],
-        ttl: Option<Duration>,
-    ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
-        self.respond(
-            KV_LATENCY,
-            Box::pin(async move {
-                let result = self.inner_kv().compare_and_set(name, version, value, ttl).await?;
-                self.kv_writes.fetch_add(usize::from(result.0), Ordering::Relaxed);
-                Ok(result)
-            }),
-        )
-    }
-    fn watch<'a>(
-        &'a self,
-        name: &'a Name,
-        version: u64,
-        watch_ttl: Duration,
-    ) -> BoxFuture<'a, Result<WatchResponse>> {
-        self.respond(KV_LATENCY, self.inner_kv().watch(name, version, watch_ttl))
+
+    fn on_subscribe(&self) -> bool {
+        !self.drop_notifications.load(Ordering::Relaxed)
     }
 }
 
@@ -131,51 +110,4 @@ pub fn instrumented_client() -> (VirtualRuntime, Arc<InstrumentedStore>, Client)
 pub fn client_for(runtime: &VirtualRuntime, store: &Arc<InstrumentedStore>) -> Client {
     let options = super::with_own_runtime(runtime, ClientOptions::default());
     Client::from_queue_backend(Arc::clone(store) as _, options).expect("client is created")
-}
-
-impl QueueBackend for InstrumentedStore {
-    fn capabilities(&self) -> &Capabilities {
-        self.store.capabilities()
-    }
-    fn acquire<'a>(
-        &'a self,
-        requests: &'a [AcquireRequest],
-        batch_mode: BatchMode,
-    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
-        self.batch_sizes.lock().expect("not poisoned").push(requests.len());
-        let delay = std::mem::take(&mut *self.next_delay.lock().expect("not poisoned"));
-        self.respond(delay, self.store.acquire(requests, batch_mode))
-    }
-    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        let delay = std::mem::take(&mut *self.next_delay.lock().expect("not poisoned"));
-        self.respond(delay, self.store.renew(leases))
-    }
-    fn release<'a>(
-        &'a self,
-        leases: &'a [LeaseRef],
-        tombstone_ttl: Option<Duration>,
-    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        self.store.release(leases, tombstone_ttl)
-    }
-    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
-        self.store.inspect(query)
-    }
-    fn force_release<'a>(
-        &'a self,
-        name: &'a Name,
-        options: &'a ForceReleaseOptions,
-    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
-        self.store.force_release(name, options)
-    }
-    fn kv(&self) -> Option<&dyn KvStore> {
-        Some(self)
-    }
-    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
-        if !self.drop_notifications.load(Ordering::Relaxed) {
-            self.store.subscribe(listener);
-        }
-    }
-    fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        self.store.ping()
-    }
 }

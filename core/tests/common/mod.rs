@@ -2,9 +2,10 @@
 //! conditions.
 #![allow(dead_code, unreachable_pub, reason = "each test binary uses a subset")]
 
-pub mod deadlock_cycle;
+pub mod clocks;
+pub mod hooked;
 pub mod instrumented;
-pub mod ordered_locking;
+pub mod support;
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +19,8 @@ use leasehold::{
 };
 use leasehold_testkit::VirtualRuntime;
 use leasehold_testkit::contract::sim_redis;
+#[allow(unused_imports, reason = "each test binary uses a subset")]
+pub use support::eventually;
 
 /// Two clients of one store, in virtual time. Each has its own runtime, like a separate process.
 pub struct Fixture {
@@ -140,16 +143,6 @@ pub const fn seconds(number: u64) -> Duration {
 
 pub const fn millis(number: u64) -> Duration {
     Duration::from_millis(number)
-}
-
-/// Polls until `done` returns true, and panics after 30 seconds.
-#[allow(clippy::disallowed_methods, reason = "bounded polling in real time")]
-pub fn eventually(expected: &str, done: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !done() {
-        assert!(Instant::now() < deadline, "timed out waiting until {expected}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
 }
 
 /// Returns and prints the seed for a randomized test. `LEASEHOLD_SEED` overrides it.

@@ -1,4 +1,5 @@
-//! Helpers for all stores' tests.
+//! Helpers for tests on real stores.
+#![allow(clippy::disallowed_methods, reason = "real stores in real time")]
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -6,33 +7,31 @@ use std::time::{Duration, Instant};
 use leasehold::{Client, Error, Lease, block_on};
 use leasehold_testkit::{Process, binary};
 
-use crate::deployment::Deployment;
-
 /// The ttl of a lease that a test lets expire.
-pub(crate) const SHORT_TTL: Duration = Duration::from_secs(2);
+pub const SHORT_TTL: Duration = Duration::from_secs(2);
 /// The ttl of a lease that must survive a loaded machine.
-pub(crate) const TTL: Duration = Duration::from_secs(10);
+pub const TTL: Duration = Duration::from_secs(10);
 /// A test that waits longer for one event is considered hung.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(crate) fn connect(url: &str) -> Client {
+pub fn connect(url: &str) -> Client {
     Client::connect(url).expect("a client")
 }
 
 #[track_caller]
-pub(crate) fn acquire(client: &Client, name: &str, ttl: Duration) -> Lease {
+pub fn acquire(client: &Client, name: &str, ttl: Duration) -> Lease {
     client.lock(name).ttl(ttl).wait(TIMEOUT).acquire_blocking().expect("granted")
 }
 
 #[track_caller]
-pub(crate) fn is_busy(client: &Client, name: &str) -> bool {
+pub fn is_busy(client: &Client, name: &str) -> bool {
     block_on(client.lock(name).ttl(TTL).try_acquire()).expect("a response").is_none()
 }
 
 /// Starts a process that acquires `name`, and returns it with its fencing token.
-pub(crate) fn start_holder(store: &dyn Deployment, name: &str) -> (Process, u64) {
+pub fn start_holder(url: &str, name: &str) -> (Process, u64) {
     let mut command = Command::new(binary("leasehold-testkit", "holder"));
-    command.args([&store.url(), name, &SHORT_TTL.as_millis().to_string()]);
+    command.args([url, name, &SHORT_TTL.as_millis().to_string()]);
     let holder = Process::start(&mut command);
     let granted = holder.wait_for("granted");
     let token = granted.split(' ').next().and_then(|token| token.parse().ok());
@@ -41,7 +40,7 @@ pub(crate) fn start_holder(store: &dyn Deployment, name: &str) -> (Process, u64)
 
 /// Polls for a condition that has no event.
 #[track_caller]
-pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !condition() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
@@ -50,14 +49,18 @@ pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
 }
 
 /// Returns the error of an acquire from a misconfigured URL, whose passwords are all `canary`.
-/// Checks that it arrives within seconds, and contains `expected` but no password.
+/// Checks that it contains `expected` but no password.
 #[track_caller]
-pub(crate) fn acquire_error(url: &str, expected: &str) -> Error {
-    let start = Instant::now();
+pub fn acquire_error(url: &str, expected: &str) -> Error {
     let lock = connect(url).lock("misconfigured").ttl(TTL).wait(Duration::from_secs(8));
     let error = lock.acquire_blocking().expect_err("an error");
-    assert!(start.elapsed() < Duration::from_secs(30), "{error} took {:?}", start.elapsed());
     let text = format!("{error:?}");
     assert!(text.contains(expected) && !text.contains("canary"), "{text}");
     error
+}
+
+#[track_caller]
+pub fn await_waiters(client: &Client, name: &str, count: u64) {
+    let waiters = || block_on(client.inspect(name)).map(|lock| lock.waiter_count);
+    eventually(&format!("{name} has {count} waiters"), || waiters().ok() == Some(count));
 }

@@ -1,31 +1,15 @@
-//! `Client::diagnose` on misconfigured servers. Each test changes one server's settings step by
-//! step, because starting a server is slow.
-
-#[cfg(feature = "etcd")]
-mod etcd;
-mod redis;
-mod sql;
+//! Checks `Client::diagnose` on misconfigured servers. Each test changes one server's settings step
+//! by step, because starting a server is slow.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::raw::{BootTime, Clock, Env, Executor, Rng, Runtime, Timestamp};
 use leasehold::{BoxFuture, Client, ClientOptions, Finding, block_on};
-use libtest_mimic::Trial;
 
 use crate::support::{TIMEOUT, connect};
 
-pub(crate) fn trials() -> Vec<Trial> {
-    let suites = [
-        redis::trials(),
-        sql::trials(),
-        #[cfg(feature = "etcd")]
-        etcd::trials(),
-    ];
-    suites.into_iter().flatten().collect()
-}
-
-fn diagnose(client: &Client) -> Vec<Finding> {
+pub(crate) fn diagnose(client: &Client) -> Vec<Finding> {
     let findings = block_on(client.diagnose()).expect("findings");
     block_on(client.close(TIMEOUT));
     assert!(!format!("{findings:?}").contains("canary"), "a password in {findings:?}");
@@ -35,15 +19,15 @@ fn diagnose(client: &Client) -> Vec<Finding> {
 /// Checks that the findings for `url` are exactly `expected`. Each is written as
 /// `severity CODE: part of the message`.
 #[track_caller]
-fn assert_findings(url: &str, expected: &[&str]) {
+pub(crate) fn assert_findings(url: &str, expected: &[&str]) {
     assert_matches(&diagnose(&connect(url)), expected);
 }
 
 #[track_caller]
-fn assert_matches(findings: &[Finding], expected: &[&str]) {
+pub(crate) fn assert_matches(findings: &[Finding], expected: &[&str]) {
     let matches = |(finding, expected): (&Finding, &&str)| {
         let (head, part) = expected.split_once(": ").expect("a colon");
-        let documented = include_str!("../../../../docs/doctor.md");
+        let documented = include_str!("../../../docs/doctor.md");
         assert!(documented.contains(&format!("`{}`", finding.code)), "{finding:?} is undocumented");
         head == format!("{} {}", finding.severity.name(), finding.code)
             && finding.message.contains(part)
@@ -56,7 +40,7 @@ fn assert_matches(findings: &[Finding], expected: &[&str]) {
 
 /// Checks that a host whose clock is an hour ahead finds the skew of an otherwise healthy store.
 #[track_caller]
-fn assert_skew_is_found(url: &str) {
+pub(crate) fn assert_skew_is_found(url: &str) {
     let host = Arc::new(SkewedHost(leasehold::raw::default_env().expect("a runtime")));
     let runtime = Arc::new(Runtime::new(Env::new(host.clone(), host.clone(), host)));
     let options = ClientOptions::default().runtime(runtime);

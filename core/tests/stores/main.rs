@@ -1,46 +1,35 @@
-//! Tests of the stores that run on servers, as they are deployed.
-//!
-//! [`shared`] has the failures that every store must survive. Each other module runs them on one
-//! store, and adds what is specific to it.
+//! What is specific to one store. `behaviour` has what all stores must do.
 #![allow(clippy::disallowed_methods, reason = "real threads and servers in real time")]
 
-mod deployment;
+#[path = "../common/mod.rs"]
+mod common;
+
 mod doctor;
 #[cfg(feature = "etcd")]
 mod etcd;
-mod languages;
-mod outage_policy;
-mod recovery;
 mod redis;
 mod redlock;
-mod shared;
 mod sql;
-mod support;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
 
 use std::process::ExitCode;
 
-use libtest_mimic::Arguments;
+use common::support;
 
 /// The tests spend most of their time waiting for deadlines.
-const THREADS: usize = 6;
+const THREADS: usize = 10;
 
 fn main() -> ExitCode {
+    // One store after the other, so that its tests overlap and share a server.
     let suites = [
-        languages::trials(),
         #[cfg(feature = "etcd")]
-        etcd::trials(),
-        // One store after the other, so that its tests overlap and share a server.
-        redis::trials(),
-        sql::trials(),
-        doctor::trials(),
-        redlock::trials(),
+        etcd::tests(),
+        redis::tests(),
+        sql::tests(),
+        redlock::tests(),
         #[cfg(feature = "zookeeper")]
-        zookeeper::trials(),
-        outage_policy::trials(),
+        zookeeper::tests(),
     ];
-    let mut arguments = Arguments::from_args();
-    arguments.test_threads.get_or_insert(THREADS);
-    libtest_mimic::run(&arguments, suites.into_iter().flatten().collect()).exit_code()
+    leasehold_testkit::suite::run("stores", THREADS, suites.into_iter().flatten())
 }

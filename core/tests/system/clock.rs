@@ -7,7 +7,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use leasehold::raw::{BootClock, BootTime, Clock};
-use libtest_mimic::{Completion, Failed, Trial};
+use leasehold_testkit::suite::{Outcome, Test};
+use leasehold_testkit::tier::Tier;
+use libtest_mimic::Completion;
 
 const CHILD_ENV: &str = "LEASEHOLD_TEST_CLOCK";
 const SUSPEND_DURATION: Duration = Duration::from_secs(86_400);
@@ -21,11 +23,15 @@ pub(crate) fn run_as_child() -> bool {
     is_child
 }
 
-pub(crate) fn trials() -> Vec<Trial> {
-    vec![Trial::ignorable_test("deadline_clock_includes_suspend", deadline_clock_includes_suspend)]
+pub(crate) fn tests() -> Vec<Test> {
+    vec![Test::new(
+        Tier::Basic,
+        "clock::deadline_clock_includes_suspend",
+        deadline_clock_includes_suspend,
+    )]
 }
 
-fn deadline_clock_includes_suspend() -> Result<Completion, Failed> {
+fn deadline_clock_includes_suspend() -> Outcome {
     let before = BootClock.now();
     let seconds = SUSPEND_DURATION.as_secs().to_string();
     let output = Command::new("unshare")

@@ -13,47 +13,43 @@ use leasehold::internal::SqliteStore;
 use leasehold::raw::default_env;
 use leasehold::raw::queue::QueueBackend;
 use leasehold::{Client, ClientOptions, ErrorKind, ForceReleaseOptions, block_on};
-use leasehold_testkit::contract::required;
+use leasehold_testkit::cases;
+use leasehold_testkit::suite::required;
+use leasehold_testkit::suite::{self, Case, Outcome, Test};
+use leasehold_testkit::tier::Tier;
 use leasehold_testkit::{Process, binary, tempdir};
-use libtest_mimic::{Completion, Failed, Trial};
+use libtest_mimic::{Completion, Failed};
 
-pub(crate) fn trials() -> Vec<Trial> {
-    let trial = |name: &str, test: fn()| {
-        Trial::test(name, move || {
-            test();
-            Ok(())
-        })
-    };
-    vec![
-        trial("reads_create_no_files", reads_create_no_files),
-        trial("closed_client_touches_no_files", closed_client_touches_no_files),
-        trial("directory_is_rejected", directory_is_rejected),
-        trial("foreign_database_is_rejected", foreign_database_is_rejected),
-        trial("non_database_file_is_rejected", non_database_file_is_rejected),
-        trial("corrupt_database_is_rejected", corrupt_database_is_rejected),
-        trial("device_is_rejected", device_is_rejected),
-        trial("file_as_parent_directory_is_rejected", file_as_parent_directory_is_rejected),
-        trial("newer_format_is_rejected", newer_format_is_rejected),
-        trial("semaphore_resize_survives_reboot", semaphore_resize_survives_reboot),
-        trial("dangling_symlink_is_followed", dangling_symlink_is_followed),
-        trial("lease_survives_full_quota", lease_survives_full_quota),
-        Trial::ignorable_test(
-            "container_boot_id_keeps_host_leases",
-            container_boot_id_keeps_host_leases,
-        ),
-        Trial::ignorable_test(
-            "root_creates_side_files_for_owner",
-            root_creates_side_files_for_owner,
-        ),
-        Trial::ignorable_test("bind_mounted_file_is_rejected", bind_mounted_file_is_rejected),
-        Trial::ignorable_test("full_disk_is_reported", full_disk_is_reported),
-        Trial::ignorable_test("read_only_disk_is_reported", read_only_disk_is_reported),
-        Trial::ignorable_test(
-            "disk_filled_after_first_use_is_reported",
-            disk_filled_after_first_use_is_reported,
-        ),
-        Trial::ignorable_test("lease_survives_full_disk", lease_survives_full_disk),
-    ]
+const CASES: &[Case<fn()>] = cases![
+    reads_create_no_files,
+    closed_client_touches_no_files,
+    directory_is_rejected,
+    foreign_database_is_rejected,
+    non_database_file_is_rejected,
+    corrupt_database_is_rejected,
+    device_is_rejected,
+    file_as_parent_directory_is_rejected,
+    newer_format_is_rejected,
+    semaphore_resize_survives_reboot,
+    dangling_symlink_is_followed,
+    lease_survives_full_quota,
+];
+
+/// These need a namespace or root.
+const PRIVILEGED: &[Case<fn() -> Outcome>] = cases![
+    container_boot_id_keeps_host_leases,
+    root_creates_side_files_for_owner,
+    bind_mounted_file_is_rejected,
+    full_disk_is_reported,
+    read_only_disk_is_reported,
+    disk_filled_after_first_use_is_reported,
+    lease_survives_full_disk,
+];
+
+pub(crate) fn tests() -> Vec<Test> {
+    let mut tests = suite::standalone("disk", CASES);
+    tests.extend(suite::tests(Tier::Basic, "disk", PRIVILEGED, |case| case()));
+    tests
 }
 
 /// Asserts that the database at `path` is rejected with an error that contains `expected`.
@@ -218,7 +214,7 @@ fn lease_survives_full_quota() {
 
 /// A container with its own boot id shares the directory and the kernel with the host. It must not
 /// be mistaken for a reboot, which would end the host's leases.
-fn container_boot_id_keeps_host_leases() -> Result<Completion, Failed> {
+fn container_boot_id_keeps_host_leases() -> Outcome {
     let script = "mkfifo \"$DISK/stdin\" \"$DISK/stdout\"
         \"$HOLDER\" \"sqlite://$DISK/locks.db\" x 1000 < \"$DISK/stdin\" > \"$DISK/stdout\" &
         exec 3> \"$DISK/stdin\" 4< \"$DISK/stdout\"
@@ -241,7 +237,7 @@ fn container_boot_id_keeps_host_leases() -> Result<Completion, Failed> {
 }
 
 /// If only the file is mounted into a container, each container would have its own WAL.
-fn bind_mounted_file_is_rejected() -> Result<Completion, Failed> {
+fn bind_mounted_file_is_rejected() -> Outcome {
     let script = "mkdir \"$DISK/in\"; touch \"$DISK/file\" \"$DISK/in/locks.db\"
         mount --bind \"$DISK/file\" \"$DISK/in/locks.db\" || exit 77
         \"$HOLDER\" \"sqlite://$DISK/in/locks.db\" x 30000; true";
@@ -276,7 +272,7 @@ fn in_namespace(script: &str) -> Result<Result<Vec<String>, String>, Failed> {
     }
 }
 
-fn assert_script_fails(script: &str, expected: &str) -> Result<Completion, Failed> {
+fn assert_script_fails(script: &str, expected: &str) -> Outcome {
     let lines = match in_namespace(script)? {
         Ok(lines) => lines,
         Err(reason) => return Ok(Completion::ignored_with(reason)),
@@ -291,20 +287,20 @@ fn assert_script_fails(script: &str, expected: &str) -> Result<Completion, Faile
     Ok(Completion::Completed)
 }
 
-fn full_disk_is_reported() -> Result<Completion, Failed> {
+fn full_disk_is_reported() -> Outcome {
     let script = "dd if=/dev/zero of=\"$DISK/filler\" bs=1k 2>/dev/null
         \"$HOLDER\" \"sqlite://$DISK/locks.db\" x 30000; true";
     assert_script_fails(script, "full")
 }
 
-fn read_only_disk_is_reported() -> Result<Completion, Failed> {
+fn read_only_disk_is_reported() -> Outcome {
     let script = "mount -o remount,ro \"$DISK\" || exit 77
         \"$HOLDER\" \"sqlite://$DISK/locks.db\" x 30000; true";
     assert_script_fails(script, "read-only")
 }
 
 /// Another program fills the disk after the database was first used.
-fn disk_filled_after_first_use_is_reported() -> Result<Completion, Failed> {
+fn disk_filled_after_first_use_is_reported() -> Outcome {
     // Delete any leftover WAL, because SQLite could reuse its space.
     let script = "\"$HOLDER\" \"sqlite://$DISK/locks.db\" x 30000 < /dev/null >/dev/null
         rm -f \"$DISK/locks.db-wal\" \"$DISK/locks.db-shm\"
@@ -314,7 +310,7 @@ fn disk_filled_after_first_use_is_reported() -> Result<Completion, Failed> {
 }
 
 /// If root creates missing side files, it must give them to the database's owner.
-fn root_creates_side_files_for_owner() -> Result<Completion, Failed> {
+fn root_creates_side_files_for_owner() -> Outcome {
     const NOBODY: u32 = 65_534;
     let dir = tempdir("disk")?;
     let path = dir.path().join("locks.db");
@@ -343,7 +339,7 @@ fn root_creates_side_files_for_owner() -> Result<Completion, Failed> {
 }
 
 /// Another program fills the disk while a lock is held.
-fn lease_survives_full_disk() -> Result<Completion, Failed> {
+fn lease_survives_full_disk() -> Outcome {
     // The first holder checkpoints the WAL, as happens every few thousand transactions. The second
     // must keep its lease for several ttls.
     let script = "echo exit | \"$HOLDER\" \"sqlite://$DISK/locks.db\" x 1000 >/dev/null

@@ -1,65 +1,90 @@
-//! Tests with many lock names. Names that were used once must not leak memory, and names that are
-//! held at the same time must not collide.
-#![allow(clippy::disallowed_methods, reason = "real stores in real time")]
+//! Names that were used once must not leak memory, in the client or in the store.
+//!
+//! Each test runs in a process of its own, because it measures the memory of the whole process.
 
-mod common;
-
-use std::collections::BTreeSet;
+use std::process::Command;
 use std::time::Instant;
 
-use common::{eventually, seconds, seed};
-use leasehold::internal::redis::{Dialect, LockKeys};
-use leasehold::{Client, Lease, Name, ReleaseStatus, Result, block_on};
-use leasehold_testkit::server::{RedisServer, RedisSetup, Reply, ServerKind, on_redis};
-use leasehold_testkit::{SeededRandom, scaled, tempdir};
-use libtest_mimic::{Arguments, Completion, Trial};
+use leasehold::manager::{Config, Manager};
+use leasehold::{Client, Result, block_on};
+use leasehold_testkit::server::{RedisServer, RedisSetup, Reply, ServerKind, bin_dir};
+use leasehold_testkit::suite::{Case, Outcome, Test, completion};
+use leasehold_testkit::tier::Tier;
+use leasehold_testkit::{cases, scaled, tempdir};
+use libtest_mimic::Completion;
 use rusqlite::Connection;
 
-fn main() {
-    let mut arguments = Arguments::from_args();
-    // Run serially, because the tests measure the memory of the whole process.
-    arguments.test_threads = Some(1);
-    let trials = vec![
-        Trial::ignorable_test("memory::used_names_do_not_leak", || {
-            Ok(check_used_names_do_not_leak("memory://used-once", |_| {}))
-        }),
-        Trial::ignorable_test("sqlite::used_names_do_not_leak", || {
-            Ok(on_sqlite(|url| check_used_names_do_not_leak(url, |_| assert_no_lock_rows(url))))
-        }),
-        Trial::ignorable_test("redis::used_names_do_not_leak", || {
-            on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
-                // The server's keys are checked even if the process's memory cannot be measured.
-                check_used_names_do_not_leak(&server.url(), |names| {
-                    assert_keys_expire(server, names)
-                });
-            })
-        }),
-        Trial::test("memory::held_names_do_not_collide", || {
-            check_held_names_do_not_collide("memory://collisions");
-            Ok(())
-        }),
-        Trial::test("sqlite::held_names_do_not_collide", || {
-            on_sqlite(check_held_names_do_not_collide);
-            Ok(())
-        }),
-        Trial::ignorable_test("redis::held_names_do_not_collide", || {
-            on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
-                check_held_names_do_not_collide(&server.url())
-            })
-        }),
-        Trial::ignorable_test("redis::token_ahead_of_clock_is_kept", || {
-            on_redis(&RedisSetup::new(ServerKind::Redis), check_token_ahead_of_clock_is_kept)
-        }),
-        Trial::ignorable_test("redis::waiters_share_two_connections", || {
-            on_redis(&RedisSetup::new(ServerKind::Redis), check_waiters_share_connections)
-        }),
-    ];
-    libtest_mimic::run(&arguments, trials).exit();
+use crate::common::{eventually, seconds};
+
+const CHILD_ENV: &str = "LEASEHOLD_TEST_LEAKS";
+
+const CASES: &[Case<fn()>] = cases![
+    used_names_do_not_leak_in_memory,
+    used_names_do_not_leak_on_sqlite,
+    used_names_do_not_leak_on_redis,
+    single_use_names_do_not_leak_in_the_manager,
+];
+
+/// Runs one case and returns true if this process is a test's child.
+pub(crate) fn run_as_child() -> bool {
+    let name = std::env::var(CHILD_ENV).unwrap_or_default();
+    CASES.iter().find(|case| case.name == name).map(|case| (case.run)()).is_some()
 }
 
-fn on_sqlite<T>(test: impl FnOnce(&str) -> T) -> T {
+pub(crate) fn tests() -> Vec<Test> {
+    let test = |case: &'static Case<fn()>| {
+        // The cases with a store take a quarter of a minute each.
+        let tier = if case.name.contains("_on_") { Tier::Rest } else { Tier::Basic };
+        Test::new(tier, case.name_after(1), || run_in_child(case.name))
+    };
+    CASES.iter().map(test).collect()
+}
+
+fn run_in_child(name: &str) -> Outcome {
+    if resident().is_none() {
+        return Ok(Completion::ignored_with("this system does not report process memory"));
+    }
+    if name.ends_with("redis")
+        && let Err(reason) = bin_dir("redis")
+    {
+        return completion("redis", Err(reason));
+    }
+    let status = Command::new(std::env::current_exe()?).env(CHILD_ENV, name).status()?;
+    if status.success() { Ok(Completion::Completed) } else { Err(status.into()) }
+}
+
+fn used_names_do_not_leak_in_memory() {
+    use_names("memory://used-once");
+}
+
+fn used_names_do_not_leak_on_sqlite() {
     let dir = tempdir("names").expect("temp dir is created");
-    test(&format!("sqlite://{}", dir.path().join("locks.db").display()))
+    let url = format!("sqlite://{}", dir.path().join("locks.db").display());
+    let _clients = use_names(&url);
+    assert_no_lock_rows(&url);
+}
+
+fn used_names_do_not_leak_on_redis() {
+    let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis)).expect("a server");
+    let (_clients, names) = use_names(&server.url());
+    assert_keys_expire(&server, names);
+}
+
+fn single_use_names_do_not_leak_in_the_manager() {
+    let config = Config::new().store("main", "memory://").expect("add to the config");
+    let manager = Manager::new(config).expect("valid config");
+    assert_no_growth(|number| {
+        let lock = manager.lock(&name(number)).expect("create the lock");
+        if number % 100 == 0 {
+            block_on(acquire_and_release(lock)).expect("granted");
+        }
+    });
+    assert_eq!(manager.list_usage(), []);
+}
+
+/// Long names make a leak easy to measure.
+fn name(number: usize) -> String {
+    format!("{number:0400}")
 }
 
 /// Returns the resident memory of this process in bytes, or `None` if it is unavailable.
@@ -70,10 +95,8 @@ fn resident() -> Option<u64> {
 }
 
 /// Uses each name once: mostly uncontended, sometimes with an owner or a second client.
-/// `check_store` is then called with the number of names.
-fn check_used_names_do_not_leak(url: &str, check_store: impl FnOnce(usize)) -> Completion {
-    // Long names make a leak easy to measure.
-    let name = |number: usize| format!("{number:0400}");
+/// Returns the clients and the number of names.
+fn use_names(url: &str) -> ([Client; 2], usize) {
     let [client, other] = [0; 2].map(|_| Client::connect(url).expect("client is created"));
     let use_once = |number: usize| {
         block_on(async {
@@ -95,16 +118,20 @@ fn check_used_names_do_not_leak(url: &str, check_store: impl FnOnce(usize)) -> C
         })
         .expect("granted");
     };
-    let (warm_up, all) = (scaled(3_000, 50_000), scaled(12_000, 1_000_000));
-    (0..warm_up).for_each(use_once);
-    let (before, start) = (resident(), Instant::now());
+    let names = assert_no_growth(use_once);
+    ([client, other], names)
+}
+
+/// Calls `use_once` with many numbers, and returns how many.
+fn assert_no_growth(use_once: impl Fn(usize)) -> usize {
+    let warm_up = scaled(3_000, 50_000);
+    let all = scaled(12_000, 1_000_000);
+    (0..warm_up).for_each(&use_once);
+    let before = resident().expect("the memory in use");
+    let start = Instant::now();
     (warm_up..warm_up + all).for_each(use_once);
     let elapsed = start.elapsed();
-    let after = resident();
-    check_store(warm_up + all);
-    let (Some(before), Some(after)) = (before, after) else {
-        return Completion::ignored_with("this system does not report process memory");
-    };
+    let after = resident().expect("the memory in use");
     let growth = after.saturating_sub(before);
     println!(
         "{all} names in {elapsed:.1?}: memory grew by {} kB to {} kB",
@@ -114,7 +141,7 @@ fn check_used_names_do_not_leak(url: &str, check_store: impl FnOnce(usize)) -> C
     // Allow 8 bytes per name, which is far less than a leaked name of 400 bytes.
     let bound = (2 << 20) + 8 * all as u64;
     assert!(growth < bound, "memory grew by {growth} bytes after {all} names");
-    Completion::Completed
+    warm_up + all
 }
 
 async fn acquire_and_release(lock: leasehold::Lock) -> Result<()> {
@@ -173,175 +200,4 @@ fn assert_keys_expire(server: &RedisServer, names: usize) {
         "the server has {state_keys} state keys in {used} bytes; the longest ttl is {max_ttl} ms"
     );
     assert!(max_ttl <= 3_603_000, "a ttl of {max_ttl} ms outlasts the lease by more than an hour");
-}
-
-/// After a name's state has expired, its next fencing token comes from the server's clock. The
-/// state must therefore be kept while its last token is ahead of the clock. That happens if the
-/// clock is set back, or if there is more than one grant per microsecond.
-fn check_token_ahead_of_clock_is_kept(server: &RedisServer) {
-    const AHEAD_MS: i64 = 3 * 3_600_000;
-    let state =
-        |name: &str| LockKeys::new("", Dialect::Plain, &Name::new(name).expect("valid name")).state;
-    // Sets the last token ahead of the clock, and returns it.
-    let set_ahead = |name: &str| {
-        let (key, time) = (state(name), server.admin(&["TIME"]));
-        let now: i64 = time.list()[0].text().parse().expect("seconds");
-        let token = (now * 1000 + AHEAD_MS) * 1000;
-        server.admin(&["HSET", &key, "last_token", &token.to_string()]);
-        u64::try_from(token).expect("token is positive")
-    };
-    let [client, other] =
-        [0; 2].map(|_| Client::connect(&server.url()).expect("client is created"));
-    block_on(async {
-        let acquire = async |name: &str| client.lock(name).await.expect("granted");
-        let release =
-            async |lease: Lease| assert_eq!(lease.release().await, ReleaseStatus::Released);
-        for name in ["uncontended", "handed off", "one", "two"] {
-            release(acquire(name).await).await;
-        }
-        let last = set_ahead("uncontended");
-        let lease = acquire("uncontended").await;
-        assert!(lease.fencing_token().unwrap() > last);
-        release(lease).await;
-
-        let lease = acquire("handed off").await;
-        let last = set_ahead("handed off");
-        let (next, ()) = tokio::join!(other.lock("handed off").acquire(), async {
-            while client.inspect("handed off").await.expect("inspect succeeds").waiters.is_empty() {
-            }
-            release(lease).await;
-        });
-        let next = next.expect("handed off");
-        assert!(next.fencing_token().unwrap() > last);
-        release(next).await;
-
-        let last = set_ahead("two");
-        let both = client.multi_lock([client.lock("one"), client.lock("two")]);
-        let leases = both.acquire().await.expect("both locks are free");
-        assert!(leases[1].fencing_token().unwrap() > last);
-        leases.release().await;
-    });
-    for name in ["uncontended", "handed off", "two"] {
-        let key_ttl = server.admin(&["PTTL", &state(name)]).integer();
-        assert!(key_ttl > AHEAD_MS, "the last token of {name} expires after {key_ttl} ms");
-    }
-}
-
-/// Returns names that differ only slightly: in case, whitespace, leading zeros, a NUL, Unicode
-/// normalization, length, or characters that are special to a store.
-fn similar_name(number: usize) -> String {
-    let base = number / 20;
-    match number % 20 {
-        0 => format!("name {base}"),
-        1 => format!("NAME {base}"),
-        2 => format!(" name {base}"),
-        3 => format!("name {base} "),
-        4 => format!("name {base}\0"),
-        5 => format!("name 0{base}"),
-        6 => format!("n\u{e4}me {base}"),
-        7 => format!("na\u{308}me {base}"),
-        8 => format!("{{name}} {base}"),
-        9 => format!("{{name {base}}}"),
-        10 => format!("name:{base}"),
-        11 => format!("name/{base}/"),
-        12 => format!("name/{base}"),
-        13 => format!("leasehold{{0}}:s:name {base}"),
-        14 => format!("{}{base}", "long ".repeat(200)),
-        15 => format!("{base}{}", "long ".repeat(200)),
-        16 => format!("name % {base}"),
-        17 => format!("name * {base}"),
-        18 => format!("name ' {base}"),
-        _ => format!("name \u{1F512}{base}"),
-    }
-}
-
-/// Returns the names of all held locks.
-fn held_names(client: &Client) -> BTreeSet<String> {
-    let (mut all, mut after) = (BTreeSet::new(), None);
-    loop {
-        let page = block_on(client.list("", after.as_ref(), 2_000)).expect("list succeeds");
-        let Some(last) = page.last() else { return all };
-        after = Some(last.name.clone());
-        all.extend(page.into_iter().map(|info| info.name.as_str().to_owned()));
-    }
-}
-
-fn check_held_names_do_not_collide(url: &str) {
-    const NAMES: usize = 10_000;
-    let [client, other] = [0; 2].map(|_| Client::connect(url).expect("client is created"));
-    let names: Vec<String> = (0..NAMES).map(similar_name).collect();
-    assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), NAMES);
-    let (owner, random) =
-        (client.new_owner().expect("owner is created"), SeededRandom::new(seed()));
-    let start = Instant::now();
-    let leases: Vec<Lease> = block_on(async {
-        let mut leases = Vec::new();
-        for (index, name) in names.iter().enumerate() {
-            let lock = client.lock(name).ttl(seconds(300));
-            // A collision causes re-entry if the lock has an owner, and a busy result otherwise.
-            let lock = if index % 2 == 0 { lock.owner(owner) } else { lock };
-            leases.push(
-                lock.try_acquire().await.expect("store responds").expect("no name collision"),
-            );
-        }
-        leases
-    });
-    let acquire_time = start.elapsed();
-    assert_eq!(held_names(&other), names.iter().cloned().collect(), "each name is a separate lock");
-    block_on(async {
-        let free: Vec<bool> = (0..NAMES).map(|_| random.below(2) == 0).collect();
-        for (lease, _) in leases.iter().zip(&free).filter(|(_, free)| **free) {
-            assert_eq!(lease.release().await, ReleaseStatus::Released);
-        }
-        for ((name, lease), free) in names.iter().zip(&leases).zip(free) {
-            let other_lease =
-                other.lock(name).ttl(seconds(300)).try_acquire().await.expect("store responds");
-            assert_eq!(other_lease.is_some(), free, "{name:?}");
-            assert_eq!(lease.is_held(), !free, "{name:?}");
-        }
-    });
-    println!("{NAMES} names acquired in {acquire_time:.1?} and checked in {:.1?}", start.elapsed());
-}
-
-/// One client waits for many locks and is notified of each grant over a single channel. Each waiter
-/// sends one heartbeat per second, so twice as many would saturate a slow server.
-fn check_waiters_share_connections(server: &RedisServer) {
-    let names: Vec<String> = (0..scaled(1_000, 10_000)).map(|it| format!("name {it}")).collect();
-    let [client, other] =
-        [0; 2].map(|_| Client::connect(&server.url()).expect("client is created"));
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().build().expect("runtime is created");
-    runtime.block_on(async {
-        client.ping().await.expect("store responds");
-        let mut leases = Vec::new();
-        for name in &names {
-            leases.push(other.lock(name).ttl(seconds(300)).acquire().await.expect("lock is free"));
-        }
-        let connected = || server.admin(&["CLIENT", "LIST"]).text().lines().count();
-        let before = connected();
-        let waits = names.iter().map(|name| {
-            let lock = client.lock(name).ttl(seconds(300));
-            tokio::spawn(async move { lock.await.expect("granted").release().await })
-        });
-        let waits: Vec<_> = waits.collect();
-        for (name, wait) in names.iter().zip(&waits) {
-            while other.inspect(name).await.expect("inspect succeeds").waiter_count == 0 {
-                assert!(!wait.is_finished(), "the wait for {name} ended early");
-                tokio::task::yield_now().await;
-            }
-        }
-        let channels = server.admin(&["PUBSUB", "CHANNELS", "leasehold:*"]).list().len();
-        let new_connections = connected() - before;
-        println!("{} waiters: {channels} channels, {new_connections} new connections", names.len());
-        assert!(
-            channels <= 2 && new_connections <= 1,
-            "expected one channel per client and at most one new connection"
-        );
-        for lease in leases {
-            lease.release().await;
-        }
-        for wait in waits {
-            assert_eq!(wait.await.expect("no panic"), ReleaseStatus::Released);
-        }
-    });
 }

@@ -49,7 +49,8 @@ fn hold() -> Result<(), Box<dyn std::error::Error>> {
         }
     };
     let lease = lock.ttl(Duration::from_millis(ttl.parse()?)).acquire_blocking()?;
-    println!("granted {} {}", lease.fencing_token().unwrap(), boot_nanos());
+    // The token is 0 if the store has none.
+    println!("granted {} {}", lease.fencing_token().unwrap_or_default(), boot_nanos());
     for line in std::io::stdin().lock().lines() {
         let line = line?;
         if line == "exit" {

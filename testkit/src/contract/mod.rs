@@ -1,23 +1,20 @@
-//! The contract suite: test cases that store implementations must pass.
+//! The contract suite: the cases that a backend of the queue protocol must pass.
 //!
-//! Every store must pass [`UNIVERSAL_CASES`]. A queue backend must also pass the queue cases,
-//! [`all_cases`]: implement [`StoreHarness`] for it and pass the harness to [`trials`].
+//! Implement [`StoreHarness`] for the backend, and pass it to [`tests`].
 
-mod case;
 mod cases;
 mod fixture;
 mod harness;
 mod listener;
 mod trials;
-mod universal;
 
-pub use case::Case;
-pub use cases::{all_cases, basic_cases};
 pub use fixture::{Fixture, HANDOFF_TTL, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL, WAITER_TTL};
 pub use harness::{
     ClientId, MINIMAL_ACL, MemoryHarness, RedisHarness, RedisVariant, SimRedisHarness, SqlHarness,
     SqliteHarness, StoreHarness, dialect_acl, sim_redis,
 };
 pub use listener::RecordingListener;
-pub use trials::{HarnessFactory, required, results_tsv, trials};
-pub use universal::{UNIVERSAL_CASES, UniversalCase};
+pub use trials::tests;
+
+/// A test case for a queue backend.
+type Case = crate::suite::Case<fn(&mut Fixture<'_>)>;

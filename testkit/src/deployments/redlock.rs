@@ -1,37 +1,51 @@
-//! Three independent servers, and ways to steer their votes.
+//! Redlock on three independent servers, and ways to steer their votes.
 
 use std::net::SocketAddr;
 
-use leasehold_testkit::server::{RedisServer, RedisSetup};
+use super::{Deployment, Kind, isolate_by_prefix};
+use crate::server::{RedisServer, RedisSetup, ServerKind};
+use crate::tier::Tier;
 
-use crate::deployment::Deployment;
+pub(super) const REDLOCK: Kind = Kind {
+    name: "redlock",
+    server: "redis",
+    tier: Tier::Rest,
+    schemes: &["redlock"],
+    start: || Ok(Box::new(Redlock::start(&RedisSetup::new(ServerKind::Redis).persistent())?)),
+    isolate: isolate_by_prefix,
+    remove: |_| Ok(()),
+};
 
 /// The value of a key that another library has written.
 const FOREIGN: &str = "foreign";
 
-pub(super) struct Redlock(pub(super) [RedisServer; 3]);
+/// The nodes of a Redlock store.
+pub struct Redlock(pub [RedisServer; 3]);
 
 impl Redlock {
-    pub(super) fn start(setup: &RedisSetup) -> Result<Self, String> {
+    /// Starts the nodes, or returns why they are not available.
+    pub fn start(setup: &RedisSetup) -> Result<Self, String> {
         let start = || RedisServer::start(setup);
         Ok(Self([start()?, start()?, start()?]))
     }
 
     /// Returns the URL with `parameters` in place of `quarantine=no`.
-    pub(super) fn url_with_parameters(&self, parameters: &str) -> String {
+    pub fn url_with_parameters(&self, parameters: &str) -> String {
         self.url().replace("quarantine=no", parameters)
     }
 
     /// Makes a node refuse its vote for the lock `name`.
-    pub(super) fn occupy(&self, node: usize, name: &str) {
+    pub fn occupy(&self, node: usize, name: &str) {
         assert_eq!(self.0[node].admin(&["SET", name, FOREIGN]).text(), "OK");
     }
 
-    pub(super) fn delete(&self, node: usize, name: &str) {
+    /// Deletes the lock `name` on a node.
+    pub fn delete(&self, node: usize, name: &str) {
         assert!(!self.0[node].admin(&["DEL", name]).is_error());
     }
 
-    pub(super) fn has_key(&self, node: usize, name: &str) -> bool {
+    /// Returns whether a node has the lock `name`.
+    pub fn has_key(&self, node: usize, name: &str) -> bool {
         self.0[node].admin(&["EXISTS", name]).integer() == 1
     }
 }

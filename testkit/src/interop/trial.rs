@@ -4,9 +4,9 @@ use libtest_mimic::{Completion, Failed};
 
 use super::Library;
 use super::locate::locate;
-use crate::contract::required;
+use crate::suite::required;
 
-/// Runs `body` if all `libraries` are available. Use it in `libtest_mimic::Trial::ignorable_test`.
+/// Runs `body` if all `libraries` are available.
 ///
 /// # Errors
 /// If `body` fails, or if a library is unavailable and `REQUIRE` lists `peers`.

@@ -3,18 +3,15 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use libtest_mimic::{Completion, Failed};
 use tempfile::TempDir;
 
-use super::Shared;
 use super::daemon::Daemon;
 use super::ports::free_port;
-use super::trial::completion;
 use super::{certificates, locate};
 use crate::proxy::{Direction, Fault, Proxy, Selector};
+use crate::suite::{Outcome, completion};
 
 /// Another process can take a port between the check and the server's start.
 const MAX_START_TRIES: u32 = 5;
@@ -148,6 +145,12 @@ impl EtcdCluster {
         self.members[index].process.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the number of members.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.members.len()
+    }
+
     /// Returns a member's client address.
     #[must_use]
     pub fn address(&self, index: usize) -> SocketAddr {
@@ -260,28 +263,10 @@ impl EtcdCluster {
     }
 }
 
-/// Runs `body` with a cluster of its own, as the body of a `Trial::ignorable_test`.
+/// Runs `body` with a cluster of its own, or ignores the test if etcd is not available.
 ///
 /// # Errors
 /// If etcd is not available and `REQUIRE` names it.
-pub fn on_own_etcd(
-    setup: EtcdSetup,
-    body: impl FnOnce(&EtcdCluster),
-) -> Result<Completion, Failed> {
+pub fn on_own_etcd(setup: EtcdSetup, body: impl FnOnce(&EtcdCluster)) -> Outcome {
     completion("etcd", EtcdCluster::start(setup).map(|cluster| body(&cluster)))
-}
-
-/// Runs `body` with the URL of a three-member cluster, as the body of a `Trial::ignorable_test`.
-/// Concurrent tests share the cluster, and each has its own key prefix.
-///
-/// # Errors
-/// If etcd is not available and `REQUIRE` names it.
-pub fn on_etcd(body: impl FnOnce(&str)) -> Result<Completion, Failed> {
-    static SHARED: Shared<EtcdCluster> = Shared::new();
-    static TESTS: AtomicU32 = AtomicU32::new(0);
-    let cluster = SHARED.get(|| EtcdCluster::start(EtcdSetup::Replicated));
-    let test = TESTS.fetch_add(1, Ordering::Relaxed);
-    let url =
-        |cluster: &EtcdCluster| format!("{}?prefix=test{test}:", cluster.url_from(test as usize));
-    completion("etcd", cluster.map(|cluster| body(&url(&cluster))))
 }

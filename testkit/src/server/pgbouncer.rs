@@ -7,7 +7,7 @@ use super::daemon::Daemon;
 use super::sql::start_on_free_port;
 use super::{SqlServer, locate, unprivileged};
 
-/// A pooler that multiplexes all clients of the user `leasehold` onto three server connections.
+/// A pooler that multiplexes all clients of the user `leasehold` onto eight server connections.
 #[derive(Debug)]
 pub struct Pgbouncer {
     port: u16,
@@ -31,7 +31,8 @@ impl Pgbouncer {
             let config = format!(
                 "[databases]\nleasehold = host=127.0.0.1 port={} user=leasehold\n\
                  [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n\
-                 auth_type = any\npool_mode = transaction\ndefault_pool_size = 3\nserver_login_retry = 1\n",
+                 auth_type = any\npool_mode = transaction\ndefault_pool_size = 8\nmax_client_conn = 500\n\
+                 server_login_retry = 1\n",
                 server.port()
             );
             let path = dir.path().join("pgbouncer.ini");

@@ -14,6 +14,7 @@ use super::daemon::Daemon;
 use super::locate;
 use super::ports::free_port;
 use super::{RedisConnection, RedisSetup, Reply, ServerKind};
+use crate::suite::{Outcome, completion};
 
 /// The reply timeout of [`RedisServer::admin`].
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -308,4 +309,12 @@ impl RedisServer {
         }
         Ok(Running { daemon, admin: Some(admin) })
     }
+}
+
+/// Runs `body` with a new server, or ignores the test if the server is not available.
+///
+/// # Errors
+/// If the server is not available and `REQUIRE` names it.
+pub fn on_redis(setup: &RedisSetup, body: impl FnOnce(&RedisServer)) -> Outcome {
+    completion(setup.kind.name(), RedisServer::start(setup).map(|server| body(&server)))
 }

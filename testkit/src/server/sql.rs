@@ -89,8 +89,7 @@ impl SqlServer {
     /// seconds.
     ///
     /// # Errors
-    /// If the server is not available on this machine. [`super::SharedSqlServer`] then ignores the
-    /// test.
+    /// If the server is not available on this machine.
     ///
     /// # Panics
     /// If the server fails to start.
@@ -270,7 +269,7 @@ impl SqlServer {
                 for option in [
                     "listen_addresses=127.0.0.1",
                     "unix_socket_directories=",
-                    "max_connections=200",
+                    "max_connections=500",
                     "jit=off",
                     "lc_messages=C",
                 ] {
@@ -294,7 +293,11 @@ impl SqlServer {
                 let socket = self.dir.path().join("socket");
                 let mut command = self.mysql_command();
                 command.arg(format!("--port={port}"));
-                command.args(["--bind-address=127.0.0.1", "--skip-name-resolve"]);
+                command.args([
+                    "--bind-address=127.0.0.1",
+                    "--skip-name-resolve",
+                    "--max-connections=500",
+                ]);
                 command.arg(format!("--socket={}", socket.display()));
                 command.arg(format!("--init-file={}", self.dir.path().join("init.sql").display()));
                 if self.tls {

@@ -4,17 +4,14 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use libtest_mimic::{Completion, Failed};
 use tempfile::TempDir;
 
 use super::daemon::Daemon;
 use super::ports::free_port;
-use super::trial::completion;
-use super::{Shared, certificates, locate};
+use super::{certificates, locate};
 
 /// Another process can take a port between the check and the server's start.
 const MAX_START_TRIES: u32 = 5;
@@ -188,20 +185,4 @@ impl ZooKeeperEnsemble {
         self.start_stopped_servers()
             .unwrap_or_else(|log| panic!("ZooKeeper does not restart:\n{log}"));
     }
-}
-
-/// Runs `body` with the URL of a three-server ensemble, as the body of a `Trial::ignorable_test`.
-/// Concurrent tests share the ensemble, and each has its own path.
-///
-/// # Errors
-/// If ZooKeeper is not available and `REQUIRE` names it.
-pub fn on_zookeeper(body: impl FnOnce(&str)) -> Result<Completion, Failed> {
-    static SHARED: Shared<ZooKeeperEnsemble> = Shared::new();
-    static TESTS: AtomicU32 = AtomicU32::new(0);
-    let ensemble = SHARED.get(|| ZooKeeperEnsemble::start(ZooKeeperSetup::Replicated));
-    let url = |ensemble: &ZooKeeperEnsemble| {
-        let hosts: Vec<_> = ensemble.addresses().iter().map(ToString::to_string).collect();
-        format!("zookeeper://{}/tests/{}", hosts.join(","), TESTS.fetch_add(1, Ordering::Relaxed))
-    };
-    completion("zookeeper", ensemble.map(|ensemble| body(&url(&ensemble))))
 }

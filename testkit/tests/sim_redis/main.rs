@@ -11,21 +11,22 @@ mod request;
 mod scripts;
 
 use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
-use libtest_mimic::{Arguments, Trial};
+use leasehold_testkit::suite::{self, Test};
+use leasehold_testkit::tier::Tier;
 use pair::ServerPair;
 
-fn main() {
+fn main() -> std::process::ExitCode {
     let trials = vec![
         trial("commands_match_real_server", commands::commands_match_real_server),
         trial("scripts_match_real_server", scripts::scripts_match_real_server),
         trial("connections_match_real_server", connections::connections_match_real_server),
         trial("expiry_matches_real_server", expiry::expiry_matches_real_server),
     ];
-    libtest_mimic::run(&Arguments::from_args(), trials).exit();
+    suite::run("sim_redis", 4, trials)
 }
 
-fn trial(name: &'static str, test: fn(&mut ServerPair)) -> Trial {
-    Trial::ignorable_test(name, move || {
+fn trial(name: &'static str, test: fn(&mut ServerPair)) -> Test {
+    Test::new(Tier::Basic, name, move || {
         on_redis(&RedisSetup::new(ServerKind::Redis), |real| test(&mut ServerPair::new(real)))
     })
 }

@@ -66,6 +66,41 @@ final class FeaturesTests: XCTestCase {
         XCTAssertEqual(client.deadlockStats.victims, 0)
     }
 
+    func testADeadlockErrorNamesTheCycle() async throws {
+        let client = try Client(url: "memory://")
+        let first = client.newOwner()
+        let second = client.newOwner()
+        let held = try await client.lock("a", options: .init(owner: first)).acquire()
+        let blocking = try await client.lock("b", options: .init(owner: second)).acquire()
+        let wanted = client.lock("b", options: .init(owner: first, deadlockPriority: 1))
+        let waiter = Task { try await wanted.acquire() }
+        try await client.waitUntilQueued("b")
+        let error = try await failure { try await client.lock("a", options: .init(owner: second)).acquire() }
+        XCTAssertEqual(error.cycle.map { $0.contains(#"waits for lock "a""#) }, [true, false])
+        _ = await blocking.release()
+        _ = try await waiter.value.release()
+        _ = await held.release()
+    }
+
+    func testAnUnfairLockIsHandedOffLocally() async throws {
+        let lock = try Client(url: "memory://").lock("hot", options: .init(fair: false))
+        let tokens = try await withThrowingTaskGroup(of: Int.self) { group in
+            for _ in 0..<100 {
+                group.addTask {
+                    let lease = try await lock.acquire()
+                    let token = try lease.fencingToken
+                    try await Task.sleep(for: .milliseconds(1))
+                    _ = await lease.release()
+                    return token
+                }
+            }
+            return try await group.reduce(into: [Int]()) { $0.append($1) }.sorted()
+        }
+        XCTAssertEqual(Set(tokens).count, 100)
+        // Tokens from the store are clock readings, at least a millisecond apart here.
+        XCTAssertTrue(zip(tokens, tokens.dropFirst()).contains { $1 == $0 + 1 })
+    }
+
     func testAdministrationAndAudit() async throws {
         let audit = try temporaryDirectory().appendingPathComponent("audit.jsonl").path
         let client = try Client(url: "memory://", auditFile: audit)

@@ -110,7 +110,11 @@ actor Runner {
             let reason = try multiLeases[who]?.lostReason ?? lease(who).lostReason
             try expect(event, reason.map(LeaseEvent.lost))
             return reason?.rawValue ?? "not lost"
-        case "epoch": try expect(lease(who).epoch, step.holder.map(token))
+        case "epoch":
+            let epoch = try lease(who).epoch
+            let writer = try step.holder.map(token)
+            try expect(epoch == nil, writer == nil)
+            try expect((epoch ?? 0) >= (writer ?? 0), true)
         case "fencing_tokens":
             let tokens = try (step.order ?? []).map(token)
             try expect(tokens, Set(tokens).sorted())

@@ -18,7 +18,10 @@ final class ScenariosTests: XCTestCase {
     private func runScenarios(on store: Store) async throws {
         let redis = store == .redis ? try await Redis.shared() : nil
         let directory = try temporaryDirectory()
-        let scenarios = try Scenario.all().filter { $0.stores?.contains(store.rawValue) ?? true }
+        let scenarios = try Scenario.all().filter {
+            let needs = $0.needs ?? []
+            return (store == .redis || !needs.contains("proxy")) && (store != .memory || !needs.contains("processes"))
+        }
         XCTAssertFalse(scenarios.isEmpty)
 
         @Sendable func run(_ scenario: Scenario) async {
@@ -46,7 +49,7 @@ final class ScenariosTests: XCTestCase {
 
 struct Scenario: Decodable {
     let name: String
-    let stores: [String]?
+    let needs: [String]?
     let steps: [Step]
     private var source: String?
 

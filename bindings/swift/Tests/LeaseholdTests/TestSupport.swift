@@ -125,14 +125,14 @@ final class Helper: Sendable {
     }
 }
 
-/// A Redis server, and a fault proxy in front of it: testkit/src/bin/redis.rs.
+/// A Redis server, and a fault proxy in front of it: testkit/src/bin/deployment.rs.
 struct Redis: Sendable {
     let proxyURL: String
     let directURL: String
     private let helper: Helper
 
     private static let started = Task {
-        let helper = try Helper("redis")
+        let helper = try Helper("deployment", "redis")
         let line = try await helper.readLine()
         let words = line.split(separator: " ").map(String.init)
         guard words.first == "ready" else { throw TestFailure(line) }

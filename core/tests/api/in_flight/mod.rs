@@ -8,25 +8,21 @@ mod release;
 mod shutdown;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 
-use crate::common::millis;
-use leasehold::internal::{MemoryStore, Shared};
-use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::raw::{
-    AcquireRequest, BatchMode, Env, InspectQuery, LeaseRef, ReleaseResponse, RenewResponse,
-    Runtime, WaitForGraph,
-};
-use leasehold::{
-    BoxFuture, Capabilities, Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions,
-    ForceReleaseResult, LockInfo, Name, Result,
-};
+use leasehold::internal::MemoryStore;
+use leasehold::raw::queue::QueueBackend;
+use leasehold::raw::{Env, InspectQuery, Runtime};
+use leasehold::{Client, ClientOptions, Error, ErrorKind, ForceReleaseOptions, Name};
 use leasehold_testkit::VirtualRuntime;
 
+use crate::common::hooked::{Hooked, Hooks, Request, Response};
+use crate::common::millis;
+
 /// A memory store that counts renewals and injects faults into individual request types.
-struct FaultyStore {
-    store: MemoryStore,
+type FaultyStore = Hooked<Faults>;
+
+struct Faults {
     renewals: AtomicUsize,
     /// Acquires and renewals are executed, but their responses never arrive.
     drop_responses: AtomicBool,
@@ -47,90 +43,63 @@ struct FaultyStore {
     env: Env,
 }
 
-impl QueueBackend for FaultyStore {
-    fn capabilities(&self) -> &Capabilities {
-        self.store.capabilities()
-    }
-    fn acquire<'a>(
+impl Hooks for Faults {
+    fn handle<'a, T: Send + 'a>(
         &'a self,
-        requests: &'a [AcquireRequest],
-        batch_mode: BatchMode,
-    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
-        Box::pin(async move {
-            if self.reject_acquires.load(Ordering::Relaxed) {
-                return Err(Error::new(ErrorKind::StoreFailed, "out of memory"));
-            }
-            if self.duplicate_next_acquire.swap(false, Ordering::Relaxed) {
-                self.store.acquire(requests, batch_mode).await?;
-                let options = ForceReleaseOptions::because("a test");
-                self.store.force_release(&requests[requests.len() - 1].name, &options).await?;
-            }
-            let responses = self.store.acquire(requests, batch_mode).await;
-            if self.drop_responses.load(Ordering::Relaxed) {
+        store: &'a MemoryStore,
+        request: Request<'a>,
+        send: impl FnOnce() -> Response<'a, T> + Send + 'a,
+    ) -> Response<'a, T> {
+        let is_set = |flag: &AtomicBool| flag.load(Ordering::Relaxed);
+        let fail = |kind, message| Box::pin(std::future::ready(Err(Error::new(kind, message))));
+        let respond = async move |response| {
+            if is_set(&self.drop_responses) {
                 std::future::pending::<()>().await;
             }
-            let delay = self.next_delay_ms.swap(0, Ordering::Relaxed);
-            self.env.sleep_until(self.env.now() + millis(delay)).await;
-            responses
-        })
-    }
-    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        self.renewals.fetch_add(leases.len(), Ordering::Relaxed);
-        Box::pin(async move {
-            let responses = self.store.renew(leases).await;
-            if self.drop_responses.load(Ordering::Relaxed) {
-                std::future::pending::<()>().await;
+            response
+        };
+        match request {
+            Request::Acquire(..) if is_set(&self.reject_acquires) => {
+                fail(ErrorKind::StoreFailed, "out of memory")
             }
-            responses
-        })
-    }
-    fn release<'a>(
-        &'a self,
-        leases: &'a [LeaseRef],
-        tombstone_ttl: Option<Duration>,
-    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        if self.hang_releases.load(Ordering::Relaxed) {
-            return Box::pin(std::future::pending());
+            Request::Acquire(requests, mode) => Box::pin(async move {
+                if self.duplicate_next_acquire.swap(false, Ordering::Relaxed) {
+                    store.acquire(requests, mode).await?;
+                    let options = ForceReleaseOptions::because("a test");
+                    store.force_release(&requests[requests.len() - 1].name, &options).await?;
+                }
+                let response = respond(send().await).await;
+                let delay = self.next_delay_ms.swap(0, Ordering::Relaxed);
+                self.env.sleep_until(self.env.now() + millis(delay)).await;
+                response
+            }),
+            Request::Renew(leases) => {
+                self.renewals.fetch_add(leases.len(), Ordering::Relaxed);
+                Box::pin(async move { respond(send().await).await })
+            }
+            Request::Release if is_set(&self.hang_releases) => Box::pin(std::future::pending()),
+            Request::Release if is_set(&self.fail_releases) => {
+                fail(ErrorKind::StoreUnavailable, "the network is down")
+            }
+            Request::Release if is_set(&self.reject_releases) => {
+                fail(ErrorKind::StoreFailed, "permission denied")
+            }
+            _ => send(),
         }
-        if self.fail_releases.load(Ordering::Relaxed) {
-            let error = Error::new(ErrorKind::StoreUnavailable, "the network is down");
-            return Box::pin(std::future::ready(Err(error)));
-        }
-        if self.reject_releases.load(Ordering::Relaxed) {
-            let error = Error::new(ErrorKind::StoreFailed, "permission denied");
-            return Box::pin(std::future::ready(Err(error)));
-        }
-        self.store.release(leases, tombstone_ttl)
     }
-    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
-        self.store.inspect(query)
-    }
-    fn force_release<'a>(
-        &'a self,
-        name: &'a Name,
-        options: &'a ForceReleaseOptions,
-    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
-        self.store.force_release(name, options)
-    }
-    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
+
+    fn on_subscribe(&self) -> bool {
         if let Some(on_subscribe) = self.on_subscribe.lock().unwrap().take() {
             on_subscribe();
         }
-        self.store.subscribe(listener);
-    }
-    fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        self.store.ping()
-    }
-    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
-        self.store.wait_graph()
+        true
     }
 }
 
 /// Returns a virtual runtime, a faulty store, a client of that store, and the client's runtime.
 fn faulty_client() -> (VirtualRuntime, Arc<FaultyStore>, Client, Arc<Runtime>) {
     let runtime = VirtualRuntime::new(0);
-    let store = Arc::new(FaultyStore {
-        store: MemoryStore::new(Arc::new(Shared::default()), runtime.env().clock()),
+    let faults = Faults {
         renewals: AtomicUsize::new(0),
         drop_responses: AtomicBool::new(false),
         fail_releases: AtomicBool::new(false),
@@ -141,7 +110,8 @@ fn faulty_client() -> (VirtualRuntime, Arc<FaultyStore>, Client, Arc<Runtime>) {
         next_delay_ms: AtomicU64::new(0),
         on_subscribe: Mutex::default(),
         env: runtime.env(),
-    });
+    };
+    let store = Arc::new(FaultyStore::with_hooks(&runtime, &Arc::default(), faults));
     let client_runtime = Arc::new(Runtime::new(runtime.env()));
     let options = ClientOptions::default().runtime(Arc::clone(&client_runtime));
     let client = Client::from_queue_backend(Arc::clone(&store) as Arc<dyn QueueBackend>, options)

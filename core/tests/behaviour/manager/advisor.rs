@@ -7,16 +7,13 @@ use leasehold::manager::Manager;
 use leasehold::manager::advisor::{
     Compliance, Consistency, Cost, Criticality, FailureTolerance, Geography, Requirements, advise,
 };
-use libtest_mimic::Trial;
+use leasehold_testkit::cases;
 
-pub(crate) fn trials() -> Vec<Trial> {
-    super::plain_tests![
-        every_combination_gives_a_configuration_that_loads,
-        store_follows_the_requirements,
-        contradictions_are_explained,
-        invalid_inputs_are_named,
-    ]
-}
+pub(super) const STANDALONE: &[super::Standalone] =
+    cases![store_follows_the_requirements, contradictions_are_explained, invalid_inputs_are_named,];
+
+pub(super) const SLOW: &[super::Standalone] =
+    cases![every_combination_gives_a_configuration_that_loads];
 
 /// Returns every combination of the choices, with numbers on both sides of the thresholds.
 fn combinations() -> Vec<Requirements> {

@@ -10,20 +10,28 @@ use leasehold::{
     ClientOptions, Error, ErrorKind, ForceReleaseOptions, ForceReleaseResult, LockOptions, Result,
     block_on,
 };
+use leasehold_testkit::cases;
+use leasehold_testkit::suite::Test;
 use leasehold_testkit::tempdir;
+use leasehold_testkit::tier::Tier;
+use libtest_mimic::Completion;
 
-use super::fixture::{Fixture, LONG, SHORT, next_request, request_options};
+use super::requests::{SHORT, TTL, next_request, request_options};
+use crate::Case;
+use crate::fixture::{Fixture, LONG};
 
-pub(super) const CASES: &[super::Case] = super::cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Tokens]:
         force_release_is_audited_before_and_after,
-        release_request_is_audited_before_and_after,
-        audit_failure_prevents_action,
         audit_failure_after_action_is_reported;
-    multi_process:;
+    [Kv]:
+        release_request_is_audited_before_and_after;
+    []:
+        audit_failure_prevents_action;
 ];
 
-pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
+pub(super) const STANDALONE: &[super::Standalone] = cases![
     denied_action_is_audited,
     concurrent_writers_do_not_interleave_lines,
     truncated_line_does_not_corrupt_next_event,
@@ -68,7 +76,7 @@ fn force_options(token: Option<u64>) -> ForceReleaseOptions {
     options
 }
 
-async fn force_release_is_audited_before_and_after(fixture: &Fixture) {
+async fn force_release_is_audited_before_and_after(fixture: &Fixture<'_>) {
     let sink = RecordingSink::new(|_| false);
     let client = fixture.client_with(options(&sink));
     let lease = fixture.acquire("forced").await;
@@ -95,7 +103,7 @@ async fn force_release_is_audited_before_and_after(fixture: &Fixture) {
     assert_eq!((holder.pid, holder.note.as_str()), (std::process::id(), ""));
 }
 
-async fn release_request_is_audited_before_and_after(fixture: &Fixture) {
+async fn release_request_is_audited_before_and_after(fixture: &Fixture<'_>) {
     let sink = RecordingSink::new(|_| false);
     let client = fixture.client_with(options(&sink));
     let lease = fixture.acquire("requested").await;
@@ -125,7 +133,7 @@ async fn release_request_is_audited_before_and_after(fixture: &Fixture) {
     );
 }
 
-async fn audit_failure_prevents_action(fixture: &Fixture) {
+async fn audit_failure_prevents_action(fixture: &Fixture<'_>) {
     let sink = RecordingSink::new(|_| true);
     let client = fixture.client_with(options(&sink));
     let lease = fixture.acquire("safe").await;
@@ -138,10 +146,10 @@ async fn audit_failure_prevents_action(fixture: &Fixture) {
     for error in [forced, requested] {
         assert_eq!((error.kind(), error.message()), (ErrorKind::StoreFailed, "the log is full"));
     }
-    lease.extend(LONG).await.expect("the lease is still held");
+    lease.extend(TTL).await.expect("the lease is still held");
 }
 
-async fn audit_failure_after_action_is_reported(fixture: &Fixture) {
+async fn audit_failure_after_action_is_reported(fixture: &Fixture<'_>) {
     let sink = RecordingSink::new(|event| event.outcome != AuditOutcome::Started);
     let client = fixture.client_with(options(&sink));
     let lease = fixture.acquire("done").await;
@@ -150,7 +158,7 @@ async fn audit_failure_after_action_is_reported(fixture: &Fixture) {
     assert_eq!(error.kind(), ErrorKind::StoreFailed);
     assert!(error.message().contains("ForceReleased could not be audited"), "{error}");
     assert_eq!(error.causes(), ["the log is full"]);
-    assert!(lease.extend(LONG).await.is_err(), "the force release must still take effect");
+    assert!(lease.extend(TTL).await.is_err(), "the force release must still take effect");
 }
 
 fn denied_action_is_audited() {
@@ -168,7 +176,7 @@ fn denied_action_is_audited() {
             assert!(error.message().contains("cannot force-release lock \"kept\""), "{error}");
         }
         assert!(lease.is_held());
-        lease.extend(LONG).await.expect("the lease is still held");
+        lease.extend(TTL).await.expect("the lease is still held");
         let events = sink.take();
         let seen: Vec<_> = events.iter().map(|item| (item.action, item.outcome)).collect();
         assert_eq!(seen, [(AuditAction::ForceRelease, AuditOutcome::Denied); 2]);
@@ -256,12 +264,20 @@ fn unwritable_audit_file_is_an_error() {
     let error = AuditFile::open(dir.path()).expect_err("the path is a directory");
     assert_eq!(error.kind(), ErrorKind::StoreFailed);
     assert!(error.message().contains(&dir.path().display().to_string()), "{error}");
-    // Writes to a full device fail, so the force release must not run.
-    let full = std::path::Path::new("/dev/full");
-    if !full.exists() {
-        return;
-    }
-    let file = AuditFile::open(full).expect("open /dev/full");
+}
+
+pub(super) fn full_device_test() -> Test {
+    Test::new(Tier::Basic, "manager::audit::full_device_prevents_action", || {
+        if !std::path::Path::new("/dev/full").exists() {
+            return Ok(Completion::ignored_with("this system has no /dev/full"));
+        }
+        full_device_prevents_action();
+        Ok(Completion::Completed)
+    })
+}
+
+fn full_device_prevents_action() {
+    let file = AuditFile::open(std::path::Path::new("/dev/full")).expect("open /dev/full");
     let options = ClientOptions::default().audit(Arc::new(file));
     let client = leasehold::Client::with_options("memory://", options).expect("create a client");
     let lease = client.lock("kept").acquire_blocking().expect("acquire");
@@ -269,5 +285,5 @@ fn unwritable_audit_file_is_an_error() {
         .expect_err("the audit sink fails");
     assert_eq!(error.kind(), ErrorKind::StoreFailed);
     assert!(error.message().contains("/dev/full"), "{error}");
-    block_on(lease.extend(LONG)).expect("the lease is still held");
+    block_on(lease.extend(TTL)).expect("the lease is still held");
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use leasehold::manager::{Config, LockConfig, LockType, Manager, Permissions};
 use leasehold::{ErrorKind, WaitTimeout};
+use leasehold_testkit::cases;
 use leasehold_testkit::{property, tempdir};
 
-pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
+pub(super) const STANDALONE: &[super::Standalone] = cases![
     toml_supports_every_option,
     json_is_equivalent_to_toml,
     default_fairness_applies_only_to_exclusive_locks,

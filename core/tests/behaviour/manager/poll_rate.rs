@@ -1,24 +1,20 @@
 //! The cost of subscribing to release requests, measured in virtual time. A holder polls about as
 //! often as it renews, but at most once per second and at least once per minute.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use leasehold::internal::{MemoryStore, Shared};
-use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
-use leasehold::raw::{
-    AcquireRequest, BatchMode, InspectQuery, KvEntry, KvStore, LeaseRef, ReleaseResponse,
-    RenewResponse, Runtime, WaitForGraph, WatchResponse,
-};
+use leasehold::raw::Runtime;
 use leasehold::recipes::{RequestReleaseOptions, RequestReleaseResult};
-use leasehold::{
-    BoxFuture, Capabilities, Client, ClientOptions, ForceReleaseOptions, ForceReleaseResult,
-    LockInfo, Name, Result,
-};
+use leasehold::{Client, ClientOptions};
 use leasehold_testkit::VirtualRuntime;
+use leasehold_testkit::cases;
 
-pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
+use crate::common::hooked::{Hooked, Hooks, Request, Response};
+
+pub(super) const STANDALONE: &[super::Standalone] = cases![
     subscriber_polls_no_more_often_than_it_renews,
     holder_without_subscriber_never_polls,
     notification_delivers_request_immediately,
@@ -28,103 +24,44 @@ pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// A memory store that counts polls and renewals, and can drop notifications.
-struct CountingStore {
-    store: MemoryStore,
+type CountingStore = Hooked<Counters>;
+
+struct Counters {
     polls: AtomicU64,
     renewals: AtomicU64,
     notifications: bool,
 }
 
-impl QueueBackend for CountingStore {
-    fn capabilities(&self) -> &Capabilities {
-        self.store.capabilities()
-    }
-    fn acquire<'a>(
+impl Hooks for Counters {
+    fn handle<'a, T: Send + 'a>(
         &'a self,
-        requests: &'a [AcquireRequest],
-        mode: BatchMode,
-    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
-        self.store.acquire(requests, mode)
+        _: &'a MemoryStore,
+        request: Request<'a>,
+        send: impl FnOnce() -> Response<'a, T> + Send + 'a,
+    ) -> Response<'a, T> {
+        self.renewals.fetch_add(matches!(request, Request::Renew(_)).into(), Ordering::Relaxed);
+        self.polls.fetch_add(matches!(request, Request::KvRead).into(), Ordering::Relaxed);
+        send()
     }
-    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        self.renewals.fetch_add(1, Ordering::Relaxed);
-        self.store.renew(leases)
-    }
-    fn release<'a>(
-        &'a self,
-        leases: &'a [LeaseRef],
-        tombstone_ttl: Option<Duration>,
-    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        self.store.release(leases, tombstone_ttl)
-    }
-    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
-        self.store.inspect(query)
-    }
-    fn force_release<'a>(
-        &'a self,
-        name: &'a Name,
-        options: &'a ForceReleaseOptions,
-    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
-        self.store.force_release(name, options)
-    }
-    fn wait_graph(&self) -> Option<&dyn WaitForGraph> {
-        self.store.wait_graph()
-    }
-    fn kv(&self) -> Option<&dyn KvStore> {
-        Some(self)
-    }
-    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
-        if self.notifications {
-            self.store.subscribe(listener);
-        }
-    }
-    fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        self.store.ping()
+
+    fn on_subscribe(&self) -> bool {
+        self.notifications
     }
 }
 
-impl KvStore for CountingStore {
-    fn get<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<KvEntry>>> {
-        self.polls.fetch_add(1, Ordering::Relaxed);
-        self.store.get(name)
-    }
-    fn list<'a>(&'a self, prefix: &'a str) -> BoxFuture<'a, Result<Vec<(Name, KvEntry)>>> {
-        self.store.list(prefix)
-    }
-    fn compare_and_set<'a>(
-        &'a self,
-        name: &'a Name,
-        version: u64,
-        value: &'a [u8],
-        ttl: Option<Duration>,
-    ) -> BoxFuture<'a, Result<(bool, Option<KvEntry>)>> {
-        self.store.compare_and_set(name, version, value, ttl)
-    }
-    fn watch<'a>(
-        &'a self,
-        name: &'a Name,
-        version: u64,
-        watch_ttl: Duration,
-    ) -> BoxFuture<'a, Result<WatchResponse>> {
-        self.polls.fetch_add(1, Ordering::Relaxed);
-        self.store.watch(name, version, watch_ttl)
-    }
-}
-
-struct Fixture {
+struct Setup {
     runtime: VirtualRuntime,
     store: Arc<CountingStore>,
     client: Client,
     requester: Client,
 }
 
-fn fixture(notifications: bool) -> Fixture {
+fn setup(notifications: bool) -> Setup {
     let runtime = VirtualRuntime::new(0xA5);
     let shared = Arc::<Shared>::default();
     let store = |notifications| {
-        let store = MemoryStore::new(Arc::clone(&shared), runtime.env().clock());
         let (polls, renewals) = (AtomicU64::new(0), AtomicU64::new(0));
-        Arc::new(CountingStore { store, polls, renewals, notifications })
+        Arc::new(Hooked::with_hooks(&runtime, &shared, Counters { polls, renewals, notifications }))
     };
     let client = |store: &Arc<CountingStore>| {
         let client_runtime = Arc::new(Runtime::new(runtime.env()));
@@ -133,12 +70,12 @@ fn fixture(notifications: bool) -> Fixture {
     };
     let (holder_store, requester_store) = (store(notifications), store(true));
     let (client, requester) = (client(&holder_store), client(&requester_store));
-    Fixture { runtime, store: holder_store, client, requester }
+    Setup { runtime, store: holder_store, client, requester }
 }
 
 fn subscriber_polls_no_more_often_than_it_renews() {
     for (ttl, polls_per_hour) in [(30, 360), (180, 60), (3600, 60), (1, 3600)] {
-        let Fixture { runtime, store, client, .. } = fixture(true);
+        let Setup { runtime, store, client, .. } = setup(true);
         let lease = runtime.run(client.lock("kept").ttl(Duration::from_secs(ttl)).acquire());
         let lease = lease.expect("acquire");
         lease.on_release_requested(|request| panic!("{request:?}"));
@@ -157,7 +94,7 @@ fn subscriber_polls_no_more_often_than_it_renews() {
 }
 
 fn holder_without_subscriber_never_polls() {
-    let Fixture { runtime, store, client, .. } = fixture(true);
+    let Setup { runtime, store, client, .. } = setup(true);
     let lease = runtime.run(client.lock("kept").acquire()).expect("acquire");
     runtime.advance(HOUR);
     assert!(lease.is_held());
@@ -176,7 +113,7 @@ fn next_poll_recovers_lost_notification() {
 
 /// Returns how long a release request takes to reach the holder of a 30 s lease.
 fn delivery_delay(notifications: bool) -> Duration {
-    let Fixture { runtime, client, requester, .. } = fixture(notifications);
+    let Setup { runtime, client, requester, .. } = setup(notifications);
     let lease = Arc::new(runtime.run(client.lock("requested").acquire()).expect("acquire"));
     let received_at = Arc::new(AtomicU64::new(0));
     {

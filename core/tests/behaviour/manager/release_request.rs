@@ -6,14 +6,17 @@ use std::time::Duration;
 use leasehold::internal::MAX_LISTED;
 use leasehold::recipes::RequestReleaseResult;
 use leasehold::{ErrorKind, ForceReleaseOptions, ForceReleaseResult, LostReason, ReleaseStatus};
+use leasehold_testkit::cases;
 
-use super::fixture::{
-    Fixture, LONG, SHORT, TTL, assert_no_request, next_request, request_options, spawn_request,
-    wait_for_line,
+use super::requests::{
+    SHORT, TTL, assert_no_request, next_request, request_options, spawn_request,
 };
+use crate::Case;
+use crate::fixture::{Fixture, LONG, wait_for_line};
 
-pub(super) const CASES: &[super::Case] = super::cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv]:
         holder_receives_request_and_releases,
         holder_that_ignores_request_keeps_lease,
         holder_that_ignores_request_can_be_force_released,
@@ -21,14 +24,8 @@ pub(super) const CASES: &[super::Case] = super::cases![
         request_sent_before_subscribing_is_received,
         request_does_not_reach_later_lease,
         expiring_request_does_not_remove_another,
-        all_readers_and_permit_holders_receive_request,
-        unlisted_holder_is_reported_as_still_holding,
-        upgraded_lease_receives_request,
-        upgrade_does_not_count_as_release,
-        downgraded_lease_receives_request,
         concurrent_requests_are_both_received,
         request_after_expired_request_is_received,
-        request_for_writer_does_not_reach_later_reader,
         request_without_matching_holder_returns_not_held,
         subscription_ends_with_lease,
         subscription_ends_with_reentrant_handle,
@@ -36,12 +33,25 @@ pub(super) const CASES: &[super::Case] = super::cases![
         cancelled_request_expires_after_grace_period,
         longest_lock_name_is_supported,
         invalid_requests_are_rejected;
-    multi_process:
+    [Kv, Shared, Permits]:
+        all_readers_and_permit_holders_receive_request;
+    [Permits, WatchEvents]:
+        unlisted_holder_is_reported_as_still_holding;
+    [Kv, Upgrade]:
+        upgraded_lease_receives_request,
+        upgrade_does_not_count_as_release;
+    [Kv, Shared]:
+        downgraded_lease_receives_request,
+        request_for_writer_does_not_reach_later_reader;
+    [Kv, Processes]:
         other_process_receives_request_and_releases,
         killed_holder_is_reported_as_released;
 ];
 
-async fn holder_receives_request_and_releases(fixture: &Fixture) {
+/// A grace period within which the holder receives the request, even if it has to poll for it.
+const ONE_POLL: Duration = Duration::from_secs(3);
+
+async fn holder_receives_request_and_releases(fixture: &Fixture<'_>) {
     let lease = fixture.acquire("requested").await;
     let pending = spawn_request(&fixture.clients[1], "requested", LONG);
     let request = next_request(&lease).await;
@@ -68,9 +78,9 @@ async fn holder_receives_request_and_releases(fixture: &Fixture) {
     fixture.await_cleanup().await;
 }
 
-async fn holder_that_ignores_request_keeps_lease(fixture: &Fixture) {
+async fn holder_that_ignores_request_keeps_lease(fixture: &Fixture<'_>) {
     let lease = fixture.acquire("kept").await;
-    let pending = spawn_request(&fixture.clients[1], "kept", SHORT);
+    let pending = spawn_request(&fixture.clients[1], "kept", ONE_POLL);
     next_request(&lease).await;
     let RequestReleaseResult::StillHeld { fencing_token: token, others, .. } =
         pending.await.expect("join").expect("request release")
@@ -88,7 +98,7 @@ async fn holder_that_ignores_request_keeps_lease(fixture: &Fixture) {
     fixture.await_cleanup().await;
 }
 
-async fn holder_that_ignores_request_can_be_force_released(fixture: &Fixture) {
+async fn holder_that_ignores_request_can_be_force_released(fixture: &Fixture<'_>) {
     let lease = fixture.acquire("forced").await;
     let result = fixture.clients[1]
         .request_release("forced", &request_options(SHORT))
@@ -109,7 +119,7 @@ async fn holder_that_ignores_request_can_be_force_released(fixture: &Fixture) {
 
 /// If no renewal has detected the force release, `release` must report it, because the critical
 /// section may have overlapped with the next holder's.
-async fn release_after_force_release_reports_loss(fixture: &Fixture) {
+async fn release_after_force_release_reports_loss(fixture: &Fixture<'_>) {
     let options = ForceReleaseOptions::because("the holder is stuck");
     let lost = ReleaseStatus::Lost(LostReason::Revoked);
     let lease = fixture.acquire("revoked").await;
@@ -131,7 +141,7 @@ async fn release_after_force_release_reports_loss(fixture: &Fixture) {
     assert_eq!(run.await.expect_err("the lease was force-released").kind(), ErrorKind::Lost);
 }
 
-async fn request_sent_before_subscribing_is_received(fixture: &Fixture) {
+async fn request_sent_before_subscribing_is_received(fixture: &Fixture<'_>) {
     let owner = fixture.clients[0].new_owner().expect("create an owner");
     let lock = fixture.clients[0].lock("before").ttl(TTL).owner(owner);
     // A second, reentrant handle shows when the request has been stored.
@@ -147,7 +157,7 @@ async fn request_sent_before_subscribing_is_received(fixture: &Fixture) {
     assert!(matches!(result, RequestReleaseResult::Released { .. }), "{result:?}");
 }
 
-async fn request_does_not_reach_later_lease(fixture: &Fixture) {
+async fn request_does_not_reach_later_lease(fixture: &Fixture<'_>) {
     let first = fixture.acquire("late").await;
     // The target lease ends and another begins while the request is pending.
     let pending = spawn_request(&fixture.clients[1], "late", LONG);
@@ -169,21 +179,21 @@ async fn request_does_not_reach_later_lease(fixture: &Fixture) {
     assert!(next.is_held());
 }
 
-async fn expiring_request_does_not_remove_another(fixture: &Fixture) {
+async fn expiring_request_does_not_remove_another(fixture: &Fixture<'_>) {
     let owner = fixture.clients[0].new_owner().expect("create an owner");
     let lock = fixture.clients[0].lock("two").ttl(TTL).owner(owner);
     let (probe, lease) =
         (lock.clone().await.expect("acquire"), lock.clone().await.expect("acquire"));
     let long_request = spawn_request(&fixture.clients[1], "two", LONG);
     next_request(&probe).await;
-    let urgent = request_options(SHORT).reason("urgent");
+    let urgent = request_options(ONE_POLL).reason("urgent");
     let (result, second) =
         tokio::join!(fixture.clients[2].request_release("two", &urgent), async {
             next_request(&probe).await
         });
     let result = result.expect("request release");
     assert!(matches!(result, RequestReleaseResult::StillHeld { .. }), "{result:?}");
-    assert!(second.reason == urgent.reason && second.grace_period <= SHORT, "{second:?}");
+    assert!(second.reason == urgent.reason && second.grace_period <= ONE_POLL, "{second:?}");
     // The first request is unchanged, and a new subscriber still receives it.
     let first = next_request(&lease).await;
     assert!(first.reason == "maintenance" && first.grace_period > LONG / 2, "{first:?}");
@@ -193,7 +203,7 @@ async fn expiring_request_does_not_remove_another(fixture: &Fixture) {
     assert!(matches!(result, RequestReleaseResult::Released { .. }), "{result:?}");
 }
 
-async fn all_readers_and_permit_holders_receive_request(fixture: &Fixture) {
+async fn all_readers_and_permit_holders_receive_request(fixture: &Fixture<'_>) {
     let read = |client: usize| fixture.clients[client].rwlock("read").read().ttl(TTL);
     let readers = [read(0).await.expect("acquire"), read(1).await.expect("acquire")];
     let reader_request = spawn_request(&fixture.clients[2], "read", LONG);
@@ -232,7 +242,7 @@ async fn all_readers_and_permit_holders_receive_request(fixture: &Fixture) {
 
 /// `inspect` lists at most `MAX_LISTED` holders, so new holders can push the request's target off
 /// the list.
-async fn unlisted_holder_is_reported_as_still_holding(fixture: &Fixture) {
+async fn unlisted_holder_is_reported_as_still_holding(fixture: &Fixture<'_>) {
     let pool = |ttl| fixture.clients[0].semaphore("pool", 1_000).permits(1).ttl(ttl);
     let mut leases = vec![pool(LONG).await.expect("acquire")];
     for _ in 1..MAX_LISTED {
@@ -240,7 +250,7 @@ async fn unlisted_holder_is_reported_as_still_holding(fixture: &Fixture) {
     }
     let info = fixture.clients[0].inspect("pool").await.expect("inspect");
     let last = info.others.last().expect("other holders are listed").fencing_token.unwrap();
-    let one = request_options(4 * SHORT).fencing_token(last);
+    let one = request_options(ONE_POLL).fencing_token(last);
     let newcomers = async {
         let target = leases
             .iter()
@@ -267,7 +277,7 @@ async fn unlisted_holder_is_reported_as_still_holding(fixture: &Fixture) {
 }
 
 /// An upgrade changes the fencing token, and therefore the key under which requests are stored.
-async fn upgraded_lease_receives_request(fixture: &Fixture) {
+async fn upgraded_lease_receives_request(fixture: &Fixture<'_>) {
     let lease = fixture.clients[0].rwlock("upgraded").read().ttl(TTL).await.expect("acquire");
     let pending = {
         let mut subscription = Box::pin(next_request(&lease));
@@ -285,9 +295,9 @@ async fn upgraded_lease_receives_request(fixture: &Fixture) {
     );
 }
 
-async fn upgrade_does_not_count_as_release(fixture: &Fixture) {
+async fn upgrade_does_not_count_as_release(fixture: &Fixture<'_>) {
     let lease = fixture.clients[0].rwlock("writes").read().ttl(TTL).await.expect("acquire");
-    let pending = spawn_request(&fixture.clients[1], "writes", SHORT * 2);
+    let pending = spawn_request(&fixture.clients[1], "writes", ONE_POLL);
     next_request(&lease).await;
     lease.upgrade().await.expect("upgrade");
     let result = pending.await.expect("join").expect("request release");
@@ -296,7 +306,7 @@ async fn upgrade_does_not_count_as_release(fixture: &Fixture) {
     );
 }
 
-async fn downgraded_lease_receives_request(fixture: &Fixture) {
+async fn downgraded_lease_receives_request(fixture: &Fixture<'_>) {
     let lease = fixture.clients[0].rwlock("downgraded").write().ttl(LONG).await.expect("acquire");
     let mut subscription = Box::pin(next_request(&lease));
     // Subscribe before the downgrade.
@@ -309,7 +319,7 @@ async fn downgraded_lease_receives_request(fixture: &Fixture) {
     assert!(matches!(result, RequestReleaseResult::Released { .. }), "{result:?}");
 }
 
-async fn concurrent_requests_are_both_received(fixture: &Fixture) {
+async fn concurrent_requests_are_both_received(fixture: &Fixture<'_>) {
     let owner = fixture.clients[0].new_owner().expect("create an owner");
     let lock = fixture.clients[0].lock("both").ttl(TTL).owner(owner);
     let (probe, lease) =
@@ -332,12 +342,12 @@ async fn concurrent_requests_are_both_received(fixture: &Fixture) {
 }
 
 /// The holder does not check for requests between the first one's expiry and the second one.
-async fn request_after_expired_request_is_received(fixture: &Fixture) {
+async fn request_after_expired_request_is_received(fixture: &Fixture<'_>) {
     let owner = fixture.clients[0].new_owner().expect("create an owner");
     let lock = fixture.clients[0].lock("next").ttl(TTL).owner(owner);
     let (probe, lease) =
         (lock.clone().await.expect("acquire"), lock.clone().await.expect("acquire"));
-    let short = request_options(SHORT);
+    let short = request_options(ONE_POLL);
     let (result, _) =
         tokio::join!(fixture.clients[1].request_release("next", &short), next_request(&lease));
     assert!(matches!(result, Ok(RequestReleaseResult::StillHeld { .. })), "{result:?}");
@@ -351,7 +361,7 @@ async fn request_after_expired_request_is_received(fixture: &Fixture) {
 }
 
 /// The readers have the same fencing token as the writer before them.
-async fn request_for_writer_does_not_reach_later_reader(fixture: &Fixture) {
+async fn request_for_writer_does_not_reach_later_reader(fixture: &Fixture<'_>) {
     let lock = |client: usize| fixture.clients[client].rwlock("read later");
     let writer = lock(0).write().ttl(TTL).await.expect("acquire");
     let pending = spawn_request(&fixture.clients[1], "read later", LONG);
@@ -365,7 +375,7 @@ async fn request_for_writer_does_not_reach_later_reader(fixture: &Fixture) {
     );
 }
 
-async fn request_without_matching_holder_returns_not_held(fixture: &Fixture) {
+async fn request_without_matching_holder_returns_not_held(fixture: &Fixture<'_>) {
     let free = fixture.clients[1]
         .request_release("free", &request_options(LONG))
         .await
@@ -379,7 +389,7 @@ async fn request_without_matching_holder_returns_not_held(fixture: &Fixture) {
     fixture.await_cleanup().await;
 }
 
-async fn subscription_ends_with_lease(fixture: &Fixture) {
+async fn subscription_ends_with_lease(fixture: &Fixture<'_>) {
     let lease = Arc::new(fixture.acquire("revoked").await);
     let subscription = tokio::spawn({
         let lease = Arc::clone(&lease);
@@ -403,7 +413,7 @@ async fn subscription_ends_with_lease(fixture: &Fixture) {
     assert!(closed);
 }
 
-async fn subscription_ends_with_reentrant_handle(fixture: &Fixture) {
+async fn subscription_ends_with_reentrant_handle(fixture: &Fixture<'_>) {
     let owner = fixture.clients[0].new_owner().expect("create an owner");
     let lock = fixture.clients[0].lock("reentrant").ttl(TTL).owner(owner);
     let (outer, inner) =
@@ -420,7 +430,7 @@ async fn subscription_ends_with_reentrant_handle(fixture: &Fixture) {
     pending.await.expect("join").expect("request release");
 }
 
-async fn callback_runs_for_each_request(fixture: &Fixture) {
+async fn callback_runs_for_each_request(fixture: &Fixture<'_>) {
     let lease = fixture.acquire("called").await;
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     // Every callback receives every request.
@@ -447,7 +457,7 @@ async fn callback_runs_for_each_request(fixture: &Fixture) {
     }
 }
 
-async fn cancelled_request_expires_after_grace_period(fixture: &Fixture) {
+async fn cancelled_request_expires_after_grace_period(fixture: &Fixture<'_>) {
     let lease = fixture.acquire("dropped").await;
     let pending = spawn_request(&fixture.clients[1], "dropped", Duration::from_secs(2));
     next_request(&lease).await;
@@ -457,7 +467,7 @@ async fn cancelled_request_expires_after_grace_period(fixture: &Fixture) {
     assert!(lease.is_held());
 }
 
-async fn longest_lock_name_is_supported(fixture: &Fixture) {
+async fn longest_lock_name_is_supported(fixture: &Fixture<'_>) {
     let name = "ä".repeat(512);
     let lease = fixture.acquire(&name).await;
     let pending = spawn_request(&fixture.clients[1], &name, LONG);
@@ -467,7 +477,7 @@ async fn longest_lock_name_is_supported(fixture: &Fixture) {
     assert!(matches!(result, RequestReleaseResult::Released { .. }), "{result:?}");
 }
 
-async fn invalid_requests_are_rejected(fixture: &Fixture) {
+async fn invalid_requests_are_rejected(fixture: &Fixture<'_>) {
     let lease = fixture.acquire("invalid").await;
     let long = "x".repeat(257);
     let cases = [
@@ -484,7 +494,7 @@ async fn invalid_requests_are_rejected(fixture: &Fixture) {
     assert_no_request(&lease).await;
 }
 
-async fn other_process_receives_request_and_releases(fixture: &Fixture) {
+async fn other_process_receives_request_and_releases(fixture: &Fixture<'_>) {
     let (mut holder, granted) = wait_for_line(fixture.spawn_holder("remote"), "granted").await;
     let token: u64 =
         granted.split(' ').next().expect("a fencing token").parse().expect("parse the token");
@@ -501,7 +511,7 @@ async fn other_process_receives_request_and_releases(fixture: &Fixture) {
     );
 }
 
-async fn killed_holder_is_reported_as_released(fixture: &Fixture) {
+async fn killed_holder_is_reported_as_released(fixture: &Fixture<'_>) {
     let (mut holder, _) =
         wait_for_line(fixture.spawn_holder_with_ttl("killed", "1000"), "granted").await;
     let pending = spawn_request(&fixture.clients[1], "killed", LONG);

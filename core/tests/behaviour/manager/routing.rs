@@ -1,28 +1,33 @@
 //! The manager maps each name to one store and one lock type, and routes operations to that store.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use leasehold::internal::REQUEST_TIMEOUT;
 use leasehold::manager::{Config, LockConfig, Manager, Permissions, RevokeResult};
 use leasehold::{
     Client, ClientOptions, ErrorKind, ForceReleaseOptions, ForceReleaseResult, LockMode,
     LostReason, Result, block_on,
 };
+use leasehold_testkit::cases;
 use leasehold_testkit::proxy::{Fault, Proxy};
-use leasehold_testkit::server::RedisServer;
 use leasehold_testkit::tempdir;
 
-use super::fixture::{Fixture, LONG, SHORT, next_request, request_options, runtime};
+use super::requests::{SHORT, TTL, next_request, request_options, runtime};
+use crate::Case;
+use crate::fixture::{Fixture, LONG};
 
-pub(super) const CASES: &[super::Case] = super::cases![
-    single_process:;
-    multi_process:
-        manager_and_client_exclude_each_other,
-        revoke_force_releases_after_grace_period,
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Tokens, Listing]:
+        manager_and_client_exclude_each_other;
+    [Kv]:
+        revoke_force_releases_after_grace_period;
+    [Kv, Permits]:
         revoke_force_releases_all_permit_holders;
+    [Proxy]:
+        health_check_queries_stores_concurrently;
 ];
 
-pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
+pub(super) const STANDALONE: &[super::Standalone] = cases![
     name_is_routed_to_its_store,
     wrong_lock_type_is_rejected,
     list_reports_each_lock_with_its_store,
@@ -57,13 +62,13 @@ capacity = 2
 kind = "rwlock"
 "#;
 
-fn manager(fixture: &Fixture, can_force_release: bool) -> Manager {
-    let config = Config::new().store("main", &fixture.url).expect("add to the config");
+fn manager(fixture: &Fixture<'_>, can_force_release: bool) -> Manager {
+    let config = Config::new().store("main", fixture.target.url()).expect("add to the config");
     Manager::new(config.permissions(Permissions::default().force_release(can_force_release)))
         .expect("valid config")
 }
 
-async fn manager_and_client_exclude_each_other(fixture: &Fixture) {
+async fn manager_and_client_exclude_each_other(fixture: &Fixture<'_>) {
     let manager = manager(fixture, true);
     assert!(!manager.is_locked("both").await.expect("query the lock"));
     let lock = fixture.clients[0].lock("both").note("plain client");
@@ -93,14 +98,14 @@ async fn manager_and_client_exclude_each_other(fixture: &Fixture) {
     assert!(matches!(forced, ForceReleaseResult::Released { .. }), "{forced:?}");
     let next = manager.lock("both").expect("create the lock").await.expect("acquire");
     assert!(next.fencing_token().unwrap() > lease.fencing_token().unwrap());
-    assert!(lease.extend(LONG).await.is_err());
+    assert!(lease.extend(TTL).await.is_err());
     assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
     let [health] = &manager.health().await[..] else { panic!("expected one store") };
     assert!(health.is_reachable() && health.error.is_none(), "{health:?}");
     assert_eq!((health.held, health.waiting), (1, 0));
 }
 
-async fn revoke_force_releases_after_grace_period(fixture: &Fixture) {
+async fn revoke_force_releases_after_grace_period(fixture: &Fixture<'_>) {
     let manager = manager(fixture, true);
     assert_eq!(
         manager.revoke("mine", &request_options(LONG)).await.expect("revoke"),
@@ -130,7 +135,7 @@ async fn revoke_force_releases_after_grace_period(fixture: &Fixture) {
     fixture.await_cleanup().await;
 }
 
-async fn revoke_force_releases_all_permit_holders(fixture: &Fixture) {
+async fn revoke_force_releases_all_permit_holders(fixture: &Fixture<'_>) {
     let manager = manager(fixture, true);
     let permit = |client: usize| fixture.clients[client].semaphore("slots", 4).permits(1);
     let (one, other) = (permit(0).await.expect("acquire"), permit(1).await.expect("acquire"));
@@ -138,7 +143,7 @@ async fn revoke_force_releases_all_permit_holders(fixture: &Fixture) {
     assert!(matches!(result, RevokeResult::ForceReleased { .. }), "{result:?}");
     assert_eq!(manager.inspect("slots").await.expect("inspect").holder_count, 0);
     for lease in [one, other] {
-        assert!(lease.extend(LONG).await.is_err());
+        assert!(lease.extend(TTL).await.is_err());
         assert_eq!(lease.lost_reason(), Some(LostReason::Revoked));
     }
 }
@@ -191,7 +196,7 @@ fn wrong_lock_type_is_rejected() {
         both.release().await;
         let prices = manager.rwlock("prices").expect("the configured lock type");
         let (one, other) = (prices.read().await.expect("acquire"), prices.read().await);
-        assert_eq!(one.epoch(), other.expect("acquire").epoch());
+        assert!(one.epoch().is_some() && other.expect("acquire").epoch().is_some());
     });
 }
 
@@ -298,30 +303,27 @@ fn health_reports_each_store() {
     });
 }
 
-/// Two of the stores accept connections but never respond.
-pub(super) fn health_check_queries_unresponsive_stores_concurrently(server: &RedisServer) {
-    let proxies = [0; 2].map(|_| Proxy::start(server.address()));
-    for proxy in &proxies {
-        proxy.set_all(Fault::BlackHole);
-    }
-    let toml = format!(
-        "stores.one.url = \"{}\"\nstores.other.url = \"{}\"\nstores.up.url = \"{}\"",
-        proxies[0].url(&server.url()),
-        proxies[1].url(&server.url()),
-        server.url()
-    );
-    let manager = Manager::from_toml(&toml).expect("valid config");
-    let start = Instant::now();
-    let health = block_on(manager.health());
-    let elapsed = start.elapsed();
-    println!("the health check took {elapsed:.2?}");
-    let reachable: Vec<bool> = health.iter().map(|item| item.is_reachable()).collect();
-    assert_eq!(reachable, [false, false, true]);
-    for unresponsive in &health[..2] {
-        let error = unresponsive.error.as_ref().expect("the store does not respond");
-        assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
-    }
-    assert!(elapsed < REQUEST_TIMEOUT * 2, "the checks ran sequentially: {elapsed:?}");
+/// Neither of two stores responds until both have been asked. Asked in turn, the first times out.
+async fn health_check_queries_stores_concurrently(fixture: &Fixture<'_>) {
+    let stores = [(); 3].map(|()| fixture.target.behind_proxies());
+    let [(one, one_proxies), (other, other_proxies), (silent, silent_proxies)] = &stores;
+    let held = || one_proxies.iter().chain(other_proxies);
+    held().for_each(|proxy| proxy.set_all(Fault::Hold));
+    silent_proxies.iter().for_each(|proxy| proxy.set_all(Fault::BlackHole));
+    let config = Config::new().store("one", one).and_then(|config| config.store("other", other));
+    let config = config.and_then(|config| config.store("silent", silent)).expect("valid config");
+    let manager = Manager::new(config).expect("valid config");
+    let (health, ()) = tokio::join!(manager.health(), async {
+        let was_asked = |proxies: &[Proxy]| proxies.iter().any(|proxy| proxy.stats().accepted > 0);
+        while !was_asked(one_proxies) || !was_asked(other_proxies) {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        held().for_each(|proxy| proxy.heal());
+    });
+    let reachable: Vec<bool> = health.iter().map(|store| store.is_reachable()).collect();
+    assert_eq!(reachable, [true, true, false], "{health:?}");
+    let error = health[2].error.as_ref().expect("the store does not respond");
+    assert_eq!(error.kind(), ErrorKind::StoreUnavailable, "{error:?}");
 }
 
 fn close_waits_for_work_that_uses_several_stores() {

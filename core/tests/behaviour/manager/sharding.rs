@@ -1,4 +1,4 @@
-//! Sharding in the manager. The shards of a case are separate files, or prefixes on one server.
+//! Sharding in the manager. The shards of a case are namespaces on the same servers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,37 +6,30 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use leasehold::manager::{Config, LockConfig, Manager};
 use leasehold::{Error, ErrorKind, Lease, Name, Result, StoreUrl};
-use libtest_mimic::Trial;
+use leasehold_testkit::cases;
 
+use crate::Case;
 use crate::fixture::Fixture;
 
-pub(crate) const CASES: &[super::Case] = super::cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv, Listing]:
         clients_with_one_list_exclude_each_other,
         list_is_changed_offline,
         running_client_restores_a_lost_fingerprint_and_notices_a_new_one;
     // A memory store would lose its fingerprint with its last client.
-    multi_process:
+    [Kv, Listing, Persistence]:
         other_lists_are_rejected,
-        one_of_two_racing_lists_wins,
         wrong_urls_are_rejected,
-        unreachable_shard_is_not_routed_around,
+        unreachable_shard_is_not_routed_around;
+    [Kv, Persistence]:
+        one_of_two_racing_lists_wins;
 ];
 
-/// Returns the tests that need no store.
-pub(crate) fn trials() -> Vec<Trial> {
-    super::plain_tests![assignment_is_stable_even_and_consistent, invalid_groups_are_rejected]
-}
+pub(super) const STANDALONE: &[super::Standalone] =
+    cases![assignment_is_stable_even_and_consistent, invalid_groups_are_rejected,];
 
 const UNREACHABLE: &str = "redis://127.0.0.1:1";
-
-fn url(fixture: &Fixture, shard: &str) -> String {
-    match &fixture.url {
-        url if url.starts_with("memory:") || url.starts_with("sqlite:") => format!("{url}-{shard}"),
-        url if url.contains("prefix=") => url.replace("prefix=", &format!("prefix={shard}-")),
-        url => format!("{url}{}prefix={shard}-", if url.contains('?') { '&' } else { '?' }),
-    }
-}
 
 /// Routes all names to a group of `shards`, which are pairs of a name and a URL.
 fn config<'a>(shards: impl IntoIterator<Item = (&'a str, String)>) -> Config {
@@ -53,8 +46,8 @@ fn open(config: Config) -> Manager {
     Manager::new(config).expect("a valid configuration")
 }
 
-fn manager(fixture: &Fixture, shards: &[&str]) -> Manager {
-    open(config(shards.iter().map(|name| (*name, url(fixture, name)))))
+fn manager(fixture: &Fixture<'_>, shards: &[&str]) -> Manager {
+    open(config(shards.iter().map(|name| (*name, fixture.target.sibling_url(name)))))
 }
 
 fn name_on(manager: &Manager, shard: &str) -> String {
@@ -76,9 +69,9 @@ fn assert_error<T: std::fmt::Debug>(result: Result<T>, kind: ErrorKind, text: &s
     assert!(error.kind() == kind && error.message().contains(text), "{error:?}");
 }
 
-async fn clients_with_one_list_exclude_each_other(fixture: Fixture) {
+async fn clients_with_one_list_exclude_each_other(fixture: &Fixture<'_>) {
     let shards = ["a", "b", "c"];
-    let (one, other) = (manager(&fixture, &shards), manager(&fixture, &["c", "a", "b"]));
+    let (one, other) = (manager(fixture, &shards), manager(fixture, &["c", "a", "b"]));
     // Both clients establish the list concurrently, through every shard.
     let first_uses = shards.iter().flat_map(|it| [use_shard(&one, it), use_shard(&other, it)]);
     join_all(first_uses).await.into_iter().for_each(|result| result.expect("first use"));
@@ -87,7 +80,8 @@ async fn clients_with_one_list_exclude_each_other(fixture: Fixture) {
         let name = name_on(&one, shard);
         leases.push(one.lock(&name).expect("route").await.expect("acquire"));
         assert!(try_on(&other, shard).await.expect("try").is_none());
-        let direct = leasehold::Client::connect(&url(&fixture, shard)).expect("connect");
+        let direct =
+            leasehold::Client::connect(&fixture.target.sibling_url(shard)).expect("connect");
         assert_eq!(direct.inspect(&name).await.expect("inspect").holder_count, 1);
     }
     let listed = other.list("lock:", None, 10).await.expect("list");
@@ -96,9 +90,9 @@ async fn clients_with_one_list_exclude_each_other(fixture: Fixture) {
     assert_eq!(stores, shards);
 }
 
-async fn other_lists_are_rejected(fixture: Fixture) {
-    use_shard(&manager(&fixture, &["b", "c"]), "b").await.expect("first use");
-    let (longer, shorter) = (manager(&fixture, &["a", "b", "c"]), manager(&fixture, &["c"]));
+async fn other_lists_are_rejected(fixture: &Fixture<'_>) {
+    use_shard(&manager(fixture, &["b", "c"]), "b").await.expect("first use");
+    let (longer, shorter) = (manager(fixture, &["a", "b", "c"]), manager(fixture, &["c"]));
     let expected = r#"belongs to the shard list ["b", "c"]"#;
     // Shard "a" is empty, so only the others can reveal the mismatch.
     for (manager, shard) in [(&longer, "a"), (&longer, "b"), (&shorter, "c")] {
@@ -108,13 +102,13 @@ async fn other_lists_are_rejected(fixture: Fixture) {
     }
     assert_error(longer.list("", None, 1).await, ErrorKind::InvalidInput, expected);
     assert!(longer.health().await.iter().all(|health| health.error.is_some()));
-    use_shard(&manager(&fixture, &["a"]), "a").await.expect("the rejected client wrote nothing");
+    use_shard(&manager(fixture, &["a"]), "a").await.expect("the rejected client wrote nothing");
 }
 
-async fn one_of_two_racing_lists_wins(fixture: Fixture) {
+async fn one_of_two_racing_lists_wins(fixture: &Fixture<'_>) {
     let lists = [["a", "c"], ["b", "c"]];
     let race = || {
-        join_all(lists.iter().map(async |list| use_shard(&manager(&fixture, list), list[0]).await))
+        join_all(lists.iter().map(async |list| use_shard(&manager(fixture, list), list[0]).await))
     };
     // The loser may have written to its first shard, which must not admit its next client.
     let outcomes = |results: Vec<Result<()>>| results.iter().map(Result::is_ok).collect::<Vec<_>>();
@@ -123,8 +117,10 @@ async fn one_of_two_racing_lists_wins(fixture: Fixture) {
     assert_eq!(outcomes(race().await), first);
 }
 
-async fn wrong_urls_are_rejected(fixture: Fixture) {
-    let with_urls = |a, b| open(config([("a", url(&fixture, a)), ("b", url(&fixture, b))]));
+async fn wrong_urls_are_rejected(fixture: &Fixture<'_>) {
+    let with_urls = |a, b| {
+        open(config([("a", fixture.target.sibling_url(a)), ("b", fixture.target.sibling_url(b))]))
+    };
     use_shard(&with_urls("a", "b"), "a").await.expect("first use");
     let swapped = use_shard(&with_urls("b", "a"), "a").await;
     assert_error(swapped, ErrorKind::InvalidInput, r#""a" has the URL of shard "b""#);
@@ -136,34 +132,41 @@ async fn wrong_urls_are_rejected(fixture: Fixture) {
     use_shard(&replaced, "b").await.expect("use the replacement");
 }
 
-async fn unreachable_shard_is_not_routed_around(fixture: Fixture) {
-    let partitioned = || open(config([("a", url(&fixture, "a")), ("b", UNREACHABLE.to_owned())]));
+async fn unreachable_shard_is_not_routed_around(fixture: &Fixture<'_>) {
+    let partitioned =
+        || open(config([("a", fixture.target.sibling_url("a")), ("b", UNREACHABLE.to_owned())]));
     let first_use = use_shard(&partitioned(), "a").await;
     assert_error(first_use, ErrorKind::StoreFailed, r#""b" has never responded"#);
-    use_shard(&manager(&fixture, &["a", "b"]), "a").await.expect("first use");
+    use_shard(&manager(fixture, &["a", "b"]), "a").await.expect("first use");
     let manager = partitioned();
     use_shard(&manager, "a").await.expect("use the reachable shard");
     assert_error(use_shard(&manager, "b").await, ErrorKind::StoreUnavailable, "");
     assert_error(manager.reshard(true).await, ErrorKind::StoreUnavailable, "");
 }
 
-async fn list_is_changed_offline(fixture: Fixture) {
-    let old = manager(&fixture, &["a", "b"]);
+async fn list_is_changed_offline(fixture: &Fixture<'_>) {
+    let old = manager(fixture, &["a", "b"]);
     let lease = try_on(&old, "b").await.expect("try").expect("free");
-    let without_b = manager(&fixture, &["a", "c"]);
+    let without_b = manager(fixture, &["a", "c"]);
     assert_error(without_b.reshard(false).await, ErrorKind::InvalidInput, r#""b" as removed"#);
-    let new = open(without_b.config().clone().store("b", url(&fixture, "b")).expect("add a store"));
+    let new = open(
+        without_b
+            .config()
+            .clone()
+            .store("b", fixture.target.sibling_url("b"))
+            .expect("add a store"),
+    );
     assert_error(new.reshard(false).await, ErrorKind::InvalidInput, r#"in use in store "b""#);
     lease.release().await;
     await_idle(&old).await;
     assert_eq!(new.reshard(false).await.expect("reshard"), ["a", "b", "c"]);
     assert!(new.reshard(false).await.expect("repeat").is_empty());
-    let stale = manager(&fixture, &["a", "b"]);
+    let stale = manager(fixture, &["a", "b"]);
     assert_error(use_shard(&stale, "a").await, ErrorKind::InvalidInput, r#"list ["a", "c"]"#);
     assert_error(use_shard(&stale, "b").await, ErrorKind::InvalidInput, "was removed");
     use_shard(&without_b, "a").await.expect("use the kept shard");
     use_shard(&without_b, "c").await.expect("use the new shard");
-    assert_eq!(manager(&fixture, &["a"]).reshard(true).await.expect("force"), ["a"]);
+    assert_eq!(manager(fixture, &["a"]).reshard(true).await.expect("force"), ["a"]);
 }
 
 /// Polls, because a slow release continues in the background.
@@ -173,14 +176,14 @@ async fn await_idle(manager: &Manager) {
     }
 }
 
-async fn running_client_restores_a_lost_fingerprint_and_notices_a_new_one(fixture: Fixture) {
-    let (running, forgotten) = (manager(&fixture, &["a", "b"]), manager(&fixture, &["c"]));
+async fn running_client_restores_a_lost_fingerprint_and_notices_a_new_one(fixture: &Fixture<'_>) {
+    let (running, forgotten) = (manager(fixture, &["a", "b"]), manager(fixture, &["c"]));
     use_shard(&running, "a").await.expect("first use");
     use_shard(&forgotten, "c").await.expect("first use");
-    manager(&fixture, &["c", "d"]).reshard(true).await.expect("reshard");
+    manager(fixture, &["c", "d"]).reshard(true).await.expect("reshard");
 
     let env = leasehold::raw::default_env().expect("the environment");
-    let url = StoreUrl::parse(&url(&fixture, "a")).expect("a URL");
+    let url = StoreUrl::parse(&fixture.target.sibling_url("a")).expect("a URL");
     let store = leasehold::raw::open(&url, &env).expect("open the store");
     let (kv, key) = (store.kv().expect("kv"), Name::new("leasehold:shards").expect("a name"));
     let version = kv.get(&key).await.expect("get").expect("a fingerprint").version;
@@ -192,7 +195,7 @@ async fn running_client_restores_a_lost_fingerprint_and_notices_a_new_one(fixtur
     }
     assert_error(use_shard(&forgotten, "c").await, ErrorKind::InvalidInput, r#"["c", "d"]"#);
     use_shard(&running, "a").await.expect("restore the fingerprint");
-    use_shard(&manager(&fixture, &["a", "b"]), "a").await.expect("a new client is accepted");
+    use_shard(&manager(fixture, &["a", "b"]), "a").await.expect("a new client is accepted");
 }
 
 fn assignment_is_stable_even_and_consistent() {

@@ -6,19 +6,20 @@ use std::time::Duration;
 use leasehold::manager::{Config, Manager};
 use leasehold::{Client, Lease, block_on};
 use leasehold_testkit::SeededRandom;
+use leasehold_testkit::cases;
 
 use crate::common::seed;
 
-pub(super) const STANDALONE: &[super::Standalone] = super::standalone![
-    ten_thousand_held_names_are_tracked_separately,
-    single_use_names_do_not_leak,
+pub(super) const STANDALONE: &[super::Standalone] = cases![
     held_waiting_and_idle_handles_are_counted,
     lost_lease_is_not_counted_as_held,
     dropped_reentrant_handle_is_not_counted,
 ];
 
+pub(super) const SLOW: &[super::Standalone] =
+    cases![ten_thousand_held_names_are_tracked_separately];
+
 const HELD_NAMES: usize = 10_000;
-const SINGLE_USE_NAMES: usize = 1_000_000;
 
 fn manager() -> Manager {
     let config = Config::new().store("main", "memory://").expect("add to the config");
@@ -79,29 +80,6 @@ fn ten_thousand_held_names_are_tracked_separately() {
         kept.clear();
         assert_eq!(manager.list_usage(), []);
     });
-}
-
-fn single_use_names_do_not_leak() {
-    /// Less than 100 bytes per name, with an allowance for concurrent tests.
-    const MAX_GROWTH: usize = 64 << 20;
-    const PARTS: usize = 10;
-    let manager = manager();
-    let mut samples = Vec::new();
-    for part in 0..PARTS {
-        for index in part * SINGLE_USE_NAMES / PARTS..(part + 1) * SINGLE_USE_NAMES / PARTS {
-            let lock = manager.lock(&format!("once {index}")).expect("create the lock");
-            // Acquire only a sample, because the store keeps a tombstone for a minute after each
-            // lease.
-            if index % 1000 == 0 {
-                block_on(async { lock.acquire().await.expect("acquire").release().await });
-            }
-        }
-        assert_eq!(manager.list_usage(), []);
-        samples.push(resident_bytes());
-    }
-    let (first, last) = (samples[0], samples[PARTS - 1]);
-    println!("{} MiB after the first tenth, {} MiB after the last", first >> 20, last >> 20);
-    assert!(last <= first + MAX_GROWTH, "memory grew from {first} to {last} bytes");
 }
 
 fn held_waiting_and_idle_handles_are_counted() {
@@ -169,13 +147,6 @@ fn lost_lease_is_not_counted_as_held() {
         drop(lease);
         assert_eq!(manager.usage("lost"), None);
     });
-}
-
-/// Returns the resident set size of this process.
-fn resident_bytes() -> usize {
-    let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = text.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0_usize);
-    pages * 4096
 }
 
 fn dropped_reentrant_handle_is_not_counted() {

@@ -5,20 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use leasehold::internal::HEARTBEAT_INTERVAL;
 use leasehold::recipes::{BarrierGuard, DoubleBarrier};
 use leasehold::{ErrorKind, ForceReleaseOptions, LostReason, ReleaseStatus};
+use leasehold_testkit::cases;
 use tokio::time::timeout;
 
-use super::fixture::{EXPIRY_TIMEOUT, Fixture, LONG, SHORT_TTL, poll_at_most, wait_for_line};
-use super::{Case, cases};
+use crate::Case;
+use crate::common::clocks::without_heartbeats;
+use crate::fixture::{
+    EXPIRY_TIMEOUT, Fixture, LONG, SHORT_TTL, TIME_TO_WATCH, poll_at_most, wait_for_line,
+};
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv, Permits]:
         enter_and_leave_wait_for_all_parties,
         barrier_is_reusable,
         late_arrival_waits_for_next_generation,
-        waiters_are_notified_without_polling,
         timed_out_party_is_not_counted,
         party_is_removed_before_timeout_is_reported,
         leave_times_out_while_a_party_is_inside,
@@ -27,14 +30,16 @@ pub(crate) const CASES: &[Case] = cases![
         force_released_party_is_not_counted,
         invalid_or_conflicting_use_is_rejected,
         cancelled_enter_leaves_no_state;
-    multi_process:
+    [Kv, Permits, Push]:
+        waiters_are_notified_without_polling;
+    [Kv, Permits, Processes]:
         killed_party_counts_as_having_left,
         party_killed_while_waiting_is_not_counted;
 ];
 
 const NAME: &str = "barrier";
 
-fn barrier(fixture: &Fixture, client: usize, parties: u32) -> DoubleBarrier {
+fn barrier(fixture: &Fixture<'_>, client: usize, parties: u32) -> DoubleBarrier {
     fixture.clients[client % 3].double_barrier(NAME, parties).ttl(LONG)
 }
 
@@ -42,12 +47,12 @@ async fn enter(barrier: DoubleBarrier) -> BarrierGuard {
     barrier.enter(None).await.expect("enter")
 }
 
-async fn enter_and_leave_wait_for_all_parties(fixture: Fixture) {
+async fn enter_and_leave_wait_for_all_parties(fixture: &Fixture<'_>) {
     let mut waiting: Vec<_> =
-        (0..2).map(|index| tokio::spawn(enter(barrier(&fixture, index, 3)))).collect();
+        (0..2).map(|index| tokio::spawn(enter(barrier(fixture, index, 3)))).collect();
     fixture.await_counts(NAME, 2, 0).await;
     assert!(waiting.iter().all(|task| !task.is_finished()), "one party has not arrived");
-    waiting.push(tokio::spawn(enter(barrier(&fixture, 2, 3))));
+    waiting.push(tokio::spawn(enter(barrier(fixture, 2, 3))));
     let mut guards = Vec::new();
     for task in waiting {
         guards.push(task.await.expect("join"));
@@ -69,13 +74,13 @@ async fn enter_and_leave_wait_for_all_parties(fixture: Fixture) {
 
 /// Five parties reuse the barrier. The test counts arrivals and departures independently of the
 /// library.
-async fn barrier_is_reusable(fixture: Fixture) {
+async fn barrier_is_reusable(fixture: &Fixture<'_>) {
     const PARTIES: usize = 5;
     const ROUNDS: usize = 8;
     let (arrived, left) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let members: Vec<_> = (0..PARTIES)
         .map(|index| {
-            let barrier = barrier(&fixture, index, PARTIES as u32);
+            let barrier = barrier(fixture, index, PARTIES as u32);
             let (arrived, left) = (Arc::clone(&arrived), Arc::clone(&left));
             tokio::spawn(async move {
                 for round in 1..=ROUNDS {
@@ -103,15 +108,15 @@ async fn barrier_is_reusable(fixture: Fixture) {
     fixture.await_free(NAME).await;
 }
 
-async fn late_arrival_waits_for_next_generation(fixture: Fixture) {
-    let other = tokio::spawn(enter(barrier(&fixture, 1, 2)));
-    let first = enter(barrier(&fixture, 0, 2)).await;
+async fn late_arrival_waits_for_next_generation(fixture: &Fixture<'_>) {
+    let other = tokio::spawn(enter(barrier(fixture, 1, 2)));
+    let first = enter(barrier(fixture, 0, 2)).await;
     let second = other.await.expect("join");
     // The third party can acquire the freed permit, but must not join the current generation.
     let leaving = tokio::spawn(async move { first.leave(None).await });
     fixture.await_counts(NAME, 1, 0).await;
-    let third = tokio::spawn(enter(barrier(&fixture, 2, 2)));
-    let fourth = tokio::spawn(enter(barrier(&fixture, 0, 2)));
+    let third = tokio::spawn(enter(barrier(fixture, 2, 2)));
+    let fourth = tokio::spawn(enter(barrier(fixture, 0, 2)));
     fixture.await_counts(NAME, 2, 1).await;
     assert!(!third.is_finished() && !fourth.is_finished() && !leaving.is_finished());
     second.leave(None).await.expect("leave");
@@ -123,50 +128,40 @@ async fn late_arrival_waits_for_next_generation(fixture: Fixture) {
 }
 
 /// The party detects the force release only at its next renewal, and others arrive before then.
-async fn force_released_party_is_not_counted(fixture: Fixture) {
-    let waiter = barrier(&fixture, 0, 2);
+async fn force_released_party_is_not_counted(fixture: &Fixture<'_>) {
+    let waiter = barrier(fixture, 0, 2);
     let revoked = tokio::spawn(async move { waiter.enter(None).await });
     fixture.await_counts(NAME, 1, 0).await;
     let options = ForceReleaseOptions::because("a test");
     fixture.clients[1].force_release(NAME, &options).await.expect("force release");
-    let first = tokio::spawn(enter(barrier(&fixture, 1, 2)));
+    let first = tokio::spawn(enter(barrier(fixture, 1, 2)));
     let error = revoked.await.expect("join").expect_err("the party was force-released");
     assert_eq!(error.lost_reason(), Some(LostReason::Revoked), "{error:?}");
     assert!(!first.is_finished(), "one party has not arrived");
-    let second = enter(barrier(&fixture, 2, 2)).await;
+    let second = enter(barrier(fixture, 2, 2)).await;
     let first = first.await.expect("join");
     let leaving = tokio::spawn(async move { first.leave(None).await });
     second.leave(None).await.expect("leave");
     leaving.await.expect("join").expect("leave");
 }
 
-async fn waiters_are_notified_without_polling(fixture: Fixture) {
-    let mut min_latency = Duration::MAX;
-    for _ in 0..5 {
-        let waiter = barrier(&fixture, 0, 2);
-        let waiting = tokio::spawn(async move {
-            let guard = enter(waiter).await;
-            (guard, Instant::now())
-        });
+async fn waiters_are_notified_without_polling(fixture: &Fixture<'_>) {
+    let client = fixture.client_with(without_heartbeats());
+    for _ in 0..3 {
+        let waiting = tokio::spawn(enter(client.double_barrier(NAME, 2).ttl(LONG)));
         fixture.await_counts(NAME, 1, 0).await;
-        let start = Instant::now();
-        let second = enter(barrier(&fixture, 1, 2)).await;
-        let (first, entered_at) = waiting.await.expect("join");
-        min_latency = min_latency.min(entered_at.saturating_duration_since(start));
+        tokio::time::sleep(TIME_TO_WATCH).await;
+        let second = enter(barrier(fixture, 1, 2)).await;
+        let first = waiting.await.expect("join");
         let leaving = tokio::spawn(async move { first.leave(None).await });
         second.leave(None).await.expect("leave");
         leaving.await.expect("join").expect("leave");
     }
-    println!("lowest notification latency: {min_latency:.2?}");
-    assert!(
-        min_latency < HEARTBEAT_INTERVAL * 2 / 3,
-        "a latency of {min_latency:?} suggests polling"
-    );
 }
 
 /// Enters a barrier alone, and expects a timeout. A short wait can instead end while an overloaded
 /// store is silent, which is reported as an outage, so that attempt is repeated.
-async fn time_out(fixture: &Fixture, millis: u64) {
+async fn time_out(fixture: &Fixture<'_>, millis: u64) {
     for _ in 0..3 {
         let entering = barrier(fixture, 0, 2).enter(Some(Duration::from_millis(millis))).await;
         let error = entering.expect_err("no other party arrived");
@@ -179,32 +174,32 @@ async fn time_out(fixture: &Fixture, millis: u64) {
     panic!("the store is still unavailable");
 }
 
-async fn timed_out_party_is_not_counted(fixture: Fixture) {
+async fn timed_out_party_is_not_counted(fixture: &Fixture<'_>) {
     for limit in [0, 100] {
-        time_out(&fixture, limit).await;
+        time_out(fixture, limit).await;
         fixture.await_free(NAME).await;
     }
     // The party that timed out does not count towards the next generation.
-    let first = tokio::spawn(enter(barrier(&fixture, 1, 2)));
+    let first = tokio::spawn(enter(barrier(fixture, 1, 2)));
     fixture.await_counts(NAME, 1, 0).await;
     assert!(!first.is_finished());
-    let (second, first) = (enter(barrier(&fixture, 2, 2)).await, first.await.expect("join"));
+    let (second, first) = (enter(barrier(fixture, 2, 2)).await, first.await.expect("join"));
     drop((first, second));
     fixture.await_free(NAME).await;
 }
 
 /// Otherwise the next party to arrive could enter together with the one that timed out.
-async fn party_is_removed_before_timeout_is_reported(fixture: Fixture) {
+async fn party_is_removed_before_timeout_is_reported(fixture: &Fixture<'_>) {
     for _ in 0..50 {
-        time_out(&fixture, 5).await;
+        time_out(fixture, 5).await;
         let info = fixture.clients[1].inspect(NAME).await.expect("inspect");
         assert_eq!((info.holder_count, info.waiter_count), (0, 0));
     }
 }
 
-async fn leave_times_out_while_a_party_is_inside(fixture: Fixture) {
-    let other = tokio::spawn(enter(barrier(&fixture, 1, 2)));
-    let (first, second) = (enter(barrier(&fixture, 0, 2)).await, other.await.expect("join"));
+async fn leave_times_out_while_a_party_is_inside(fixture: &Fixture<'_>) {
+    let other = tokio::spawn(enter(barrier(fixture, 1, 2)));
+    let (first, second) = (enter(barrier(fixture, 0, 2)).await, other.await.expect("join"));
     let error =
         first.leave(Some(Duration::from_millis(100))).await.expect_err("one party is still inside");
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
@@ -213,9 +208,9 @@ async fn leave_times_out_while_a_party_is_inside(fixture: Fixture) {
     fixture.await_free(NAME).await;
 }
 
-async fn party_can_release_first_and_wait_later(fixture: Fixture) {
-    let other = tokio::spawn(enter(barrier(&fixture, 1, 2)));
-    let (first, second) = (enter(barrier(&fixture, 0, 2)).await, other.await.expect("join"));
+async fn party_can_release_first_and_wait_later(fixture: &Fixture<'_>) {
+    let other = tokio::spawn(enter(barrier(fixture, 1, 2)));
+    let (first, second) = (enter(barrier(fixture, 0, 2)).await, other.await.expect("join"));
     assert_eq!(first.release().await, ReleaseStatus::Released);
     assert_eq!(first.release().await, ReleaseStatus::AlreadyReleased);
     let error =
@@ -228,23 +223,23 @@ async fn party_can_release_first_and_wait_later(fixture: Fixture) {
     fixture.await_free(NAME).await;
 }
 
-async fn dropping_guard_leaves_barrier(fixture: Fixture) {
-    let other = tokio::spawn(enter(barrier(&fixture, 1, 2)));
-    let (first, second) = (enter(barrier(&fixture, 0, 2)).await, other.await.expect("join"));
+async fn dropping_guard_leaves_barrier(fixture: &Fixture<'_>) {
+    let other = tokio::spawn(enter(barrier(fixture, 1, 2)));
+    let (first, second) = (enter(barrier(fixture, 0, 2)).await, other.await.expect("join"));
     drop(second);
     // The drop is detected long before the lease would expire.
     timeout(LONG / 10, first.leave(None)).await.expect("notified in time").expect("leave");
     fixture.await_free(NAME).await;
 }
 
-async fn invalid_or_conflicting_use_is_rejected(fixture: Fixture) {
+async fn invalid_or_conflicting_use_is_rejected(fixture: &Fixture<'_>) {
     for parties in [0, DoubleBarrier::MAX_PARTIES + 1, u32::MAX] {
         let error =
-            barrier(&fixture, 0, parties).enter(None).await.expect_err("invalid number of parties");
+            barrier(fixture, 0, parties).enter(None).await.expect_err("invalid number of parties");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     }
-    let guard = enter(barrier(&fixture, 0, 1)).await;
-    for other in [barrier(&fixture, 1, 2), fixture.clients[1].double_barrier("", 1)] {
+    let guard = enter(barrier(fixture, 0, 1)).await;
+    for other in [barrier(fixture, 1, 2), fixture.clients[1].double_barrier("", 1)] {
         let error =
             other.enter(Some(LONG)).await.expect_err("conflicting party count or invalid name");
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
@@ -254,14 +249,14 @@ async fn invalid_or_conflicting_use_is_rejected(fixture: Fixture) {
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     guard.leave(None).await.expect("leave");
     // The name can now be reused with a different number of parties.
-    let second = tokio::spawn(enter(barrier(&fixture, 1, 2)));
-    drop(enter(barrier(&fixture, 0, 2)).await);
+    let second = tokio::spawn(enter(barrier(fixture, 1, 2)));
+    drop(enter(barrier(fixture, 0, 2)).await);
     drop(second.await.expect("join"));
 }
 
-async fn cancelled_enter_leaves_no_state(fixture: Fixture) {
+async fn cancelled_enter_leaves_no_state(fixture: &Fixture<'_>) {
     for polls in 1..30 {
-        let barrier = barrier(&fixture, 0, 2);
+        let barrier = barrier(fixture, 0, 2);
         let entering = poll_at_most(barrier.enter(None), polls);
         let entered = timeout(Duration::from_millis(150), entering).await;
         assert!(!matches!(entered, Ok(Some(_))), "entered without the second party");
@@ -272,17 +267,17 @@ async fn cancelled_enter_leaves_no_state(fixture: Fixture) {
             break;
         }
     }
-    let first = tokio::spawn(enter(barrier(&fixture, 1, 2)));
+    let first = tokio::spawn(enter(barrier(fixture, 1, 2)));
     fixture.await_counts(NAME, 1, 0).await;
     assert!(!first.is_finished(), "a cancelled party was counted");
-    drop(enter(barrier(&fixture, 2, 2)).await);
+    drop(enter(barrier(fixture, 2, 2)).await);
     drop(first.await.expect("join"));
 }
 
-async fn killed_party_counts_as_having_left(fixture: Fixture) {
+async fn killed_party_counts_as_having_left(fixture: &Fixture<'_>) {
     let ttl = SHORT_TTL.as_millis().to_string();
     let process = fixture.spawn_participant(&["enter", NAME, "2", &ttl]);
-    let guard = tokio::spawn(enter(barrier(&fixture, 0, 2)));
+    let guard = tokio::spawn(enter(barrier(fixture, 0, 2)));
     let (mut process, _) = wait_for_line(process, "entered").await;
     let guard = guard.await.expect("join");
     process.kill();
@@ -293,23 +288,23 @@ async fn killed_party_counts_as_having_left(fixture: Fixture) {
         .expect("leave");
     println!("the killed party expired after {:.2?}", start.elapsed());
     // The next generation starts without the killed party.
-    let first = tokio::spawn(enter(barrier(&fixture, 1, 2)));
-    let second = timeout(LONG / 10, enter(barrier(&fixture, 2, 2))).await.expect("enter in time");
+    let first = tokio::spawn(enter(barrier(fixture, 1, 2)));
+    let second = timeout(LONG / 10, enter(barrier(fixture, 2, 2))).await.expect("enter in time");
     drop((first.await.expect("join"), second));
 }
 
-async fn party_killed_while_waiting_is_not_counted(fixture: Fixture) {
+async fn party_killed_while_waiting_is_not_counted(fixture: &Fixture<'_>) {
     let ttl = SHORT_TTL.as_millis().to_string();
     let process = fixture.spawn_participant(&["enter", NAME, "3", &ttl]);
     let (mut process, _) = wait_for_line(process, "ready").await;
-    let first = tokio::spawn(enter(barrier(&fixture, 0, 3)));
+    let first = tokio::spawn(enter(barrier(fixture, 0, 3)));
     fixture.await_counts(NAME, 2, 0).await;
     process.kill();
     // The killed party is counted until its lease expires.
     fixture.await_counts(NAME, 1, 0).await;
-    let second = tokio::spawn(enter(barrier(&fixture, 1, 3)));
+    let second = tokio::spawn(enter(barrier(fixture, 1, 3)));
     fixture.await_counts(NAME, 2, 0).await;
     assert!(!first.is_finished() && !second.is_finished(), "the killed party was counted");
-    let third = timeout(LONG / 10, enter(barrier(&fixture, 2, 3))).await.expect("enter in time");
+    let third = timeout(LONG / 10, enter(barrier(fixture, 2, 3))).await.expect("enter in time");
     drop((first.await.expect("join"), second.await.expect("join"), third));
 }

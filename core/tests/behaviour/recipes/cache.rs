@@ -6,22 +6,25 @@ use futures_util::future::join_all;
 use leasehold::ErrorKind;
 use leasehold::recipes::{Cache, CacheEntry, CacheOptions};
 use leasehold_testkit::Process;
+use leasehold_testkit::cases;
 
-use super::fixture::{Fixture, LONG, SHORT_TTL, wait_for_line};
-use super::{Case, cases};
+use crate::Case;
+use crate::fixture::{Fixture, LONG, SHORT_TTL, wait_for_line};
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv]:
         largest_key_and_value_fit,
-        value_becomes_stale_and_is_refreshed,
+        value_becomes_stale_and_is_refreshed;
+    [WatchEvents]:
         notification_evicts_local_entry;
-    multi_process:
+    [Kv, Processes]:
         hundred_misses_call_the_loader_once,
         killed_loader_is_replaced,
         paused_loader_cannot_overwrite_its_successor;
 ];
 
-fn cache(fixture: &Fixture, client: usize, options: CacheOptions) -> Cache {
+fn cache(fixture: &Fixture<'_>, client: usize, options: CacheOptions) -> Cache {
     fixture.clients[client].cache("cache", options).expect("create a cache")
 }
 
@@ -36,21 +39,21 @@ async fn value(cache: &Cache) -> Option<Vec<u8>> {
     cache.get("key").await.expect("get").expect("the key is cached").value
 }
 
-async fn spawn(fixture: &Fixture, lease_ttl: Duration, callers: usize) -> Process {
+async fn spawn(fixture: &Fixture<'_>, lease_ttl: Duration, callers: usize) -> Process {
     let (ttl, callers) = (lease_ttl.as_millis().to_string(), callers.to_string());
     wait_for_line(fixture.spawn_participant(&["cache", "cache", &ttl, &callers]), "ready").await.0
 }
 
 /// Returns a process whose loader is running under a short lease.
-async fn spawn_loader(fixture: &Fixture) -> Process {
+async fn spawn_loader(fixture: &Fixture<'_>) -> Process {
     let mut process = spawn(fixture, 2 * SHORT_TTL, 1).await;
     process.send_line("go");
     wait_for_line(process, "loading").await.0
 }
 
-async fn largest_key_and_value_fit(fixture: Fixture) {
+async fn largest_key_and_value_fit(fixture: &Fixture<'_>) {
     let options = CacheOptions::new(LONG).stale_while_revalidate(LONG);
-    let cache = cache(&fixture, 0, options);
+    let cache = cache(fixture, 0, options);
     let key = "k".repeat(Cache::MAX_KEY - "cache".len());
     let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(Cache::MAX_VALUE + 1).collect();
     let guard = cache.begin_load(&key).await.expect("begin").expect("the key is missing");
@@ -64,10 +67,9 @@ async fn largest_key_and_value_fit(fixture: Fixture) {
     assert!(error.message().starts_with("the key \"kkk"), "{error}");
 }
 
-async fn value_becomes_stale_and_is_refreshed(fixture: Fixture) {
+async fn value_becomes_stale_and_is_refreshed(fixture: &Fixture<'_>) {
     let with_ttl = |ttl| CacheOptions::new(ttl).stale_while_revalidate(LONG);
-    let (one, other) =
-        (cache(&fixture, 0, with_ttl(SHORT_TTL)), cache(&fixture, 1, with_ttl(LONG)));
+    let (one, other) = (cache(fixture, 0, with_ttl(SHORT_TTL)), cache(fixture, 1, with_ttl(LONG)));
     one.set("key", Some(b"old")).await.expect("set");
     await_entry(&other, |entry| entry.expect("the key is cached").stale).await;
     let guard = other.begin_refresh("key").await.expect("the key is stale");
@@ -79,9 +81,9 @@ async fn value_becomes_stale_and_is_refreshed(fixture: Fixture) {
 }
 
 /// The local ttl is longer than the case's timeout.
-async fn notification_evicts_local_entry(fixture: Fixture) {
+async fn notification_evicts_local_entry(fixture: &Fixture<'_>) {
     let options = CacheOptions::new(LONG).local_capacity(8).local_ttl(LONG);
-    let (reader, writer) = (cache(&fixture, 0, options), cache(&fixture, 1, options));
+    let (reader, writer) = (cache(fixture, 0, options), cache(fixture, 1, options));
     for round in 0..3 {
         writer.set("key", Some(&[round])).await.expect("set");
         await_entry(&reader, |entry| entry.is_some_and(|it| it.value == Some(vec![round]))).await;
@@ -90,10 +92,10 @@ async fn notification_evicts_local_entry(fixture: Fixture) {
     await_entry(&reader, |entry| entry.is_none()).await;
 }
 
-async fn hundred_misses_call_the_loader_once(fixture: Fixture) {
+async fn hundred_misses_call_the_loader_once(fixture: &Fixture<'_>) {
     const CALLERS: usize = 25;
-    let cache = cache(&fixture, 0, CacheOptions::new(LONG));
-    let mut processes = join_all([(); 4].map(|()| spawn(&fixture, 30 * SHORT_TTL, CALLERS))).await;
+    let cache = cache(fixture, 0, CacheOptions::new(LONG));
+    let mut processes = join_all([(); 4].map(|()| spawn(fixture, 30 * SHORT_TTL, CALLERS))).await;
     let finish = move || {
         processes.iter_mut().for_each(|process| process.send_line("go"));
         // No loader returns before all callers have missed.
@@ -115,21 +117,21 @@ async fn hundred_misses_call_the_loader_once(fixture: Fixture) {
     assert_eq!((count("loading"), count(&format!("got {loaded}"))), (1, 100), "{lines:?}");
 }
 
-async fn killed_loader_is_replaced(fixture: Fixture) {
-    let mut waiter = spawn(&fixture, 30 * SHORT_TTL, 1).await;
-    let mut loader = spawn_loader(&fixture).await;
+async fn killed_loader_is_replaced(fixture: &Fixture<'_>) {
+    let mut waiter = spawn(fixture, 30 * SHORT_TTL, 1).await;
+    let mut loader = spawn_loader(fixture).await;
     waiter.send_line("go");
     waiter.send_line("second");
     loader.kill();
     assert_eq!(wait_for_line(waiter, "got").await.1, "second");
-    let cache = cache(&fixture, 0, CacheOptions::new(LONG));
+    let cache = cache(fixture, 0, CacheOptions::new(LONG));
     assert_eq!(value(&cache).await, Some(b"second".to_vec()));
 }
 
-async fn paused_loader_cannot_overwrite_its_successor(fixture: Fixture) {
-    let mut loader = spawn_loader(&fixture).await;
-    fixture.pause(&loader);
-    let cache = cache(&fixture, 0, CacheOptions::new(LONG));
+async fn paused_loader_cannot_overwrite_its_successor(fixture: &Fixture<'_>) {
+    let mut loader = spawn_loader(fixture).await;
+    fixture.target.pause(&loader);
+    let cache = cache(fixture, 0, CacheOptions::new(LONG));
     let guard = cache.begin_load("key").await.expect("begin").expect("the key is missing");
     assert!(guard.store(Some(b"new")).await.expect("store"));
     loader.resume();

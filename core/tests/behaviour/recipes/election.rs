@@ -2,18 +2,21 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::internal::HEARTBEAT_INTERVAL;
 use leasehold::recipes::{Election, Leader, LeaderObserver};
 use leasehold::{Client, ErrorKind, ForceReleaseOptions, LostReason, ReleaseStatus};
+use leasehold_testkit::cases;
 use tokio::time::timeout;
 
-use super::fixture::{EXPIRY_TIMEOUT, Fixture, LONG, SHORT_TTL, poll_at_most, wait_for_line};
-use super::{Case, cases};
+use crate::Case;
+use crate::common::clocks::without_heartbeats;
+use crate::fixture::{
+    EXPIRY_TIMEOUT, Fixture, LONG, SHORT_TTL, TIME_TO_WATCH, poll_at_most, wait_for_line,
+};
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv]:
         all_observers_see_each_leader,
-        proclaim_notifies_without_polling,
         resign_ends_leadership,
         drop_ends_leadership_before_expiry,
         deposed_leader_cannot_proclaim,
@@ -26,7 +29,9 @@ pub(crate) const CASES: &[Case] = cases![
         cancelled_campaign_leaves_no_state,
         observer_next_is_cancel_safe,
         closing_client_ends_observers;
-    multi_process:
+    [Kv, Push]:
+        proclaim_notifies_without_polling;
+    [Kv, Processes]:
         killed_leader_is_replaced,
         paused_leader_is_deposed;
 ];
@@ -54,7 +59,7 @@ fn election(client: &Client) -> Election {
     client.election(NAME)
 }
 
-async fn all_observers_see_each_leader(fixture: Fixture) {
+async fn all_observers_see_each_leader(fixture: &Fixture<'_>) {
     let mut observers = fixture.clients.each_ref().map(|client| election(client).observe());
     for observer in &mut observers {
         assert_eq!(next(observer).await, None, "there is no leader yet");
@@ -97,33 +102,20 @@ async fn all_observers_see_each_leader(fixture: Fixture) {
     );
 }
 
-async fn proclaim_notifies_without_polling(fixture: Fixture) {
+async fn proclaim_notifies_without_polling(fixture: &Fixture<'_>) {
     let leadership = election(&fixture.clients[0]).campaign().value("0").await.expect("campaign");
-    let mut observer = election(&fixture.clients[1]).observe();
+    let mut observer = election(&fixture.client_with(without_heartbeats())).observe();
     next(&mut observer).await.expect("there is a leader");
-    let mut min_latency = Duration::MAX;
-    for round in 1..=8_u8 {
-        // Let the observer start watching before the leader proclaims.
-        let watching = tokio::spawn(async move {
-            let leader = next(&mut observer).await;
-            (observer, leader, Instant::now())
+    for round in 1..=3_u8 {
+        let (leader, ()) = tokio::join!(next(&mut observer), async {
+            tokio::time::sleep(TIME_TO_WATCH).await;
+            leadership.proclaim([round]).await.expect("still leader");
         });
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        let start = Instant::now();
-        leadership.proclaim([round]).await.expect("still leader");
-        let (returned, leader, received_at) = watching.await.expect("join");
-        observer = returned;
         assert_eq!(leader.expect("still leader").value, [round]);
-        min_latency = min_latency.min(received_at.saturating_duration_since(start));
     }
-    println!("lowest notification latency: {min_latency:.2?}");
-    assert!(
-        min_latency < HEARTBEAT_INTERVAL * 2 / 3,
-        "a latency of {min_latency:?} suggests polling"
-    );
 }
 
-async fn resign_ends_leadership(fixture: Fixture) {
+async fn resign_ends_leadership(fixture: &Fixture<'_>) {
     let leadership = election(&fixture.clients[0]).campaign().ttl(LONG).await.expect("campaign");
     let mut observer = election(&fixture.clients[1]).observe();
     assert_eq!(next(&mut observer).await.expect("there is a leader").value, b"");
@@ -136,7 +128,7 @@ async fn resign_ends_leadership(fixture: Fixture) {
     assert_eq!(result, None);
 }
 
-async fn drop_ends_leadership_before_expiry(fixture: Fixture) {
+async fn drop_ends_leadership_before_expiry(fixture: &Fixture<'_>) {
     let leadership =
         election(&fixture.clients[0]).campaign().ttl(LONG).value("x").await.expect("campaign");
     let mut observer = election(&fixture.clients[1]).observe();
@@ -147,7 +139,7 @@ async fn drop_ends_leadership_before_expiry(fixture: Fixture) {
     fixture.await_free(NAME).await;
 }
 
-async fn deposed_leader_cannot_proclaim(fixture: Fixture) {
+async fn deposed_leader_cannot_proclaim(fixture: &Fixture<'_>) {
     let old =
         election(&fixture.clients[0]).campaign().value("old").ttl(LONG).await.expect("campaign");
     let options = ForceReleaseOptions::because("a test");
@@ -176,7 +168,7 @@ async fn deposed_leader_cannot_proclaim(fixture: Fixture) {
 }
 
 /// The old leader's value is still stored, and the lock's new holder has not proclaimed a value.
-async fn deposed_leader_is_not_reported_for_next_holder(fixture: Fixture) {
+async fn deposed_leader_is_not_reported_for_next_holder(fixture: &Fixture<'_>) {
     let old =
         election(&fixture.clients[0]).campaign().value("old").ttl(LONG).await.expect("campaign");
     let mut observer = election(&fixture.clients[2]).observe();
@@ -191,7 +183,7 @@ async fn deposed_leader_is_not_reported_for_next_holder(fixture: Fixture) {
     assert_eq!(next(&mut observer).await, None);
 }
 
-async fn observed_tokens_never_decrease(fixture: Fixture) {
+async fn observed_tokens_never_decrease(fixture: &Fixture<'_>) {
     let mut observer = election(&fixture.clients[2]).observe();
     let watching = tokio::spawn(async move {
         let mut seen = Vec::new();
@@ -223,7 +215,7 @@ async fn observed_tokens_never_decrease(fixture: Fixture) {
     }
 }
 
-async fn each_candidate_leads_once(fixture: Fixture) {
+async fn each_candidate_leads_once(fixture: &Fixture<'_>) {
     let candidates: Vec<_> = (0..12)
         .map(|index: usize| {
             let campaign = election(&fixture.clients[index % 3]).campaign().value([index as u8]);
@@ -246,7 +238,7 @@ async fn each_candidate_leads_once(fixture: Fixture) {
     assert_eq!(election(&fixture.clients[0]).leader().await.expect("query the leader"), None);
 }
 
-async fn campaign_respects_wait_limit(fixture: Fixture) {
+async fn campaign_respects_wait_limit(fixture: &Fixture<'_>) {
     let _leadership = election(&fixture.clients[0]).campaign().await.expect("campaign");
     let other = election(&fixture.clients[1]);
     assert!(other.campaign().try_acquire().await.expect("try to acquire").is_none());
@@ -258,7 +250,7 @@ async fn campaign_respects_wait_limit(fixture: Fixture) {
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
 }
 
-async fn oversized_value_or_invalid_name_is_rejected(fixture: Fixture) {
+async fn oversized_value_or_invalid_name_is_rejected(fixture: &Fixture<'_>) {
     let long = vec![7; Election::MAX_VALUE];
     let longer = vec![7; Election::MAX_VALUE + 1];
     let campaign = election(&fixture.clients[0]).campaign();
@@ -284,7 +276,7 @@ async fn oversized_value_or_invalid_name_is_rejected(fixture: Fixture) {
     }
 }
 
-async fn plain_lock_holder_is_not_a_leader(fixture: Fixture) {
+async fn plain_lock_holder_is_not_a_leader(fixture: &Fixture<'_>) {
     let mut observer = election(&fixture.clients[1]).observe();
     assert_eq!(next(&mut observer).await, None);
     let lease = fixture.clients[0].lock(NAME).await.expect("acquire a free lock");
@@ -297,7 +289,7 @@ async fn plain_lock_holder_is_not_a_leader(fixture: Fixture) {
     );
 }
 
-async fn cancelled_campaign_leaves_no_state(fixture: Fixture) {
+async fn cancelled_campaign_leaves_no_state(fixture: &Fixture<'_>) {
     for polls in 1.. {
         let campaign =
             election(&fixture.clients[0]).campaign().ttl(LONG).value("dropped").acquire();
@@ -316,7 +308,7 @@ async fn cancelled_campaign_leaves_no_state(fixture: Fixture) {
     }
 }
 
-async fn observer_next_is_cancel_safe(fixture: Fixture) {
+async fn observer_next_is_cancel_safe(fixture: &Fixture<'_>) {
     let mut observer = election(&fixture.clients[1]).observe();
     assert_eq!(next(&mut observer).await, None);
     for millis in [0, 1, 20] {
@@ -329,7 +321,7 @@ async fn observer_next_is_cancel_safe(fixture: Fixture) {
     );
 }
 
-async fn closing_client_ends_observers(fixture: Fixture) {
+async fn closing_client_ends_observers(fixture: &Fixture<'_>) {
     let mut observer = election(&fixture.clients[1]).observe();
     assert_eq!(next(&mut observer).await, None);
     let watching = tokio::spawn(async move { observer.recv().await });
@@ -340,7 +332,7 @@ async fn closing_client_ends_observers(fixture: Fixture) {
     assert_eq!(error.kind(), ErrorKind::ShutDown, "{error:?}");
 }
 
-async fn killed_leader_is_replaced(fixture: Fixture) {
+async fn killed_leader_is_replaced(fixture: &Fixture<'_>) {
     let ttl = SHORT_TTL.as_millis().to_string();
     let (mut process, token) =
         wait_for_line(fixture.spawn_participant(&["lead", NAME, &ttl, "theirs"]), "leading ").await;
@@ -371,11 +363,11 @@ async fn killed_leader_is_replaced(fixture: Fixture) {
     }
 }
 
-async fn paused_leader_is_deposed(fixture: Fixture) {
+async fn paused_leader_is_deposed(fixture: &Fixture<'_>) {
     let ttl = SHORT_TTL.as_millis().to_string();
     let (process, _) =
         wait_for_line(fixture.spawn_participant(&["lead", NAME, &ttl, "theirs"]), "leading ").await;
-    fixture.pause(&process);
+    fixture.target.pause(&process);
     let campaign = election(&fixture.clients[0]).campaign().value("mine").acquire();
     let leadership =
         timeout(EXPIRY_TIMEOUT, campaign).await.expect("elected in time").expect("campaign");

@@ -4,23 +4,21 @@ use std::path::Path;
 use std::time::Duration;
 
 use leasehold::recipes::{JobStatus, Schedule};
-use leasehold::{Client, block_on};
-use leasehold_testkit::proxy::{Action, Direction, Proxy};
-use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::cases;
 use leasehold_testkit::tempdir;
-use libtest_mimic::{Completion, Failed};
 
-use super::fixture::Fixture;
-use super::{Case, cases};
+use crate::Case;
+use crate::fixture::Fixture;
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv]:
         last_run_follows_the_lease;
-    multi_process:
+    [Kv, Processes]:
         skewed_processes_run_each_tick_once_despite_a_kill;
 ];
 
-async fn last_run_follows_the_lease(fixture: Fixture) {
+async fn last_run_follows_the_lease(fixture: &Fixture<'_>) {
     let [client, other, _] = &fixture.clients;
     let job = client.scheduled("job", Schedule::every(Duration::from_millis(20)).unwrap());
     let last_run = async || other.last_run("job").await.unwrap();
@@ -43,7 +41,7 @@ async fn last_run_follows_the_lease(fixture: Fixture) {
     assert!(run.finished_at.is_some());
 }
 
-async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: Fixture) {
+async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: &Fixture<'_>) {
     let dir = tempdir("job").unwrap();
     let log = dir.path().join("log");
     std::fs::write(&log, "").unwrap();
@@ -66,20 +64,6 @@ async fn skewed_processes_run_each_tick_once_despite_a_kill(fixture: Fixture) {
         .filter(|line| *line != format!("end {hung_us}"))
         .collect();
     assert_eq!(lines[..expected.len()], expected);
-}
-
-/// A process must recognize its own claim, or no process would run the tick.
-pub(crate) fn lost_response() -> Result<Completion, Failed> {
-    on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
-        let proxy = Proxy::start(server.address());
-        let client = Client::connect(&proxy.url(&server.url())).unwrap();
-        let job = client.scheduled("job", Schedule::cron("@yearly").unwrap());
-        // Loads the script, so that the dropped response is that of a successful write.
-        block_on(client.count_down_latch("latch", 1).count_down(1)).unwrap();
-        let trigger = proxy.add_trigger(Direction::ToServer, "after_us", Action::DropReply, 1);
-        assert!(block_on(job.try_tick()).unwrap().is_some());
-        assert_eq!(proxy.stats().fired(trigger), 1);
-    })
 }
 
 /// Returns the log's lines once `count` runs have started. It polls, because any process may write.

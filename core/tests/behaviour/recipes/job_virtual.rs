@@ -1,41 +1,41 @@
 //! Scheduled jobs in virtual time, which starts at 2026-01-01T00:00:00Z.
 
 use std::future::pending;
-use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::raw::Runtime;
 use leasehold::recipes::{Job, JobStatus, MissedTicks, Schedule};
 use leasehold::{Client, ClientOptions, ErrorKind, LostReason};
 use leasehold_testkit::VirtualRuntime;
-use libtest_mimic::Trial;
+use leasehold_testkit::cases;
+use leasehold_testkit::suite::{self, Test};
+use leasehold_testkit::tier::Tier;
+use libtest_mimic::Completion;
+
+use crate::common::with_own_runtime;
 
 const START_US: u64 = 1_767_225_600_000_000;
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 
-pub(crate) fn trials() -> Vec<Trial> {
-    macro_rules! trials {
-        ($($test:ident),*) => {
-            vec![$(Trial::test(concat!("virtual::job::", stringify!($test)), || {
-                let time = VirtualRuntime::new(0);
-                let runtime = Arc::new(Runtime::new(time.env()));
-                let options = ClientOptions::default().runtime(runtime);
-                let url = concat!("memory://job-", stringify!($test));
-                $test(&time, &Client::with_options(url, options)?);
-                Ok(())
-            })),*]
-        };
-    }
-    trials![
-        missed_ticks_follow_the_policy,
-        a_clock_that_steps_back_repeats_no_tick,
-        daylight_saving_neither_skips_nor_repeats,
-        run_once_runs_once_per_period,
-        a_stuck_run_times_out,
-        closing_the_client_ends_the_job,
-        invalid_inputs_are_named
-    ]
+type Case = suite::Case<fn(&VirtualRuntime, &Client)>;
+
+const CASES: &[Case] = cases![
+    missed_ticks_follow_the_policy,
+    a_clock_that_steps_back_repeats_no_tick,
+    daylight_saving_neither_skips_nor_repeats,
+    run_once_runs_once_per_period,
+    a_stuck_run_times_out,
+    closing_the_client_ends_the_job,
+    invalid_inputs_are_named,
+];
+
+pub(super) fn tests() -> Vec<Test> {
+    suite::tests(Tier::Basic, "recipes", CASES, |case| {
+        let time = VirtualRuntime::new(0);
+        let options = with_own_runtime(&time, ClientOptions::default());
+        case(&time, &Client::with_options("memory://", options)?);
+        Ok(Completion::Completed)
+    })
 }
 
 /// Runs the next tick, and returns its time in minutes since the start.

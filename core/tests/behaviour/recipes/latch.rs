@@ -3,28 +3,31 @@
 use std::time::{Duration, Instant};
 
 use leasehold::ErrorKind;
-use leasehold::internal::HEARTBEAT_INTERVAL;
 use leasehold::recipes::CountDownLatch;
+use leasehold_testkit::cases;
 use tokio::time::timeout;
 
-use super::fixture::{Fixture, poll_at_most, wait_for_line};
-use super::{Case, cases};
+use crate::Case;
+use crate::common::clocks::without_heartbeats;
+use crate::fixture::{Fixture, TIME_TO_WATCH, poll_at_most, wait_for_line};
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv]:
         opens_when_count_reaches_zero,
         stays_open_and_saturates_at_zero,
         concurrent_calls_each_count_once,
-        waiters_are_notified_without_polling,
         wait_times_out,
         invalid_or_conflicting_use_is_rejected,
         cancelled_count_down_counts_at_most_once,
         latch_works_after_cancelled_wait;
-    multi_process:
+    [Kv, Push]:
+        waiters_are_notified_without_polling;
+    [Kv, Processes]:
         multiple_processes_count_down;
 ];
 
-fn latch(fixture: &Fixture, client: usize, count: u64) -> CountDownLatch {
+fn latch(fixture: &Fixture<'_>, client: usize, count: u64) -> CountDownLatch {
     fixture.clients[client].count_down_latch("latch", count)
 }
 
@@ -32,8 +35,8 @@ async fn count_down(latch: &CountDownLatch, count: u64) -> u64 {
     latch.count_down(count).await.expect("count down")
 }
 
-async fn opens_when_count_reaches_zero(fixture: Fixture) {
-    let latches = [0, 1, 2].map(|client| latch(&fixture, client, 4));
+async fn opens_when_count_reaches_zero(fixture: &Fixture<'_>) {
+    let latches = [0, 1, 2].map(|client| latch(fixture, client, 4));
     assert_eq!(latches[2].count().await.expect("read the count"), 4, "the initial count");
     let waits = [0, 1, 2].map(|client| {
         let latch = latches[client].clone();
@@ -50,8 +53,8 @@ async fn opens_when_count_reaches_zero(fixture: Fixture) {
     }
 }
 
-async fn stays_open_and_saturates_at_zero(fixture: Fixture) {
-    let latch = latch(&fixture, 0, 3);
+async fn stays_open_and_saturates_at_zero(fixture: &Fixture<'_>) {
+    let latch = latch(fixture, 0, 3);
     assert_eq!(count_down(&latch, 100).await, 0);
     for _ in 0..2 {
         assert_eq!(count_down(&latch, 1).await, 0);
@@ -61,11 +64,11 @@ async fn stays_open_and_saturates_at_zero(fixture: Fixture) {
     }
 }
 
-async fn concurrent_calls_each_count_once(fixture: Fixture) {
+async fn concurrent_calls_each_count_once(fixture: &Fixture<'_>) {
     const CALLS: u64 = 20;
     // Two tasks share each handle, and two handles share each client.
     let handles: Vec<CountDownLatch> =
-        (0..6).map(|index| latch(&fixture, index % 3, 12 * CALLS + 1)).collect();
+        (0..6).map(|index| latch(fixture, index % 3, 12 * CALLS + 1)).collect();
     let tasks: Vec<_> = (0..12)
         .map(|index| {
             let latch = handles[index % 6].clone();
@@ -82,33 +85,21 @@ async fn concurrent_calls_each_count_once(fixture: Fixture) {
     assert_eq!(handles[0].count().await.expect("read the count"), 1);
 }
 
-async fn waiters_are_notified_without_polling(fixture: Fixture) {
-    let mut min_latency = Duration::MAX;
-    for round in 0..6 {
+async fn waiters_are_notified_without_polling(fixture: &Fixture<'_>) {
+    let client = fixture.client_with(without_heartbeats());
+    for round in 0..3 {
         let name = format!("quick {round}");
-        let (waiter, counter) = (
-            fixture.clients[0].count_down_latch(&name, 1),
-            fixture.clients[1].count_down_latch(&name, 1),
-        );
-        let waiting = tokio::spawn(async move {
-            waiter.wait(None).await.expect("the latch opens");
-            Instant::now()
+        let waiter = client.count_down_latch(&name, 1);
+        let (opened, _) = tokio::join!(waiter.wait(None), async {
+            tokio::time::sleep(TIME_TO_WATCH).await;
+            count_down(&fixture.clients[1].count_down_latch(&name, 1), 1).await
         });
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        let start = Instant::now();
-        count_down(&counter, 1).await;
-        let opened_at = waiting.await.expect("join");
-        min_latency = min_latency.min(opened_at.saturating_duration_since(start));
+        opened.expect("the latch opens");
     }
-    println!("lowest notification latency: {min_latency:.2?}");
-    assert!(
-        min_latency < HEARTBEAT_INTERVAL * 2 / 3,
-        "a latency of {min_latency:?} suggests polling"
-    );
 }
 
-async fn wait_times_out(fixture: Fixture) {
-    let latch = latch(&fixture, 0, 2);
+async fn wait_times_out(fixture: &Fixture<'_>) {
+    let latch = latch(fixture, 0, 2);
     for limit in [0, 100] {
         let start = Instant::now();
         let limit = Duration::from_millis(limit);
@@ -123,14 +114,14 @@ async fn wait_times_out(fixture: Fixture) {
     latch.wait(Some(Duration::ZERO)).await.expect("the latch is open");
 }
 
-async fn invalid_or_conflicting_use_is_rejected(fixture: Fixture) {
-    let three = latch(&fixture, 0, 3);
+async fn invalid_or_conflicting_use_is_rejected(fixture: &Fixture<'_>) {
+    let three = latch(fixture, 0, 3);
     count_down(&three, 1).await;
     let assert_invalid = |what: &'static str, error: leasehold::Error| {
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{what}: {error:?}");
         error.message().to_owned()
     };
-    let other = latch(&fixture, 1, 5);
+    let other = latch(fixture, 1, 5);
     let message = assert_invalid(
         "conflicting count",
         other.count_down(1).await.expect_err("the latch was created with 3"),
@@ -147,11 +138,11 @@ async fn invalid_or_conflicting_use_is_rejected(fixture: Fixture) {
     assert_invalid("count down by zero", three.count_down(0).await.expect_err("must be positive"));
     assert_invalid(
         "initial count of zero",
-        latch(&fixture, 0, 0).wait(None).await.expect_err("must be positive"),
+        latch(fixture, 0, 0).wait(None).await.expect_err("must be positive"),
     );
-    let too_short = latch(&fixture, 0, 3).retention(Duration::from_secs(59));
+    let too_short = latch(fixture, 0, 3).retention(Duration::from_secs(59));
     assert_invalid("retention too short", too_short.count().await.expect_err("less than a minute"));
-    let too_long = latch(&fixture, 0, 3).retention(Duration::MAX);
+    let too_long = latch(fixture, 0, 3).retention(Duration::MAX);
     assert_invalid("retention too long", too_long.count().await.expect_err("more than a year"));
     assert_invalid(
         "timeout too long",
@@ -176,7 +167,7 @@ async fn invalid_or_conflicting_use_is_rejected(fixture: Fixture) {
     );
 }
 
-async fn cancelled_count_down_counts_at_most_once(fixture: Fixture) {
+async fn cancelled_count_down_counts_at_most_once(fixture: &Fixture<'_>) {
     for polls in 1.. {
         let name = format!("dropped {polls}");
         let latch = fixture.clients[0].count_down_latch(&name, 3);
@@ -198,8 +189,8 @@ async fn cancelled_count_down_counts_at_most_once(fixture: Fixture) {
     }
 }
 
-async fn latch_works_after_cancelled_wait(fixture: Fixture) {
-    let latch = latch(&fixture, 0, 1);
+async fn latch_works_after_cancelled_wait(fixture: &Fixture<'_>) {
+    let latch = latch(fixture, 0, 1);
     for polls in 1..6 {
         let waited =
             timeout(Duration::from_millis(100), poll_at_most(latch.wait(None), polls)).await;
@@ -209,8 +200,8 @@ async fn latch_works_after_cancelled_wait(fixture: Fixture) {
     latch.wait(None).await.expect("the latch is open");
 }
 
-async fn multiple_processes_count_down(fixture: Fixture) {
-    let latch = latch(&fixture, 0, 31);
+async fn multiple_processes_count_down(fixture: &Fixture<'_>) {
+    let latch = latch(fixture, 0, 31);
     let mut participants: Vec<_> =
         (0..3).map(|_| fixture.spawn_participant(&["count", "latch", "31", "10"])).collect();
     for process in std::mem::take(&mut participants) {

@@ -2,28 +2,33 @@
 
 use std::time::{Duration, Instant};
 
-use leasehold::ErrorKind;
 use leasehold::recipes::RateAlgorithm::{self, SlidingWindow, TokenBucket};
 use leasehold::recipes::RateLimiter;
+use leasehold::{Client, ErrorKind, StoreUrl};
+use leasehold_testkit::cases;
 use tokio::time::timeout;
 
-use super::fixture::{Fixture, LONG, wait_for_line};
-use super::{Case, cases};
+use crate::Case;
+use crate::common::clocks::stopped_at;
+use crate::fixture::{Fixture, LONG, wait_for_line};
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv]:
         concurrent_calls_take_exactly_the_limit,
         acquire_waits_for_permits,
         acquire_ends_by_timeout_cancellation_or_close,
         invalid_or_conflicting_use_is_rejected;
-    multi_process:
+    [ReadableClock]:
+        store_clock_decides;
+    [Kv, Processes]:
         eight_processes_stay_within_a_sliding_window,
         eight_processes_stay_within_a_token_bucket;
 ];
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-async fn concurrent_calls_take_exactly_the_limit(fixture: Fixture) {
+async fn concurrent_calls_take_exactly_the_limit(fixture: &Fixture<'_>) {
     for algorithm in [SlidingWindow, TokenBucket] {
         let calls = fixture.clients.iter().cycle().take(15).map(|client| {
             let limiter = client.rate_limiter(algorithm.code(), 21, DAY).algorithm(algorithm);
@@ -40,7 +45,7 @@ async fn concurrent_calls_take_exactly_the_limit(fixture: Fixture) {
     }
 }
 
-async fn acquire_waits_for_permits(fixture: Fixture) {
+async fn acquire_waits_for_permits(fixture: &Fixture<'_>) {
     let window = Duration::from_millis(100);
     for algorithm in [SlidingWindow, TokenBucket] {
         let limiter =
@@ -57,7 +62,7 @@ async fn acquire_waits_for_permits(fixture: Fixture) {
     }
 }
 
-async fn acquire_ends_by_timeout_cancellation_or_close(fixture: Fixture) {
+async fn acquire_ends_by_timeout_cancellation_or_close(fixture: &Fixture<'_>) {
     let limiter = fixture.clients[0].rate_limiter("slow", 3, DAY);
     assert!(limiter.try_acquire(1).await.expect("decide").allowed);
     limiter.acquire(1, Some(Duration::ZERO)).await.expect("the permits are available");
@@ -72,7 +77,7 @@ async fn acquire_ends_by_timeout_cancellation_or_close(fixture: Fixture) {
     assert_eq!(result.expect_err("the client is closed").kind(), ErrorKind::ShutDown);
 }
 
-async fn invalid_or_conflicting_use_is_rejected(fixture: Fixture) {
+async fn invalid_or_conflicting_use_is_rejected(fixture: &Fixture<'_>) {
     let limiter = |limit, window| fixture.clients[0].rate_limiter("api", limit, window);
     let bucket = || limiter(5, DAY).algorithm(TokenBucket);
     assert!(limiter(5, DAY).try_acquire(1).await.expect("decide").allowed);
@@ -103,17 +108,17 @@ async fn invalid_or_conflicting_use_is_rejected(fixture: Fixture) {
 const LIMIT: u64 = 20;
 const WINDOW_US: u64 = 400_000;
 
-async fn eight_processes_stay_within_a_sliding_window(fixture: Fixture) {
-    check_processes(&fixture, SlidingWindow, |elapsed| LIMIT * (1 + elapsed / WINDOW_US)).await;
+async fn eight_processes_stay_within_a_sliding_window(fixture: &Fixture<'_>) {
+    check_processes(fixture, SlidingWindow, |elapsed| LIMIT * (1 + elapsed / WINDOW_US)).await;
 }
 
-async fn eight_processes_stay_within_a_token_bucket(fixture: Fixture) {
-    check_processes(&fixture, TokenBucket, |elapsed| LIMIT + LIMIT * elapsed / WINDOW_US).await;
+async fn eight_processes_stay_within_a_token_bucket(fixture: &Fixture<'_>) {
+    check_processes(fixture, TokenBucket, |elapsed| LIMIT + LIMIT * elapsed / WINDOW_US).await;
 }
 
 /// Checks that the calls within any period took at most `bound(its microseconds)` permits. The
 /// store runs on this host, so the processes read the store's clock.
-async fn check_processes(fixture: &Fixture, algorithm: RateAlgorithm, bound: fn(u64) -> u64) {
+async fn check_processes(fixture: &Fixture<'_>, algorithm: RateAlgorithm, bound: fn(u64) -> u64) {
     let (limit, window) = (LIMIT.to_string(), (WINDOW_US / 1000).to_string());
     let arguments = ["limit", "shared", algorithm.code(), &limit, &window];
     let mut processes = Vec::new();
@@ -137,4 +142,23 @@ async fn check_processes(fixture: &Fixture, algorithm: RateAlgorithm, bound: fn(
             assert!(taken <= bound(to - from), "{taken} permits in {} µs", to - from);
         }
     }
+}
+
+/// The clients' clocks stand still and are decades apart, so only the store's can return a permit.
+async fn store_clock_decides(fixture: &Fixture<'_>) {
+    let url = StoreUrl::parse(fixture.target.url()).expect("parse the URL");
+    let env = leasehold::raw::default_env().expect("start the runtime");
+    let [early, late] = [1, 3_600_000_000_000_000].map(|micros| {
+        let store = leasehold::raw::open(&url, &env).expect("open the store");
+        Client::from_store(store, stopped_at(micros)).expect("create a client")
+    });
+    let allowed = async |client: &Client, name: &str, window| {
+        client.rate_limiter(name, 1, window).try_acquire(1).await.expect("decide").allowed
+    };
+    assert!(allowed(&early, "daily", DAY).await);
+    assert!(!allowed(&late, "daily", DAY).await);
+    let window = Duration::from_millis(10);
+    assert!(allowed(&early, "short", window).await);
+    tokio::time::sleep(window * 5).await;
+    assert!(allowed(&early, "short", window).await);
 }

@@ -5,19 +5,21 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use leasehold::recipes::{Service, ServiceInstance, ServiceWatcher};
 use leasehold::{ErrorKind, ForceReleaseOptions, ReleaseStatus};
+use leasehold_testkit::cases;
 use tokio::time::timeout;
 
-use super::fixture::{Fixture, LONG, SHORT_TTL, poll_at_most, wait_for_line};
-use super::{Case, cases};
+use crate::Case;
+use crate::fixture::{Fixture, LONG, SHORT_TTL, poll_at_most, wait_for_line};
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv]:
         watcher_sees_each_change,
         concurrent_registrations_are_all_listed,
         evicted_instance_does_not_affect_successor,
         ended_instances_free_their_space,
         invalid_input_is_rejected;
-    multi_process:
+    [Kv, Processes]:
         killed_instance_disappears,
         paused_instance_is_replaced;
 ];
@@ -26,7 +28,7 @@ const NAME: &str = "payments";
 /// Long enough for a process to keep its lease on a busy machine.
 const PROCESS_TTL_MS: &str = "3000";
 
-fn services(fixture: &Fixture) -> [Service; 3] {
+fn services(fixture: &Fixture<'_>) -> [Service; 3] {
     fixture.clients.each_ref().map(|client| client.service(NAME))
 }
 
@@ -39,13 +41,13 @@ async fn next(watcher: &mut ServiceWatcher) -> Vec<ServiceInstance> {
     timeout(LONG / 10, watcher.recv()).await.expect("notified in time").expect("watch")
 }
 
-async fn evict(fixture: &Fixture, id: &str) {
+async fn evict(fixture: &Fixture<'_>, id: &str) {
     let (lock, options) = (format!("{NAME}/{id}"), ForceReleaseOptions::default());
     fixture.clients[2].force_release(&lock, &options).await.expect("force release");
 }
 
-async fn watcher_sees_each_change(fixture: Fixture) {
-    let [first, second, observer] = services(&fixture);
+async fn watcher_sees_each_change(fixture: &Fixture<'_>) {
+    let [first, second, observer] = services(fixture);
     let mut watcher = observer.watch();
     assert_eq!(next(&mut watcher).await, []);
     let register = first.register().id("b").ttl(LONG).metadata([("zone", "1"), ("port", "80")]);
@@ -83,8 +85,8 @@ async fn watcher_sees_each_change(fixture: Fixture) {
     assert_eq!(next(&mut watcher).await, []);
 }
 
-async fn concurrent_registrations_are_all_listed(fixture: Fixture) {
-    let services = services(&fixture);
+async fn concurrent_registrations_are_all_listed(fixture: &Fixture<'_>) {
+    let services = services(fixture);
     let registrations = services.iter().cycle().take(12).map(|it| it.register().acquire());
     let registrations = try_join_all(registrations).await.expect("register");
     let mut expected: Vec<_> = registrations.iter().map(|it| it.id()).collect();
@@ -92,13 +94,13 @@ async fn concurrent_registrations_are_all_listed(fixture: Fixture) {
     assert_eq!(ids(&services[0].instances().await.expect("list")), expected);
 }
 
-async fn evicted_instance_does_not_affect_successor(fixture: Fixture) {
-    let [first, second, observer] = services(&fixture);
+async fn evicted_instance_does_not_affect_successor(fixture: &Fixture<'_>) {
+    let [first, second, observer] = services(fixture);
     let old = first.register().id("a").ttl(LONG).await.expect("register");
     let register = second.register().id("a").metadata([("version", "new")]);
     let error = register.clone().wait(Duration::ZERO).await.expect_err("the id is in use");
     assert_eq!(error.kind(), ErrorKind::Timeout, "{error:?}");
-    evict(&fixture, "a").await;
+    evict(fixture, "a").await;
     assert_eq!(observer.instances().await.expect("list"), []);
 
     let new = register.await.expect("register");
@@ -110,20 +112,20 @@ async fn evicted_instance_does_not_affect_successor(fixture: Fixture) {
     assert_eq!(instance.metadata["version"], "new");
 }
 
-async fn ended_instances_free_their_space(fixture: Fixture) {
-    let [service, ..] = services(&fixture);
+async fn ended_instances_free_their_space(fixture: &Fixture<'_>) {
+    let [service, ..] = services(fixture);
     let large = service.register().ttl(LONG).metadata([("data", "x".repeat(40 << 10))]);
     let _old = large.clone().id("old").await.expect("register");
     let error = large.clone().id("rejected").await.expect_err("the record is full");
     assert_eq!(error.kind(), ErrorKind::InvalidInput, "{error:?}");
     assert!(error.message().contains(NAME), "{error:?}");
     fixture.await_free("payments/rejected").await;
-    evict(&fixture, "old").await;
+    evict(fixture, "old").await;
     let _new = large.id("new").await.expect("register");
     assert_eq!(ids(&service.instances().await.expect("list")), ["new"]);
 }
 
-async fn invalid_input_is_rejected(fixture: Fixture) {
+async fn invalid_input_is_rejected(fixture: &Fixture<'_>) {
     let client = &fixture.clients[0];
     client.count_down_latch("ready", 2).count_down(1).await.expect("count down");
     for (builder, expected) in [
@@ -140,8 +142,8 @@ async fn invalid_input_is_rejected(fixture: Fixture) {
     }
 }
 
-async fn killed_instance_disappears(fixture: Fixture) {
-    let [service, ..] = services(&fixture);
+async fn killed_instance_disappears(fixture: &Fixture<'_>) {
+    let [service, ..] = services(fixture);
     let [victim, survivor] = ["victim", "survivor"]
         .map(|id| fixture.spawn_participant(&["register", NAME, id, PROCESS_TTL_MS]));
     let (mut victim, _) = wait_for_line(victim, "registered").await;
@@ -156,11 +158,11 @@ async fn killed_instance_disappears(fixture: Fixture) {
     assert!(timeout(SHORT_TTL, watcher.recv()).await.is_err(), "the survivor renews its lease");
 }
 
-async fn paused_instance_is_replaced(fixture: Fixture) {
-    let [service, ..] = services(&fixture);
+async fn paused_instance_is_replaced(fixture: &Fixture<'_>) {
+    let [service, ..] = services(fixture);
     let process = fixture.spawn_participant(&["register", NAME, "a", PROCESS_TTL_MS]);
     let (mut process, _) = wait_for_line(process, "registered").await;
-    fixture.pause(&process);
+    fixture.target.pause(&process);
     let new = service.register().id("a").await.expect("the old lease expires");
     process.resume();
     process.send_line("update");

@@ -5,16 +5,19 @@ use std::time::Duration;
 
 use leasehold::Client;
 use leasehold::recipes::{Saga, SagaFailure, SagaRetry, SagaState, SagaStep, SagaTask};
+use leasehold_testkit::cases;
 use leasehold_testkit::tempdir;
 
-use super::fixture::{Fixture, wait_for_line};
-use super::{Case, cases};
+use crate::Case;
+use crate::fixture::{Fixture, wait_for_line};
 
-pub(crate) const CASES: &[Case] = cases![
-    single_process:
-        failed_saga_is_visible_and_can_be_retried,
+pub(super) const CASES: &[Case] = cases![
+    with Fixture::run;
+    [Kv, Listing]:
+        failed_saga_is_visible_and_can_be_retried;
+    [Kv]:
         timed_out_attempt_is_followed_by_compensation;
-    multi_process:
+    [Kv, Listing, Processes]:
         killed_saga_is_finished_by_another_process;
 ];
 
@@ -28,7 +31,7 @@ fn order(client: &Client) -> Saga {
     client.saga("order", ["a", "b", "c"].map(step))
 }
 
-async fn failed_saga_is_visible_and_can_be_retried(fixture: Fixture) {
+async fn failed_saga_is_visible_and_can_be_retried(fixture: &Fixture<'_>) {
     let saga = order(&fixture.clients[0]).with_locks("a", ["stock"]).expect("the step exists");
     let run = saga.start("1/x", b"\xff\n\0").await.expect("start");
     let status = run.drive(async |task| match &*label(task) {
@@ -66,7 +69,7 @@ async fn failed_saga_is_visible_and_can_be_retried(fixture: Fixture) {
     assert_eq!(recovery.await.expect("join").expect("recover"), []);
 }
 
-async fn timed_out_attempt_is_followed_by_compensation(fixture: Fixture) {
+async fn timed_out_attempt_is_followed_by_compensation(fixture: &Fixture<'_>) {
     let step = SagaStep::new("a").retry(SagaRetry::attempts(1));
     let hasty = fixture.clients[0].saga("slow", [step.clone().timeout(Duration::from_millis(200))]);
     let run = hasty.start("1", "").await.expect("start");
@@ -87,7 +90,7 @@ async fn timed_out_attempt_is_followed_by_compensation(fixture: Fixture) {
 }
 
 /// One process per saga is killed, during or after each action and each compensation in turn.
-async fn killed_saga_is_finished_by_another_process(fixture: Fixture) {
+async fn killed_saga_is_finished_by_another_process(fixture: &Fixture<'_>) {
     const COMPLETED: &[&str] = &["a", "b", "c"];
     const COMPENSATED: &[&str] = &["a", "b", "c", "-c", "-b", "-a"];
     let dir = tempdir("saga").expect("create a directory");

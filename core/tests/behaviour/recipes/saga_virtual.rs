@@ -9,30 +9,20 @@ use leasehold::recipes::{
 };
 use leasehold::{Client, ClientOptions, ErrorKind, ForceReleaseOptions};
 use leasehold_testkit::VirtualRuntime;
+use leasehold_testkit::cases;
 use leasehold_testkit::contract::sim_redis;
-use libtest_mimic::Trial;
+use leasehold_testkit::suite::{self, Case, Test};
+use leasehold_testkit::tier::Tier;
+use libtest_mimic::Completion;
 
-use super::common::instrumented::{InstrumentedStore, client_for};
-use super::common::{seconds, with_own_runtime};
-use super::fixture::poll_at_most;
 use super::saga::label;
+use crate::common::instrumented::{InstrumentedStore, client_for};
+use crate::common::{seconds, with_own_runtime};
+use crate::fixture::poll_at_most;
 
-pub(crate) fn trials() -> Vec<Trial> {
-    macro_rules! trials {
-        ($($test:ident),*) => {
-            vec![$(Trial::test(concat!("virtual::saga::", stringify!($test)), || {
-                let runtime = VirtualRuntime::new(0);
-                let store = sim_redis(&runtime);
-                let clients = [(); 2].map(|()| {
-                    let options = with_own_runtime(&runtime, ClientOptions::default());
-                    Client::from_queue_backend(store(), options).expect("create a client")
-                });
-                runtime.run($test(&runtime, clients));
-                Ok(())
-            })),*]
-        };
-    }
-    trials![
+const CASES: &[Case<fn(&VirtualRuntime)>] = cases![
+    with with_clients;
+    []:
         attempts_time_out_and_back_off,
         locks_are_held_until_the_end_unless_released_early,
         step_that_never_got_its_locks_is_not_compensated,
@@ -42,8 +32,24 @@ pub(crate) fn trials() -> Vec<Trial> {
         cancelled_report_is_not_overwritten,
         start_is_idempotent_until_the_retention_ends,
         largest_saga_can_still_record_its_failure,
-        invalid_input_is_named
-    ]
+        invalid_input_is_named;
+];
+
+pub(super) fn tests() -> Vec<Test> {
+    suite::tests(Tier::Basic, "recipes", CASES, |case| {
+        case(&VirtualRuntime::new(0));
+        Ok(Completion::Completed)
+    })
+}
+
+/// Runs `case` with two clients of a simulated Redis server.
+fn with_clients(runtime: &VirtualRuntime, case: impl AsyncFnOnce(&VirtualRuntime, [Client; 2])) {
+    let store = sim_redis(runtime);
+    let clients = [(); 2].map(|()| {
+        let options = with_own_runtime(runtime, ClientOptions::default());
+        Client::from_queue_backend(store(), options).expect("create a client")
+    });
+    runtime.run(case(runtime, clients));
 }
 
 async fn sleep(runtime: &VirtualRuntime, duration: Duration) {

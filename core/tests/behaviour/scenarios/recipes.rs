@@ -4,12 +4,13 @@ use leasehold::Result;
 use leasehold_ffi::{Handle, LeaseHandle};
 use serde_json::{Value, json};
 
-use crate::common::*;
-use crate::{Runner, Step, bytes, duration, ok};
+use super::Step;
+use super::messages::*;
+use super::runner::{Runner, bytes, duration, ok};
 
 impl Runner {
     /// Runs a recipe's step, and passes any other step on.
-    pub(crate) fn run_recipe(&mut self, step: &Step) -> Result<Value> {
+    pub(super) fn run_recipe(&mut self, step: &Step) -> Result<Value> {
         let (client, who) = (self.client(step), step.who.clone());
         let name = json!({ "name": step.lock });
         let metadata = json!([{ "key": "value", "value": step.value }]);

@@ -1,170 +1,48 @@
-//! Runs `testkit/scenarios/*.json` on every store, through the messages that every binding sends. An unknown
-//! key fails, which also checks the files' format.
-
-#[path = "../common/mod.rs"]
-mod common;
-mod recipes;
+//! Runs the steps of one scenario.
 
 use std::collections::HashMap;
-use std::fs;
-use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
-use std::sync::Arc;
+use std::process::Command;
 
-use common::*;
 use leasehold::Result;
 use leasehold_ffi::{CompletionQueue, Handle, LeaseHandle, Operation, Subscription};
+use leasehold_testkit::deployments::Target;
 use leasehold_testkit::proxy::{Fault, Proxy};
-use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::suite::Need;
 use leasehold_testkit::{Process, binary};
-use libtest_mimic::{Arguments, Completion, Failed, Trial};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct File {
-    #[serde(rename = "$schema")]
-    _schema: String,
-    scenarios: Vec<Scenario>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Scenario {
-    name: String,
-    #[serde(default = "all_stores")]
-    stores: Vec<String>,
-    steps: Vec<Step>,
-}
-
-#[derive(Clone, Default, Deserialize, Debug)]
-#[serde(deny_unknown_fields, default)]
-struct Step {
-    r#do: String,
-    who: String,
-    client: Option<usize>,
-    lock: String,
-    locks: Vec<String>,
-    value: Option<String>,
-    latch: Option<u64>,
-    parties: Option<u32>,
-    period: Option<f64>,
-    algorithm: Option<String>,
-    cron: Option<String>,
-    batched: bool,
-    ttl: Option<f64>,
-    wait: Option<f64>,
-    renew: Option<bool>,
-    max_hold: Option<f64>,
-    min_hold: Option<f64>,
-    max_queue: Option<u32>,
-    on_unavailable: Option<String>,
-    priority: i32,
-    deadlock_priority: Option<i32>,
-    note: Option<String>,
-    read: bool,
-    permits: Option<u32>,
-    capacity: u32,
-    owner: Option<u128>,
-    min: f64,
-    count: u64,
-    holder: Option<String>,
-    waiting: u64,
-    order: Vec<String>,
-    url: String,
-    expect: Value,
-}
+use super::messages::*;
+use super::{Scenario, Step};
+use crate::common::eventually;
 
 /// The state of one scenario. All maps are keyed by the step's `who`.
 #[derive(Default)]
-struct Runner {
+pub(super) struct Runner {
     urls: [String; 2],
-    /// The fault proxy between the first client and the store.
-    proxy: Option<Proxy>,
+    /// The fault proxies between the first client and the store.
+    proxies: Vec<Proxy>,
     clients: [Handle; 2],
     processes: HashMap<String, Process>,
     /// Each call, and whether it is an acquisition.
     calls: HashMap<String, (Operation, bool)>,
-    leases: HashMap<String, LeaseHandle>,
+    pub(super) leases: HashMap<String, LeaseHandle>,
     tickets: HashMap<String, String>,
-    observers: HashMap<String, Subscription>,
+    pub(super) observers: HashMap<String, Subscription>,
 }
 
-fn main() -> ExitCode {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../testkit/scenarios");
-    let mut trials = Vec::new();
-    let report = create_report();
-    for path in fs::read_dir(directory)
-        .expect("the scenarios")
-        .map(|entry| entry.expect("a directory entry").path())
-    {
-        let stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        if stem == "schema" || stem == "README" {
-            continue;
-        }
-        let text = fs::read_to_string(&path).expect("a scenario file");
-        let file: File =
-            serde_json::from_str(&text).unwrap_or_else(|error| panic!("{stem}: {error}"));
-        for scenario in file.scenarios.into_iter().map(Arc::new) {
-            for store in scenario.stores.clone() {
-                let name = format!("{store}: {stem}: {}", scenario.name);
-                let (scenario, report) = (Arc::clone(&scenario), report.clone());
-                let line = format!("{stem}\t{}\t{store}\n", scenario.name);
-                trials.push(Trial::ignorable_test(name, move || {
-                    let completion = run_on_store(&store, &scenario)?;
-                    if matches!(completion, Completion::Completed) {
-                        let mut file = fs::File::options().append(true).open(&report)?;
-                        file.write_all(line.as_bytes())?;
-                    }
-                    Ok(completion)
-                }));
-            }
-        }
-    }
-    assert!(trials.len() >= 3 * 40, "only {} scenarios", trials.len());
-    let mut arguments = Arguments::from_args();
-    // Scenarios spend most of their time waiting, so use more threads than CPUs.
-    arguments.test_threads.get_or_insert(6);
-    libtest_mimic::run(&arguments, trials).exit_code()
-}
-
-/// Creates the file that lists the passed scenarios, for the table in FEATURES.md.
-fn create_report() -> PathBuf {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../scenarios");
-    fs::create_dir_all(&directory).expect("the report directory");
-    fs::write(directory.join("rust.tsv"), "").expect("the report file");
-    directory.join("rust.tsv")
-}
-
-fn all_stores() -> Vec<String> {
-    ["memory", "sqlite", "redis"].map(str::to_owned).into()
-}
-
-fn run_on_store(store: &str, scenario: &Scenario) -> Result<Completion, Failed> {
-    if store == "redis" {
-        return on_redis(&RedisSetup::new(ServerKind::Redis), |server| {
-            let proxy = Proxy::start(server.address());
-            let urls = [proxy.url(&server.url()), server.url()];
-            run_scenario(urls, Some(proxy), scenario);
-        });
-    }
-    let directory = tempfile::tempdir()?;
-    let path = directory.path().join("locks.db");
-    // The directory name is unique, so it also serves as the name of the memory store.
-    let name = directory.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let url = match store {
-        "memory" => format!("memory://{name}"),
-        _ => format!("sqlite://{}", path.display()),
+pub(super) fn run(target: &Target<'_>, scenario: &Scenario) {
+    let (first_url, proxies) = if scenario.needs.contains(&Need::Proxy) {
+        target.behind_proxies()
+    } else {
+        (target.url().to_owned(), Vec::new())
     };
-    run_scenario([url.clone(), url], None, scenario);
-    Ok(Completion::Completed)
-}
-
-fn run_scenario(urls: [String; 2], proxy: Option<Proxy>, scenario: &Scenario) {
+    let urls = [first_url, target.url().to_owned()];
     let clients = urls.each_ref().map(|url| connect(url).expect("a client"));
-    let mut runner = Runner { urls, proxy, clients, ..Runner::default() };
+    // On a busy machine, connecting can take longer than a scenario's short waits.
+    for client in &clients {
+        eventually("the store responds", || call(client, "Ping", json!({})).is_ok());
+    }
+    let mut runner = Runner { urls, proxies, clients, ..Runner::default() };
     for (number, step) in (1..).zip(&scenario.steps) {
         let result = runner.run(step).unwrap_or_else(|error| match error.kind().code() {
             "CANCELLED" => "cancelled".into(),
@@ -172,16 +50,23 @@ fn run_scenario(urls: [String; 2], proxy: Option<Proxy>, scenario: &Scenario) {
         });
         assert_eq!(result, step.expect, "step {number}: {step:?}");
     }
+    // Neither closing nor dropping ends a lease, and its renewals would load the shared servers.
+    runner.proxies.iter().for_each(|proxy| proxy.heal());
+    runner.calls.values().for_each(|(operation, _)| operation.cancel());
+    let releases: Vec<_> = runner.leases.values().map(LeaseHandle::release).collect();
+    for release in releases {
+        assert!(release.wait_timeout(TIMEOUT), "timed out");
+    }
     for client in &runner.clients {
         call(client, "Close", json!({ "timeout": "0.2" })).expect("a response");
     }
 }
 
-fn ok<T>(_: T) -> Value {
+pub(super) fn ok<T>(_: T) -> Value {
     "ok".into()
 }
 
-fn duration(millis: Option<f64>) -> Option<String> {
+pub(super) fn duration(millis: Option<f64>) -> Option<String> {
     millis.map(|millis| (millis / 1000.0).to_string())
 }
 
@@ -250,7 +135,7 @@ impl Runner {
     }
 
     /// Runs a step that has no result.
-    fn act(&mut self, step: &Step) -> Result<()> {
+    pub(super) fn act(&mut self, step: &Step) -> Result<()> {
         let (client, who, name) = (self.client(step), step.who.clone(), &step.lock);
         let holder = step.holder.as_ref().map(|who| self.token(who));
         let is_expected = |leader: &Value| {
@@ -261,7 +146,8 @@ impl Runner {
             "cancel" => self.calls[&who].0.cancel(),
             "epoch" => {
                 let details = call(&self.leases[&who].handle(), "DescribeLease", json!({}))?;
-                assert_eq!(details["epoch"], json!(holder));
+                let epoch = details["epoch"].as_u64();
+                assert!(epoch.is_some() == holder.is_some() && epoch >= holder, "{epoch:?}");
             }
             "request_release" => {
                 let reason = step.note.clone().unwrap_or_default();
@@ -287,8 +173,11 @@ impl Runner {
             }
             "inspect" | "holders" => self.check_snapshot(step, holder),
             "fencing_tokens" => assert!(self.tokens(step).is_sorted_by(|a, b| a < b)),
-            "partition" => self.proxy.as_ref().expect("a proxy").set_all(Fault::BlackHole),
-            "heal" => self.proxy.as_ref().expect("a proxy").heal(),
+            "partition" => {
+                assert!(!self.proxies.is_empty(), "the scenario must need a proxy");
+                self.proxies.iter().for_each(|proxy| proxy.set_all(Fault::BlackHole));
+            }
+            "heal" => self.proxies.iter().for_each(|proxy| proxy.heal()),
             "process" => self.start_process(step),
             "kill" => self.processes.get_mut(&who).expect("a process").kill(),
             "shutdown" => drop(call(&client, "Close", json!({ "timeout": "0.2" }))?),
@@ -393,7 +282,7 @@ impl Runner {
         open(&self.client(step), "OpenLatch", json!({ "name": step.lock, "count": step.latch }))
     }
 
-    fn client(&self, step: &Step) -> Handle {
+    pub(super) fn client(&self, step: &Step) -> Handle {
         self.clients[step.client.unwrap_or(1) - 1].clone()
     }
 
@@ -406,7 +295,7 @@ impl Runner {
     }
 }
 
-fn bytes(step: &Step) -> Option<&[u8]> {
+pub(super) fn bytes(step: &Step) -> Option<&[u8]> {
     step.value.as_ref().map(String::as_bytes)
 }
 

@@ -4,15 +4,15 @@ use leasehold::LockMode::{Exclusive, Shared};
 use leasehold::raw::AcquireRequest;
 use leasehold::{LockInfo, Owner};
 
-use super::{Fixture, TTL, granted, release, try_one};
+use super::{Stores, TTL, granted, new_request, release, try_one};
 
-pub(super) async fn inspect_shows_holders_and_waiters(fixture: &Fixture) {
-    assert_eq!(fixture.inspect("x").await.holder, None);
-    let (_, grant) = fixture.hold("x", Exclusive).await;
-    let request = fixture.waiting("x", Shared);
-    let _waiter = fixture.enqueue(&request).await;
+pub(super) async fn inspect_shows_holders_and_waiters(stores: &Stores) {
+    assert_eq!(stores.inspect("x").await.holder, None);
+    let (_, grant) = stores.hold("x", Exclusive).await;
+    let request = stores.waiting("x", Shared);
+    let _waiter = stores.enqueue(&request).await;
     let LockInfo { holder: Some(holder), holder_count: 1, waiters, waiter_count: 1, .. } =
-        fixture.inspect("x").await
+        stores.inspect("x").await
     else {
         panic!("expected one holder and one waiter");
     };
@@ -28,19 +28,19 @@ pub(super) async fn inspect_shows_holders_and_waiters(fixture: &Fixture) {
     assert_eq!((waiters[0].mode, &*waiters[0].client_info.note), (Shared, "wants x"));
 }
 
-pub(super) async fn wait_graph_shows_waits_of_owner(fixture: &Fixture) {
+pub(super) async fn wait_graph_shows_waits_of_owner(stores: &Stores) {
     let [holding, waiting] = [1, u128::MAX].map(Owner::from_id);
-    let holder = AcquireRequest { owner: Some(holding), ..fixture.request("x", Exclusive) };
-    granted(try_one(&*fixture.a, &holder).await);
-    let request = AcquireRequest { owner: Some(waiting), ..fixture.waiting("x", Exclusive) };
-    let waiter = fixture.enqueue(&request).await;
+    let holder = AcquireRequest { owner: Some(holding), ..new_request("x", Exclusive) };
+    granted(try_one(&*stores.a, &holder).await);
+    let request = AcquireRequest { owner: Some(waiting), ..stores.waiting("x", Exclusive) };
+    let waiter = stores.enqueue(&request).await;
     let edges = async |owner| {
-        fixture.a.wait_graph().expect("a graph").edges(owner).await.expect("a response")
+        stores.a.wait_graph().expect("a graph").edges(owner).await.expect("a response")
     };
     let found: Vec<_> =
         edges(waiting).await.iter().map(|edge| (edge.attempt, edge.holders[0].owner)).collect();
     assert_eq!((found, edges(holding).await), (vec![(request.attempt_id, Some(holding))], vec![]));
-    release(&*fixture.a, &holder, false).await;
+    release(&*stores.a, &holder, false).await;
     waiter.await.expect("granted");
     assert_eq!(edges(waiting).await, []);
 }

@@ -19,7 +19,11 @@ use leasehold::raw::{
 use leasehold::{
     ClientInfo, ErrorKind, LockInfo, LockMode, LostReason, Name, Result, StoreUrl, block_on,
 };
+use leasehold_testkit::cases;
+use leasehold_testkit::deployments::Target;
 use tokio::sync::Notify;
+
+use crate::Case;
 
 const TTL: Duration = Duration::from_secs(60);
 const SHORT_TTL: Duration = Duration::from_millis(500);
@@ -27,44 +31,52 @@ const LOCK_DELAY: Duration = Duration::from_millis(500);
 /// A case that runs longer than this is considered hung.
 const TIMEOUT: Duration = Duration::from_secs(50);
 
-/// A case's name, and the function that runs it on the store at a URL.
-pub type UniversalCase = (&'static str, fn(&str));
-
-macro_rules! cases {
-    ($($module:ident::$case:ident),* $(,)?) => {
-        &[$((stringify!($case), |url| Fixture::run(url, $module::$case))),*]
-    };
-}
-
-/// All universal cases.
-pub const UNIVERSAL_CASES: &[UniversalCase] = cases![
-    acquire::lock_is_exclusive_until_released,
-    acquire::repeated_request_confirms_same_lease,
-    acquire::similar_names_are_separate_locks,
-    acquire::waiters_are_granted_in_order,
-    acquire::cancelling_waiter_does_not_grant_next_waiter_early,
-    acquire::delayed_request_of_released_attempt_is_rejected,
-    acquire::full_queue_rejects_waiter,
-    acquire::readers_share_and_do_not_overtake_writer,
-    acquire::downgrade_admits_readers_but_no_writer,
-    acquire::permits_are_limited_by_capacity,
-    acquire::conflicting_mode_is_rejected,
-    acquire::atomic_batch_grants_all_or_none,
-    lease::unrenewed_lease_expires_after_deadline,
-    lease::renewal_can_increase_ttl,
-    lease::force_release_ends_only_specified_lease,
-    lease::transfer_keeps_token_and_succeeds_once,
-    lease::transfer_can_shorten_lease,
-    inspect::inspect_shows_holders_and_waiters,
-    inspect::wait_graph_shows_waits_of_owner,
-    kv::kv_writes_are_conditional,
-    kv::kv_lists_live_entries_by_prefix,
-    kv::kv_watch_reports_changes_and_expiry,
-    lease::closed_store_rejects_requests,
+pub(crate) const CASES: &[Case] = cases![
+    with Stores::run;
+    [Tokens]:
+        acquire::lock_is_exclusive_until_released,
+        acquire::repeated_request_confirms_same_lease,
+        lease::unrenewed_lease_expires_after_deadline,
+        lease::force_release_ends_only_specified_lease;
+    [Listing]:
+        acquire::similar_names_are_separate_locks;
+    [Queue]:
+        acquire::waiters_are_granted_in_order,
+        acquire::cancelling_waiter_does_not_grant_next_waiter_early,
+        acquire::full_queue_rejects_waiter;
+    [Tombstones]:
+        acquire::delayed_request_of_released_attempt_is_rejected;
+    [Shared, Queue]:
+        acquire::readers_share_and_do_not_overtake_writer,
+        acquire::downgrade_admits_readers_but_no_writer,
+        inspect::inspect_shows_holders_and_waiters;
+    [Permits, Queue]:
+        acquire::permits_are_limited_by_capacity;
+    [Shared, Permits]:
+        acquire::conflicting_mode_is_rejected;
+    [AtomicBatch, Shared]:
+        acquire::atomic_batch_grants_all_or_none;
+    [TtlIncrease]:
+        lease::renewal_can_increase_ttl;
+    [Transfer]:
+        lease::transfer_keeps_token_and_succeeds_once,
+        lease::transfer_can_shorten_lease;
+    [DeadlockDetection]:
+        inspect::wait_graph_shows_waits_of_owner;
+    [Kv]:
+        kv::kv_writes_are_conditional;
+    [Kv, Listing]:
+        kv::kv_lists_live_entries_by_prefix;
+    [WatchEvents]:
+        kv::kv_watch_reports_changes_and_expiry;
+    []:
+        lease::closed_store_rejects_requests;
+    [Shared]:
+        acquire::epoch_lies_between_writers_tokens;
 ];
 
 /// Two clients of one store.
-struct Fixture {
+struct Stores {
     env: Env,
     a: Arc<dyn Store>,
     b: Arc<dyn Store>,
@@ -88,11 +100,11 @@ impl StoreListener for Listener {
 
 type Waiter<'a> = Pin<Box<dyn Future<Output = Result<Grant>> + 'a>>;
 
-impl Fixture {
-    fn run(url: &str, case: impl AsyncFnOnce(&Self)) {
+impl Stores {
+    fn run(target: &Target<'_>, case: impl AsyncFnOnce(&Self)) {
         let (env, url) = (
             leasehold::raw::default_env().expect("the runtime starts"),
-            StoreUrl::parse(url).expect("a URL"),
+            StoreUrl::parse(target.url()).expect("a URL"),
         );
         let listener = Arc::<Listener>::default();
         let [a, b] = [(); 2].map(|()| leasehold::raw::open(&url, &env).expect("a store"));
@@ -100,29 +112,11 @@ impl Fixture {
             store.subscribe(Arc::downgrade(&listener) as _);
         }
         let timeout = env.sleep_until(env.now() + TIMEOUT);
-        let fixture = Self { env, a, b, listener };
+        let stores = Self { env, a, b, listener };
         assert!(
-            matches!(block_on(select(pin!(case(&fixture)), timeout)), Either::Left(_)),
+            matches!(block_on(select(pin!(case(&stores)), timeout)), Either::Left(_)),
             "timed out"
         );
-    }
-
-    fn request(&self, lock: &str, mode: LockMode) -> AcquireRequest {
-        let mut client_info = ClientInfo::default();
-        client_info.note = format!("wants {lock}");
-        client_info.traceparent =
-            Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into());
-        AcquireRequest {
-            name: name(lock),
-            mode,
-            attempt_id: self.env.attempt_id(),
-            ttl: TTL,
-            lock_delay: LOCK_DELAY,
-            auto_renew: true,
-            wait: None,
-            owner: None,
-            client_info: Arc::new(client_info),
-        }
     }
 
     fn waiting(&self, lock: &str, mode: LockMode) -> AcquireRequest {
@@ -135,7 +129,7 @@ impl Fixture {
             priority: 0,
             token_count: 1,
         };
-        AcquireRequest { wait: Some(wait), ..self.request(lock, mode) }
+        AcquireRequest { wait: Some(wait), ..new_request(lock, mode) }
     }
 
     /// Returns the locks whose modes the store supports.
@@ -153,14 +147,14 @@ impl Fixture {
 
     /// Acquires a free lock through the first client.
     async fn hold(&self, lock: &str, mode: LockMode) -> (AcquireRequest, Grant) {
-        let request = self.request(lock, mode);
+        let request = new_request(lock, mode);
         let grant = granted(try_one(&*self.a, &request).await);
         (request, grant)
     }
 
     /// Returns whether the second client finds the lock busy. If not, it holds the lock afterwards.
     async fn is_busy(&self, lock: &str, mode: LockMode) -> bool {
-        match try_one(&*self.b, &self.request(lock, mode)).await {
+        match try_one(&*self.b, &new_request(lock, mode)).await {
             TryAcquire::Rejected(error) => panic!("{error}"),
             result => matches!(result, TryAcquire::Busy(_)),
         }
@@ -189,6 +183,24 @@ impl Fixture {
 
     async fn inspect(&self, lock: &str) -> LockInfo {
         self.b.inspect(&InspectQuery::Name(name(lock))).await.expect("a response").remove(0)
+    }
+}
+
+pub(crate) fn new_request(lock: &str, mode: LockMode) -> AcquireRequest {
+    let mut client_info = ClientInfo::default();
+    client_info.note = format!("wants {lock}");
+    client_info.traceparent =
+        Some("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into());
+    AcquireRequest {
+        name: name(lock),
+        mode,
+        attempt_id: leasehold::raw::default_env().expect("the runtime starts").attempt_id(),
+        ttl: TTL,
+        lock_delay: LOCK_DELAY,
+        auto_renew: true,
+        wait: None,
+        owner: None,
+        client_info: Arc::new(client_info),
     }
 }
 

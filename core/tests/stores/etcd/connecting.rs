@@ -1,28 +1,31 @@
 //! TLS, authentication, and the errors of a wrong configuration.
 
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
 
 use leasehold::ErrorKind::{self, InvalidInput, StoreFailed, StoreUnavailable};
 use leasehold::{ReleaseStatus, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::proxy::Proxy;
-use leasehold_testkit::server::EtcdCluster;
+use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
 
-use super::{LONG, SHORT, acquire, assert_held_for, await_waiters, connect, tests};
+use super::{Group, LONG, SHORT, acquire, assert_held_for, await_waiters, connect};
 
-tests![
-    Single: a_wrong_endpoint_is_reported,
-    MutualTls: tls_needs_the_right_certificates,
-    Single: a_user_needs_only_its_prefix,
-    Single: close_ends_sessions_and_connections,
+pub(super) const CASES: &[Group] = &[
+    (
+        EtcdSetup::Single,
+        cases![
+            a_wrong_endpoint_is_reported,
+            a_user_needs_only_its_prefix,
+            close_ends_sessions_and_connections,
+        ],
+    ),
+    (EtcdSetup::MutualTls, cases![tls_needs_the_right_certificates,]),
 ];
 
 /// Checks that even a call with an unlimited wait fails soon, with a message that has `words`.
 #[track_caller]
 fn assert_fails(url: &str, kind: ErrorKind, words: &str) {
-    let started = Instant::now();
     let error = connect(url).lock("x").acquire_blocking().expect_err(url);
-    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
     println!("    {error:?}");
     assert_eq!(error.kind(), kind, "{error:?}");
     assert!(

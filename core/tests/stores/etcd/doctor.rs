@@ -2,16 +2,17 @@
 
 use leasehold::Finding;
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup, on_own_etcd};
-use libtest_mimic::Trial;
+use leasehold_testkit::suite::Test;
+use leasehold_testkit::tier::Tier;
 
-use super::{assert_matches, diagnose};
+use crate::doctor::{assert_matches, diagnose};
 use crate::support::{connect, eventually};
 
 const SINGLE: &str = "warning TOO_FEW_MEMBERS: members (1)";
 
-pub(super) fn trials() -> Vec<Trial> {
+pub(super) fn tests() -> Vec<Test> {
     let trial = |name: &str, setup, test: fn(&EtcdCluster)| {
-        Trial::ignorable_test(format!("doctor::etcd::{name}"), move || on_own_etcd(setup, test))
+        Test::new(Tier::Rest, format!("etcd::doctor::{name}"), move || on_own_etcd(setup, test))
     };
     vec![
         trial("each_endpoint_is_checked", EtcdSetup::Replicated, each_endpoint_is_checked),

@@ -4,26 +4,37 @@
 use std::time::Duration;
 
 use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
-use leasehold_testkit::server::EtcdCluster;
+use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
 use leasehold_testkit::{ManualClock, ManualPoller};
 
 use super::{
-    LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually, is_busy,
-    keys, lease_id, tests,
+    Group, LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually,
+    is_busy, keys, lease_id,
 };
 
-tests![
-    Replicated: killed_leader_costs_no_lease_and_no_queue_position,
-    Replicated: paused_member_is_avoided,
-    Replicated: holder_without_a_quorum_loses_its_lease,
-    Replicated: former_leader_cannot_revoke_a_renewed_lease,
-    Partitionable: keep_alive_on_a_deposed_leader_does_not_count,
-    Single: renewals_avoid_a_member_that_requests_have_left,
-    Single: restart_keeps_leases_and_token_order,
-    Single: waiter_survives_compaction_of_the_release,
-    Single: lost_response_leaves_one_key,
-    Single: late_request_cannot_recreate_a_cancelled_attempt,
+pub(super) const CASES: &[Group] = &[
+    (
+        EtcdSetup::Replicated,
+        cases![
+            killed_leader_costs_no_lease_and_no_queue_position,
+            paused_member_is_avoided,
+            holder_without_a_quorum_loses_its_lease,
+            former_leader_cannot_revoke_a_renewed_lease,
+        ],
+    ),
+    (EtcdSetup::Partitionable, cases![keep_alive_on_a_deposed_leader_does_not_count,]),
+    (
+        EtcdSetup::Single,
+        cases![
+            renewals_avoid_a_member_that_requests_have_left,
+            restart_keeps_leases_and_token_order,
+            waiter_survives_compaction_of_the_release,
+            lost_response_leaves_one_key,
+            late_request_cannot_recreate_a_cancelled_attempt,
+        ],
+    ),
 ];
 
 /// Long enough for an election on a busy machine.

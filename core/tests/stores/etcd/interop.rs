@@ -5,21 +5,27 @@ use std::process::Command;
 use etcd_client::{Txn, TxnOp};
 use leasehold::{ErrorKind, ForceReleaseOptions, ForceReleaseResult, block_on, fencing};
 use leasehold_testkit::Process;
-use leasehold_testkit::contract::required;
+use leasehold_testkit::cases;
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup, on_own_etcd};
-use libtest_mimic::{Completion, Trial};
+use leasehold_testkit::suite::Test;
+use leasehold_testkit::suite::required;
+use leasehold_testkit::tier::Tier;
+use libtest_mimic::Completion;
 use rustix::process::Signal;
 
-use super::{LONG, acquire, await_waiters, connect, is_busy, keys, tests};
+use super::{Group, LONG, acquire, await_waiters, connect, is_busy, keys};
 
-tests![
-    Single: etcdctl_lock_and_leasehold_exclude_each_other,
-    Single: a_foreign_key_is_deleted_only_on_request,
-    Single: a_users_transaction_fails_after_the_loss,
-];
+pub(super) const CASES: &[Group] = &[(
+    EtcdSetup::Single,
+    cases![
+        etcdctl_lock_and_leasehold_exclude_each_other,
+        a_foreign_key_is_deleted_only_on_request,
+        a_users_transaction_fails_after_the_loss,
+    ],
+)];
 
-pub(super) fn go_trial() -> Trial {
-    Trial::ignorable_test("etcd::go_mutex_and_leasehold_exclude_each_other", || {
+pub(super) fn go_test() -> Test {
+    Test::new(Tier::Rest, "etcd::go_mutex_and_leasehold_exclude_each_other", || {
         let program = std::env::var("LEASEHOLD_PEERS").unwrap_or_default() + "/go/etcdmutex";
         if !std::path::Path::new(&program).exists() && !required("peers") {
             return Ok(Completion::ignored_with("the Go peer is not built: make peers"));

@@ -4,26 +4,32 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold::{ErrorKind, ForceReleaseOptions, LostReason, Owner, ReleaseStatus, block_on};
-use leasehold_testkit::server::EtcdCluster;
+use leasehold_testkit::cases;
+use leasehold_testkit::proxy::Proxy;
+use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
 use leasehold_testkit::{ManualClock, ManualPoller};
 
 use super::{
-    LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually, is_busy,
-    keys, lease_id, tests,
+    Group, LONG, SHORT, TIMEOUT, acquire, assert_held_for, await_waiters, connect, eventually,
+    is_busy, keys, lease_id,
 };
 
-tests![
-    Single: an_uncontended_pair_is_two_writes_on_a_shared_lease,
-    Single: a_waiter_starts_with_a_fresh_session,
-    Single: a_lease_on_an_old_session_is_renewed_at_two_thirds_of_its_ttl,
-    Single: a_revoked_lease_ends_all_its_locks_and_waits,
-    Single: a_force_release_is_noticed_while_the_session_lives,
-    Single: a_ttl_below_the_minimum_ends_at_its_deadline,
-    Single: an_abandoned_lock_does_not_live_as_long_as_its_session,
-    Single: a_multi_lock_may_exceed_one_transaction,
-    Single: a_deadlock_has_one_victim,
-    Single: unsupported_options_are_rejected,
-];
+pub(super) const CASES: &[Group] = &[(
+    EtcdSetup::Single,
+    cases![
+        an_uncontended_pair_is_two_writes_on_a_shared_lease,
+        a_waiter_starts_with_a_fresh_session,
+        a_lease_on_an_old_session_is_renewed_at_two_thirds_of_its_ttl,
+        a_revoked_lease_ends_all_its_locks_and_waits,
+        a_force_release_is_noticed_while_the_session_lives,
+        a_ttl_below_the_minimum_ends_at_its_deadline,
+        an_abandoned_lock_does_not_live_as_long_as_its_session,
+        a_multi_lock_may_exceed_one_transaction,
+        a_deadlock_has_one_victim,
+        unsupported_options_are_rejected,
+        hand_off_traffic_is_independent_of_queue_length,
+    ],
+)];
 
 fn an_uncontended_pair_is_two_writes_on_a_shared_lease(cluster: &EtcdCluster) {
     let client = connect(&cluster.url());
@@ -179,4 +185,37 @@ fn unsupported_options_are_rejected(cluster: &EtcdCluster) {
         );
     }
     assert_eq!(keys(cluster, "").len(), 1);
+}
+
+/// If a release woke all waiters, or the next one read the whole queue, etcd would send ten times
+/// as much for the longer queue.
+fn hand_off_traffic_is_independent_of_queue_length(cluster: &EtcdCluster) {
+    let [short, long] = [10, 100].map(|waiters| hand_off_bytes(cluster, waiters));
+    assert!(long < 2 * short, "{long} bytes with 100 waiters, and {short} with 10");
+}
+
+/// Returns the fewest bytes that etcd sends for one hand-off. Others overlap with periodic requests.
+fn hand_off_bytes(cluster: &EtcdCluster, waiters: u64) -> u64 {
+    let proxy = Proxy::start(cluster.address(0));
+    let client = connect(&format!("etcd://{}", proxy.address()));
+    let name = format!("queue of {waiters}");
+    let mut lease = acquire(&client, &name, LONG);
+    let (sender, granted) = std::sync::mpsc::channel();
+    for _ in 0..waiters {
+        let waiter = client.lock(&name).ttl(LONG).acquire();
+        let sender = sender.clone();
+        let task = async move { _ = sender.send(waiter.await) };
+        leasehold::internal::spawn(Box::pin(task)).expect("the runtime starts");
+    }
+    await_waiters(&connect(&cluster.url()), &name, waiters);
+    let mut fewest = u64::MAX;
+    for _ in 0..waiters.min(8) {
+        let before = proxy.stats().to_client.delivered;
+        block_on(lease.release());
+        lease = granted.recv_timeout(TIMEOUT).expect("a hand-off").expect("granted");
+        // Lets the events for the other waiters arrive.
+        block_on(client.ping()).expect("a response");
+        fewest = fewest.min(proxy.stats().to_client.delivered - before);
+    }
+    fewest
 }

@@ -1,6 +1,5 @@
 //! Redis Cluster.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -8,67 +7,27 @@ use std::sync::mpsc::channel;
 
 use leasehold::raw::{LeaseRef, RenewResponse, Store, WatchResponse, default_env};
 use leasehold::{Client, ErrorKind, LockMode, LostReason, Name, ReleaseStatus, StoreUrl, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::contract::MINIMAL_ACL;
-use leasehold_testkit::proxy::Proxy;
-use leasehold_testkit::server::{RedisCluster, RedisServer, RedisSetup, ServerKind};
-use libtest_mimic::Trial;
+use leasehold_testkit::server::{RedisCluster, RedisSetup, ServerKind};
+use leasehold_testkit::suite::Case;
 
-use super::{LONG_TTL, Outcome, await_loss, connected, mapped_proxies, setup};
-use crate::deployment::Deployment;
-use crate::shared;
+use super::{LONG_TTL, Outcome, await_loss, connected, setup};
 use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect, eventually, is_busy};
 
-const STORE: &str = "redis-cluster";
+pub(super) const CASES: &[Case<fn() -> Outcome>] = cases![
+    hanging_node_fails_only_its_own_renewals,
+    migration_does_not_interrupt_a_script,
+    operations_span_all_nodes,
+    each_node_waits_for_its_own_replica,
+    discovered_nodes_use_tls,
+    rate_limiters_span_all_nodes,
+];
 
-pub(super) fn trials() -> Vec<Trial> {
-    let mut trials = own_trials!(
-        STORE,
-        "redis",
-        [
-            hanging_node_fails_only_its_own_renewals,
-            migration_under_load_keeps_exclusion(ServerKind::Redis),
-            migration_does_not_interrupt_a_script,
-            failover_reports_the_leases_that_were_not_replicated(ServerKind::Redis),
-            operations_span_all_nodes,
-            each_node_waits_for_its_own_replica,
-            discovered_nodes_use_tls,
-        ]
-    );
-    trials.extend(shared::trials(STORE, "redis", || RedisCluster::start(&setup())));
-    if leasehold_testkit::soak() {
-        for kind in [ServerKind::Redis6, ServerKind::Redis8, ServerKind::Valkey9] {
-            trials.extend(own_trials!(
-                format!("{}-cluster", kind.name()),
-                kind.name(),
-                [
-                    migration_under_load_keeps_exclusion(kind),
-                    failover_reports_the_leases_that_were_not_replicated(kind),
-                ]
-            ));
-        }
-    }
-    trials
-}
-
-impl Deployment for RedisCluster {
-    fn addresses(&self) -> Vec<SocketAddr> {
-        self.nodes.iter().map(RedisServer::address).collect()
-    }
-
-    fn url_with(&self, hosts: &str) -> String {
-        format!("redis+cluster://{hosts}")
-    }
-
-    fn restart(&self) {
-        self.nodes.iter().for_each(RedisServer::restart);
-        self.await_agreement();
-    }
-
-    fn behind_proxies(&self) -> (String, Vec<Proxy>) {
-        let (map, proxies) = mapped_proxies(&self.nodes);
-        (format!("{}?{map}", self.url()), proxies)
-    }
-}
+pub(super) const VERSION_CASES: &[super::VersionCase] = cases![
+    migration_under_load_keeps_exclusion,
+    failover_reports_the_leases_that_were_not_replicated,
+];
 
 /// Returns names of locks that `node` serves.
 fn names_on(cluster: &RedisCluster, node: usize) -> impl Iterator<Item = String> {
@@ -229,5 +188,18 @@ fn each_node_waits_for_its_own_replica() -> Outcome {
     assert!(acquire(&client, &name_on(1), TTL).is_held());
     let error = block_on(client.lock(name_on(0)).try_acquire()).expect_err("no replica");
     assert!(format!("{error:?}").contains("0 of 1 Redis replicas"), "{error:?}");
+    Ok(())
+}
+
+fn rate_limiters_span_all_nodes() -> Outcome {
+    let cluster = RedisCluster::start(&setup())?;
+    let client = connect(&cluster.url());
+    let numbers = (0..20).map(|number| number.to_string());
+    for name in numbers.chain(["{", "{}", "a{b}c"].map(str::to_owned)) {
+        let limiter = client.rate_limiter(&name, 1, LONG_TTL);
+        let take = |()| block_on(limiter.try_acquire(1)).expect("decide").allowed;
+        assert_eq!([(); 2].map(take), [true, false], "{name}");
+    }
+    assert!(cluster.nodes.iter().all(|node| node.admin(&["DBSIZE"]).integer() > 0));
     Ok(())
 }

@@ -1,26 +1,21 @@
 //! URL forms, Unix sockets and TLS.
 
 use leasehold::{ErrorKind, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::server::RedisServer;
-use libtest_mimic::Trial;
+use leasehold_testkit::suite::Case;
 
 use super::{Outcome, assert_works, setup};
 use crate::support::{TTL, acquire, acquire_error, connect, is_busy};
 
-pub(super) fn trials() -> Vec<Trial> {
-    own_trials!(
-        "redis",
-        "redis",
-        [
-            urls_of_other_libraries_work,
-            unix_socket_reaches_the_same_locks,
-            client_certificate_is_presented,
-            self_signed_certificate_must_be_trusted,
-            host_name_check_can_be_disabled,
-            misconfiguration_is_reported,
-        ]
-    )
-}
+pub(super) const CASES: &[Case<fn() -> Outcome>] = cases![
+    urls_of_other_libraries_work,
+    unix_socket_reaches_the_same_locks,
+    client_certificate_is_presented,
+    self_signed_certificate_must_be_trusted,
+    host_name_check_can_be_disabled,
+    misconfiguration_is_reported,
+];
 
 fn urls_of_other_libraries_work() -> Outcome {
     let server =

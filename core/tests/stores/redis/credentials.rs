@@ -7,25 +7,20 @@ use leasehold::{
     BoxFuture, Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind, Result,
     block_on,
 };
+use leasehold_testkit::cases;
 use leasehold_testkit::server::RedisServer;
-use libtest_mimic::Trial;
+use leasehold_testkit::suite::Case;
 
 use super::{LONG_TTL, Outcome, assert_works, setup};
 use crate::support::{TTL, acquire, acquire_error, connect, eventually};
 
-pub(super) fn trials() -> Vec<Trial> {
-    own_trials!(
-        "redis",
-        "redis",
-        [
-            password_file_is_read_again,
-            provider_is_called_for_new_connections,
-            hanging_provider_does_not_stop_renewals,
-            provider_errors_are_reported,
-            other_stores_reject_a_provider,
-        ]
-    )
-}
+pub(super) const CASES: &[Case<fn() -> Outcome>] = cases![
+    password_file_is_read_again,
+    provider_is_called_for_new_connections,
+    hanging_provider_does_not_stop_renewals,
+    provider_errors_are_reported,
+    other_stores_reject_a_provider,
+];
 
 /// Returns its result, or hangs if it has none.
 #[derive(Debug)]

@@ -1,17 +1,16 @@
 //! The checks of Redis and Valkey.
 
 use leasehold_testkit::contract::MINIMAL_ACL;
-use leasehold_testkit::server::{
-    RedisSentinels, RedisServer, RedisSetup, ServerKind, completion, on_redis,
-};
-use libtest_mimic::Trial;
+use leasehold_testkit::server::{RedisSentinels, RedisServer, RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::tier::Tier;
 
-use super::{assert_findings, assert_skew_is_found};
+use crate::doctor::{assert_findings, assert_skew_is_found};
 use crate::support::eventually;
 
 const NO_INFO: &str = "info CHECK_SKIPPED: with INFO";
 
-pub(super) fn trials() -> Vec<Trial> {
+pub(super) fn tests() -> Vec<Test> {
     let trial = |kind: ServerKind, name: &str, test: fn(&RedisServer)| {
         let setup = RedisSetup::new(kind).line("appendonly yes").line("appendfsync always");
         let run = move || {
@@ -21,26 +20,26 @@ pub(super) fn trials() -> Vec<Trial> {
                 assert!(info.contains("rdb_changes_since_last_save:0\r"), "a write: {info}");
             })
         };
-        Trial::ignorable_test(format!("doctor::{}::{name}", kind.name()), run)
+        Test::new(Tier::of_server(kind.name()), format!("{}::doctor::{name}", kind.name()), run)
     };
-    let mut trials = vec![
+    let mut tests = vec![
         trial(ServerKind::Redis, "unsafe_settings_are_found", unsafe_settings_are_found),
         trial(ServerKind::Redis, "replication_is_found", replication_is_found),
         trial(ServerKind::Redis8, "scriptless_store_is_checked", scriptless_store_is_checked),
     ];
     // Each of these words its permission errors differently.
     for kind in [ServerKind::Redis6, ServerKind::Redis, ServerKind::Valkey9] {
-        trials.push(trial(
+        tests.push(trial(
             kind,
             "each_missing_permission_is_named",
             each_missing_permission_is_named,
         ));
     }
-    trials.push(Trial::ignorable_test("doctor::redis-sentinel::split_brain_is_found", || {
+    tests.push(Test::new(Tier::Rest, "redis-sentinel::doctor::split_brain_is_found", || {
         let servers = RedisSentinels::start(ServerKind::Redis);
         completion("redis", servers.map(|servers| split_brain_is_found(&servers)))
     }));
-    trials
+    tests
 }
 
 fn run(server: &RedisServer, command: &str) {

@@ -2,27 +2,28 @@
 
 use leasehold::internal::redis::{Dialect, LockKeys};
 use leasehold::{ErrorKind, LostReason, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::contract::MINIMAL_ACL;
 use leasehold_testkit::proxy::{Proxy, Selector};
 use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
-use libtest_mimic::Trial;
+use leasehold_testkit::suite::{Case, Test};
+use leasehold_testkit::tier::Tier;
 
 use super::{LONG_TTL, Outcome, await_loss, await_waiters, connected, setup};
 use crate::support::{TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
-pub(super) fn trials() -> Vec<Trial> {
-    let mut trials = own_trials!(
-        "redis",
-        "redis",
-        [
-            reconnect_reports_only_the_missing_leases,
-            unreplicated_grant_is_not_returned,
-            unreplicated_hand_off_is_not_returned,
-            unreplicated_renewal_fails_but_reports_a_loss,
-        ]
-    );
-    trials.extend(own_trials!("redis", "valkey9", [reconnect_checks_leases_without_scripts]));
-    trials
+const CASES: &[Case<fn() -> Outcome>] = cases![
+    reconnect_reports_only_the_missing_leases,
+    unreplicated_grant_is_not_returned,
+    unreplicated_hand_off_is_not_returned,
+    unreplicated_renewal_fails_but_reports_a_loss,
+];
+
+pub(super) fn tests() -> Vec<Test> {
+    let mut tests = super::own_servers(Tier::Rest, "redis", CASES);
+    let without_scripts: &[Case<fn() -> Outcome>] = cases![reconnect_checks_leases_without_scripts];
+    tests.extend(super::own_servers(Tier::Rest, "valkey9", without_scripts));
+    tests
 }
 
 /// The address moves to a replica that lacks the latest writes, after a time without any server.

@@ -1,69 +1,74 @@
-//! Redis as it is deployed. `tests/system/faults` covers the protocol's failures in detail.
-
-/// Returns the trials of tests that start their own servers, named `<store>::<test>`.
-macro_rules! own_trials {
-    ($store:expr, $server:expr, [$($test:ident $(($argument:expr))?),* $(,)?]) => {
-        vec![$({
-            let server = $server;
-            let run = move || leasehold_testkit::server::completion(server, $test($($argument)?));
-            Trial::ignorable_test(format!("{}::{}", $store, stringify!($test)), run)
-        }),*]
-    };
-}
+//! Redis and Valkey. `faults` covers the protocol's failures on a standalone server in detail.
 
 mod cluster;
 mod connecting;
 mod credentials;
+mod doctor;
 mod failover;
+mod faults;
+mod names;
+mod outage_policy;
+mod rate_limiter;
 mod resp2;
 mod sentinel;
 mod split_brain;
 
-use std::net::SocketAddr;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use leasehold::{Client, Lease, LostReason, ReleaseStatus, block_on};
-use leasehold_testkit::proxy::Proxy;
-use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
-use libtest_mimic::Trial;
+use leasehold_testkit::deployments::mapped_proxies;
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::suite::{self, Case, Test, completion};
+use leasehold_testkit::tier::Tier;
 
-use crate::deployment::Deployment;
-use crate::shared;
-use crate::support::{TIMEOUT, TTL, acquire, connect, eventually};
+use crate::support::{TIMEOUT, TTL, acquire, await_waiters, connect, eventually};
 
 /// A lease with this ttl is not renewed while a test runs.
 const LONG_TTL: Duration = Duration::from_secs(3600);
 
-/// The result of a test. An error means that a server is not installed.
+/// The result of a case that starts its own servers. An error means that one is not installed.
 type Outcome = Result<(), String>;
 
-pub(crate) fn trials() -> Vec<Trial> {
+pub(crate) fn tests() -> Vec<Test> {
+    let on_server = [names::CASES, outage_policy::CASES, rate_limiter::CASES].concat();
     let suites = [
-        shared::trials("redis", "redis", || RedisServer::start(&setup())),
-        connecting::trials(),
-        credentials::trials(),
-        failover::trials(),
-        resp2::trials(),
-        sentinel::trials(),
-        cluster::trials(),
-        split_brain::trials(),
+        faults::tests(),
+        suite::tests(Tier::Basic, "redis", &on_server, |case| on_redis(&setup(), case)),
+        own_servers(Tier::Basic, "redis", connecting::CASES),
+        own_servers(Tier::Basic, "redis", credentials::CASES),
+        doctor::tests(),
+        failover::tests(),
+        resp2::tests(),
+        own_servers(Tier::Rest, "redis", sentinel::CASES),
+        on_versions(sentinel::VERSION_CASES),
+        sentinel::soak_tests(),
+        own_servers(Tier::Rest, "redis", cluster::CASES),
+        on_versions(cluster::VERSION_CASES),
+        on_versions(split_brain::VERSION_CASES),
     ];
     suites.into_iter().flatten().collect()
 }
 
-impl Deployment for RedisServer {
-    fn addresses(&self) -> Vec<SocketAddr> {
-        vec![self.address()]
-    }
+/// Returns the tests of cases that start their own servers, of which `server` may be missing.
+fn own_servers(tier: Tier, server: &'static str, cases: &[Case<fn() -> Outcome>]) -> Vec<Test> {
+    suite::tests(tier, server, cases, move |case| completion(server, case()))
+}
 
-    fn url_with(&self, hosts: &str) -> String {
-        format!("redis://{hosts}")
-    }
+type VersionCase = Case<fn(ServerKind) -> Outcome>;
 
-    fn restart(&self) {
-        self.restart();
-    }
+const OTHER_VERSIONS: [ServerKind; 3] =
+    [ServerKind::Redis6, ServerKind::Redis8, ServerKind::Valkey9];
+
+fn on_version(tier: Tier, kind: ServerKind, cases: &[VersionCase]) -> Vec<Test> {
+    suite::tests(tier, kind.name(), cases, move |case| completion(kind.name(), case(kind)))
+}
+
+/// Runs cases on the default version, and in a soak run also on the others.
+fn on_versions(cases: &[VersionCase]) -> Vec<Test> {
+    let mut tests = on_version(Tier::Rest, ServerKind::Redis, cases);
+    tests.extend(OTHER_VERSIONS.into_iter().flat_map(|kind| on_version(Tier::Soak, kind, cases)));
+    tests
 }
 
 fn setup() -> RedisSetup {
@@ -85,26 +90,9 @@ fn await_loss(lease: &Lease) -> LostReason {
     receiver.recv_timeout(TIMEOUT).expect("the loss is reported")
 }
 
-fn await_waiters(client: &Client, name: &str, count: u64) {
-    let waiters = || block_on(client.inspect(name)).map(|lock| lock.waiter_count);
-    eventually("the waiters are queued", || waiters().is_ok_and(|waiters| waiters == count));
-}
-
 /// Returns a client that has reached its store, and therefore waits during an outage.
 fn connected(url: &str) -> Client {
     let client = connect(url);
     eventually("the store responds", || block_on(client.inspect("any")).is_ok());
     client
-}
-
-/// Starts a proxy for each server, and returns the `address_map` parameter that leads through them.
-fn mapped_proxies<'a>(servers: impl IntoIterator<Item = &'a RedisServer>) -> (String, Vec<Proxy>) {
-    let (entries, proxies): (Vec<_>, Vec<_>) = servers
-        .into_iter()
-        .map(|server| {
-            let proxy = Proxy::start(server.address());
-            (format!("{}={}", server.address(), proxy.address()), proxy)
-        })
-        .unzip();
-    (format!("address_map={}", entries.join(",")), proxies)
 }

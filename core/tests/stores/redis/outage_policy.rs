@@ -1,15 +1,13 @@
 //! The outage policies on a real server, which is killed and started again.
 
 use leasehold::{ErrorKind, LostReason, OnUnavailable, block_on};
-use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
-use libtest_mimic::Trial;
+use leasehold_testkit::cases;
+use leasehold_testkit::server::RedisServer;
+use leasehold_testkit::suite::Case;
 
 use crate::support::{TIMEOUT, TTL, acquire, connect, eventually};
 
-pub(crate) fn trials() -> Vec<Trial> {
-    let run = || on_redis(&RedisSetup::new(ServerKind::Redis), policies_apply_until_a_restart);
-    vec![Trial::ignorable_test("outage_policy::policies_apply_until_a_restart", run)]
-}
+pub(super) const CASES: &[Case<fn(&RedisServer)>] = cases![policies_apply_until_a_restart];
 
 fn policies_apply_until_a_restart(server: &RedisServer) {
     let client = connect(&server.url());

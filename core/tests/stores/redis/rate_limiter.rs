@@ -1,95 +1,39 @@
-//! What rate limiters need from particular stores: their clocks, and the script on Redis.
+//! The rate limiter's script, which must decide as the compare-and-set of other stores does.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use leasehold::internal::MemoryStore;
+use leasehold::raw::default_env;
 use leasehold::raw::queue::{QueueBackend, QueueStore};
-use leasehold::raw::{BootTime, Clock, Env, Executor, Timestamp, default_env};
 use leasehold::recipes::RateAlgorithm::{SlidingWindow, TokenBucket};
 use leasehold::recipes::{RateDecision, RateLimiter};
-use leasehold::{BoxFuture, Client, ClientOptions, StoreUrl, block_on};
+use leasehold::{Client, block_on};
 use leasehold_testkit::SeededRandom;
 use leasehold_testkit::backend::redis_at;
+use leasehold_testkit::cases;
 use leasehold_testkit::contract::MINIMAL_ACL;
 use leasehold_testkit::proxy::{Action, Direction, Proxy};
-use leasehold_testkit::server::{
-    RedisCluster, RedisServer, RedisSetup, ServerKind, SharedSqlServer, SqlKind, completion,
-    on_redis, on_zookeeper,
-};
-use libtest_mimic::Trial;
+use leasehold_testkit::server::RedisServer;
+use leasehold_testkit::suite::Case;
+
+use crate::common::clocks::{ManualClock, stopped_at};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const START_US: u64 = 1_800_000_000_000_000;
 /// Replaces `TIME` in the scripts.
 const LUA_CLOCK: &str = "{ 0, tonumber(redis.call('GET', 'clock')) }";
 
-pub(crate) fn trials() -> Vec<Trial> {
-    let setup = || RedisSetup::new(ServerKind::Redis);
-    let redis = |name: &str, test: fn(&RedisServer)| {
-        Trial::ignorable_test(format!("redis::rate_limiter::{name}"), move || {
-            on_redis(&setup(), test)
-        })
-    };
-    let mut trials = vec![
-        redis("both_implementations_follow_the_rules", both_implementations_follow_the_rules),
-        redis("both_implementations_agree", both_implementations_agree),
-        redis("a_request_is_one_call_within_the_acl", a_request_is_one_call_within_the_acl),
-        redis("a_lost_reply_is_counted_once", a_lost_reply_is_counted_once),
-        Trial::ignorable_test("redis::rate_limiter::works_on_a_cluster", move || {
-            completion("redis", RedisCluster::start(&setup()).map(|it| works_on_a_cluster(&it)))
-        }),
-        Trial::ignorable_test("postgres::rate_limiter::uses_the_store_clock", || {
-            SharedSqlServer::new(SqlKind::Postgres).run(uses_the_store_clock)
-        }),
-    ];
-    // Starting an ensemble takes longer than all other tests together.
-    if leasehold_testkit::soak() {
-        trials.push(Trial::ignorable_test("zookeeper::rate_limiter::uses_the_store_clock", || {
-            on_zookeeper(uses_the_store_clock)
-        }));
-    }
-    trials
-}
+pub(super) const CASES: &[Case<fn(&RedisServer)>] = cases![
+    both_implementations_follow_the_rules,
+    both_implementations_agree,
+    a_request_is_one_call_within_the_acl,
+    a_lost_reply_is_counted_once,
+];
 
 fn take(limiter: &RateLimiter, weight: u64) -> RateDecision {
     block_on(limiter.try_acquire(weight)).expect("decide")
-}
-
-/// A clock in microseconds that moves only when it is set.
-struct ManualClock(AtomicU64);
-
-impl Clock for ManualClock {
-    fn timestamp(&self) -> Timestamp {
-        let wall_us = self.0.load(SeqCst);
-        Timestamp { now: BootTime::from_nanos(wall_us * 1000), wall_us }
-    }
-}
-
-/// Runs tasks on the default executor. Timers never fire, because the clock is not the real one.
-struct Untimed(Env);
-
-impl Executor for Untimed {
-    fn spawn(&self, task: BoxFuture<'static, ()>) {
-        self.0.spawn(task);
-    }
-
-    fn spawn_watchdog(&self, task: BoxFuture<'static, ()>) {
-        self.0.spawn_watchdog(task);
-    }
-
-    fn sleep_until(&self, _: BootTime) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
-    }
-}
-
-/// Returns options for a client whose own clock stands still at `micros`.
-fn stopped_at(micros: u64) -> ClientOptions {
-    let executor = Arc::new(Untimed(default_env().expect("start the runtime")));
-    let clock = Arc::new(ManualClock(micros.into()));
-    let env = Env::new(clock, Arc::new(SeededRandom::new(micros)), executor);
-    ClientOptions::default().runtime(Arc::new(leasehold::raw::Runtime::new(env)))
 }
 
 /// A client of the memory store and one of Redis. The two stores have the same manual clock.
@@ -232,29 +176,4 @@ fn a_lost_reply_is_counted_once(server: &RedisServer) {
         assert_eq!(proxy.stats().fired(trigger), 1);
         assert_eq!((decision.allowed, decision.remaining), (true, remaining));
     }
-}
-
-fn works_on_a_cluster(cluster: &RedisCluster) {
-    let client = Client::connect(&cluster.url()).expect("create a client");
-    for name in (0..20).map(|it| it.to_string()).chain(["{", "{}", "a{b}c"].map(str::to_owned)) {
-        let limiter = client.rate_limiter(&name, 1, DAY);
-        assert_eq!([(); 2].map(|()| take(&limiter, 1).allowed), [true, false], "{name}");
-    }
-    assert!(cluster.nodes.iter().all(|node| node.admin(&["DBSIZE"]).integer() > 0));
-}
-
-/// The clients' clocks stand still and are decades apart, so only the store's can return a permit.
-fn uses_the_store_clock(url: &str) {
-    let (url, env) = (StoreUrl::parse(url).expect("parse the URL"), default_env().expect("start"));
-    let clients = [1, 2 * START_US].map(|micros| {
-        let store = leasehold::raw::open(&url, &env).expect("open the store");
-        Client::from_store(store, stopped_at(micros)).expect("create a client")
-    });
-    let allowed =
-        |client: &Client, name, window| take(&client.rate_limiter(name, 1, window), 1).allowed;
-    assert_eq!(clients.each_ref().map(|client| allowed(client, "daily", DAY)), [true, false]);
-    let window = Duration::from_millis(10);
-    assert!(allowed(&clients[0], "short", window));
-    std::thread::sleep(window * 5);
-    assert!(allowed(&clients[0], "short", window));
 }

@@ -1,62 +1,35 @@
 //! Servers and proxies without RESP3 or pub/sub.
 
-use std::net::SocketAddr;
 use std::sync::mpsc::channel;
 
 use leasehold::{ErrorKind, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::proxy::{Action, Direction, Proxy};
 use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, Twemproxy};
-use libtest_mimic::Trial;
+use leasehold_testkit::suite::{Case, Test};
+use leasehold_testkit::tier::Tier;
 
 use super::{LONG_TTL, Outcome, assert_works, await_waiters, setup};
-use crate::deployment::Deployment;
-use crate::shared;
 use crate::support::{TTL, acquire, acquire_error, connect, is_busy};
 
-pub(super) fn trials() -> Vec<Trial> {
+const CASES: &[Case<fn() -> Outcome>] =
+    cases![server_without_subscribe_works, closed_handshake_does_not_downgrade,];
+const VERSION_CASES: &[super::VersionCase] = cases![server_without_hello_works];
+const PROXY_CASES: &[Case<fn() -> Outcome>] = cases![
+    polling_waiter_is_not_skipped,
+    multi_lock_reaches_each_shard,
+    unsupported_features_are_rejected,
+    stopped_shard_is_an_outage,
+];
+
+pub(super) fn tests() -> Vec<Test> {
     let suites = [
-        own_trials!(
-            "redis",
-            "redis",
-            [
-                server_without_hello_works(ServerKind::Redis),
-                server_without_subscribe_works,
-                closed_handshake_does_not_downgrade,
-            ]
-        ),
-        own_trials!("redis6", "redis6", [server_without_hello_works(ServerKind::Redis6)]),
-        shared::trials("redis-twemproxy", "twemproxy", Twemproxy::start),
-        own_trials!(
-            "redis-twemproxy",
-            "twemproxy",
-            [
-                polling_waiter_is_not_skipped,
-                multi_lock_reaches_each_shard,
-                unsupported_features_are_rejected,
-                stopped_shard_is_an_outage,
-            ]
-        ),
+        super::own_servers(Tier::Basic, "redis", CASES),
+        super::on_version(Tier::Basic, ServerKind::Redis, VERSION_CASES),
+        super::on_version(Tier::Rest, ServerKind::Redis6, VERSION_CASES),
+        super::own_servers(Tier::Rest, "twemproxy", PROXY_CASES),
     ];
     suites.into_iter().flatten().collect()
-}
-
-impl Deployment for Twemproxy {
-    fn addresses(&self) -> Vec<SocketAddr> {
-        vec![self.address()]
-    }
-
-    fn url_with(&self, hosts: &str) -> String {
-        format!("redis://:{}@{hosts}", Self::PASSWORD)
-    }
-
-    fn restart(&self) {
-        self.shards.iter().for_each(RedisServer::restart);
-    }
-
-    /// Its transports need commands that the proxy lacks.
-    fn excluded_language(&self) -> Option<leasehold_testkit::Language> {
-        Some(leasehold_testkit::Language::Wasm)
-    }
 }
 
 fn assert_polls(url: &str) {

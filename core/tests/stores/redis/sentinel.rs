@@ -1,67 +1,24 @@
 //! Redis behind Sentinels.
 
-use std::net::SocketAddr;
-
 use leasehold::{ErrorKind, LostReason, block_on};
-use leasehold_testkit::proxy::Proxy;
+use leasehold_testkit::cases;
 use leasehold_testkit::server::{RedisSentinels, RedisServer, ServerKind};
-use libtest_mimic::Trial;
+use leasehold_testkit::suite::{Case, Test};
+use leasehold_testkit::tier::Tier;
 
-use super::{
-    LONG_TTL, Outcome, assert_works, await_loss, await_waiters, connected, mapped_proxies,
-};
-use crate::deployment::Deployment;
-use crate::shared;
+use super::{LONG_TTL, Outcome, assert_works, await_loss, await_waiters, connected};
 use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect, eventually, is_busy};
 
-const STORE: &str = "redis-sentinel";
+pub(super) const CASES: &[Case<fn() -> Outcome>] =
+    cases![stale_sentinel_is_outvoted, misconfiguration_is_reported,];
 
-pub(super) fn trials() -> Vec<Trial> {
-    let mut trials = own_trials!(
-        STORE,
-        "redis",
-        [
-            failover_reports_the_leases_that_were_not_replicated(ServerKind::Redis),
-            stale_sentinel_is_outvoted,
-            misconfiguration_is_reported,
-        ]
-    );
-    trials.extend(shared::trials(STORE, "redis", || RedisSentinels::start(ServerKind::Redis)));
-    if leasehold_testkit::soak() {
-        for kind in [ServerKind::Redis6, ServerKind::Redis8, ServerKind::Valkey9] {
-            trials.extend(own_trials!(
-                format!("{}-sentinel", kind.name()),
-                kind.name(),
-                [
-                    failover_reports_the_leases_that_were_not_replicated(kind),
-                    waiter_outlasts_an_automatic_failover(kind),
-                ]
-            ));
-        }
-    }
-    trials
-}
+pub(super) const VERSION_CASES: &[super::VersionCase] =
+    cases![failover_reports_the_leases_that_were_not_replicated,];
 
-impl Deployment for RedisSentinels {
-    fn addresses(&self) -> Vec<SocketAddr> {
-        self.sentinels.iter().map(RedisServer::address).collect()
-    }
-
-    fn url_with(&self, hosts: &str) -> String {
-        self.url_with(hosts)
-    }
-
-    fn restart(&self) {
-        [&self.primary, &self.replica]
-            .into_iter()
-            .chain(&self.sentinels)
-            .for_each(|it| it.restart());
-    }
-
-    fn behind_proxies(&self) -> (String, Vec<Proxy>) {
-        let (map, proxies) = mapped_proxies(self.sentinels.iter().chain([&self.primary]));
-        (format!("{}&{map}", self.url()), proxies)
-    }
+pub(super) fn soak_tests() -> Vec<Test> {
+    let cases: &[super::VersionCase] = cases![waiter_outlasts_an_automatic_failover];
+    let versions = super::OTHER_VERSIONS.into_iter();
+    versions.flat_map(|kind| super::on_version(Tier::Soak, kind, cases)).collect()
 }
 
 /// The old primary hangs with its connections open, so only the Sentinels can notify the holder.

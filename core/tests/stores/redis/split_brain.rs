@@ -3,35 +3,22 @@
 use std::time::Instant;
 
 use leasehold::{Client, ErrorKind, Lease, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::proxy::Fault;
 use leasehold_testkit::server::{
     RedisCluster, RedisSentinels, RedisServer, RedisSetup, ServerKind,
 };
-use libtest_mimic::Trial;
 
 use super::{LONG_TTL, Outcome, assert_works, connected, mapped_proxies};
 use crate::support::{TTL, acquire, connect, eventually};
 
-pub(super) fn trials() -> Vec<Trial> {
-    let mut kinds = vec![ServerKind::Redis];
-    if leasehold_testkit::soak() {
-        kinds.extend([ServerKind::Redis6, ServerKind::Redis8, ServerKind::Valkey9]);
-    }
-    let trials = kinds.into_iter().flat_map(|kind| {
-        own_trials!(
-            format!("{}-split-brain", kind.name()),
-            kind.name(),
-            [
-                minority_of_sentinels_extends_no_lease(kind),
-                replica_confirms_until_it_is_promoted(kind),
-                unlisted_sentinels_confirm_without_the_replica(kind),
-                primary_that_is_about_to_be_replaced_grants_nothing(kind),
-                minority_of_a_cluster_extends_no_lease(kind),
-            ]
-        )
-    });
-    trials.collect()
-}
+pub(super) const VERSION_CASES: &[super::VersionCase] = cases![
+    minority_of_sentinels_extends_no_lease,
+    replica_confirms_until_it_is_promoted,
+    unlisted_sentinels_confirm_without_the_replica,
+    primary_that_is_about_to_be_replaced_grants_nothing,
+    minority_of_a_cluster_extends_no_lease,
+];
 
 fn start(kind: ServerKind) -> Result<RedisSentinels, String> {
     let servers = RedisSentinels::start(kind)?;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use leasehold::{ErrorKind, LostReason, ReleaseStatus, block_on};
+use leasehold_testkit::deployments::{Deployment, join};
 use leasehold_testkit::proxy::Fault;
 use leasehold_testkit::server::{RedisSetup, ServerKind};
 
 use super::Redlock;
-use crate::deployment::{Deployment, join};
 use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
 /// Checks that leases from before and after `fail` are renewed, exclusive and released.

@@ -4,12 +4,12 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use leasehold::{Client, ErrorKind, ForceReleaseOptions, ForceReleaseResult, Lock, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::interop::{AcquireArgs, AcquireOutcome, Library, ReleaseOutcome};
 use leasehold_testkit::server::RedisServer;
 
 use super::Redlock;
 use super::votes::{FUTURE_TOKEN, set_last_token};
-use crate::deployment::Deployment;
 use crate::support::{TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
 #[track_caller]

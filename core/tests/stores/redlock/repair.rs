@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use leasehold::{Client, ForceReleaseOptions, Lease, ReleaseStatus, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::proxy::{Fault, Proxy, Selector};
 
 use super::Redlock;
 use super::faults::await_all_nodes;
-use crate::deployment::Deployment;
 use crate::support::{TIMEOUT, acquire, connect, eventually};
 
 /// A lease with this ttl is not renewed while a test runs, and its keys do not expire.

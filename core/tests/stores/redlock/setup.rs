@@ -3,11 +3,11 @@
 use leasehold::{
     ErrorKind, ForceReleaseOptions, ForceReleaseResult, LostReason, ReleaseStatus, block_on,
 };
+use leasehold_testkit::deployments::{Deployment, join};
 use leasehold_testkit::proxy::Proxy;
 use leasehold_testkit::server::RedisSetup;
 
 use super::Redlock;
-use crate::deployment::{Deployment, join};
 use crate::support::{TTL, acquire, acquire_error, connect, eventually, is_busy};
 
 pub(super) fn new_nodes_explain_their_quarantine(nodes: &Redlock) {

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use leasehold::internal::redis::{Dialect, LockKeys};
 use leasehold::{Client, Name, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
 use leasehold_testkit::scaled;
 
 use super::Redlock;
-use crate::deployment::Deployment;
 use crate::support::{TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
 /// A token from a clock that is more than a century fast.

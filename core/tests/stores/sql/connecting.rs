@@ -6,13 +6,14 @@ use leasehold::{
     BoxFuture, Client, ClientOptions, Credentials, CredentialsProvider, Error, ErrorKind,
     ReleaseStatus, Result, block_on,
 };
+use leasehold_testkit::cases;
 use leasehold_testkit::server::{SqlKind, SqlServer};
 use leasehold_testkit::tempdir;
 
-use super::{Test, parse, tests};
+use super::{Case, parse};
 use crate::support::{TTL, acquire, acquire_error, connect};
 
-pub(super) const TESTS: &[Test] = tests![
+pub(super) const CASES: &[Case] = cases![
     minimal_role_works_once_the_tables_exist,
     wrong_credentials_are_reported,
     password_file_is_read_for_each_connection,

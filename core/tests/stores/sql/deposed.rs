@@ -1,24 +1,25 @@
 //! A primary that has lost its synchronous replica, so that it accepts writes but cannot commit.
 
 use leasehold::{Client, ErrorKind, ReleaseStatus, block_on};
-use leasehold_testkit::server::{SqlKind, SqlServer, completion};
-use libtest_mimic::Trial;
+use leasehold_testkit::deployments::{Deployment, join};
+use leasehold_testkit::server::{SqlKind, SqlServer};
+use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::tier::Tier;
 
-use crate::deployment::{Deployment, join};
 use crate::support::{TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
 const MARIADB_OPTIONS: &[&str] = &["--log-bin=binlog", "--server-id=7"];
 const CANCEL_WAITS: &str =
     "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
 
-pub(super) fn trials() -> Vec<Trial> {
+pub(super) fn tests() -> Vec<Test> {
     let trial = |kind: SqlKind, name: &str, test: fn(&SqlServer)| {
         let options = if kind == SqlKind::Postgres { &[] } else { MARIADB_OPTIONS };
         let run = move || {
             let server = SqlServer::start_with_options(kind, options);
             completion(kind.name(), server.map(|server| test(&server)))
         };
-        Trial::ignorable_test(format!("{}::deposed::{name}", kind.name()), run)
+        Test::new(Tier::Rest, format!("{}::deposed::{name}", kind.name()), run)
     };
     vec![
         trial(SqlKind::Postgres, "clients_follow_the_promoted_standby", follow_promotion),

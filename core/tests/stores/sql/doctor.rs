@@ -1,32 +1,32 @@
 //! The checks of PostgreSQL, MariaDB and MySQL.
 
 use leasehold::block_on;
-use leasehold_testkit::server::{Pgbouncer, SqlKind, SqlServer, completion};
-use leasehold_testkit::soak;
-use libtest_mimic::Trial;
+use leasehold_testkit::server::{Pgbouncer, SqlKind, SqlServer};
+use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::tier::Tier;
 
-use super::{assert_findings, assert_skew_is_found};
+use crate::doctor::{assert_findings, assert_skew_is_found};
 use crate::support::{connect, eventually};
 
 const DURABLE_MYSQL: &[&str] =
     &["--innodb-flush-log-at-trx-commit=1", "--log-bin=binlog", "--sync-binlog=1", "--server-id=7"];
 
-pub(super) fn trials() -> Vec<Trial> {
+pub(super) fn tests() -> Vec<Test> {
     let trial = |kind: SqlKind, options, test: fn(&SqlServer)| {
+        let tier = if kind == SqlKind::Mysql { Tier::Soak } else { Tier::Rest };
         let run = move || {
             let server = SqlServer::start_with_options(kind, options);
             completion(kind.name(), server.map(|server| test(&server)))
         };
-        Trial::ignorable_test(format!("doctor::{}::unsafe_settings_are_found", kind.name()), run)
+        Test::new(tier, format!("{}::doctor::unsafe_settings_are_found", kind.name()), run)
     };
     let pooler = || completion("pgbouncer", dropped_notifications_are_found());
-    let mut trials = vec![
+    vec![
         trial(SqlKind::Postgres, &["--fsync=on"], postgres),
         trial(SqlKind::MariaDb, DURABLE_MYSQL, mysql),
-        Trial::ignorable_test("doctor::pgbouncer::dropped_notifications_are_found", pooler),
-    ];
-    trials.extend(soak().then(|| trial(SqlKind::Mysql, DURABLE_MYSQL, mysql)));
-    trials
+        Test::new(Tier::Rest, "pgbouncer::doctor::dropped_notifications_are_found", pooler),
+        trial(SqlKind::Mysql, DURABLE_MYSQL, mysql),
+    ]
 }
 
 /// Creates the tables, and gives `role` the minimal privileges step by step. Returns its URL.

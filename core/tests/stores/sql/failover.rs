@@ -1,18 +1,19 @@
 //! Read-only servers, failover, and other settings that affect a whole server.
 
 use leasehold::{ErrorKind, ReleaseStatus, block_on};
-use leasehold_testkit::server::{SqlKind, SqlServer, completion};
-use libtest_mimic::Trial;
+use leasehold_testkit::deployments::{Deployment, join};
+use leasehold_testkit::server::{SqlKind, SqlServer};
+use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::tier::Tier;
 
 use super::connecting::{create_user, migrate, url};
-use crate::deployment::{Deployment, join};
 use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect, eventually, is_busy};
 
-pub(super) fn trials() -> Vec<Trial> {
+pub(super) fn tests() -> Vec<Test> {
     let trial = |kind: SqlKind, name: &str, test: fn(&SqlServer)| {
         let run =
             move || completion(kind.name(), SqlServer::start(kind).map(|server| test(&server)));
-        Trial::ignorable_test(format!("{}::{name}", kind.name()), run)
+        Test::new(Tier::Rest, format!("{}::{name}", kind.name()), run)
     };
     vec![
         trial(SqlKind::Postgres, "lease_survives_promotion_of_a_standby", survives_promotion),

@@ -5,14 +5,15 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use leasehold_testkit::cases;
 use leasehold_testkit::server::SqlServer;
 use leasehold_testkit::{binary, tempdir};
 
+use super::Case;
 use super::connecting::{create_user, migrate, url};
-use super::{Test, tests};
 
-pub(super) const TESTS: &[Test] =
-    tests![password_comes_from_libpq_sources, tls_settings_come_from_libpq_sources];
+pub(super) const CASES: &[Case] =
+    cases![password_comes_from_libpq_sources, tls_settings_come_from_libpq_sources];
 
 /// Acquires an unused lock, and checks that the process prints `expected` and no password.
 #[track_caller]

@@ -2,6 +2,7 @@
 
 mod connecting;
 mod deposed;
+mod doctor;
 mod failover;
 mod libpq;
 mod pooler;
@@ -9,65 +10,28 @@ mod search_path;
 mod shedlock;
 mod transactions;
 
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
-
 use leasehold::StoreUrl;
 use leasehold::internal::SqlUrl;
-use leasehold_testkit::server::{SharedSqlServer, SqlKind, SqlServer, completion};
-use leasehold_testkit::soak;
-use libtest_mimic::Trial;
+use leasehold_testkit::server::{Shared, SqlKind, SqlServer};
+use leasehold_testkit::suite::{self, Test};
+use leasehold_testkit::tier::Tier;
 
-use crate::deployment::Deployment;
-use crate::shared;
+type Case = suite::Case<fn(&SqlServer)>;
 
-type Test = (&'static str, fn(&SqlServer));
-
-macro_rules! tests {
-    ($($test:ident),* $(,)?) => { &[$((stringify!($test), $test)),*] };
-}
-use tests;
-
-pub(crate) fn trials() -> Vec<Trial> {
-    let mut trials =
-        shared::trials("postgresql", "postgresql", || SqlServer::start(SqlKind::Postgres));
-    trials.extend(shared::trials("mariadb", "mariadb", || SqlServer::start(SqlKind::MariaDb)));
-    if soak() {
-        trials.extend(shared::trials("mysql", "mysql", || SqlServer::start(SqlKind::Mysql)));
-    }
+pub(crate) fn tests() -> Vec<Test> {
+    let mut tests = Vec::new();
     for kind in [SqlKind::Mysql, SqlKind::Postgres, SqlKind::MariaDb] {
-        let server = Arc::new(SharedSqlServer::new(kind));
-        trials.push(shedlock::trial(kind, &server));
-        let mut tests = [connecting::TESTS, transactions::TESTS].concat();
+        let server = Shared::new(kind.name(), move || SqlServer::start_with_tls(kind));
+        tests.push(shedlock::test(kind, server.clone()));
+        let mut cases = [connecting::CASES, transactions::CASES].concat();
         if kind == SqlKind::Postgres {
-            tests.extend(search_path::TESTS.iter().chain(libpq::TESTS));
+            cases.extend(search_path::CASES.iter().chain(libpq::CASES));
+            tests.push(pooler::test(server.clone()));
         }
-        trials.extend(tests.iter().map(|&(name, test)| {
-            let server = Arc::clone(&server);
-            let run = move || completion(kind.name(), server.get().map(|server| test(&server)));
-            Trial::ignorable_test(format!("{}::{name}", kind.name()), run)
-        }));
+        tests.extend(suite::tests(Tier::Rest, kind.name(), &cases, move |case| server.run(case)));
     }
-    trials.extend([failover::trials(), deposed::trials(), pooler::trials()].into_iter().flatten());
-    trials
-}
-
-impl Deployment for SqlServer {
-    fn addresses(&self) -> Vec<SocketAddr> {
-        vec![(Ipv4Addr::LOCALHOST, self.port()).into()]
-    }
-
-    fn url_with(&self, hosts: &str) -> String {
-        format!("{}://leasehold@{hosts}/leasehold", self.kind().scheme())
-    }
-
-    fn restart(&self) {
-        self.restart();
-    }
-
-    fn encoded_name(&self, name: &str) -> String {
-        name.bytes().map(|byte| format!("{byte:02x}")).collect()
-    }
+    tests.extend([failover::tests(), deposed::tests(), doctor::tests()].into_iter().flatten());
+    tests
 }
 
 fn parse(url: &str) -> SqlUrl {

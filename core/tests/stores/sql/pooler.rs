@@ -1,51 +1,33 @@
-//! PostgreSQL behind pgbouncer in transaction mode.
+//! Clients that poll, because they get no notifications, say so in their capabilities.
 
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use leasehold::Client;
+use leasehold_testkit::deployments::Deployment;
+use leasehold_testkit::server::{Pgbouncer, Shared, SqlKind, SqlServer};
+use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::tier::Tier;
 
-use leasehold_testkit::contract::UNIVERSAL_CASES;
-use leasehold_testkit::server::{Pgbouncer, Shared, SqlKind, SqlServer, completion};
-use libtest_mimic::Trial;
+use crate::support::{TTL, acquire, connect, eventually};
 
-use crate::deployment::Deployment;
-use crate::shared;
-
-struct Pooled {
-    pooler: Pgbouncer,
-    server: SqlServer,
+pub(super) fn test(server: Shared<SqlServer>) -> Test {
+    let run = move || completion("pgbouncer", server.get().and_then(push_is_false_if_waiters_poll));
+    Test::new(Tier::Rest, "pgbouncer::push_is_false_if_waiters_poll", run)
 }
 
-pub(super) fn trials() -> Vec<Trial> {
-    let servers = Arc::new(Shared::new());
-    let contract = UNIVERSAL_CASES.iter().enumerate().map(|(index, &(name, case))| {
-        let servers = Arc::clone(&servers);
-        let run =
-            move |pooled: Arc<Pooled>| case(&format!("{}?table_prefix=case{index}_", pooled.url()));
-        let run = move || completion("pgbouncer", servers.get(start).map(run));
-        Trial::ignorable_test(format!("pgbouncer::universal::{name}"), run)
+fn push_is_false_if_waiters_poll(server: &SqlServer) -> Result<(), String> {
+    assert_eq!(server.kind(), SqlKind::Postgres);
+    let push = |client: &Client| client.capabilities().expect("capabilities").push;
+    assert!(push(&connect(&server.url())));
+    assert!(!push(&connect(&format!("{}?listen=no", server.url()))));
+    assert!(!push(&connect("mysql://user@host/database")));
+
+    let pooler = Pgbouncer::start(server)?;
+    let url = server.url_with(&format!("127.0.0.1:{}", pooler.port()));
+    let client = connect(&format!("{url}?table_prefix=pooled_"));
+    let lease = acquire(&client, "x", TTL);
+    std::thread::scope(|scope| {
+        scope.spawn(|| acquire(&client, "x", TTL));
+        eventually("the client finds that no notification arrives", || !push(&client));
+        drop(lease);
     });
-    contract.chain(shared::trials("pgbouncer", "pgbouncer", start)).collect()
-}
-
-fn start() -> Result<Pooled, String> {
-    let server = SqlServer::start(SqlKind::Postgres)?;
-    Ok(Pooled { pooler: Pgbouncer::start(&server)?, server })
-}
-
-impl Deployment for Pooled {
-    fn addresses(&self) -> Vec<SocketAddr> {
-        vec![(Ipv4Addr::LOCALHOST, self.pooler.port()).into()]
-    }
-
-    fn url_with(&self, hosts: &str) -> String {
-        self.server.url_with(hosts)
-    }
-
-    fn restart(&self) {
-        self.server.restart();
-    }
-
-    fn encoded_name(&self, name: &str) -> String {
-        self.server.encoded_name(name)
-    }
+    Ok(())
 }

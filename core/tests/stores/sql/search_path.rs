@@ -2,14 +2,15 @@
 
 use leasehold::fencing::sql::{Dialect, FencingTable};
 use leasehold::{ErrorKind, block_on};
+use leasehold_testkit::cases;
 use leasehold_testkit::server::SqlServer;
 use postgres::{Client, NoTls};
 
 use super::connecting::{create_user, url};
-use super::{Test, parse, tests};
+use super::{Case, parse};
 use crate::support::{TTL, acquire, acquire_error, connect, is_busy};
 
-pub(super) const TESTS: &[Test] = tests![
+pub(super) const CASES: &[Case] = cases![
     roles_with_their_own_schemas_share_the_tables,
     search_path_in_the_url_names_the_schema,
     shedlock_uses_the_only_table_of_its_name,

@@ -1,7 +1,6 @@
 //! The dialect for ShedLock's table, against the unmodified library.
 
 use std::process::Command;
-use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold::{
@@ -9,20 +8,19 @@ use leasehold::{
 };
 use leasehold_testkit::binary;
 use leasehold_testkit::interop::{AcquireArgs, AcquireOutcome, Peer, SHEDLOCK, on_peers};
-use leasehold_testkit::server::{SharedSqlServer, SqlKind, SqlServer, completion};
-use libtest_mimic::Trial;
+use leasehold_testkit::server::{Shared, SqlKind, SqlServer};
+use leasehold_testkit::suite::Test;
+use leasehold_testkit::tier::Tier;
 
 use crate::support::{SHORT_TTL, TIMEOUT, acquire, connect, eventually, is_busy};
 
 /// Outlasts the test, so that only a release frees the lock.
 const LONG_TTL: Duration = Duration::from_secs(3600);
 
-/// The cases share one trial, because a JVM is slow to start.
-pub(super) fn trial(kind: SqlKind, server: &Arc<SharedSqlServer>) -> Trial {
-    let server = Arc::clone(server);
-    let run = move || completion(kind.name(), server.get().map(|server| run_cases(&server)));
+/// The cases share one test, because a JVM is slow to start.
+pub(super) fn test(kind: SqlKind, server: Shared<SqlServer>) -> Test {
     let name = format!("{}::shares_locks_with_shedlock", kind.name());
-    Trial::ignorable_test(name, move || on_peers(&[&SHEDLOCK], run))
+    Test::new(Tier::Rest, name, move || on_peers(&[&SHEDLOCK], || server.run(run_cases)))
 }
 
 fn run_cases(server: &SqlServer) {

@@ -3,16 +3,17 @@
 use std::process::Command;
 
 use leasehold::internal::SqlStore;
-use leasehold::{LostReason, ReleaseStatus, block_on};
+use leasehold::{ReleaseStatus, block_on};
+use leasehold_testkit::cases;
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::proxy::{Action, Direction};
 use leasehold_testkit::server::{SqlKind, SqlServer};
 use leasehold_testkit::{Process, binary};
 
-use super::{Test, parse, tests};
-use crate::deployment::Deployment;
+use super::{Case, parse};
 use crate::support::{SHORT_TTL, TTL, acquire, connect, eventually, is_busy};
 
-pub(super) const TESTS: &[Test] = tests![
+pub(super) const CASES: &[Case] = cases![
     check_in_a_transaction_delays_the_next_holder,
     client_that_stalls_in_a_transaction_does_not_block_the_lock,
     client_that_stops_reading_a_response_does_not_block_the_lock,
@@ -40,18 +41,25 @@ fn check_in_a_transaction_delays_the_next_holder(server: &SqlServer) {
     assert!(user.has_row(&check, "x", successor.fencing_token().unwrap()));
 }
 
+/// The test starts the renewal itself. The watchdog's could come before the trigger is set, or not
+/// at all if a loaded machine lets the short lease expire first.
 fn client_that_stalls_in_a_transaction_does_not_block_the_lock(server: &SqlServer) {
     let query = "?table_prefix=stalled_&sslmode=disable";
+    let other = connect(&format!("{}{query}", server.url()));
+    block_on(acquire(&other, "creates the tables", TTL).release());
     let (url, proxies) = server.behind_proxies();
-    let stalled = connect(&format!("{url}{query}"));
-    let lease = acquire(&stalled, "x", SHORT_TTL);
+    let lock = connect(&format!("{url}{query}")).lock("x").ttl(TTL).renew(false);
+    let lease = lock.acquire_blocking().expect("granted");
     // The first half of a renewal locks the row, and the second half never arrives.
     let trigger = proxies[0].add_trigger(Direction::ToServer, "; COMMIT", Action::BlackHole, 1);
-    proxies[0].wait_for(|stats| stats.fired(trigger) == 1);
-    proxies[0].refuse_connections();
-    proxies[0].set_all(leasehold_testkit::proxy::Fault::BlackHole);
-    assert!(acquire(&connect(&format!("{}{query}", server.url())), "x", TTL).is_held());
-    assert_eq!(lease.lost_reason(), Some(LostReason::StoreUnreachable));
+    std::thread::scope(|scope| {
+        scope.spawn(|| block_on(lease.extend(TTL)));
+        proxies[0].wait_for(|stats| stats.fired(trigger) == 1);
+        proxies[0].refuse_connections();
+        proxies[0].set_all(leasehold_testkit::proxy::Fault::BlackHole);
+        block_on(acquire(&other, "x", TTL).release());
+    });
+    assert!(!lease.is_held());
 }
 
 fn client_that_stops_reading_a_response_does_not_block_the_lock(server: &SqlServer) {

@@ -1,11 +1,11 @@
 //! Authentication, ACLs and TLS.
 
 use leasehold::{ErrorKind, ReleaseStatus, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::server::ZooKeeperEnsemble;
 use zookeeper_client::{self as zk, Acl, Acls, AuthId, CreateMode, Permission};
 
 use super::{await_waiters, raw_client};
-use crate::deployment::Deployment;
 use crate::support::{TIMEOUT, TTL, acquire, acquire_error, connect};
 
 pub(super) fn minimal_acl_allows_everything_and_keeps_others_out(servers: &ZooKeeperEnsemble) {

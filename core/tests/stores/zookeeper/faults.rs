@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use leasehold::{Client, ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::ZooKeeperEnsemble;
 
 use super::await_waiters;
-use crate::deployment::Deployment;
 use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
 /// Long enough for an election on a loaded machine.

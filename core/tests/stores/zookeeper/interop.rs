@@ -1,26 +1,23 @@
 //! Exclusion against unmodified Curator and kazoo.
 
-use std::sync::Arc;
-
 use leasehold::{ErrorKind, ForceReleaseOptions, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::interop::{AcquireArgs, AcquireOutcome, CURATOR, KAZOO, Library, on_peers};
-use leasehold_testkit::server::{Shared, ZooKeeperEnsemble, ZooKeeperSetup, completion};
-use libtest_mimic::Trial;
+use leasehold_testkit::server::{Shared, ZooKeeperEnsemble};
+use leasehold_testkit::suite::Test;
+use leasehold_testkit::tier::Tier;
 
 use super::await_waiters;
-use crate::deployment::Deployment;
 use crate::support::{TIMEOUT, TTL, acquire, connect, is_busy};
 
-pub(super) fn trials(servers: &Arc<Shared<ZooKeeperEnsemble>>) -> [Trial; 2] {
-    [&CURATOR, &KAZOO].map(|library| {
-        let servers = Arc::clone(servers);
-        let run = move || {
-            let servers = servers.get(|| ZooKeeperEnsemble::start(ZooKeeperSetup::Single));
-            completion("zookeeper", servers.map(|it| excludes_and_shares_one_queue(&it, library)))
-        };
+pub(super) fn tests(servers: &Shared<ZooKeeperEnsemble>) -> Vec<Test> {
+    let test = |library: &'static Library| {
+        let servers = servers.clone();
+        let run = move || servers.run(|servers| excludes_and_shares_one_queue(servers, library));
         let name = format!("zookeeper::{}_excludes_and_shares_one_queue", library.name);
-        Trial::ignorable_test(name, move || on_peers(&[library], run))
-    })
+        Test::new(Tier::Rest, name, move || on_peers(&[library], run))
+    };
+    vec![test(&CURATOR), test(&KAZOO)]
 }
 
 fn excludes_and_shares_one_queue(servers: &ZooKeeperEnsemble, library: &'static Library) {

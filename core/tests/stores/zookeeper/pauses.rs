@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use leasehold::raw::Clock;
 use leasehold::{Lease, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::server::ZooKeeperEnsemble;
 use leasehold_testkit::{ManualClock, ManualPoller};
 
-use crate::deployment::Deployment;
 use crate::support::{acquire, connect, eventually};
 
 const TTL: Duration = Duration::from_secs(60);

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use leasehold::{ErrorKind, Name, Owner, StoreUrl, block_on};
+use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::server::ZooKeeperEnsemble;
 
 use super::raw_client;
-use crate::deployment::Deployment;
 use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, connect, eventually, is_busy};
 
 /// Above the test servers' `maxSessionTimeout`, which is 70 s.

@@ -5,23 +5,25 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use leasehold::Name;
 use leasehold::fencing::sql::{Dialect, FencingColumn, FencingTable};
+use leasehold_testkit::cases;
+use leasehold_testkit::suite::Case;
 
 use super::connection::{Connection, Database, SqlError, Value};
 
-pub(crate) type Case = fn(&Database);
-
-pub(crate) const CASES: &[(&str, Case)] = &[
-    ("accepts_tokens_that_are_not_stale", accepts_tokens_that_are_not_stale),
-    ("distinguishes_resources", distinguishes_resources),
-    ("rollback_discards_token", rollback_discards_token),
-    ("stale_writer_blocks_and_is_then_rejected", stale_writer_blocks_and_is_then_rejected),
-    ("newer_writer_waits_and_is_then_accepted", newer_writer_waits_and_is_then_accepted),
-    ("other_resources_are_not_blocked", other_resources_are_not_blocked),
-    ("concurrent_writes_follow_token_order", concurrent_writes_follow_token_order),
-    ("concurrent_first_writes_follow_token_order", concurrent_first_writes_follow_token_order),
-    ("out_of_range_token_is_an_error", out_of_range_token_is_an_error),
-    ("fencing_column_protects_row", fencing_column_protects_row),
+pub(super) const CASES: &[Case<fn(&Database)>] = cases![
+    accepts_tokens_that_are_not_stale,
+    distinguishes_resources,
+    rollback_discards_token,
+    stale_writer_blocks_and_is_then_rejected,
+    newer_writer_waits_and_is_then_accepted,
+    concurrent_writes_follow_token_order,
+    concurrent_first_writes_follow_token_order,
+    out_of_range_token_is_an_error,
+    fencing_column_protects_row,
 ];
+
+/// These need concurrent writers, and SQLite allows only one at a time.
+pub(super) const CONCURRENT_CASES: &[Case<fn(&Database)>] = cases![other_resources_are_not_blocked];
 
 /// A fencing table, and a log table of the writes that it accepted.
 struct Fixture<'a> {
@@ -241,10 +243,6 @@ fn newer_writer_waits_and_is_then_accepted(database: &Database) {
 }
 
 fn other_resources_are_not_blocked(database: &Database) {
-    if database.dialect() == Dialect::Sqlite {
-        // SQLite allows only one writer at a time.
-        return;
-    }
     let fixture = Fixture::new(database);
     let (mut one, mut other) = (database.open(), database.open_with_short_timeout());
     for round in 0..2 {

@@ -4,45 +4,42 @@
 mod cases;
 mod connection;
 
-use std::sync::Arc;
-
-use leasehold_testkit::server::SharedSqlServer;
+use leasehold_testkit::server::{Shared, SqlKind, SqlServer};
+use leasehold_testkit::suite::{self, Outcome, Test};
 use leasehold_testkit::tempdir;
-use libtest_mimic::{Completion, Failed, Trial};
+use leasehold_testkit::tier::Tier;
+use libtest_mimic::Completion;
 
-use cases::{CASES, Case};
+use cases::{CASES, CONCURRENT_CASES};
 use connection::Database;
 
 const ISOLATION_LEVELS: [&str; 4] =
     ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
 
-pub(crate) fn trials([postgres, mariadb]: &[Arc<SharedSqlServer>; 2]) -> Vec<Trial> {
-    let mut trials = Vec::new();
-    for (name, case) in CASES {
-        trials.push(Trial::ignorable_test(format!("sqlite::{name}"), move || on_sqlite(*case)));
-        for level in ISOLATION_LEVELS {
-            let level_name = level.to_lowercase().replace(' ', "_");
-            let server = Arc::clone(postgres);
-            trials.push(Trial::ignorable_test(
-                format!("postgresql::{level_name}::{name}"),
-                move || server.run(|url| case(&Database::Postgres { url: url.to_owned(), level })),
-            ));
-            for found_rows in [false, true] {
-                let server = Arc::clone(mariadb);
-                let row_mode = if found_rows { "found" } else { "changed" };
-                let name = format!("mariadb::{level_name}::rows_{row_mode}::{name}");
-                trials.push(Trial::ignorable_test(name, move || {
-                    server.run(|url| {
-                        case(&Database::Mysql { url: url.to_owned(), level, found_rows })
-                    })
-                }));
-            }
+pub(crate) fn tests() -> Vec<Test> {
+    let mut tests = suite::tests(Tier::Basic, "fencing_sql::sqlite", CASES, on_sqlite);
+    let cases = [CASES, CONCURRENT_CASES].concat();
+    let [postgres, mariadb] =
+        SqlKind::ALL.map(|kind| Shared::new(kind.name(), move || SqlServer::start(kind)));
+    for level in ISOLATION_LEVELS {
+        let level_name = level.to_lowercase().replace(' ', "_");
+        let server = postgres.clone();
+        let label = format!("fencing_sql::postgresql::{level_name}");
+        tests.extend(suite::tests(Tier::Rest, &label, &cases, move |case| {
+            server.run(|server| case(&Database::Postgres { url: server.url(), level }))
+        }));
+        for (found_rows, row_mode) in [(false, "changed"), (true, "found")] {
+            let server = mariadb.clone();
+            let label = format!("fencing_sql::mariadb::{level_name}::rows_{row_mode}");
+            tests.extend(suite::tests(Tier::Rest, &label, &cases, move |case| {
+                server.run(|server| case(&Database::Mysql { url: server.url(), level, found_rows }))
+            }));
         }
     }
-    trials
+    tests
 }
 
-fn on_sqlite(case: Case) -> Result<Completion, Failed> {
+fn on_sqlite(case: fn(&Database)) -> Outcome {
     let dir = tempdir("fencing").expect("create a directory");
     let path = dir.path().join("data.db");
     let connection = rusqlite::Connection::open(&path).expect("open the database");

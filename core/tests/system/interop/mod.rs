@@ -4,7 +4,7 @@
 //! leasehold runs in each library's dialect, and in dual mode, in which it holds both its own key
 //! and the library's key, as during a migration.
 //!
-//! Each test returns a summary of what it measured. A full run writes the summaries to
+//! Each test returns a summary of what it measured. A run writes the summaries to
 //! `target/interop.md`. A library's tests are ignored if it is unavailable, unless `REQUIRE` lists
 //! `peers`.
 
@@ -15,10 +15,10 @@ mod foreign;
 mod migration;
 mod report;
 
-use leasehold_testkit::contract::required;
 use leasehold_testkit::interop::{LIBRARIES, Library, on_peers};
 use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
-use libtest_mimic::{Completion, Trial};
+use leasehold_testkit::suite::{Test, completion};
+use leasehold_testkit::tier::Tier;
 
 use cases::CASES;
 use fixture::{InteropFixture, Mode};
@@ -29,14 +29,14 @@ type ServerTest = fn(&RedisServer) -> String;
 /// A test that uses the store interface directly. It returns an error if Redis is unavailable.
 type StoreTest = fn() -> Result<String, String>;
 
-pub(crate) fn trials(report: &'static Report) -> Vec<Trial> {
-    let mut trials = Vec::new();
+pub(crate) fn tests(report: &'static Report) -> Vec<Test> {
+    let mut tests = Vec::new();
     for group in contention::groups() {
         let (kind, libraries) = (group.server_kind, group.libraries.clone());
         let name = format!("contention::{}::{}", kind.name(), group.name);
         let cell = ("contention".to_owned(), kind.name());
         let run = move |server: &RedisServer| contention::check_mutual_exclusion(server, &group);
-        trials.push(trial(report, cell, &name, libraries, kind, run));
+        tests.push(trial(report, cell, &name, libraries, kind, run));
     }
     for library in LIBRARIES {
         for (mode, case) in Mode::ALL.into_iter().flat_map(|mode| CASES.map(|case| (mode, case))) {
@@ -46,7 +46,7 @@ pub(crate) fn trials(report: &'static Report) -> Vec<Trial> {
                 };
                 let cell = (row_title(library, mode), case.title);
                 let name = format!("{}::{mode:?}::{}", library.name, case.name).to_lowercase();
-                trials.push(trial(report, cell, &name, vec![library], ServerKind::Redis, run));
+                tests.push(trial(report, cell, &name, vec![library], ServerKind::Redis, run));
             }
         }
     }
@@ -59,7 +59,7 @@ pub(crate) fn trials(report: &'static Report) -> Vec<Trial> {
     for (name, body) in migration_tests {
         let cell = ("migration".to_owned(), name);
         let name = format!("migration::{name}");
-        trials.push(trial(report, cell, &name, Vec::new(), ServerKind::Redis, body));
+        tests.push(trial(report, cell, &name, Vec::new(), ServerKind::Redis, body));
     }
     let store_tests: [(&'static str, StoreTest); 4] = [
         ("names_sharing_a_key_conflict", migration::names_sharing_a_key_conflict),
@@ -68,16 +68,11 @@ pub(crate) fn trials(report: &'static Report) -> Vec<Trial> {
         ("unread_notification_expires", foreign::unread_notification_expires),
     ];
     for (name, body) in store_tests {
-        trials.push(Trial::ignorable_test(format!("store::{name}"), move || match body() {
-            Ok(summary) => {
-                println!("{name}: {summary}");
-                Ok(Completion::Completed)
-            }
-            Err(reason) if required("redis") => Err(reason.into()),
-            Err(reason) => Ok(Completion::ignored_with(reason)),
+        tests.push(Test::new(Tier::Rest, format!("interop::store::{name}"), move || {
+            completion("redis", body().map(|summary| println!("{name}: {summary}")))
         }));
     }
-    trials
+    tests
 }
 
 fn trial(
@@ -87,8 +82,8 @@ fn trial(
     libraries: Vec<&'static Library>,
     kind: ServerKind,
     body: impl FnOnce(&RedisServer) -> String + Send + 'static,
-) -> Trial {
-    Trial::ignorable_test(name, move || {
+) -> Test {
+    Test::new(Tier::Rest, format!("interop::{name}"), move || {
         on_peers(&libraries, || {
             on_redis(&RedisSetup::new(kind), |server| {
                 // This entry remains if the body panics.

@@ -36,9 +36,12 @@ impl Report {
         cell.push(summary.to_owned());
     }
 
-    /// Writes `target/interop.md`.
+    /// Writes `target/interop.md`, unless no test has run.
     pub(crate) fn write(&self) {
         let cells = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if cells.is_empty() {
+            return;
+        }
         let cell = |row: &str, column: &'static str| {
             cells
                 .get(&(row.to_owned(), column))

@@ -51,10 +51,10 @@ function start(program, args, env) {
   };
 }
 
-/** Defines a test that has its own Redis server (testkit/src/bin/redis.rs) and processes. */
+/** Defines a test that has its own Redis server (testkit/src/bin/deployment.rs) and processes. */
 export function redisTest(name, body) {
   test(name, { timeout: 3 * TIMEOUT }, async (context) => {
-    const redis = start(join(TARGET_DIR, "debug", "redis"), []);
+    const redis = start(join(TARGET_DIR, "debug", "deployment"), ["redis"]);
     const cleanups = [];
     context.after(async () => {
       for (const cleanup of cleanups.reverse()) await cleanup();

@@ -33,12 +33,15 @@ def eventually(condition: Callable[[], object], description: str) -> None:
 
 
 class Redis:
-    """A Redis server behind the testkit's fault proxy: see testkit/src/bin/redis.rs."""
+    """A Redis server behind the testkit's fault proxy: see testkit/src/bin/deployment.rs."""
 
     def __init__(self, cleanup: contextlib.ExitStack) -> None:
         target = Path(os.environ.get("CARGO_TARGET_DIR", TESTS.parents[3] / "target"))
         child = subprocess.Popen(
-            [target / "debug/redis"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [target / "debug/deployment", "redis"],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
         )
         cleanup.enter_context(child)
         assert child.stdin and child.stdout

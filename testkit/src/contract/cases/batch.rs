@@ -4,21 +4,25 @@ use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{AcquireRequest, BatchMode};
 use leasehold::{ErrorKind, LockMode};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [AtomicBatch]:
         atomic_batch_grants_all_locks,
         atomic_batch_grants_nothing_if_one_lock_is_busy,
         atomic_batch_confirms_locks_already_held,
         atomic_batch_with_duplicate_name_is_busy,
         atomic_batch_cannot_wait,
         atomic_batch_rejects_cancelled_attempt,
-        independent_batch_responds_per_request,
-        concurrent_calls_get_independent_responses,
+        concurrent_calls_get_independent_responses;
+    [Queue]:
+        independent_batch_responds_per_request;
+    []:
         empty_batch_returns_no_responses;
-    timed:
+    [Lacks(&AtomicBatch)]:
+        atomic_batch_is_rejected;
+    [AtomicBatch, Clock]:
         atomic_batch_rejects_expired_attempt,
         atomic_batch_does_not_overtake_waiter;
 ];
@@ -27,23 +31,15 @@ fn requests(fixture: &mut Fixture<'_>, names: &[&str]) -> Vec<AcquireRequest> {
     names.iter().map(|name| fixture.request(name)).collect()
 }
 
-/// Returns whether the store supports atomic batches. If not, asserts that it rejects them.
-fn supports_atomic(fixture: &mut Fixture<'_>) -> bool {
-    if fixture.capabilities().max_atomic_batch > 1 {
-        return true;
-    }
+fn atomic_batch_is_rejected(fixture: &mut Fixture<'_>) {
     let pair = requests(fixture, &["a", "b"]);
     let error = fixture
         .try_acquire_many(ClientId::First, &pair, BatchMode::Atomic)
         .expect_err("atomic batches are unsupported");
     assert_eq!(error.kind(), ErrorKind::Unsupported, "{error:?}");
-    false
 }
 
 fn atomic_batch_grants_all_locks(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let all = requests(fixture, &["c", "a", "b"]);
     for (response, request) in fixture.acquire_many(&all, BatchMode::Atomic).iter().zip(&all) {
         let AcquireResponse::Granted { fencing_token: token, .. } = response else {
@@ -58,9 +54,6 @@ fn atomic_batch_grants_all_locks(fixture: &mut Fixture<'_>) {
 }
 
 fn atomic_batch_grants_nothing_if_one_lock_is_busy(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let holder = fixture.request("b");
     let token = fixture.grant(&holder);
     let all = requests(fixture, &["a", "b", "c"]);
@@ -81,9 +74,6 @@ fn atomic_batch_grants_nothing_if_one_lock_is_busy(fixture: &mut Fixture<'_>) {
 }
 
 fn atomic_batch_confirms_locks_already_held(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let all = requests(fixture, &["a", "b"]);
     let token = fixture.grant(&all[0]);
     let responses = fixture.acquire_many(&all, BatchMode::Atomic);
@@ -96,9 +86,6 @@ fn atomic_batch_confirms_locks_already_held(fixture: &mut Fixture<'_>) {
 }
 
 fn atomic_batch_with_duplicate_name_is_busy(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let all = requests(fixture, &["a", "b", "a"]);
     let responses = fixture.acquire_many(&all, BatchMode::Atomic);
     assert!(
@@ -109,9 +96,6 @@ fn atomic_batch_with_duplicate_name_is_busy(fixture: &mut Fixture<'_>) {
 }
 
 fn atomic_batch_cannot_wait(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let all = [fixture.request("a"), fixture.long_waiter("b")];
     let error = fixture
         .try_acquire_many(ClientId::First, &all, BatchMode::Atomic)
@@ -122,9 +106,6 @@ fn atomic_batch_cannot_wait(fixture: &mut Fixture<'_>) {
 }
 
 fn atomic_batch_rejects_cancelled_attempt(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let all = requests(fixture, &["a", "b"]);
     fixture.cancel(&all[1], TTL);
     let responses = fixture.acquire_many(&all, BatchMode::Atomic);
@@ -134,9 +115,6 @@ fn atomic_batch_rejects_cancelled_attempt(fixture: &mut Fixture<'_>) {
 
 /// The store must check every request for expiry before it grants the first lock.
 fn atomic_batch_rejects_expired_attempt(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let all = requests(fixture, &["a", "b"]);
     fixture.grant(&all[1]);
     fixture.advance(TTL + LOCK_DELAY);
@@ -177,9 +155,6 @@ fn independent_batch_responds_per_request(fixture: &mut Fixture<'_>) {
 
 /// A store may coalesce concurrent calls, but must not merge an atomic batch with another call.
 fn concurrent_calls_get_independent_responses(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let holder = fixture.request("busy");
     fixture.grant(&holder);
     for mode in [LockMode::Exclusive, LockMode::Shared] {
@@ -217,9 +192,6 @@ fn empty_batch_returns_no_responses(fixture: &mut Fixture<'_>) {
 }
 
 fn atomic_batch_does_not_overtake_waiter(fixture: &mut Fixture<'_>) {
-    if !supports_atomic(fixture) {
-        return;
-    }
     let (holder, waiter) = (fixture.request("b"), fixture.long_waiter("b"));
     fixture.grant(&holder);
     fixture.enqueue(&waiter);

@@ -6,26 +6,31 @@ use std::time::Duration;
 use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{LeaseRef, ReleaseResponse};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, HANDOFF_TTL, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    []:
         release_frees_lock,
         release_is_idempotent,
-        release_by_unknown_attempt_does_nothing,
+        tombstone_blocks_only_its_own_attempt,
+        batch_release_responds_in_order;
+    [Tokens]:
+        release_by_unknown_attempt_does_nothing;
+    [Tombstones]:
         delayed_request_of_cancelled_attempt_is_rejected,
         cancelling_holder_frees_lock,
+        tombstone_outlasts_other_leases;
+    [Queue]:
         cancelled_waiter_is_never_granted,
-        cancelling_holder_hands_off,
-        tombstone_blocks_only_its_own_attempt,
-        tombstone_outlasts_other_leases,
-        batch_release_responds_in_order;
-    timed:
-        release_by_expired_holder_does_not_affect_successor,
+        cancelling_holder_hands_off;
+    [Tokens, Clock]:
+        release_by_expired_holder_does_not_affect_successor;
+    [Queue, Clock]:
         release_after_expiry_hands_off,
+        attempt_with_expired_hand_off_cannot_reacquire;
+    [Tombstones, Clock]:
         expired_attempt_cannot_reacquire,
-        attempt_with_expired_hand_off_cannot_reacquire,
         tombstone_expires,
         tombstone_is_never_shortened;
 ];

@@ -1,27 +1,33 @@
 //! A lock's fencing tokens always increase, however the previous lease ended.
 
+use leasehold::ErrorKind;
 use leasehold::internal::rules::MAX_FENCING_TOKEN;
 use leasehold::raw::{AcquireRequest, BatchMode};
-use leasehold::{ErrorKind, TokenSource};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, HANDOFF_TTL, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Tokens]:
         tokens_increase_across_releases,
         tokens_increase_across_clients,
         tokens_increase_across_hand_offs,
         tokens_increase_across_force_releases,
-        tokens_increase_after_all_records_are_deleted,
-        tokens_increase_across_store_restart,
+        tokens_increase_after_all_records_are_deleted;
+    [Tokens, Durability]:
+        tokens_increase_across_store_restart;
+    [Tokens, ClockTokens]:
         tokens_are_not_below_wall_clock;
-    timed:
+    [Tokens, Clock]:
         tokens_increase_across_expiries,
-        tokens_increase_across_unconfirmed_hand_offs,
-        tokens_increase_when_wall_clock_steps_back,
-        token_blocks_do_not_overlap,
-        tokens_increase_across_restart_with_wall_clock_set_back,
+        tokens_increase_across_unconfirmed_hand_offs;
+    [Tokens, WallClock]:
+        tokens_increase_when_wall_clock_steps_back;
+    [Tokens, ClockTokens, Clock]:
+        token_blocks_do_not_overlap;
+    [Tokens, Durability, WallClock]:
+        tokens_increase_across_restart_with_wall_clock_set_back;
+    [Tokens, ClockTokens, WallClock]:
         acquire_fails_when_tokens_are_exhausted;
 ];
 
@@ -96,9 +102,6 @@ fn tokens_increase_after_all_records_are_deleted(fixture: &mut Fixture<'_>) {
 }
 
 fn tokens_increase_across_store_restart(fixture: &mut Fixture<'_>) {
-    if !fixture.capabilities().fault_tolerance.store_restart {
-        return;
-    }
     let mut tokens = MonotonicChecker::default();
     for _ in 0..5 {
         tokens.check_new_lease(fixture, "restart");
@@ -113,9 +116,6 @@ fn tokens_increase_across_store_restart(fixture: &mut Fixture<'_>) {
 /// Clock-based tokens keep increasing even if the store loses all its data, so resources still
 /// accept them.
 fn tokens_are_not_below_wall_clock(fixture: &mut Fixture<'_>) {
-    if fixture.capabilities().token_source != TokenSource::Clock {
-        return;
-    }
     // 2026-01-01 in microseconds since the Unix epoch. No test machine's clock is earlier.
     let request = fixture.request("clock");
     assert!(fixture.grant(&request) >= 1_767_225_600_000_000);
@@ -152,9 +152,7 @@ fn tokens_increase_when_wall_clock_steps_back(fixture: &mut Fixture<'_>) {
     let mut tokens = MonotonicChecker::default();
     for _ in 0..10 {
         tokens.check_new_lease(fixture, "stepped");
-        if !fixture.harness().step_wall(-3600) {
-            return;
-        }
+        fixture.harness().step_wall(-3600);
     }
     fixture.harness().step_wall(24 * 3600);
     tokens.check_new_lease(fixture, "stepped");
@@ -163,9 +161,6 @@ fn tokens_increase_when_wall_clock_steps_back(fixture: &mut Fixture<'_>) {
 /// A lease can reserve a block of tokens for local hand-offs, which ends at the granted token. The
 /// test sets the clock back, so that only `token_count` keeps the blocks from overlapping.
 fn token_blocks_do_not_overlap(fixture: &mut Fixture<'_>) {
-    if fixture.capabilities().token_source != TokenSource::Clock {
-        return;
-    }
     let first = fixture.request("multi");
     let mut last = fixture.grant(&first);
     fixture.force_release("multi", None);
@@ -199,23 +194,15 @@ fn token_blocks_do_not_overlap(fixture: &mut Fixture<'_>) {
 }
 
 fn tokens_increase_across_restart_with_wall_clock_set_back(fixture: &mut Fixture<'_>) {
-    if !fixture.capabilities().fault_tolerance.store_restart {
-        return;
-    }
     let mut tokens = MonotonicChecker::default();
     tokens.check_new_lease(fixture, "both");
-    if fixture.harness().step_wall(-365 * 24 * 3600) {
-        fixture.harness().reopen();
-        tokens.check_new_lease(fixture, "both");
-    }
+    fixture.harness().step_wall(-365 * 24 * 3600);
+    fixture.harness().reopen();
+    tokens.check_new_lease(fixture, "both");
 }
 
 fn acquire_fails_when_tokens_are_exhausted(fixture: &mut Fixture<'_>) {
-    if fixture.capabilities().token_source != TokenSource::Clock
-        || !fixture.harness().set_wall_us(MAX_FENCING_TOKEN)
-    {
-        return;
-    }
+    fixture.harness().set_wall_us(MAX_FENCING_TOKEN);
     let last = fixture.request("largest");
     assert_eq!(fixture.grant(&last), MAX_FENCING_TOKEN);
     fixture.release(&last);

@@ -4,23 +4,28 @@ use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{ReleaseResponse, RenewResponse};
 use leasehold::{ForceReleaseResult, LostReason};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, Fixture, HANDOFF_TTL, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Tokens]:
         force_release_ends_lease_and_reports_holder,
         renewal_reports_revocation,
-        revoked_attempt_cannot_reacquire,
         force_release_advances_fencing_token,
-        force_release_hands_off,
         force_release_with_matching_token_succeeds,
-        force_release_with_wrong_token_does_nothing,
+        force_release_with_wrong_token_does_nothing;
+    [Tombstones]:
+        revoked_attempt_cannot_reacquire;
+    [Queue]:
+        force_release_hands_off;
+    []:
         force_release_of_free_lock_does_nothing,
         release_by_revoked_holder_does_not_affect_successor;
-    timed:
-        force_release_of_expired_lease_does_nothing,
-        revocation_is_reported_after_successor_releases,
+    [Clock]:
+        force_release_of_expired_lease_does_nothing;
+    [Tokens, Clock]:
+        revocation_is_reported_after_successor_releases;
+    [Queue, Clock]:
         revocation_of_long_lease_outlasts_later_waiters;
 ];
 

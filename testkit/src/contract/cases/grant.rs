@@ -6,28 +6,32 @@ use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{AcquireRequest, BatchMode, ReleaseResponse, RenewResponse};
 use leasehold::{ErrorKind, LockMode, TokenSource};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    []:
         free_lock_is_granted,
         repeated_request_confirms_same_lease,
-        busy_response_reports_holder,
         request_without_wait_is_not_queued,
         different_names_are_separate_locks,
         two_clients_exclude_each_other,
         attempts_of_one_client_exclude_each_other,
         one_attempt_can_hold_two_locks,
-        one_attempt_can_wait_for_two_locks,
-        waiter_polls_if_store_has_no_queue,
         unsupported_mode_is_rejected,
         ping_succeeds;
-    timed:
+    [Tokens]:
+        busy_response_reports_holder;
+    [Queue]:
+        one_attempt_can_wait_for_two_locks;
+    [Lacks(&Queue)]:
+        waiter_polls_if_store_has_no_queue;
+    [Clock]:
         lease_expires_after_ttl_and_lock_delay,
-        each_lock_has_its_own_ttl,
         repeated_request_extends_lease,
         max_ttl_is_honored;
+    [Tokens, Expiry, Clock]:
+        each_lock_has_its_own_ttl;
 ];
 
 fn free_lock_is_granted(fixture: &mut Fixture<'_>) {
@@ -119,9 +123,6 @@ fn one_attempt_can_hold_two_locks(fixture: &mut Fixture<'_>) {
 /// Without a queue, the response specifies when to poll again, and the first request to find the
 /// lock free acquires it.
 fn waiter_polls_if_store_has_no_queue(fixture: &mut Fixture<'_>) {
-    if fixture.capabilities().queue {
-        return;
-    }
     let (holder, waiter) = (fixture.request("poll"), fixture.waiter("poll"));
     let newcomer = fixture.request("poll");
     fixture.grant(&holder);
@@ -203,9 +204,6 @@ fn lease_expires_after_ttl_and_lock_delay(fixture: &mut Fixture<'_>) {
 }
 
 fn each_lock_has_its_own_ttl(fixture: &mut Fixture<'_>) {
-    if !fixture.capabilities().unrenewed_leases_expire {
-        return;
-    }
     let requests: Vec<AcquireRequest> = (1..=20)
         .map(|seconds| AcquireRequest {
             ttl: Duration::from_secs(seconds),

@@ -5,11 +5,11 @@ use std::time::Duration;
 use leasehold::internal::MAX_LISTED;
 use leasehold::raw::AcquireRequest;
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, Fixture, LOCK_DELAY, TTL, WAITER_TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Queue]:
         free_lock_has_no_holder_or_waiters,
         inspect_shows_holder,
         inspect_shows_waiters_in_order,
@@ -17,7 +17,7 @@ pub(super) const CASES: &[Case] = cases![
         list_omits_released_locks,
         list_is_sorted_and_filtered_by_prefix,
         list_is_paginated;
-    timed:
+    [Queue, Clock]:
         inspect_omits_expired_holders_and_waiters,
         remaining_ttl_decreases_over_time;
 ];

@@ -9,17 +9,16 @@ use leasehold::ErrorKind;
 use leasehold::internal::rules::MAX_FENCING_TOKEN;
 use leasehold::raw::{KvEntry, KvStore, WatchResponse};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::fixture::parse_name;
 use crate::contract::{Case, ClientId, Fixture};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Kv]:
         entry_is_absent_until_written,
         write_requires_current_version,
         zero_ttl_deletes_entry,
         versions_increase_across_deletions,
-        versions_increase_across_store_restart,
         values_up_to_64_kib_round_trip,
         oversized_value_is_rejected,
         similar_names_are_separate_entries,
@@ -29,14 +28,18 @@ pub(super) const CASES: &[Case] = cases![
         rejected_write_sends_no_notification,
         absent_entry_can_be_watched,
         concurrent_increments_are_not_lost;
-    timed:
+    [Kv, Durability]:
+        versions_increase_across_store_restart;
+    [Kv, Clock]:
         entry_expires_on_store_clock,
         versions_increase_across_expiries,
-        versions_increase_when_wall_clock_steps_back,
-        write_fails_when_versions_are_exhausted,
         write_can_change_ttl,
-        expired_watch_leaves_no_records,
         short_watch_does_not_shorten_long_watch;
+    [Kv, WallClock]:
+        versions_increase_when_wall_clock_steps_back,
+        write_fails_when_versions_are_exhausted;
+    [Kv, StoredWatches, Clock]:
+        expired_watch_leaves_no_records;
 ];
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -105,9 +108,6 @@ fn versions_increase_across_deletions(fixture: &mut Fixture<'_>) {
 }
 
 fn versions_increase_across_store_restart(fixture: &mut Fixture<'_>) {
-    if !fixture.capabilities().fault_tolerance.store_restart {
-        return;
-    }
     let mut last = write(fixture, "restart", 0, b"0");
     for round in 0..4 {
         fixture.harness().step_wall(-24 * 3600);
@@ -188,17 +188,15 @@ fn watcher_is_notified_of_next_write(fixture: &mut Fixture<'_>) {
         fixture.watch(client, "last", last, HOUR);
     }
     write(fixture, "last", last, b"two");
-    if fixture.capabilities().push {
-        for client in [ClientId::First, ClientId::Second] {
-            let mut notices = fixture.listener(client).wait_for_changes(2);
-            // A client that polls can find both changes at once, in any order.
-            notices.sort();
-            assert_eq!(
-                notices,
-                [parse_name("last"), parse_name("watched")],
-                "one notification per watch for {client:?}"
-            );
-        }
+    for client in [ClientId::First, ClientId::Second] {
+        let mut notices = fixture.listener(client).wait_for_changes(2);
+        // A client that polls can find both changes at once, in any order.
+        notices.sort();
+        assert_eq!(
+            notices,
+            [parse_name("last"), parse_name("watched")],
+            "one notification per watch for {client:?}"
+        );
     }
 }
 
@@ -225,18 +223,11 @@ fn rejected_write_sends_no_notification(fixture: &mut Fixture<'_>) {
     let other = write(fixture, "accepted", 0, b"one");
     fixture.watch(ClientId::Second, "accepted", other, HOUR);
     write(fixture, "accepted", other, b"two");
-    if fixture.capabilities().push {
-        assert_eq!(
-            fixture.listener(ClientId::Second).wait_for_changes(1),
-            [parse_name("accepted")]
-        );
-    }
+    assert_eq!(fixture.listener(ClientId::Second).wait_for_changes(1), [parse_name("accepted")]);
     // The rejected write did not consume the watch.
     write(fixture, "rejected", version, b"two");
-    if fixture.capabilities().push {
-        let notices = fixture.listener(ClientId::Second).wait_for_changes(2);
-        assert_eq!(notices, [parse_name("accepted"), parse_name("rejected")]);
-    }
+    let notices = fixture.listener(ClientId::Second).wait_for_changes(2);
+    assert_eq!(notices, [parse_name("accepted"), parse_name("rejected")]);
 }
 
 fn absent_entry_can_be_watched(fixture: &mut Fixture<'_>) {
@@ -245,9 +236,7 @@ fn absent_entry_can_be_watched(fixture: &mut Fixture<'_>) {
         WatchResponse::Unchanged { remaining_ttl: None }
     );
     write(fixture, "coming", 0, b"one");
-    if fixture.capabilities().push {
-        assert_eq!(fixture.listener(ClientId::Second).wait_for_changes(1), [parse_name("coming")]);
-    }
+    assert_eq!(fixture.listener(ClientId::Second).wait_for_changes(1), [parse_name("coming")]);
 }
 
 /// Increments the counter entry with a compare-and-set loop.
@@ -339,16 +328,12 @@ fn versions_increase_when_wall_clock_steps_back(fixture: &mut Fixture<'_>) {
         assert!(version > last, "version {version} after {last}");
         delete(fixture, "stepped", version);
         last = version;
-        if !fixture.harness().step_wall(-3600) {
-            return;
-        }
+        fixture.harness().step_wall(-3600);
     }
 }
 
 fn write_fails_when_versions_are_exhausted(fixture: &mut Fixture<'_>) {
-    if !fixture.harness().set_wall_us(MAX_FENCING_TOKEN) {
-        return;
-    }
+    fixture.harness().set_wall_us(MAX_FENCING_TOKEN);
     let last = write(fixture, "largest", 0, b"x");
     assert_eq!(last, MAX_FENCING_TOKEN);
     let error = fixture.kv_set("largest", last, b"y", None).expect_err("versions are exhausted");
@@ -383,9 +368,7 @@ fn expired_watch_leaves_no_records(fixture: &mut Fixture<'_>) {
     }
     write(fixture, "left 0", 0, b"x");
     write(fixture, "swept", 0, b"x");
-    if fixture.capabilities().push {
-        assert_eq!(fixture.listener(ClientId::Second).wait_for_changes(1), [parse_name("swept")]);
-    }
+    assert_eq!(fixture.listener(ClientId::Second).wait_for_changes(1), [parse_name("swept")]);
 }
 
 /// Multiple tasks of one client can watch the same entry with different ttls.
@@ -395,7 +378,5 @@ fn short_watch_does_not_shorten_long_watch(fixture: &mut Fixture<'_>) {
     fixture.watch(ClientId::Second, "both", version, SHORT_WATCH_TTL);
     fixture.advance(2 * SHORT_WATCH_TTL);
     write(fixture, "both", version, b"two");
-    if fixture.capabilities().push {
-        assert_eq!(fixture.listener(ClientId::Second).wait_for_changes(1), [parse_name("both")]);
-    }
+    assert_eq!(fixture.listener(ClientId::Second).wait_for_changes(1), [parse_name("both")]);
 }

@@ -3,15 +3,14 @@
 use leasehold::Name;
 use leasehold::raw::queue::AcquireResponse;
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, Fixture};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Tokens]:
         unusual_names_do_not_collide,
         similar_names_do_not_collide,
         many_names_do_not_collide;
-    timed:
 ];
 
 /// Holds all of `names` concurrently, and asserts that each is a separate lock.

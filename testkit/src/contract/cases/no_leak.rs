@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use leasehold::raw::{AcquireRequest, BatchMode};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, Fixture, WAITER_TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    []:
         release_leaves_no_records,
-        busy_response_leaves_no_records,
+        busy_response_leaves_no_records;
+    [Queue]:
         drained_queue_leaves_no_records;
-    timed:
-        release_removes_expired_waiters,
+    [Clock]:
+        release_removes_expired_waiters;
+    [Tombstones, Clock]:
         expired_tombstones_are_removed;
 ];
 

@@ -3,24 +3,21 @@
 use leasehold::raw::AcquireRequest;
 use leasehold::raw::queue::AcquireResponse;
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Queue]:
         hand_off_notifies_only_client_of_waiter,
         hand_off_within_one_client_notifies,
         immediate_grant_sends_no_notification,
         force_release_notifies_waiter,
-        each_hand_off_notifies_once,
+        each_hand_off_notifies_once;
+    [Queue, SkipsDeadWaiters]:
         waiter_of_crashed_client_is_skipped;
-    timed:
+    [Queue, Clock]:
         expiry_detected_by_another_request_notifies_waiter;
 ];
-
-fn supported(fixture: &Fixture<'_>) -> bool {
-    fixture.capabilities().push
-}
 
 /// Asserts that `client` receives exactly one hand-off notification, and that it is for `request`.
 fn assert_notified(fixture: &Fixture<'_>, client: ClientId, request: &AcquireRequest) {
@@ -36,9 +33,6 @@ fn assert_notified(fixture: &Fixture<'_>, client: ClientId, request: &AcquireReq
 }
 
 fn hand_off_notifies_only_client_of_waiter(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let (holder, waiter) = (fixture.request("notify"), fixture.long_waiter("notify"));
     let behind = fixture.long_waiter("notify");
     fixture.grant_from(ClientId::First, &holder);
@@ -53,9 +47,6 @@ fn hand_off_notifies_only_client_of_waiter(fixture: &mut Fixture<'_>) {
 }
 
 fn hand_off_within_one_client_notifies(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let (holder, waiter) = (fixture.request("own"), fixture.long_waiter("own"));
     fixture.grant(&holder);
     fixture.enqueue(&waiter);
@@ -64,9 +55,6 @@ fn hand_off_within_one_client_notifies(fixture: &mut Fixture<'_>) {
 }
 
 fn immediate_grant_sends_no_notification(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let (free, holder) = (fixture.long_waiter("free"), fixture.request("later"));
     let waiter = fixture.long_waiter("later");
     fixture.grant(&free);
@@ -80,9 +68,6 @@ fn immediate_grant_sends_no_notification(fixture: &mut Fixture<'_>) {
 }
 
 fn force_release_notifies_waiter(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let (holder, waiter) = (fixture.request("revoke"), fixture.long_waiter("revoke"));
     fixture.grant(&holder);
     fixture.enqueue_from(ClientId::Second, &waiter);
@@ -91,9 +76,6 @@ fn force_release_notifies_waiter(fixture: &mut Fixture<'_>) {
 }
 
 fn each_hand_off_notifies_once(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holder = fixture.request("many");
     fixture.grant(&holder);
     let waiters: Vec<AcquireRequest> = (0..20).map(|_| fixture.long_waiter("many")).collect();
@@ -111,9 +93,6 @@ fn each_hand_off_notifies_once(fixture: &mut Fixture<'_>) {
 }
 
 fn waiter_of_crashed_client_is_skipped(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let (holder, crashed, live) =
         (fixture.request("crash"), fixture.long_waiter("crash"), fixture.long_waiter("crash"));
     fixture.grant_from(ClientId::First, &holder);
@@ -130,9 +109,6 @@ fn waiter_of_crashed_client_is_skipped(fixture: &mut Fixture<'_>) {
 }
 
 fn expiry_detected_by_another_request_notifies_waiter(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let (holder, waiter) = (fixture.request("seen"), fixture.long_waiter("seen"));
     fixture.grant(&holder);
     fixture.enqueue_from(ClientId::Second, &waiter);

@@ -8,11 +8,11 @@ use leasehold::raw::{AcquireRequest, BatchMode, ReleaseResponse, RenewResponse};
 use leasehold::{ErrorKind, ForceReleaseResult, LockMode, LostReason};
 
 use super::with_permits;
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Permits]:
         permits_are_granted_up_to_capacity,
         request_can_acquire_multiple_permits,
         released_permit_goes_to_head_of_queue,
@@ -30,12 +30,13 @@ pub(super) const CASES: &[Case] = cases![
         force_release_by_token_revokes_one_holder,
         inspect_shows_permits,
         released_permits_leave_no_records;
-    timed:
+    [Permits, Clock]:
         permits_expire_independently,
         expired_permit_is_granted_to_waiter,
         head_retries_at_earliest_permit_expiry,
-        batch_stays_atomic_when_dead_waiter_is_skipped,
         permits_are_conserved;
+    [Permits, AtomicBatch, Clock]:
+        batch_stays_atomic_when_dead_waiter_is_skipped;
 ];
 
 fn is_busy(response: &AcquireResponse) -> bool {
@@ -99,13 +100,11 @@ fn one_release_can_grant_multiple_waiters(fixture: &mut Fixture<'_>) {
     }
     fixture.release(&heavy);
     fixture.assert_holders("multi", &[&waiters[0], &waiters[1]]);
-    if fixture.capabilities().push {
-        let notices: Vec<_> = fixture.listener(ClientId::First).wait_for_grants(2);
-        assert_eq!(
-            [notices[0].attempt_id, notices[1].attempt_id],
-            [waiters[0].attempt_id, waiters[1].attempt_id]
-        );
-    }
+    let notices: Vec<_> = fixture.listener(ClientId::First).wait_for_grants(2);
+    assert_eq!(
+        [notices[0].attempt_id, notices[1].attempt_id],
+        [waiters[0].attempt_id, waiters[1].attempt_id]
+    );
     fixture.release(&waiters[1]);
     fixture.assert_holders("multi", &[&waiters[0], &waiters[2], &waiters[3]]);
 }
@@ -373,9 +372,6 @@ fn permits_are_conserved(fixture: &mut Fixture<'_>) {
 /// If a hand-off notification cannot be delivered, the store skips that waiter within the same
 /// operation. The skipped waiter must not block a lock that the batch has already found to be free.
 fn batch_stays_atomic_when_dead_waiter_is_skipped(fixture: &mut Fixture<'_>) {
-    if fixture.capabilities().max_atomic_batch == 1 {
-        return;
-    }
     let holder = with_permits(2, 2, fixture.request("over"));
     let [dead, next] = [2, 1].map(|count| with_permits(count, 2, fixture.long_waiter("over")));
     fixture.grant(&holder);

@@ -6,23 +6,24 @@ use std::time::Duration;
 use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{AcquireRequest, ReleaseResponse, RenewResponse};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{
     Case, ClientId, Fixture, HANDOFF_TTL, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL, WAITER_TTL,
 };
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Queue]:
         waiters_are_granted_in_arrival_order,
         repeated_request_keeps_queue_position,
-        higher_priority_is_granted_first,
         full_queue_rejects_only_new_waiters,
         zero_queue_limit_rejects_waiters,
         dequeued_waiter_is_not_granted,
         hand_off_is_confirmed_by_acquire,
         hand_off_is_confirmed_by_renewal,
         release_hands_off_to_another_client;
-    timed:
+    [Queue, Priorities]:
+        higher_priority_is_granted_first;
+    [Queue, Clock]:
         new_request_does_not_overtake_waiter,
         waiters_retry_at_lease_expiry,
         waiter_behind_expired_head_becomes_head,

@@ -5,18 +5,18 @@ use std::time::Duration;
 use leasehold::LostReason;
 use leasehold::raw::{AcquireRequest, LeaseRef, RenewResponse};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    []:
         renewal_does_not_create_lease,
         renewal_by_waiter_grants_nothing,
         released_lease_is_not_renewed,
         renewal_never_shortens_lease,
         renewal_can_increase_ttl,
         batch_renewal_responds_in_order;
-    timed:
+    [Clock]:
         renewal_extends_lease,
         renewal_at_expiry_fails,
         renewal_does_not_restore_lost_lease,

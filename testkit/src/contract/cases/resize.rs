@@ -9,11 +9,11 @@ use leasehold::raw::{AcquireRequest, BatchMode, RenewResponse, ResizeResponse};
 use leasehold::{ErrorKind, LockMode};
 
 use super::with_permits;
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Resize]:
         growing_grants_waiters,
         shrinking_revokes_no_permits,
         waiter_exceeding_new_capacity_is_rejected,
@@ -22,16 +22,14 @@ pub(super) const CASES: &[Case] = cases![
         resize_from_wrong_capacity_is_rejected,
         exclusive_lock_cannot_be_resized,
         resize_persists_while_semaphore_is_idle,
-        invalid_or_unsupported_resize_is_rejected;
-    timed:
+        resize_to_zero_is_rejected;
+    [Lacks(&Resize)]:
+        unsupported_resize_is_rejected;
+    [Resize, Clock]:
         resize_is_retained_while_old_capacity_is_used,
         unused_resize_expires,
         resize_survives_failed_atomic_batch;
 ];
-
-fn supported(fixture: &Fixture<'_>) -> bool {
-    fixture.capabilities().modes.permits
-}
 
 /// Resizes the semaphore from the second client, asserts success, and returns the new version.
 fn resize(fixture: &Fixture<'_>, name: &str, capacities: (u32, u32), version: u64) -> u64 {
@@ -56,9 +54,6 @@ fn is_capacity_conflict(response: &AcquireResponse, expected: u32) -> bool {
 }
 
 fn growing_grants_waiters(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holders = [
         with_permits(1, 2, fixture.request("growth")),
         with_permits(1, 2, fixture.request("growth")),
@@ -72,13 +67,11 @@ fn growing_grants_waiters(fixture: &mut Fixture<'_>) {
     }
     resize(fixture, "growth", (2, 5), 0);
     assert_eq!(usage(fixture, "growth"), (5, 5));
-    if fixture.capabilities().push {
-        let notices = fixture.listener(ClientId::First).wait_for_grants(2);
-        assert_eq!(
-            [notices[0].attempt_id, notices[1].attempt_id],
-            [waiters[0].attempt_id, waiters[1].attempt_id]
-        );
-    }
+    let notices = fixture.listener(ClientId::First).wait_for_grants(2);
+    assert_eq!(
+        [notices[0].attempt_id, notices[1].attempt_id],
+        [waiters[0].attempt_id, waiters[1].attempt_id]
+    );
     // The waiters confirm their hand-offs with requests that still specify the old capacity.
     fixture.grant(&waiters[0]);
     fixture.grant(&waiters[1]);
@@ -88,9 +81,6 @@ fn growing_grants_waiters(fixture: &mut Fixture<'_>) {
 }
 
 fn shrinking_revokes_no_permits(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holders = [1, 1, 2].map(|count| with_permits(count, 4, fixture.request("less")));
     let waiter = with_permits(1, 4, fixture.long_waiter("less"));
     for request in &holders {
@@ -113,9 +103,6 @@ fn shrinking_revokes_no_permits(fixture: &mut Fixture<'_>) {
 }
 
 fn waiter_exceeding_new_capacity_is_rejected(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holder = with_permits(1, 4, fixture.request("more"));
     let (large, small) = (
         with_permits(4, 4, fixture.long_waiter("more")),
@@ -134,9 +121,6 @@ fn waiter_exceeding_new_capacity_is_rejected(fixture: &mut Fixture<'_>) {
 }
 
 fn previous_capacity_resolves_to_current(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holder = with_permits(1, 2, fixture.request("previous"));
     fixture.grant(&holder);
     let first = resize(fixture, "previous", (2, 3), 0);
@@ -162,9 +146,6 @@ fn previous_capacity_resolves_to_current(fixture: &mut Fixture<'_>) {
 
 /// A delayed or duplicated resize request must have no effect.
 fn resize_with_stale_version_is_rejected(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holder = with_permits(1, 2, fixture.request("known"));
     fixture.grant(&holder);
     let first = resize(fixture, "known", (2, 3), 0);
@@ -181,9 +162,6 @@ fn resize_with_stale_version_is_rejected(fixture: &mut Fixture<'_>) {
 }
 
 fn resize_from_wrong_capacity_is_rejected(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holder = with_permits(1, 2, fixture.request("other"));
     fixture.grant(&holder);
     let response = fixture.resize(ClientId::First, "other", (3, 4), 0);
@@ -201,9 +179,6 @@ fn resize_from_wrong_capacity_is_rejected(fixture: &mut Fixture<'_>) {
 }
 
 fn exclusive_lock_cannot_be_resized(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let holder = fixture.request("lock");
     fixture.grant(&holder);
     let current = Some(LockMode::Exclusive);
@@ -213,9 +188,6 @@ fn exclusive_lock_cannot_be_resized(fixture: &mut Fixture<'_>) {
 
 /// A resize must stay in effect even while no permits are held.
 fn resize_persists_while_semaphore_is_idle(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let version = resize(fixture, "free", (1, 2), 0);
     let other = with_permits(1, 4, fixture.request("free"));
     assert!(is_capacity_conflict(&fixture.acquire(&other), 2), "the resize is still in effect");
@@ -232,21 +204,18 @@ fn resize_persists_while_semaphore_is_idle(fixture: &mut Fixture<'_>) {
     assert!(is_capacity_conflict(&fixture.acquire(&other), 2));
 }
 
-fn invalid_or_unsupported_resize_is_rejected(fixture: &mut Fixture<'_>) {
-    let error_kind =
-        |result: leasehold::Result<ResizeResponse>| result.expect_err("rejected").kind();
-    if supported(fixture) {
-        assert_eq!(error_kind(fixture.try_resize("none", (1, 0))), ErrorKind::InvalidInput);
-    } else {
-        assert_eq!(error_kind(fixture.try_resize("none", (1, 2))), ErrorKind::Unsupported);
-    }
+fn resize_to_zero_is_rejected(fixture: &mut Fixture<'_>) {
+    let error = fixture.try_resize("none", (1, 0)).expect_err("rejected");
+    assert_eq!(error.kind(), ErrorKind::InvalidInput);
+}
+
+fn unsupported_resize_is_rejected(fixture: &mut Fixture<'_>) {
+    let error = fixture.try_resize("none", (1, 2)).expect_err("rejected");
+    assert_eq!(error.kind(), ErrorKind::Unsupported);
 }
 
 /// Each request that specifies the old capacity restarts the retention period.
 fn resize_is_retained_while_old_capacity_is_used(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     resize(fixture, "retained", (1, 2), 0);
     for _ in 0..3 {
         fixture.advance(RESIZE_RETENTION - Duration::from_secs(60));
@@ -260,9 +229,6 @@ fn resize_is_retained_while_old_capacity_is_used(fixture: &mut Fixture<'_>) {
 
 /// The batch requests an exclusive lock with the semaphore's name, and another lock that is busy.
 fn resize_survives_failed_atomic_batch(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     resize(fixture, "one", (1, 2), 0);
     let blocker = fixture.request("two");
     fixture.grant(&blocker);
@@ -280,9 +246,6 @@ fn resize_survives_failed_atomic_batch(fixture: &mut Fixture<'_>) {
 }
 
 fn unused_resize_expires(fixture: &mut Fixture<'_>) {
-    if !supported(fixture) {
-        return;
-    }
     let first = resize(fixture, "dropped", (1, 2), 0);
     fixture.advance_almost(RESIZE_RETENTION);
     let other = with_permits(2, 3, fixture.request("dropped"));

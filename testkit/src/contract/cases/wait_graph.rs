@@ -4,16 +4,16 @@ use leasehold::raw::AcquireRequest;
 use leasehold::raw::queue::AcquireResponse;
 use leasehold::{LockMode, Owner};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, HANDOFF_TTL, WAITER_TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [DeadlockDetection]:
         owner_has_one_edge_per_wait,
         granted_or_cancelled_wait_has_no_edge,
         edges_cover_readers_and_permits,
         wait_without_owner_has_no_edge;
-    timed:
+    [DeadlockDetection, Clock]:
         expired_waiter_has_no_edge,
         edge_points_to_provisional_holder;
 ];

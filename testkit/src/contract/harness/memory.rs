@@ -10,6 +10,7 @@ use leasehold::raw::queue::{BackendListener, QueueBackend};
 
 use crate::VirtualRuntime;
 use crate::contract::{ClientId, RecordingListener, StoreHarness};
+use crate::suite::Need;
 
 /// Two clients of one memory store.
 pub struct MemoryHarness {
@@ -65,14 +66,16 @@ impl StoreHarness for MemoryHarness {
         self.runtime.advance(duration);
     }
 
-    fn step_wall(&self, seconds: i64) -> bool {
-        self.runtime.step_wall(seconds);
-        true
+    fn offers(&self) -> &[Need] {
+        &[Need::Clock, Need::WallClock, Need::StoredWatches]
     }
 
-    fn set_wall_us(&self, wall_us: u64) -> bool {
+    fn step_wall(&self, seconds: i64) {
+        self.runtime.step_wall(seconds);
+    }
+
+    fn set_wall_us(&self, wall_us: u64) {
         self.runtime.set_wall_us(wall_us);
-        true
     }
 
     fn crash(&mut self, id: ClientId) {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use leasehold::raw::queue::QueueBackend;
 
 use super::RecordingListener;
+use crate::suite::Need;
 
 pub use memory::MemoryHarness;
 pub use redis::{MINIMAL_ACL, RedisHarness, RedisVariant, dialect_acl};
@@ -48,11 +49,16 @@ pub trait StoreHarness {
         Duration::from_nanos(1)
     }
 
-    /// Steps the store's wall clock. Returns false if that is not supported.
-    fn step_wall(&self, seconds: i64) -> bool;
+    /// Returns the needs that do not depend on the store's capabilities, and that it meets.
+    fn offers(&self) -> &[Need] {
+        &[Need::Clock, Need::StoredWatches]
+    }
 
-    /// Sets the store's wall clock. Returns false if that is not supported.
-    fn set_wall_us(&self, wall_us: u64) -> bool;
+    /// Steps the store's wall clock, if the harness offers [`Need::WallClock`].
+    fn step_wall(&self, _seconds: i64) {}
+
+    /// Sets the store's wall clock, if the harness offers [`Need::WallClock`].
+    fn set_wall_us(&self, _wall_us: u64) {}
 
     /// Drops a client without releasing its leases or queue positions.
     fn crash(&mut self, id: ClientId);

@@ -239,14 +239,6 @@ impl StoreHarness for RedisHarness {
         Duration::from_millis(500)
     }
 
-    fn step_wall(&self, _: i64) -> bool {
-        false
-    }
-
-    fn set_wall_us(&self, _: u64) -> bool {
-        false
-    }
-
     #[allow(
         clippy::disallowed_methods,
         reason = "the server does not report disconnects, so this polls"

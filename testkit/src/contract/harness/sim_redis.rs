@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use leasehold::internal::redis::{ByteStream, Connector, Dialect, RedisConfig};
+use leasehold::internal::redis::{ByteStream, Connector, RedisConfig};
 use leasehold::raw::queue::{BackendListener, QueueBackend};
 use leasehold::raw::redis::ConnectionRole;
 
@@ -32,7 +32,6 @@ pub struct SimRedisHarness {
 /// The URL options of the clients.
 #[derive(Clone, Copy)]
 struct Options {
-    dual: Option<Dialect>,
     lua: bool,
 }
 
@@ -45,20 +44,13 @@ impl SimRedisHarness {
     /// Creates an empty server.
     #[must_use]
     pub fn new(seed: u64) -> Self {
-        Self::with_dual(seed, None)
-    }
-
-    /// Creates an empty server. If `dual` is given, the clients also hold each lock in that
-    /// dialect's layout.
-    #[must_use]
-    pub fn with_dual(seed: u64, dual: Option<Dialect>) -> Self {
-        Self::from_options(seed, Options { dual, lua: true })
+        Self::from_options(seed, Options { lua: true })
     }
 
     /// Creates an empty server whose clients use no scripts.
     #[must_use]
     pub fn without_lua(seed: u64) -> Self {
-        Self::from_options(seed, Options { dual: None, lua: false })
+        Self::from_options(seed, Options { lua: false })
     }
 
     fn from_options(seed: u64, options: Options) -> Self {
@@ -92,9 +84,7 @@ fn network(runtime: &VirtualRuntime) -> Arc<Network> {
 }
 
 fn client(runtime: &VirtualRuntime, network: &Arc<Network>, options: Options) -> Client {
-    let Options { dual, lua } = options;
-    let prefix = if dual.is_some() { "new:" } else { "" }.to_owned();
-    let config = RedisConfig { prefix, dual, lua, ..RedisConfig::default() };
+    let config = RedisConfig { lua: options.lua, ..RedisConfig::default() };
     let store = redis_on(SimConnector(Arc::clone(network)), &runtime.env(), &config);
     let listener = Arc::<RecordingListener>::default();
     let subscriber: Arc<dyn BackendListener> = Arc::clone(&listener) as _;
@@ -123,15 +113,6 @@ impl StoreHarness for SimRedisHarness {
 
     fn tick(&self) -> Duration {
         Duration::from_millis(1)
-    }
-
-    // The server has no separate wall clock, so a step would also change expiry.
-    fn step_wall(&self, _: i64) -> bool {
-        false
-    }
-
-    fn set_wall_us(&self, _: u64) -> bool {
-        false
     }
 
     fn crash(&mut self, id: ClientId) {

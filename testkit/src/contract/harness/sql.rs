@@ -14,6 +14,7 @@ use leasehold::{Name, StoreUrl};
 
 use crate::contract::{ClientId, RecordingListener, StoreHarness};
 use crate::server::{SqlConnection, SqlServer};
+use crate::suite::Need;
 
 /// 2026-01-01 in microseconds since the Unix epoch.
 const START_WALL_US: i64 = 1_767_225_600_000_000;
@@ -21,10 +22,10 @@ const START_WALL_US: i64 = 1_767_225_600_000_000;
 /// Two clients of one set of tables.
 pub struct SqlHarness {
     url: SqlUrl,
+    prefix: String,
     clock: &'static str,
     clients: [Client; 2],
     admin: Mutex<SqlConnection>,
-    _server: Arc<SqlServer>,
 }
 
 struct Client {
@@ -38,7 +39,7 @@ impl SqlHarness {
     /// # Panics
     /// If the server fails.
     #[must_use]
-    pub fn new(server: Arc<SqlServer>) -> Self {
+    pub fn new(server: &SqlServer) -> Self {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let prefix = format!("case{}_", NEXT.fetch_add(1, Ordering::Relaxed));
         let text = format!("{}?table_prefix={prefix}&sslmode=disable", server.url());
@@ -50,7 +51,7 @@ impl SqlHarness {
             "CREATE TABLE {prefix}clock (us BIGINT); INSERT INTO {prefix}clock VALUES ({START_WALL_US})"
         ));
         let clock = &*format!("(SELECT us FROM {prefix}clock)").leak();
-        Self { clients: open(&url, clock), url, clock, admin: Mutex::new(admin), _server: server }
+        Self { clients: open(&url, clock), url, prefix, clock, admin: Mutex::new(admin) }
     }
 
     fn run(&self, sql: &str) -> Vec<String> {
@@ -65,7 +66,7 @@ fn open(url: &SqlUrl, clock: &'static str) -> [Client; 2] {
         let listener = Arc::<RecordingListener>::default();
         let subscriber: Arc<dyn BackendListener> = Arc::clone(&listener) as _;
         store.subscribe(Arc::downgrade(&subscriber));
-        if url.listen {
+        if store.capabilities().push {
             start_listening(&store);
         }
         Client { store: Some(store), listener }
@@ -99,23 +100,16 @@ impl StoreHarness for SqlHarness {
     }
 
     fn advance(&self, duration: Duration) {
-        self.run(&format!(
-            "UPDATE {}clock SET us = us + {}",
-            self.url.table_prefix,
-            duration.as_micros()
-        ));
+        self.run(&format!("UPDATE {}clock SET us = us + {}", self.prefix, duration.as_micros()));
     }
 
     fn tick(&self) -> Duration {
         Duration::from_micros(1)
     }
 
-    fn step_wall(&self, _: i64) -> bool {
-        false
-    }
-
-    fn set_wall_us(&self, _: u64) -> bool {
-        false
+    /// A client that polls keeps its watches itself, on its own clock.
+    fn offers(&self) -> &[Need] {
+        &[Need::Clock]
     }
 
     fn crash(&mut self, id: ClientId) {
@@ -129,7 +123,7 @@ impl StoreHarness for SqlHarness {
 
     /// Expired rows and key-value entries are not counted, because they are retained for an hour.
     fn record_count(&self) -> Option<usize> {
-        let (prefix, now) = (&self.url.table_prefix, self.clock);
+        let (prefix, now) = (&self.prefix, self.clock);
         let states = self.run(&format!("SELECT state FROM {prefix}locks WHERE expires_at > {now}"));
         let count = |state: &String| {
             let state: serde_json::Value = serde_json::from_str(state).expect("JSON");

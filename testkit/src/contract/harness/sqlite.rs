@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::VirtualRuntime;
 use crate::contract::{ClientId, RecordingListener, StoreHarness};
+use crate::suite::Need;
 
 /// Two clients of one database file.
 pub struct SqliteHarness {
@@ -114,23 +115,22 @@ impl StoreHarness for SqliteHarness {
         }
     }
 
-    fn step_wall(&self, seconds: i64) -> bool {
+    fn offers(&self) -> &[Need] {
         match &self.time {
-            Time::Virtual(runtime) => {
-                runtime.step_wall(seconds);
-                true
-            }
-            Time::Real(_) => false,
+            Time::Virtual(_) => &[Need::Clock, Need::WallClock, Need::StoredWatches],
+            Time::Real(_) => &[Need::StoredWatches],
         }
     }
 
-    fn set_wall_us(&self, wall_us: u64) -> bool {
-        match &self.time {
-            Time::Virtual(runtime) => {
-                runtime.set_wall_us(wall_us);
-                true
-            }
-            Time::Real(_) => false,
+    fn step_wall(&self, seconds: i64) {
+        if let Time::Virtual(runtime) = &self.time {
+            runtime.step_wall(seconds);
+        }
+    }
+
+    fn set_wall_us(&self, wall_us: u64) {
+        if let Time::Virtual(runtime) = &self.time {
+            runtime.set_wall_us(wall_us);
         }
     }
 

@@ -36,7 +36,7 @@ fn documented_acl_is_minimal(fixture: &Fixture<'_>) {
     let commands: Vec<&str> = MINIMAL_ACL.split(' ').filter(|rule| rule.starts_with('+')).collect();
     assert!(commands.len() > 20, "{commands:?}");
     run_with_acl(fixture, &env, MINIMAL_ACL).expect("the documented ACL is sufficient");
-    let page = include_str!("../../../../docs/redis.md");
+    let page = include_str!("../../../../../docs/redis.md");
     assert!(page.contains(&format!("user locks on >secret {MINIMAL_ACL}\n")), "docs/redis.md");
     let mut unneeded = Vec::new();
     for command in &commands {

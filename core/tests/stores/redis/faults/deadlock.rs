@@ -1,21 +1,13 @@
-//! Deadlock detection between owners in different processes.
+//! The keys of the wait-for graph.
 
 use std::time::Duration;
 
 use leasehold::{Client, ErrorKind, Owner, block_on};
 
 use super::fixture::{Fixture, LONG_TTL, Test, eventually, test};
-use crate::common::seed;
 
-pub(super) const TESTS: &[Test] = &[
-    test("detects_cycles_of_two_to_eight_processes", |fixture| {
-        crate::common::deadlock_cycle::assert_cycles_are_detected(&fixture.server.url())
-    }),
-    test("reports_no_false_deadlocks", |fixture| {
-        crate::common::ordered_locking::assert_no_false_deadlocks(&fixture.server.url(), seed());
-    }),
-    test("finished_waits_leave_no_edges", finished_waits_leave_no_edges),
-];
+pub(super) const TESTS: &[Test] =
+    &[test("finished_waits_leave_no_edges", finished_waits_leave_no_edges)];
 
 /// The wait-for edge is removed when a wait ends. Otherwise each search would get slower for an
 /// owner that waits often.

@@ -19,7 +19,7 @@ use super::fixture::{Fixture, LONG_TTL, Test, eventually, now, report, test};
 pub(super) const TESTS: &[Test] = &[
     test("one_process_is_served_in_order", one_process_is_served_in_order),
     test("four_processes_get_unique_tokens", four_processes_get_unique_tokens),
-    test("script_time_is_independent_of_queue_length", script_time_is_independent_of_queue_length),
+    test("script_work_is_independent_of_queue_length", script_work_is_independent_of_queue_length),
     test("concurrent_acquires_fail_independently", concurrent_acquires_fail_independently),
     test("concurrent_acquires_wait_independently", concurrent_acquires_wait_independently),
     test("large_multi_lock_is_one_request", large_multi_lock_is_one_request),
@@ -80,7 +80,10 @@ fn large_multi_lock_is_one_request(fixture: &Fixture<'_>) {
     let elapsed = now().since(start);
     assert!(leases.is_held() && leases.len() == WAITERS);
     assert_eq!(fixture.server.commandstats()["evalsha"].0, 1, "one request");
-    assert!(block_on(leases.release()).iter().all(|status| *status == ReleaseStatus::Released));
+    // A release that takes over a second continues in the background.
+    let is_lost = |status: &ReleaseStatus| matches!(status, ReleaseStatus::Lost(_));
+    assert!(!block_on(leases.release()).iter().any(is_lost));
+    fixture.wait_until_free(&names[WAITERS - 1]);
     let (calls, usec) = fixture.server.commandstats()["evalsha"];
     report(&format!(
         "{WAITERS} locks acquired in {elapsed:.1?}; {calls} script calls, {usec:.0} µs with the release"
@@ -329,45 +332,16 @@ impl Queue {
     }
 }
 
-/// Compares 10,000 waiters with 10. The two alternate on one server, so that they see the same
-/// noise.
-fn script_time_is_independent_of_queue_length(fixture: &Fixture<'_>) {
+/// Counts the commands that the scripts run, with 10 waiters and with 2,000.
+fn script_work_is_independent_of_queue_length(fixture: &Fixture<'_>) {
     let env = leasehold::raw::default_env().expect("create the default environment");
     let store = redis_at(&fixture.server.url(), |_| {});
-    let queue = |count: usize| {
-        block_on(Queue::new(&*store, &env, &format!("queue-{count}"), count))
-            .expect("fill the queue")
-    };
-    let mut queues = [(10, queue(10)), (10_000, queue(10_000))];
-    let mut best = [[f64::MAX; 2]; 2];
-    let too_slow = |best: &[[f64; 2]; 2]| best[1][1] > best[0][1] * 2.0;
-    // On a busy machine, the p99 of most rounds includes a scheduling delay, so keep the best
-    // round. Such delays cannot explain a much higher median.
-    for round in 0..50 {
-        let [[short_queue_p50, _], [long_queue_p50, _]] = best;
-        if round >= 5 && (!too_slow(&best) || long_queue_p50 > short_queue_p50 * 10.0) {
-            break;
-        }
-        for (index, (_, queue)) in queues.iter_mut().enumerate() {
-            fixture.server.reset_stats();
-            block_on(queue.hand_off(&*store, &env, 200)).expect("hand off");
-            let info = fixture.server.admin(&["INFO", "latencystats"]).text();
-            let line = info
-                .lines()
-                .find(|line| line.contains("usec_evalsha:"))
-                .expect("EVALSHA latency statistics");
-            for (column, name) in ["p50=", "p99="].into_iter().enumerate() {
-                let value = line.split([':', ',']).find_map(|part| part.strip_prefix(name));
-                let value: f64 = value.expect("a percentile").parse().expect("a number");
-                best[index][column] = best[index][column].min(value);
-            }
-        }
-    }
-    for ((count, _), [p50, p99]) in queues.iter().zip(best) {
-        report(&format!(
-            "{count} waiters: release and acquire take p50 {p50:.0} µs, p99 {p99:.0} µs"
-        ));
-    }
-    let [[_, few], [_, many]] = best;
-    assert!(!too_slow(&best), "p99 is {many} µs with 10,000 waiters and {few} µs with 10");
+    let [few, many] = [10, 2_000].map(|count| {
+        let name = format!("queue-{count}");
+        let mut queue = block_on(Queue::new(&*store, &env, &name, count)).expect("fill the queue");
+        fixture.server.reset_stats();
+        block_on(queue.hand_off(&*store, &env, 20)).expect("hand off");
+        fixture.server.commandstats().values().map(|(calls, _)| calls).sum::<u64>()
+    });
+    assert!(many <= few + few / 10, "{many} commands with 2,000 waiters and {few} with 10");
 }

@@ -30,9 +30,9 @@ mod unsupported_servers;
 mod wrong_type;
 
 use leasehold_testkit::proxy::Proxy;
-use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind, on_redis};
-use leasehold_testkit::{scaled, soak};
-use libtest_mimic::Trial;
+use leasehold_testkit::server::{RedisSetup, ServerKind, on_redis};
+use leasehold_testkit::suite;
+use leasehold_testkit::tier::Tier;
 
 use fixture::{Fixture, Layout, Test};
 
@@ -71,9 +71,9 @@ const SUITES: &[(&str, &[Test], &[ServerKind])] = &[
 
 /// Dual layouts, which also write another library's keys. They are tested with the faults that can
 /// make an operation run twice, late or never.
-const DUAL_LAYOUTS: &[(&str, Layout)] = &[
-    ("python-redis-lock", Layout { query: "?dual=python-redis-lock", prefix: "" }),
-    ("redisson", Layout { query: "?prefix=new:&dual=redisson", prefix: "new:" }),
+const DUAL_LAYOUTS: &[(Tier, &str, Layout)] = &[
+    (Tier::Rest, "python-redis-lock", Layout { query: "?dual=python-redis-lock", prefix: "" }),
+    (Tier::Soak, "redisson", Layout { query: "?prefix=new:&dual=redisson", prefix: "new:" }),
 ];
 const DUAL_SUITES: &[(&str, &[Test])] = &[
     ("lost_replies", lost_replies::TESTS),
@@ -83,36 +83,45 @@ const DUAL_SUITES: &[(&str, &[Test])] = &[
     ("script_flush", script_flush::TESTS),
 ];
 
-pub(crate) fn trials() -> Vec<Trial> {
+/// These keep both cores busy, or record the histories that Porcupine checks.
+const SLOW_SUITES: [&str; 2] = ["many_waiters", "histories"];
+
+pub(super) fn tests() -> Vec<suite::Test> {
     secrets::capture_logs();
-    let mut trials = Vec::new();
+    let mut all = Vec::new();
     for (suite, tests, servers) in SUITES {
-        // Valkey behaves almost like Redis, so only soak runs repeat these tests on it.
-        let servers = if soak() || *servers != REDIS_AND_VALKEY { servers } else { REDIS };
-        for (kind, test) in servers.iter().flat_map(|it| tests.iter().map(move |test| (it, test))) {
-            let name = format!("{suite}::{}::{}", kind.name(), test.name);
-            trials.push(Trial::ignorable_test(name, || {
-                let setup = (test.setup)(RedisSetup::new(*kind));
-                on_redis(&setup, |server| (test.body)(&new_fixture(server, Layout::default())))
-            }));
+        for &kind in *servers {
+            // Valkey behaves almost like Redis, so only soak runs repeat most suites on it.
+            let tier = if kind == ServerKind::Valkey && *servers == REDIS_AND_VALKEY {
+                Tier::Soak
+            } else if SLOW_SUITES.contains(suite) {
+                Tier::Rest
+            } else {
+                Tier::of_server(kind.name())
+            };
+            let label = format!("{}::{suite}", kind.name());
+            all.extend(tests.iter().map(|test| run(tier, &label, kind, Layout::default(), test)));
         }
     }
-    for (dialect, layout) in &DUAL_LAYOUTS[..scaled(1, DUAL_LAYOUTS.len())] {
-        for (suite, test) in
-            DUAL_SUITES.iter().flat_map(|(suite, tests)| tests.iter().map(move |it| (suite, it)))
-        {
-            trials.push(Trial::ignorable_test(
-                format!("{suite}::dual-{dialect}::{}", test.name),
-                || {
-                    let setup = (test.setup)(RedisSetup::new(ServerKind::Redis));
-                    on_redis(&setup, |server| (test.body)(&new_fixture(server, *layout)))
-                },
-            ));
+    for &(tier, dialect, layout) in DUAL_LAYOUTS {
+        for (suite, tests) in DUAL_SUITES {
+            let label = format!("redis-dual-{dialect}::{suite}");
+            all.extend(tests.iter().map(|test| run(tier, &label, ServerKind::Redis, layout, test)));
         }
     }
-    trials
+    all
 }
 
-fn new_fixture<'s>(server: &'s RedisServer, layout: Layout) -> Fixture<'s> {
-    Fixture::new(server, Proxy::start(server.address()), layout)
+fn run(
+    tier: Tier,
+    label: &str,
+    kind: ServerKind,
+    layout: Layout,
+    test: &'static Test,
+) -> suite::Test {
+    suite::Test::new(tier, format!("{label}::{}", test.name), move || {
+        on_redis(&(test.setup)(RedisSetup::new(kind)), |server| {
+            (test.body)(&Fixture::new(server, Proxy::start(server.address()), layout));
+        })
+    })
 }

@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
-use leasehold::internal::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
 use leasehold::{ReleaseStatus, block_on};
 use leasehold_testkit::proxy::{Action, Direction};
 
-use super::fixture::{Fixture, LONG_TTL, SLACK, Test, eventually, now, report, test};
+use super::fixture::{Fixture, LONG_TTL, Test, eventually, now, report, test};
 
 pub(super) const TESTS: &[Test] = &[
     test("retried_count_down_counts_once", retried_count_down_counts_once),
     test("latch_does_not_open_after_data_loss", latch_does_not_open_after_data_loss),
     test("election_survives_lost_replies", election_survives_lost_replies),
+    test("job_survives_lost_reply", job_survives_lost_reply),
     test("barrier_survives_lost_replies", barrier_survives_lost_replies),
     test("observer_recovers_from_lost_notification", |fixture| {
         check_observer(fixture, Failure::LostNotification)
@@ -176,12 +176,8 @@ fn check_observer(fixture: &Fixture<'_>, failure: Failure) {
     let mut observer = fixture.client.election("observed").observe();
     block_on(observer.recv()).expect("request succeeds").expect("there is a leader");
     let rounds: u8 = if failure == Failure::LostNotification { 10 } else { 1 };
-    let bound = match failure {
-        Failure::LostNotification => HEARTBEAT_INTERVAL + SLACK,
-        Failure::DeadConnection => {
-            HEARTBEAT_INTERVAL + REQUEST_TIMEOUT + Duration::from_secs(1) + SLACK
-        }
-    };
+    // Without heartbeats, the observer would wake only when the leader's lease may have expired.
+    let bound = LONG_TTL / 2;
     let (mut max_delay, mut cuts) = (Duration::ZERO, 0);
     for round in 1..=rounds {
         std::thread::scope(|scope| {
@@ -224,4 +220,15 @@ fn check_observer(fixture: &Fixture<'_>, failure: Failure) {
     }
     report(&format!("notified within {max_delay:.1?}"));
     assert!(max_delay <= bound, "{max_delay:?}");
+}
+
+/// A process must recognize its own claim, or no process would run the tick.
+fn job_survives_lost_reply(fixture: &Fixture<'_>) {
+    let job =
+        fixture.client.scheduled("job", leasehold::recipes::Schedule::cron("@yearly").unwrap());
+    // Loads the script, so that the dropped response is that of a successful write.
+    block_on(fixture.client.count_down_latch("latch", 1).count_down(1)).unwrap();
+    let trigger = fixture.proxy.add_trigger(Direction::ToServer, "after_us", Action::DropReply, 1);
+    assert!(block_on(job.try_tick()).unwrap().is_some());
+    assert_eq!(fixture.proxy.stats().fired(trigger), 1);
 }

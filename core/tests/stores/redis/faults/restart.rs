@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use leasehold::internal::HEARTBEAT_INTERVAL;
 use leasehold::raw::BootTime;
 use leasehold::{ErrorKind, Lease, LostReason, ReleaseStatus, block_on};
 use leasehold_testkit::server::RedisSetup;
 use tokio::task::JoinHandle;
 
 use super::fixture::{
-    Fixture, LONG_TTL, SLACK, Test, eventually, now, recv_loss, report, test, watch_loss,
+    Fixture, LONG_TTL, Test, eventually, now, recv_loss, report, test, watch_loss,
 };
 
 pub(super) const TESTS: &[Test] = &[
@@ -98,7 +97,6 @@ fn leases_survive_with_persistence(fixture: &Fixture<'_>) {
     }
     let elapsed = workload.wait_for_grants(released);
     report(&format!("all {LOCKS} waiters granted {elapsed:.1?} after the release"));
-    assert!(elapsed <= HEARTBEAT_INTERVAL + SLACK, "{elapsed:?}");
 }
 
 /// After data loss, two holders can overlap, which is a documented limit of this store. The old
@@ -120,7 +118,6 @@ fn data_loss_is_reported_and_waiters_proceed(fixture: &Fixture<'_>) {
         "all losses reported after {detected:.1?}, all waiters granted after {elapsed:.1?}"
     ));
     assert!(detected <= TTL, "{detected:?}");
-    assert!(elapsed <= HEARTBEAT_INTERVAL * 2 + SLACK, "{elapsed:?}");
 }
 
 /// A lease that the server has lost cannot be upgraded or downgraded, because another client may

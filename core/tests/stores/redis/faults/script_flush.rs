@@ -53,8 +53,10 @@ fn continuous_flushes_lose_no_leases(fixture: &Fixture<'_>) {
                 flushes.fetch_add(1, Ordering::Relaxed);
             }
         });
-        hold_and_wait(fixture);
+        // The flushes must also stop after a panic, because the scope waits for them.
+        let result = scope.spawn(|| hold_and_wait(fixture)).join();
         stop.store(true, Ordering::Relaxed);
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
     });
     let calls = fixture.server.commandstats()["evalsha"].0;
     let missed = error_counts(fixture).get("NOSCRIPT").copied().unwrap_or_default();

@@ -5,17 +5,17 @@ use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{AcquireRequest, BatchMode, RenewResponse};
 
 use super::{as_shared, reader, waiting_reader};
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, Fixture};
 
 pub(crate) const CASES: &[Case] = cases![
-    immediate:
+    [Shared]:
         downgrade_keeps_token_and_admits_readers,
         downgrade_is_idempotent,
+        conversion_requires_held_lease;
+    [Shared, Upgrade]:
         sole_reader_can_upgrade,
-        conversion_requires_held_lease,
         upgrade_with_other_readers_is_rejected;
-    timed:
 ];
 
 fn downgrade_keeps_token_and_admits_readers(fixture: &mut Fixture<'_>) {

@@ -7,24 +7,25 @@ use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{AcquireRequest, BatchMode, ReleaseResponse};
 
 use super::{reader, waiting_reader};
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{
     Case, ClientId, Fixture, HANDOFF_TTL, HEARTBEAT_INTERVAL, LOCK_DELAY, TTL, WAITER_TTL,
 };
 
 pub(crate) const CASES: &[Case] = cases![
-    immediate:
+    [Shared]:
         reader_queues_behind_waiting_writer,
         writer_release_grants_all_waiting_readers,
         last_reader_release_grants_writer,
         read_and_write_phases_alternate,
         dequeuing_writer_admits_readers,
         each_granted_reader_is_notified;
-    timed:
+    [Shared, Clock]:
         expired_writer_is_followed_by_readers,
-        waiter_cannot_change_mode,
         expired_waiting_writer_does_not_block_readers,
         writer_retries_at_last_reader_expiry;
+    [Shared, AtomicBatch, Clock]:
+        waiter_cannot_change_mode;
 ];
 
 fn reader_queues_behind_waiting_writer(fixture: &mut Fixture<'_>) {
@@ -119,9 +120,6 @@ fn dequeuing_writer_admits_readers(fixture: &mut Fixture<'_>) {
 }
 
 fn each_granted_reader_is_notified(fixture: &mut Fixture<'_>) {
-    if !fixture.capabilities().push {
-        return;
-    }
     let writer = fixture.request("notified");
     fixture.grant(&writer);
     // More notifications than the operating system buffers for one SQLite client's socket.
@@ -161,9 +159,6 @@ fn expired_writer_is_followed_by_readers(fixture: &mut Fixture<'_>) {
 /// Otherwise a queued reader that finds the lease expired could switch to writing and overtake
 /// earlier writers.
 fn waiter_cannot_change_mode(fixture: &mut Fixture<'_>) {
-    if fixture.capabilities().max_atomic_batch == 1 {
-        return;
-    }
     for (name, queued_mode, new_mode) in [
         ("write", LockMode::Shared, LockMode::Exclusive),
         ("read", LockMode::Exclusive, LockMode::Shared),

@@ -7,11 +7,11 @@ use leasehold::raw::queue::AcquireResponse;
 use leasehold::raw::{AcquireRequest, BatchMode, LeaseRef, ReleaseResponse, RenewResponse};
 use leasehold::{ForceReleaseResult, LockMode, LostReason};
 
-use crate::contract::case::cases;
+use crate::cases;
 use crate::contract::{Case, ClientId, Fixture, LOCK_DELAY, TTL};
 
 pub(super) const CASES: &[Case] = cases![
-    immediate:
+    [Shared]:
         readers_share_lock,
         reader_excludes_writer,
         writer_excludes_readers,
@@ -20,9 +20,10 @@ pub(super) const CASES: &[Case] = cases![
         reader_release_ends_only_its_own_lease,
         force_release_revokes_all_readers,
         inspect_shows_readers,
-        atomic_batch_of_read_locks_grants_all_or_none,
         released_readers_leave_no_records;
-    timed:
+    [Shared, AtomicBatch]:
+        atomic_batch_of_read_locks_grants_all_or_none;
+    [Shared, Clock]:
         readers_expire_independently,
         renewal_extends_only_one_reader,
         reader_renewal_reports_expiry;
@@ -143,9 +144,6 @@ fn inspect_shows_readers(fixture: &mut Fixture<'_>) {
 }
 
 fn atomic_batch_of_read_locks_grants_all_or_none(fixture: &mut Fixture<'_>) {
-    if fixture.capabilities().max_atomic_batch == 1 {
-        return;
-    }
     let (held, writer) = (reader(fixture, "a"), fixture.request("b"));
     fixture.grant(&held);
     fixture.grant(&writer);

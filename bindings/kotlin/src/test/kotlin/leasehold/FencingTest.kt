@@ -200,7 +200,7 @@ internal class FencingTest {
     }
 }
 
-/** A database server for the tests (testkit/src/bin/database.rs). */
+/** A database server for the tests (testkit/src/bin/deployment.rs). */
 internal enum class Database(val dialect: Dialect, private val options: String) {
     POSTGRESQL(Dialect.POSTGRESQL, ""),
     MARIADB(Dialect.MYSQL, "?sslMode=disable");
@@ -210,9 +210,9 @@ internal enum class Database(val dialect: Dialect, private val options: String) 
 
     private fun start(): URI {
         val name = name.lowercase()
-        val line = startTestkit("database", name).inputReader().readLine() ?: fail("the $name helper has exited")
+        val line = startTestkit("deployment", name).inputReader().readLine() ?: fail("the $name helper has exited")
         check(line.startsWith("ready ")) { line.removePrefix("absent ") }
-        return URI(line.removePrefix("ready "))
+        return URI(line.substringAfterLast(" "))
     }
 
     /** Opens a connection. See [assumeAvailable] for what happens if the server cannot start. */

@@ -207,7 +207,9 @@ internal class RecipesTest {
                 async { runCatching { client.lock("b", owner = firstOwner).acquire() }.also { a.release() } },
                 async { runCatching { client.lock("a", owner = secondOwner).acquire() }.also { b.release() } },
             ).awaitAll()
-            assertIs<DeadlockException>(results.mapNotNull { it.exceptionOrNull() }.single())
+            val error = assertIs<DeadlockException>(results.mapNotNull { it.exceptionOrNull() }.single())
+            val awaited = error.cycle.map { wait -> wait.substringAfter("waits for lock \"").take(1) }
+            assertEquals(listOf("a", "b"), awaited.sorted())
             results.forEach { it.getOrNull()?.release() }
         }
         val stats = client.deadlockStats()

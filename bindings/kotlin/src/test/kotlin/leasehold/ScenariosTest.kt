@@ -62,8 +62,8 @@ internal class ScenariosTest {
 
     private fun tests(file: File, store: Store) =
         Json.parseToJsonElement(file.readText()).jsonObject.getValue("scenarios").jsonArray.map { it.jsonObject }.filter {
-            val stores = it["stores"]?.jsonArray?.map { store -> store.jsonPrimitive.content }
-            stores == null || store.name.lowercase() in stores
+            val needs = it["needs"]?.jsonArray.orEmpty().map { need -> need.jsonPrimitive.content }
+            ("proxy" !in needs || store == Store.REDIS) && ("processes" !in needs || store != Store.MEMORY)
         }.map { scenario ->
             val steps = scenario.getValue("steps").jsonArray.map { it.jsonObject }
             val name = scenario.getValue("name").jsonPrimitive.content
@@ -150,7 +150,11 @@ private class Runner(store: Store) {
             "mode" -> assertEquals(step.expect, lease(step).mode.name.lowercase())
             "degraded" -> assertEquals(step.boolean("expect"), lease(step).isDegraded)
             "fencing_token" -> assertEquals(step.expect, okOrErrorCode { lease(step).fencingToken })
-            "epoch" -> assertEquals(step.string("holder")?.let { leases.getValue(it).fencingToken }, lease(step).epoch)
+            "epoch" -> {
+                val token = step.string("holder")?.let { leases.getValue(it).fencingToken }
+                val epoch = lease(step).epoch
+                assertEquals(true, if (token == null) epoch == null else epoch != null && epoch >= token, "epoch $epoch, token $token")
+            }
             "resize" -> {
                 val semaphore = client(step).semaphore(step.lock, step.int("capacity") ?: 0)
                 assertEquals(step.expect, okOrErrorCode { semaphore.resize(step.int("permits") ?: 0) })

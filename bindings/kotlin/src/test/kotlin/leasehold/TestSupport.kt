@@ -37,7 +37,7 @@ internal val CARGO_TARGET: String = System.getenv("CARGO_TARGET_DIR") ?: "$REPOS
 internal fun isRequired(name: String): Boolean =
     name in System.getenv("REQUIRE").orEmpty().split(' ', ',')
 
-/** A Redis server for the tests, with a fault proxy in front of it (testkit/src/bin/redis.rs). */
+/** A Redis server for the tests, with a fault proxy in front of it (testkit/src/bin/deployment.rs). */
 internal class Redis private constructor(private val child: Process, urls: String) {
     val proxyUrl: String = urls.split(' ')[0]
     val directUrl: String = urls.split(' ')[1]
@@ -58,7 +58,7 @@ internal class Redis private constructor(private val child: Process, urls: Strin
         private val shared: Result<Redis> by lazy { runCatching { start() } }
 
         private fun start(): Redis {
-            val child = startTestkit("redis")
+            val child = startTestkit("deployment", "redis")
             val (status, rest) = child.inputReader().readLine().orEmpty().let { it.substringBefore(' ') to it.substringAfter(' ') }
             check(status == "ready") { rest }
             return Redis(child, rest)

@@ -40,9 +40,9 @@ class TwoInstancesIT {
 
     @BeforeAll
     static void start() throws Exception {
-        // See testkit/src/bin/redis.rs. The server exits when its stdin is closed.
+        // See testkit/src/bin/deployment.rs. The server exits when its stdin is closed.
         Path target = Path.of(System.getenv().getOrDefault("CARGO_TARGET_DIR", "../../../../target"));
-        redis = new ProcessBuilder(target.resolve("debug/redis").toString()).start();
+        redis = new ProcessBuilder(target.resolve("debug/deployment").toString(), "redis").start();
         String status = redis.inputReader().readLine();
         assertTrue(status.startsWith("ready "), status);
         String url = status.split(" ")[2];

@@ -6,13 +6,16 @@
 use std::time::Duration;
 
 use leasehold::{Client, Lease, Owner, block_on};
+use leasehold_testkit::deployments::Target;
 use leasehold_testkit::{SeededRandom, scaled};
 
 const OWNERS: u64 = 16;
 const LEVELS: u64 = 10;
 
-/// Runs many deadlock checks on the store at `url` and asserts that none finds a cycle.
-pub fn assert_no_false_deadlocks(url: &str, seed: u64) {
+/// Runs many deadlock checks and asserts that none finds a cycle.
+pub(super) fn ordered_locking_causes_no_false_deadlock(target: &Target<'_>) {
+    let url = target.url();
+    let seed = crate::common::seed();
     let min_checks = scaled(300, 10_000) as u64;
     let clients = [0; 2].map(|_| Client::connect(url).expect("client is created"));
     let all_stats =

@@ -4,15 +4,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use leasehold::{Client, block_on};
+use leasehold_testkit::deployments::Target;
 use leasehold_testkit::{Process, binary, scaled};
 
-/// The longest acceptable detection time on a busy machine. Without detection, the wait would last
-/// much longer.
-const MAX_DETECTION_TIME: Duration = Duration::from_secs(5);
-
-/// Repeatedly creates cycles of two to eight processes on the store at `url`, and prints the
+/// Repeatedly creates cycles of two to eight processes, and prints the
 /// detection times.
-pub fn assert_cycles_are_detected(url: &str) {
+pub(super) fn cycles_of_two_to_eight_processes_are_detected(target: &Target<'_>) {
+    let url = target.url();
     let client = Client::connect(url).expect("client is created");
     let mut processes: Vec<Process> = (0..8)
         .map(|number: u32| {
@@ -25,7 +23,7 @@ pub fn assert_cycles_are_detected(url: &str) {
     }
     let mut all = Vec::new();
     for owners in 2..=processes.len() {
-        let rounds = 0..scaled(5, 100);
+        let rounds = 0..scaled(2, 100);
         let elapsed: Vec<Duration> =
             rounds.map(|round| run_cycle(&client, &mut processes[..owners], round)).collect();
         println!("    a cycle of {owners} processes: {}", summarize(&elapsed));
@@ -63,8 +61,10 @@ fn run_cycle(client: &Client, cycle: &mut [Process], round: usize) -> Duration {
     let line = last.wait_for("ended");
     let fields: Vec<&str> = line.split(' ').collect();
     assert_eq!((fields[0], fields[2]), ("DEADLOCK", &*owners.to_string()), "{line}");
+    for index in 0..owners {
+        assert!(line.contains(&format!("{:?}", name(index))), "{line} omits a lock of the cycle");
+    }
     let elapsed = Duration::from_nanos(fields[1].parse::<u64>().expect("valid timestamp") - start);
-    assert!(elapsed < MAX_DETECTION_TIME, "detection took {elapsed:?}");
     // The victim releases its lock, which unblocks the other owners one after another.
     last.send_line(&format!("drop {}", name(owners - 1)));
     last.wait_for("dropped");

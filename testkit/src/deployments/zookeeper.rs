@@ -1,0 +1,41 @@
+//! A ZooKeeper ensemble of three servers, with a node per namespace.
+
+use std::net::SocketAddr;
+
+use super::{Deployment, Kind, remove_entries};
+use crate::server::{ZooKeeperEnsemble, ZooKeeperSetup};
+use crate::tier::Tier;
+
+pub(super) const ZOOKEEPER: Kind = Kind {
+    name: "zookeeper",
+    server: "zookeeper",
+    tier: Tier::Rest,
+    schemes: &["zookeeper"],
+    start: || Ok(Box::new(ZooKeeperEnsemble::start(ZooKeeperSetup::Replicated)?)),
+    isolate,
+    remove: remove_entries,
+};
+
+fn isolate(url: &str, namespace: &str) -> String {
+    let (path, query) = url.split_at(url.find('?').unwrap_or(url.len()));
+    format!("{}/{namespace}{query}", path.trim_end_matches('/'))
+}
+
+impl Deployment for ZooKeeperEnsemble {
+    fn addresses(&self) -> Vec<SocketAddr> {
+        self.addresses()
+    }
+
+    fn url_with(&self, hosts: &str) -> String {
+        format!("zookeeper://{hosts}/locks")
+    }
+
+    fn restart(&self) {
+        (0..self.addresses().len()).for_each(|index| self.kill(index));
+        self.restart_killed();
+    }
+
+    fn survives_fork(&self) -> bool {
+        false
+    }
+}
