@@ -244,7 +244,9 @@ impl Attempt {
     async fn check_precondition(&self, spec: &LockSpec, deadline: BootTime) -> Result<()> {
         let Some(precondition) = &spec.precondition else { return Ok(()) };
         let checked = timeout_at(&self.runtime.env, deadline, precondition.check()).await;
-        checked.unwrap_or_else(|| Err(self.wait_expired(&spec.name)))
+        // The lock has not been asked for, so it must not be reported as busy. The store that is
+        // slow may be another shard.
+        checked.unwrap_or_else(|| Err(Error::no_response()))
     }
 
     async fn try_once(

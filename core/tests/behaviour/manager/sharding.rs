@@ -21,7 +21,8 @@ pub(super) const CASES: &[Case] = cases![
     [Kv, Listing, Persistence]:
         other_lists_are_rejected,
         wrong_urls_are_rejected,
-        unreachable_shard_is_not_routed_around;
+        unreachable_shard_is_not_routed_around,
+        silent_shard_does_not_make_a_lock_look_busy;
     [Kv, Persistence]:
         one_of_two_racing_lists_wins;
 ];
@@ -142,6 +143,14 @@ async fn unreachable_shard_is_not_routed_around(fixture: &Fixture<'_>) {
     use_shard(&manager, "a").await.expect("use the reachable shard");
     assert_error(use_shard(&manager, "b").await, ErrorKind::StoreUnavailable, "");
     assert_error(manager.reshard(true).await, ErrorKind::StoreUnavailable, "");
+}
+
+async fn silent_shard_does_not_make_a_lock_look_busy(fixture: &Fixture<'_>) {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("bind");
+    let silent = format!("redis://{}", listener.local_addr().expect("an address"));
+    let manager = open(config([("a", fixture.target.sibling_url("a")), ("b", silent)]));
+    let lock = manager.lock(&name_on(&manager, "a")).expect("a lock");
+    assert_error(lock.wait(Duration::from_millis(500)).await, ErrorKind::StoreUnavailable, "");
 }
 
 async fn list_is_changed_offline(fixture: &Fixture<'_>) {
