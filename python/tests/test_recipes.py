@@ -1,4 +1,4 @@
-"""The Python API of latches and barriers. The behaviour is tested in core/tests/behaviour/recipes."""
+"""The Python API of latches and barriers. core/tests/behaviour/recipes tests the behaviour."""
 
 from __future__ import annotations
 

@@ -49,11 +49,7 @@ use crate::{Error, Name, OnUnavailable, Result, StoreUrl};
 /// let same = Config::new()
 ///     .store("main", "memory://orders")?
 ///     .store("local", "memory://")?
-///     .defaults(LockConfig {
-///         store: Some("main".into()),
-///         ttl: Some(std::time::Duration::from_secs(30)),
-///         ..LockConfig::default()
-///     });
+///     .defaults(LockConfig::default().store("main").ttl(std::time::Duration::from_secs(30)));
 /// assert_eq!(config.stores, same.stores);
 /// # Ok::<(), leasehold::Error>(())
 /// ```
