@@ -18,7 +18,7 @@ use crate::Case;
 const BASIC: [Language; 4] = [Language::Rust, Language::Python, Language::Cli, Language::Node];
 
 pub(crate) const ALL_LANGUAGES: &[Case] =
-    cases![[Processes, Tokens]: all_languages_exclude_each_other;];
+    cases![[Processes, Tokens]: available_languages_exclude_each_other;];
 
 pub(crate) const BASIC_LANGUAGES: &[Case] =
     cases![[Processes, Tokens]: basic_languages_exclude_each_other;];
@@ -45,7 +45,7 @@ fn basic_languages_exclude_each_other(store: &Target<'_>) {
     contend(store, &BASIC);
 }
 
-fn all_languages_exclude_each_other(store: &Target<'_>) {
+fn available_languages_exclude_each_other(store: &Target<'_>) {
     contend(store, &Language::ALL);
 }
 

@@ -44,10 +44,11 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    tests.extend(languages::tests());
     if external_url().is_some() {
         return suite::run("external", EXTERNAL_THREADS, tests);
     }
-    let others = [languages::tests(), recipes::tests(), manager::tests(), external::tests()];
+    let others = [recipes::tests(), manager::tests(), external::tests()];
     tests.extend(others.into_iter().flatten());
     suite::run("behaviour", THREADS, tests)
 }

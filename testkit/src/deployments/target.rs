@@ -86,12 +86,16 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let Some(urls) = self.to_remove.take() else { return };
+        // Unless the probe has shown that namespaces are isolated, this could delete the user's data.
+        let Some(urls) = self.to_remove.take().filter(|_| self.capabilities.is_some()) else {
+            return;
+        };
         // A release in the background would create the tables again.
         leasehold::release_all(PROBE_TIMEOUT);
         let urls = urls.into_inner().unwrap_or_else(PoisonError::into_inner);
-        if let Err(error) = urls.iter().try_for_each(|url| (self.kind.remove)(url)) {
-            eprintln!("the test data named lhtest_{} was not deleted: {error}", self.run_id);
+        let errors: Vec<_> = urls.iter().filter_map(|url| (self.kind.remove)(url).err()).collect();
+        if let Some(error) = errors.first() {
+            eprintln!("some test data named lhtest_{} was not deleted: {error}", self.run_id);
         }
     }
 }
