@@ -164,6 +164,8 @@ impl Attempt {
         // call starts over with a new id, at the end of the queue.
         loop {
             let request = self.new_request(spec, token_count);
+            // A custom store may rely on the capabilities that it has declared.
+            self.store.capabilities().ensure_supported(from_ref(&request))?;
             let guard = self.track(from_ref(&request))?;
             let retry = self.retry(request.wait.map(|_| deadline));
             let retry = retry.subject_to(spec.options.on_unavailable);

@@ -354,6 +354,10 @@ impl Attempt {
         }
         let request = |spec| AcquireRequest { wait: None, ..self.new_request(spec, 1) };
         let requests: Vec<_> = specs.iter().map(request).collect();
+        // In an independent batch, the store rejects only the requests that it does not support.
+        if mode != BatchMode::Independent {
+            self.store.capabilities().ensure_supported(&requests)?;
+        }
         let guard = self.track(&requests)?;
         let (name, retry_until) = (&specs[0].name, budget.waits().then_some(budget.deadline));
         let (mut retry, mut in_doubt) = (self.retry(retry_until).subject_to(policy), false);

@@ -143,7 +143,8 @@ impl Capabilities {
     }
 
     /// Returns the capabilities of a store that has only exclusive locks, whose waiters poll.
-    pub(crate) fn minimal(store: &'static str, fault_tolerance: FaultTolerance) -> Self {
+    #[must_use]
+    pub fn minimal(store: &'static str, fault_tolerance: FaultTolerance) -> Self {
         Self {
             store,
             modes: SupportedModes { exclusive: true, shared: false, permits: false },
@@ -178,7 +179,6 @@ impl Capabilities {
     /// [`Unsupported`](ErrorKind::Unsupported) for a mode or option that the store lacks;
     /// [`InvalidInput`](ErrorKind::InvalidInput) for permits that could never be granted, or a ttl
     /// above [`max_ttl`](Self::max_ttl).
-    #[doc(hidden)]
     pub fn ensure_supported(&self, requests: &[AcquireRequest]) -> Result<()> {
         for AcquireRequest { name, mode, wait, ttl, .. } in requests {
             self.ensure_within_max_ttl("ttl", *ttl, name)?;

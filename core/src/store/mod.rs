@@ -92,7 +92,8 @@ pub trait Store: Send + Sync {
     /// Returns what this store supports.
     fn capabilities(&self) -> &Capabilities;
 
-    /// Acquires locks without waiting, and returns one result per request, in order.
+    /// Acquires locks without waiting, and returns one result per request, in order. In an
+    /// independent batch, it must reject each request that its capabilities exclude.
     fn try_acquire<'a>(
         &'a self,
         requests: &'a [AcquireRequest],

@@ -9,6 +9,7 @@ mod cache;
 mod cancellation;
 mod close;
 mod cohort;
+mod custom_store;
 mod deadlock;
 mod drop;
 mod events;

@@ -38,6 +38,11 @@ pub trait Hooks: Send + Sync {
         send: impl FnOnce() -> Response<'a, T> + Send + 'a,
     ) -> Response<'a, T>;
 
+    /// Returns what the backend declares, in place of the memory store's capabilities.
+    fn capabilities(&self) -> Option<&Capabilities> {
+        None
+    }
+
     /// Called after each successful write of a key-value entry.
     fn on_kv_write(&self) {}
 
@@ -77,7 +82,7 @@ impl<H> Deref for Hooked<H> {
 
 impl<H: Hooks> QueueBackend for Hooked<H> {
     fn capabilities(&self) -> &Capabilities {
-        self.store.capabilities()
+        self.hooks.capabilities().unwrap_or_else(|| self.store.capabilities())
     }
 
     fn acquire<'a>(

@@ -168,6 +168,7 @@ pub struct HandOffNotice {
 
 impl HandOffNotice {
     /// Returns the notice of `handoff`.
+    #[doc(hidden)]
     #[must_use]
     pub fn of(handoff: &HandOff) -> Self {
         Self { attempt_id: handoff.attempt_id, fencing_token: handoff.fencing_token }
