@@ -61,7 +61,7 @@ pub struct StoreUrl {
 impl StoreUrl {
     /// Parses a store URL. The [crate's documentation](crate#stores) lists the schemes.
     ///
-    /// If this build lacks the store, only the scheme is checked, and opening the store fails.
+    /// If this build lacks the store, the URL is not checked in detail, and opening the store fails.
     ///
     /// # Errors
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if the URL is malformed, with a message that names
@@ -144,6 +144,9 @@ impl NotBuilt {
     fn parse(text: &str, feature: &'static str) -> Result<Arc<dyn ParsedUrl>> {
         let (scheme, rest) = text.split_once(':').unwrap_or_default();
         let rest = rest.strip_prefix("//").unwrap_or(rest);
+        if rest.is_empty() {
+            return Err(super::url::invalid(scheme, "has no host or path"));
+        }
         Ok(Arc::new(Self { redacted_url: redacted(&format!("{scheme}://{rest}")), feature }))
     }
 }
@@ -229,6 +232,7 @@ mod tests {
         assert_eq!(error.kind(), ErrorKind::Unsupported);
         assert!(error.message().ends_with("enable the feature `etcd`"), "{error}");
         assert_eq!(url.to_string(), "etcd://***");
+        assert!(NotBuilt::parse("sqlite://", "sqlite").is_err());
     }
 
     #[test]
