@@ -18,10 +18,11 @@ basic-suites: basic-set-up
 	@TIER=basic $(call together,test-rust test-simulate test-demo,test-python test-node,basic-set-up)
 
 BINDINGS := test-python test-node test-kotlin test-wasm test-swift
-INTEGRATIONS := test-samples test-docs test-ops test-dashboard $(addprefix test-frameworks-,python node jvm)
+INTEGRATIONS := test-ops test-dashboard $(addprefix test-frameworks-,python node jvm)
 rest-suites: rest-set-up
-	@TIER=rest $(call together,test-rust test-porcupine test-demo,$(BINDINGS) $(INTEGRATIONS),$(REST_SET_UP))
-	@$(SUBMAKE) test-scenarios
+	@TIER=rest $(call together,test-rust-shared test-demo $(INTEGRATIONS),$(BINDINGS) test-samples test-docs,$(REST_SET_UP)) || code=$$?; \
+	  TIER=rest $(SUBMAKE) --keep-going $(addprefix -o ,$(REST_SET_UP)) test-rust-faults test-porcupine test-scenarios; \
+	  exit $${code:-0}
 
 # Set-up: the compiler runs while the downloads do.
 
@@ -80,6 +81,17 @@ endif
 .PHONY: test-rust test-python test-node test-demo
 test-rust: $(TIER_SET_UP) ## Test the Rust crates, the CLI and the examples (TESTS="--test api" ARGS=model::)
 	@$(SUITE) run rust$(TIER_SUFFIX) -- $(IN_TIER) $(CARGO_TEST) $(TESTS) -- --show-output $(ARGS)
+
+# The two halves of `make test-rust TIER=rest`. The tests that load or disturb a server get the machine to
+# themselves, because beside a compiler they lose leases that they expect to keep.
+FAULT_TESTS := stores system
+.PHONY: test-rust-shared test-rust-faults
+test-rust-shared: $(TIER_SET_UP)
+	@$(SUITE) run rust$(TIER_SUFFIX) -- $(IN_TIER) $(CARGO_TEST) \
+	  $(addprefix --test ,$(filter-out --test $(FAULT_TESTS),$(TESTS))) -- --show-output
+test-rust-faults: $(TIER_SET_UP)
+	@$(SUITE) run rust-faults -- $(IN_TIER) $(CARGO_TEST) $(addprefix --test ,$(FAULT_TESTS)) -- \
+	  --show-output --test-threads $(RUST_TEST_THREADS)
 
 test-python: $(TIER_SET_UP) ## Test the Python package (ARGS="-k fork")
 	@$(SUITE) run python$(TIER_SUFFIX) -- $(IN_TIER) $(PYTEST) $(PYTEST_WORKERS) python $(ARGS)
