@@ -7,9 +7,13 @@ use serde_json::Value;
 use crate::support::{Fixture, TestProcess};
 
 const WAIT_FOR_INPUT: &str = "echo $LEASEHOLD_FENCING_TOKEN; read x";
-/// Prints the fencing token and waits for input, surviving signals. In both dash and bash, a trap
-/// interrupts `read`, so the script retries it.
-const SURVIVE_SIGNALS: &str = "trap 'echo received' HUP QUIT TERM INT; echo $LEASEHOLD_FENCING_TOKEN; until read x; do :; done";
+/// Prints the fencing token and waits for input, surviving signals. A child reads the input, because
+/// the shell can miss a trap while it enters `read`, but not `wait`.
+const SURVIVE_SIGNALS: &str = r#"
+    exec 3<&0
+    trap 'echo received' HUP QUIT TERM INT
+    (trap '' TERM INT; echo $LEASEHOLD_FENCING_TOKEN; read x <&3) &
+    until wait; do :; done"#;
 
 fn elect(fixture: &Fixture, options: &[&str], script: &str) -> TestProcess {
     let tail = ["--", "sh", "-c", script];

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use rustix::process::Signal;
 
-use crate::support::{Fixture, TestProcess};
+use crate::support::{AWAIT_TRAP, Fixture, TestProcess};
 
 const FORWARDED: [(Signal, &str); 6] = [
     (Signal::TERM, "TERM"),
@@ -20,7 +20,7 @@ const FORWARDED: [(Signal, &str); 6] = [
 fn signals_are_forwarded_to_program() {
     let fixture = Fixture::new();
     for (signal, name) in FORWARDED {
-        let script = format!("trap 'echo got; exit 7' {name}; echo ready; read x; read x");
+        let script = format!("trap 'echo got; exit 7' {name}; echo ready; {AWAIT_TRAP}");
         let mut process = fixture.start_locked("x", &[], &script);
         assert_eq!(process.read_line(), "ready");
         process.send(signal);
@@ -32,12 +32,13 @@ fn signals_are_forwarded_to_program() {
 #[test]
 fn sigterm_reaches_program_children() {
     let fixture = Fixture::new();
-    let script = r#"
-        exec 3<&0
+    let script = format!(
+        r#"
         trap : TERM
-        sh -c 'trap "echo got; exit 0" TERM; echo ready; read x <&3; read x <&3' &
-        wait; wait; exit 9"#;
-    let mut process = fixture.start_locked("x", &[], script);
+        sh -c 'trap "echo got; exit 0" TERM; echo ready; {AWAIT_TRAP}' &
+        wait; wait; exit 9"#
+    );
+    let mut process = fixture.start_locked("x", &[], &script);
     assert_eq!(process.read_line(), "ready");
     process.send(Signal::TERM);
     assert_eq!(process.read_line(), "got");
@@ -136,13 +137,12 @@ fn orphans_are_reaped() {
 #[test]
 fn lock_is_held_after_sigterm_until_program_exits() {
     let fixture = Fixture::new();
-    let script = "trap 'echo ending; read x; exit 5' TERM; echo ready; read x; read x";
-    let mut process = fixture.start_locked("x", &[], script);
+    let script = format!("trap 'echo ending; read x; exit 5' TERM; echo ready; {AWAIT_TRAP}");
+    let mut process = fixture.start_locked("x", &[], &script);
     assert_eq!(process.read_line(), "ready");
     process.send(Signal::TERM);
     assert_eq!(process.read_line(), "ending");
     assert!(!fixture.is_free("x"));
-    process.write_line("");
     process.write_line("");
     assert_eq!(process.finish().code(), Some(5));
     assert!(fixture.is_free("x"));
@@ -168,12 +168,14 @@ fn lock_is_released_when_signal_terminates_program() {
 #[test]
 fn lock_is_held_after_sigterm_until_children_exit() {
     let fixture = Fixture::new();
-    let script = r#"
+    let script = format!(
+        r#"
         exec 3<&0
-        sh -c 'trap "echo ending; read x <&3; exit 0" TERM; echo ready; read x <&3; read x <&3' &
+        sh -c 'trap "echo ending; read x <&3; exit 0" TERM; echo ready; {AWAIT_TRAP}' &
         echo $$
-        wait"#;
-    let mut process = fixture.start_locked("x", &["--ttl", "1h", "--kill-after", "10m"], script);
+        wait"#
+    );
+    let mut process = fixture.start_locked("x", &["--ttl", "1h", "--kill-after", "10m"], &script);
     let mut lines = [process.read_line(), process.read_line()];
     lines.sort();
     let [shell, ready] = lines;
@@ -185,7 +187,6 @@ fn lock_is_held_after_sigterm_until_children_exit() {
         std::thread::yield_now();
     }
     assert!(!fixture.is_free("x"), "the lock should be held while a child runs");
-    process.write_line("");
     process.write_line("");
     assert_eq!(process.finish().code(), Some(143));
     assert!(fixture.is_free("x"));

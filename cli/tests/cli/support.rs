@@ -20,6 +20,10 @@ use tokio::signal::unix::{SignalKind, signal};
 /// Much longer than any test takes on a loaded machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
+/// Keeps a script running until a trap exits. `read` cannot do that: if the signal arrives just
+/// before it blocks, the shell runs the trap only after the next line of input.
+pub(crate) const AWAIT_TRAP: &str = "while :; do sleep 0.02; done";
+
 /// A temporary directory and a store for one test.
 pub(crate) struct Fixture {
     dir: TempDir,

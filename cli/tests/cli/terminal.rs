@@ -9,7 +9,7 @@ use std::sync::mpsc::Sender;
 use rustix::process::{Pid, Signal, getsid, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 
-use crate::support::{Fixture, pid_of, start_timeout};
+use crate::support::{AWAIT_TRAP, Fixture, pid_of, start_timeout};
 
 /// A shell script running on a pseudo-terminal.
 struct PtySession {
@@ -158,8 +158,10 @@ fn ctrl_c_during_wait_terminates_calling_script() {
 #[test]
 fn script_continues_if_program_handles_ctrl_c() {
     let fixture = Fixture::new();
-    let script = r#""$LEASEHOLD" run x -- sh -c 'trap "exit 3" INT; echo ready; read line'; echo "continued:$?""#;
-    let mut tty = PtySession::start(&fixture, script);
+    let script = format!(
+        r#""$LEASEHOLD" run x -- sh -c 'trap "exit 3" INT; echo ready; {AWAIT_TRAP}'; echo "continued:$?""#
+    );
+    let mut tty = PtySession::start(&fixture, &script);
     tty.expect("ready");
     tty.send_keys(b"\x03");
     tty.expect("continued:3");
@@ -169,8 +171,10 @@ fn script_continues_if_program_handles_ctrl_c() {
 #[test]
 fn exit_code_130_terminates_calling_script() {
     let fixture = Fixture::new();
-    let script = r#""$LEASEHOLD" run x -- sh -c 'trap "exit 130" INT; echo ready; read line'; echo "continued""#;
-    let mut tty = PtySession::start(&fixture, script);
+    let script = format!(
+        r#""$LEASEHOLD" run x -- sh -c 'trap "exit 130" INT; echo ready; {AWAIT_TRAP}'; echo "continued""#
+    );
+    let mut tty = PtySession::start(&fixture, &script);
     tty.expect("ready");
     tty.send_keys(b"\x03");
     let (rest, _) = tty.finish();
