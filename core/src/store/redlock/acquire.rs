@@ -18,12 +18,12 @@ use super::ballot::{Ballot, Tally};
 use super::lease::needs_repair;
 use super::nodes::NODE_TIMEOUT;
 use super::scripts::Reply;
+use crate::Result;
 use crate::options::TOMBSTONE_TTL;
 use crate::store::redis::codec::{encode_client, millis};
 use crate::store::{
-    AcquireRequest, CurrentHolder, Grant, LeaseRef, LockMode, TryAcquire, Wait, lease_deadline,
+    AcquireRequest, CurrentHolder, Grant, LeaseRef, TryAcquire, Wait, lease_deadline,
 };
-use crate::{Error, ErrorKind, Result};
 
 /// A vote outlasts both phases. If its client crashes, it blocks the node no longer than this.
 const VOTE_TTL: Duration = NODE_TIMEOUT.saturating_mul(2);
@@ -99,20 +99,8 @@ impl RedlockStore {
     }
 
     fn validate(&self, request: &AcquireRequest) -> Result<()> {
-        let (feature, reason) = match request.mode {
-            LockMode::Exclusive => {
-                self.keys.validate(&request.name)?;
-                return self.capabilities.ensure_supported(std::slice::from_ref(request));
-            }
-            LockMode::Shared => {
-                ("shared locks", "it has no queue, so readers could starve writers")
-            }
-            LockMode::Permits { .. } => {
-                ("permits", "more holders than the capacity could each win a different majority")
-            }
-        };
-        let error = self.capabilities.unsupported(feature, &request.name);
-        Err(Error::new(ErrorKind::Unsupported, format!("{error}: {reason}")))
+        self.capabilities.ensure_supported(std::slice::from_ref(request))?;
+        self.keys.validate(&request.name)
     }
 }
 

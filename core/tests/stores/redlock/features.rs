@@ -20,12 +20,8 @@ fn assert_rejected(lock: Lock, kind: ErrorKind, words: &str) {
 
 pub(super) fn unsupported_features_are_rejected(nodes: &Redlock) {
     let client = connect(&nodes.url());
-    assert_rejected(client.rwlock("x").read(), ErrorKind::Unsupported, "starve writers");
-    assert_rejected(
-        client.semaphore("x", 2).permits(1),
-        ErrorKind::Unsupported,
-        "different majority",
-    );
+    assert_rejected(client.rwlock("x").read(), ErrorKind::Unsupported, "shared locks");
+    assert_rejected(client.semaphore("x", 2).permits(1), ErrorKind::Unsupported, "permits");
     assert_rejected(client.lock("x").priority(1), ErrorKind::Unsupported, "priorities");
 }
 
