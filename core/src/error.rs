@@ -8,7 +8,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::LostReason;
+use crate::{LostReason, Name};
 
 /// A result whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -40,6 +40,8 @@ pub enum ErrorKind {
     /// The store has lost the state of a latch, barrier or election that the caller had seen, so
     /// its outcome is unknown. The caller must not assume that it completed.
     StateLost,
+    /// A cache's loader failed in another call of this client, whose load the caller had joined.
+    LoadFailed,
     /// The lease or client was inherited through `fork`. The child process must create its own.
     Forked,
     /// The client was shut down. The caller must create a new one.
@@ -61,6 +63,7 @@ impl ErrorKind {
         Self::StoreUnavailable,
         Self::StoreFailed,
         Self::StateLost,
+        Self::LoadFailed,
         Self::Forked,
         Self::ShutDown,
         Self::Internal,
@@ -80,6 +83,7 @@ impl ErrorKind {
             Self::StoreUnavailable => "STORE_UNAVAILABLE",
             Self::StoreFailed => "STORE_FAILED",
             Self::StateLost => "STATE_LOST",
+            Self::LoadFailed => "LOAD_FAILED",
             Self::Forked => "FORKED",
             Self::ShutDown => "SHUT_DOWN",
             Self::Internal => "INTERNAL",
@@ -151,6 +155,10 @@ impl Error {
 
     pub(crate) fn no_response() -> Self {
         Self::new(ErrorKind::StoreUnavailable, "the store did not respond in time")
+    }
+
+    pub(crate) fn queue_full(name: &Name, limit: u32) -> Self {
+        Self::new(ErrorKind::QueueFull, format!("lock {name} already has {limit} waiters"))
     }
 
     pub(crate) fn closed() -> Self {

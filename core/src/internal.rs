@@ -6,7 +6,7 @@ pub use crate::lease::Scope;
 #[cfg(feature = "manager")]
 pub use crate::options::parse_duration;
 pub use crate::options::{
-    DEFAULT_TTL, HANDOFF_TTL, HEARTBEAT_INTERVAL, MAX_TTL, REQUEST_TIMEOUT, WAITER_TTL,
+    DEFAULT_TTL, HANDOFF_TTL, HEARTBEAT_INTERVAL, MAX_QUEUED, MAX_TTL, REQUEST_TIMEOUT, WAITER_TTL,
     duration_from_secs, lock_delay,
 };
 pub use crate::runtime::spawn;

@@ -21,6 +21,11 @@ pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 pub const WAITER_TTL: Duration = Duration::from_millis(2500);
 /// How long a waiter has to confirm a hand-off.
 pub const HANDOFF_TTL: Duration = Duration::from_millis(1500);
+/// The longest ttl that a hand-off grants in one step. A waiter that is paused or partitioned just
+/// before its turn then blocks the lock for that long.
+pub(crate) const MAX_DIRECT_HANDOFF_TTL: Duration = Duration::from_secs(30);
+/// How many waiters a client puts into one lock's queue. Further callers wait in the client.
+pub const MAX_QUEUED: usize = 32;
 /// The default of [`LockOptions::max_queue`].
 pub(crate) const DEFAULT_MAX_WAITERS: u32 = 10_000;
 /// The default of [`deadlock_search_depth`](crate::ClientOptions::deadlock_search_depth).

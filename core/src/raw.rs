@@ -11,8 +11,8 @@ pub use crate::runtime::default_env;
 #[cfg(not(feature = "native"))]
 pub use crate::runtime::set_default_env;
 pub use crate::store::{
-    AcquireRequest, Availability, BatchMode, CurrentHolder, Grant, InspectQuery, KvEntry, KvStore,
-    LeaseRef, QueueOptions, RateLimitStore, RateRequest, ReleaseResponse, RenewResponse,
+    AcquireRequest, Availability, BatchMode, CurrentHolder, Grant, InspectQuery, KvChange, KvEntry,
+    KvStore, LeaseRef, QueueOptions, RateLimitStore, RateRequest, ReleaseResponse, RenewResponse,
     ResizeRequest, ResizeResponse, Store, StoreListener, TransferRequest, TryAcquire, Wait,
     WaitEdge, WaitForGraph, WatchResponse, open,
 };
@@ -24,7 +24,8 @@ pub use crate::watchdog::Runtime;
 /// The interface of a store that keeps a queue of waiters, and hands a lock to the next one.
 pub mod queue {
     pub use crate::store::queue::{
-        AcquireResponse, BackendListener, HandOffNotice, QueueBackend, QueueStore,
+        AcquireResponse, BackendListener, HandOffNotice, Heartbeat, HeartbeatResponse,
+        QueueBackend, QueueStore,
     };
 }
 

@@ -21,6 +21,7 @@ import {
   encodeDuration,
   encodeTtl,
   optional,
+  requireBoolean,
   requireCallback,
   requireOptions,
   requireString,
@@ -45,6 +46,8 @@ export interface CacheOptions<T = unknown> {
   readonly loadTimeout?: Duration | undefined;
   /** The longest time to wait for another loader or writer. Default: no limit. */
   readonly wait?: Duration | undefined;
+  /** Whether a read during an outage runs its loader instead of failing. Default false. */
+  readonly failOpen?: boolean | undefined;
   /** Default: JSON in UTF-8. An encoded value has at most 60 KiB. */
   readonly codec?: Codec<T> | undefined;
 }
@@ -61,6 +64,7 @@ const KEYS = [
   "leaseTtl",
   "loadTimeout",
   "wait",
+  "failOpen",
   "codec",
 ];
 
@@ -92,6 +96,7 @@ export class Cache<T = unknown> {
       lease_ttl: optional(encodeTtl, "leaseTtl", options.leaseTtl),
       load_timeout: optional(encodeTtl, "loadTimeout", options.loadTimeout),
       wait: optional(encodeDuration, "wait", options.wait),
+      fail_open: optional(requireBoolean, "failOpen", options.failOpen),
     });
     this.#codec = requireCodec(codec);
     this.#client = client;
@@ -103,8 +108,9 @@ export class Cache<T = unknown> {
    * Returns a key's value, or null if it is absent. On a miss, one caller runs its loader and the
    * others wait. A stale value is returned at once, and is reloaded in the background.
    *
-   * Rejects with the loader's error, which is not cached, with `DeadlockError` if called by the
-   * key's own loader or writer, or like `client.withLock`.
+   * Rejects with the loader's error, which is not cached, with `LoadFailedError` if the loader of
+   * another call of this client fails, with `DeadlockError` if called by the key's own loader or
+   * writer, or like `client.withLock`.
    */
   async getOrCompute(
     key: string,
@@ -113,22 +119,21 @@ export class Cache<T = unknown> {
   ): Promise<T | null> {
     const [fields, { signal }] = [encodeKey(key), requireOptions(options, ABORT_KEYS)];
     requireCallback(loader);
-    for (;;) {
-      const entry = await call(this.#handle, protocol.cacheGet(fields), this.name, signal);
-      if (entry !== null) {
-        if (entry.stale) {
-          // The core logs a failed refresh.
-          runOutside(() => this.#refresh(key, loader)).catch(() => undefined);
-        }
-        return this.#decode(entry.value);
+    const entry = await call(this.#handle, protocol.cacheGet(fields), this.name, signal);
+    if (entry !== null) {
+      if (entry.stale) {
+        // The core logs a failed refresh.
+        runOutside(() => this.#refresh(key, loader)).catch(() => undefined);
       }
-      this.#rejectRecursion(key);
-      const message = protocol.cacheBeginLoad(fields);
-      const lease = await tryAcquire(this.#handle, message, this.name, signal);
-      if (lease !== null) {
-        return this.#produce(lease, key, loader, signal);
-      }
+      return this.#decode(entry.value);
     }
+    this.#rejectRecursion(key);
+    const miss = open(this.#handle, protocol.cacheOpenMiss(fields), this.name);
+    const lease = await tryAcquire(miss, protocol.cacheBeginLoad(), this.name, signal);
+    if (lease !== null) {
+      return this.#produce(lease, key, loader, signal);
+    }
+    return this.#decode((await call(miss, protocol.cacheLoaded(), this.name)).value);
   }
 
   /**
@@ -216,8 +221,11 @@ export class Cache<T = unknown> {
         // Decoding makes a miss return the same as a hit, for example a string for a `Date`.
         return this.#decode(value === undefined ? null : Uint8Array.from(value));
       } catch (error) {
-        const request = protocol.cacheFail({ error: errorText(error) });
-        await call(native.handle(), request).catch(() => undefined);
+        // The other callers must not fail because this one was aborted.
+        if (signal?.aborted !== true) {
+          const request = protocol.cacheFail({ error: errorText(error) });
+          await call(native.handle(), request).catch(() => undefined);
+        }
         throw error;
       }
     });

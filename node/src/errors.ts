@@ -95,6 +95,11 @@ export class StateLostError extends LockError {
   override readonly code = "STATE_LOST";
 }
 
+/** A cache's loader failed in another call of this client, whose load the caller had joined. */
+export class LoadFailedError extends LockError {
+  override readonly code = "LOAD_FAILED";
+}
+
 /** The client was closed. */
 export class ShutDownError extends LockError {
   override readonly code = "SHUT_DOWN";
@@ -118,6 +123,7 @@ export const BY_CODE: Readonly<Record<string, ErrorClass>> = {
   STORE_UNAVAILABLE: StoreUnavailableError,
   STORE_FAILED: StoreFailedError,
   STATE_LOST: StateLostError,
+  LOAD_FAILED: LoadFailedError,
   FORKED: ForkedError,
   SHUT_DOWN: ShutDownError,
   INTERNAL: InternalError,

@@ -47,6 +47,7 @@ export {
   ForkedError,
   InternalError,
   InvalidInputError,
+  LoadFailedError,
   LockError,
   LockLostError,
   LockTimeoutError,

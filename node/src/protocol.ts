@@ -173,7 +173,7 @@ export function auditEvents(): Topic<records.AuditEvent> {
 }
 
 /** Opens a cache on a client. Keep the handle, because it owns the local tier. */
-export function cacheOpen(fields: { name: string; ttl: string; absent_ttl?: string | undefined; lease_ttl?: string | undefined; load_timeout?: string | undefined; local_capacity?: number | undefined; local_ttl?: string | undefined; stale_while_revalidate?: string | undefined; wait?: string | undefined }): Spec {
+export function cacheOpen(fields: { name: string; ttl: string; absent_ttl?: string | undefined; fail_open?: boolean | undefined; lease_ttl?: string | undefined; load_timeout?: string | undefined; local_capacity?: number | undefined; local_ttl?: string | undefined; stale_while_revalidate?: string | undefined; wait?: string | undefined }): Spec {
   return { kind: "Spec", name: "CacheOpen", json: JSON.stringify(fields) };
 }
 
@@ -192,12 +192,22 @@ export function cacheInvalidate(fields: { key: string }): Request<void> {
   return { kind: "Request", name: "CacheInvalidate", json: JSON.stringify(fields), convert: (v) => void v };
 }
 
+/** Opens one call's miss on a cache. */
+export function cacheOpenMiss(fields: { key: string }): Spec {
+  return { kind: "Spec", name: "CacheOpenMiss", json: JSON.stringify(fields) };
+}
+
 /**
- * Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
- * start again with `CacheGet`.
+ * Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
+ * value, which `CacheLoaded` then returns.
  */
-export function cacheBeginLoad(fields: { key: string }): Acquisition {
-  return { kind: "Acquisition", name: "CacheBeginLoad", json: JSON.stringify(fields) };
+export function cacheBeginLoad(): Acquisition {
+  return { kind: "Acquisition", name: "CacheBeginLoad", json: "{}" };
+}
+
+/** Returns the value of a miss for which `CacheBeginLoad` has returned no lease. */
+export function cacheLoaded(): Request<records.CacheEntry> {
+  return { kind: "Request", name: "CacheLoaded", json: "{}", convert: (v) => toCacheEntry(v) };
 }
 
 /**
@@ -224,7 +234,10 @@ export function cacheStore(fields: { value?: readonly number[] | undefined }): R
   return { kind: "Request", name: "CacheStore", json: JSON.stringify(fields), convert: (v) => v };
 }
 
-/** Reports that no value was produced under a lease. The error of a refresh is logged. */
+/**
+ * Reports that no value was produced under a lease. The client's callers that wait for the load fail
+ * too, and the error of a refresh is logged.
+ */
 export function cacheFail(fields: { error: string }): Request<void> {
   return { kind: "Request", name: "CacheFail", json: JSON.stringify(fields), convert: (v) => void v };
 }
@@ -598,7 +611,7 @@ export function eachResults(): Request<readonly records.EachResult[]> {
 }
 
 /** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
-export function openRateLimiter(fields: { name: string; limit: number; window: string; algorithm?: string | undefined; burst?: number | undefined }): Spec {
+export function openRateLimiter(fields: { name: string; limit: number; window: string; algorithm?: string | undefined; burst?: number | undefined; fail_open?: boolean | undefined }): Spec {
   return { kind: "Spec", name: "OpenRateLimiter", json: JSON.stringify(fields) };
 }
 

@@ -10,6 +10,7 @@ import type { RateDecision } from "./records.js";
 import {
   encodeDuration,
   optional,
+  requireBoolean,
   requireOptions,
   requirePositive,
   requireString,
@@ -21,7 +22,11 @@ export interface RateLimiterOptions {
   readonly algorithm?: "sliding_window" | "token_bucket" | undefined;
   /** How many permits a token bucket holds. Default: the limit. */
   readonly burst?: number | undefined;
+  /** Whether calls are allowed during an outage instead of failing. Default false. */
+  readonly failOpen?: boolean | undefined;
 }
+
+const KEYS = ["algorithm", "burst", "failOpen"];
 
 /** A limit that all clients of a store share, from `client.rateLimiter(name, limit, window)`. */
 export class RateLimiter {
@@ -37,13 +42,14 @@ export class RateLimiter {
     window: Duration,
     options?: RateLimiterOptions,
   ) {
-    const { algorithm, burst } = requireOptions(options, ["algorithm", "burst"]);
+    const { algorithm, burst, failOpen } = requireOptions(options, KEYS);
     const spec = protocol.openRateLimiter({
       name: requireString("the limiter name", name),
       limit: requirePositive("limit", limit),
       window: encodeDuration("window", window),
       algorithm: optional(requireString, "algorithm", algorithm),
       burst: optional(requirePositive, "burst", burst),
+      fail_open: optional(requireBoolean, "failOpen", failOpen),
     });
     this.#handle = open(client, spec, name);
     this.name = name;

@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::Precondition;
+use super::backlog::{Backlogs, Place};
 use super::cohort::{self, Cohorts};
 use super::deadlock::{self, DeadlockCounters};
 use super::timeout::MAX_CONCURRENT_LOOKUPS;
@@ -19,7 +20,7 @@ use crate::options::{
 };
 use crate::runtime::{run_unless, timeout_at};
 use crate::store::{
-    AcquireRequest, BatchMode, Grant, LeaseRef, LockMode, QueueOptions, Retry, TryAcquire, Wait,
+    AcquireRequest, BatchMode, Grant, LeaseRef, LockMode, QueueOptions, Retry, TryAcquire,
 };
 use crate::sys::{BootTime, BoxFuture};
 use crate::watchdog::{AttemptGuard, LeaseState};
@@ -40,6 +41,7 @@ pub(crate) struct LockSpec {
 /// The state that the attempts of one client share.
 pub(crate) struct Acquirer {
     pub(crate) context: Arc<ClientContext>,
+    backlogs: Backlogs,
     pub(super) cohorts: Arc<Cohorts>,
     pub(super) deadlocks: DeadlockCounters,
     /// Permits to look up the holder for a timeout error or a span.
@@ -53,6 +55,7 @@ impl Acquirer {
         let deadlocks = DeadlockCounters::new(deadlock_search_depth);
         Self {
             context,
+            backlogs: Backlogs::default(),
             cohorts: Arc::default(),
             deadlocks,
             lookups: Semaphore::new(MAX_CONCURRENT_LOOKUPS),
@@ -166,16 +169,18 @@ impl Attempt {
             let request = self.new_request(spec, token_count);
             // A custom store may rely on the capabilities that it has declared.
             self.store.capabilities().ensure_supported(from_ref(&request))?;
+            let place = self.take_place(spec, deadline).await?;
             let guard = self.track(from_ref(&request))?;
+            place.as_ref().inspect(|place| guard.set_wait(place.wait()));
             let retry = self.retry(request.wait.map(|_| deadline));
             let retry = retry.subject_to(spec.options.on_unavailable);
-            let mut grant =
-                match self.send_with_retry(&request, spec, deadline, retry, &guard).await {
-                    Ok(Some(grant)) => grant,
-                    Ok(None) => return Ok(None),
-                    Err(error) if error.kind() == ErrorKind::Cancelled => continue,
-                    Err(error) => return Err(error),
-                };
+            let sent = self.send_with_retry(&request, spec, deadline, retry, &guard, place);
+            let mut grant = match sent.await {
+                Ok(Some(grant)) => grant,
+                Ok(None) => return Ok(None),
+                Err(error) if error.kind() == ErrorKind::Cancelled => continue,
+                Err(error) => return Err(error),
+            };
             if env.now() < grant.valid_until {
                 if token_count > 1 {
                     // The watchdog must notice soon if a local hand-off is never accepted.
@@ -202,6 +207,26 @@ impl Attempt {
         }
     }
 
+    /// Waits until the caller may join the store's queue. Returns `None` if it does not wait.
+    async fn take_place<'a>(
+        &'a self,
+        spec: &'a LockSpec,
+        deadline: BootTime,
+    ) -> Result<Option<Place<'a>>> {
+        if spec.options.wait == WaitTimeout::NoWait {
+            return Ok(None);
+        }
+        let phase_fair = self.store.capabilities().phase_fair;
+        let place = self.acquirer.backlogs.join(spec, phase_fair, deadline)?;
+        if let Some(call) = spec.call.as_ref().filter(|_| place.is_in_backlog()) {
+            call.set_queued();
+        }
+        match place.admitted(&self.runtime.env).await {
+            true => Ok(Some(place)),
+            false => Err(self.wait_expired(&spec.name)),
+        }
+    }
+
     /// Sends `request` until it is granted or rejected, retrying outages with the same attempt id.
     /// Disarms `guard` if the store certainly keeps nothing of the attempt.
     async fn send_with_retry(
@@ -211,15 +236,16 @@ impl Attempt {
         deadline: BootTime,
         mut retry: Retry,
         guard: &AttemptGuard,
+        place: Option<Place<'_>>,
     ) -> Result<Option<Grant>> {
-        let (wait, mut in_doubt) = (Wait::until(deadline), false);
+        let mut in_doubt = false;
         loop {
             let checked = self.check_precondition(spec, deadline).await;
-            let result = match checked.map(|()| request.wait.is_some()) {
-                Ok(true) => {
-                    self.wait_for_grant(request, spec.call.as_deref(), &wait).await.map(Some)
+            let result = match checked.map(|()| &place) {
+                Ok(Some(place)) => {
+                    self.wait_for_grant(request, spec.call.as_deref(), place).await.map(Some)
                 }
-                Ok(false) => self.try_once(request, deadline).await,
+                Ok(None) => self.try_once(request, deadline).await,
                 Err(error) => Err(error),
             };
             let left_nothing = match result {
@@ -236,7 +262,8 @@ impl Attempt {
                     error.kind().is_rejection() && error.kind() != ErrorKind::Cancelled
                 }
             };
-            if left_nothing && !in_doubt && !wait.queued.initialized() {
+            let was_queued = place.is_some_and(|place| place.wait().queued.initialized());
+            if left_nothing && !in_doubt && !was_queued {
                 guard.disarm();
             }
             return result;
@@ -268,9 +295,12 @@ impl Attempt {
         &self,
         request: &AcquireRequest,
         call: Option<&Call>,
-        wait: &Wait,
+        place: &Place<'_>,
     ) -> Result<Grant> {
+        let wait = place.wait();
         let detect_deadlock = async {
+            // The request below is polled first.
+            place.mark_sent();
             wait.queued.wait().await;
             if let Some(call) = call {
                 self.observe_wait(call, &request.name).await;
@@ -299,10 +329,12 @@ impl Attempt {
         let wait = (options.wait != WaitTimeout::NoWait).then_some(QueueOptions {
             waiter_ttl: WAITER_TTL,
             handoff_ttl: HANDOFF_TTL,
+            direct_handoff: false,
             heartbeat_interval: HEARTBEAT_INTERVAL,
             max_queue: options.max_queue,
             priority: options.priority,
             token_count,
+            backlog: 0,
         });
         AcquireRequest {
             name: spec.name.clone(),
@@ -332,6 +364,9 @@ impl Attempt {
         options: &LockOptions,
     ) -> Arc<LeaseState> {
         let state = self.runtime.watchdog.register(&self.store, lease, grant, options);
+        if let Some(owner) = options.owner {
+            self.acquirer.backlogs.on_lease(owner, &state);
+        }
         // In this order, a concurrent degraded acquire either finds the lease or is ended.
         self.breaker.close(LostReason::StoreRecovered);
         state

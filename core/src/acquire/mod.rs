@@ -1,7 +1,8 @@
-//! The client side of acquiring locks: retries, outage policies, reentrancy, cohorts, multi-locks
-//! and deadlock detection. How an attempt waits is up to the store.
+//! The client side of acquiring locks: retries, outage policies, reentrancy, backlogs, cohorts,
+//! multi-locks and deadlock detection. How an attempt waits is up to the store.
 
 mod attempt;
+mod backlog;
 mod cohort;
 mod deadlock;
 mod multi;

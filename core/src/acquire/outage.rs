@@ -15,7 +15,7 @@ use crate::runtime::{run_unless, timeout_at};
 use crate::store::memory::MemoryStore;
 use crate::store::queue::QueueStore;
 use crate::sys::{BootTime, BoxFuture};
-use crate::watchdog::{LeaseState, Outage};
+use crate::watchdog::LeaseState;
 use crate::{Error, ErrorKind, Lease, Name, OnUnavailable, Result};
 
 impl Attempt {
@@ -44,21 +44,12 @@ impl Attempt {
     ) -> Result<T> {
         match policy {
             OnUnavailable::Wait => work.await,
-            _ => self.until_outage(work).await.unwrap_or_else(|outage| Err(outage.error(name))),
+            _ => self
+                .breaker
+                .until_open(&self.shutdown, work)
+                .await
+                .unwrap_or_else(|outage| Err(outage.error(name))),
         }
-    }
-
-    /// Runs `work` until the circuit breaker opens. If that is open already, `work` sends nothing.
-    async fn until_outage<T>(
-        &self,
-        work: BoxFuture<'_, Result<T>>,
-    ) -> Result<Result<T>, Arc<Outage>> {
-        let result = run_unless(self.breaker.opened(&self.shutdown), work).await?;
-        if result.is_err() {
-            // Otherwise calls that end quickly would never open the breaker.
-            self.breaker.probe_if_failing(&self.shutdown);
-        }
-        Ok(result)
     }
 
     async fn acquire_or_degrade(
@@ -70,7 +61,7 @@ impl Attempt {
         let may_degrade = || self.store.availability().was_reached();
         loop {
             let acquire = Box::pin(self.acquire_from_store(spec, deadline, 1));
-            let outage = match self.until_outage(acquire).await {
+            let outage = match self.breaker.until_open(&self.shutdown, acquire).await {
                 Err(outage) if may_degrade() => outage,
                 Err(outage) => return Err(outage.error(&spec.name)),
                 // A call that does not wait gives up before the probes have a result.
@@ -108,7 +99,7 @@ impl Attempt {
         let name = &spec.name;
         let is_rival =
             |it: &LeaseState| it.lease_ref().name == *name && Arc::ptr_eq(it.store(), &self.store);
-        let local = Self::new(Arc::clone(self.acquirer.local.get_or_init(|| self.open_local())));
+        let local = self.local();
         for rival in self.runtime.watchdog.leases(is_rival) {
             if spec.options.wait == WaitTimeout::NoWait && rival.is_held() {
                 return Ok(None);
@@ -121,6 +112,11 @@ impl Attempt {
         // The precondition concerns the store that is unavailable.
         let spec = LockSpec { precondition: None, ..spec.clone() };
         local.acquire_from_store(&spec, deadline, 1).await
+    }
+
+    /// Returns an attempt on the client's private store.
+    pub(crate) fn local(&self) -> Self {
+        Self::new(Arc::clone(self.acquirer.local.get_or_init(|| self.open_local())))
     }
 
     fn open_local(&self) -> Arc<Acquirer> {

@@ -12,6 +12,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::kv_sharing::{SharedEntries, Watched};
 use crate::lease::ClientContext;
 use crate::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT, WAITER_TTL};
 use crate::runtime::{run_unless, timeout_at};
@@ -88,8 +89,30 @@ impl KvClient {
 
     /// Returns the entry, if it exists.
     pub(crate) async fn get(&self, name: &Name) -> Result<Option<KvEntry>> {
-        let kv = self.kv()?;
-        self.call(name, || kv.get(name)).await
+        let (kv, entry) = (self.kv()?, self.extension::<SharedEntries>().enter(name));
+        let (env, reads) = (&self.runtime.env, &entry.reads);
+        let read = || async move {
+            reads.share(env, reads.now(), |_| true, async { kv.get(name).await }).await.1
+        };
+        self.call(name, || Box::pin(read())).await
+    }
+
+    /// Runs `work`, but fails as soon as the store is known to be unavailable.
+    pub(crate) async fn fail_fast<T>(
+        &self,
+        name: &Name,
+        work: BoxFuture<'_, Result<T>>,
+    ) -> Result<T> {
+        let result = self.breaker.until_open(&self.attempts.shutdown.token(), work).await;
+        result.unwrap_or_else(|outage| {
+            Err(outage.error_with(format!("cannot use {name}: the store is unavailable")))
+        })
+    }
+
+    /// Returns whether a recipe that fails open goes on after `error`. It does not if the store has never
+    /// been reached, so that a mistyped URL cannot disable it for the life of the process.
+    pub(crate) fn is_outage(&self, error: &Error) -> bool {
+        error.kind() == ErrorKind::StoreUnavailable && self.store.availability().was_reached()
     }
 
     /// Reads the store's clock. See [`KvStore::time`].
@@ -139,22 +162,21 @@ impl KvClient {
 
     /// Returns a snapshot of lock `name`.
     pub(crate) async fn inspect(&self, name: &Name) -> Result<LockInfo> {
-        let (mut retry, query) = (self.retry(), InspectQuery::Name(name.clone()));
-        loop {
-            let request = self.store.inspect(&query);
-            match self
-                .response(self.deadline(), request)
+        let entry = self.extension::<SharedEntries>().enter(name);
+        let (env, snapshots, query) =
+            (&self.runtime.env, &entry.snapshots, &InspectQuery::Name(name.clone()));
+        let read = || async move {
+            snapshots
+                .share(env, snapshots.now(), |_| true, async { self.store.inspect(query).await })
                 .await
-                .map(|infos| infos.into_iter().next())
-            {
-                Err(error) => self.backoff(name, &mut retry, error).await?,
-                Ok(Some(info)) => return Ok(info),
-                Ok(None) => {
-                    let message = format!("the store returned no snapshot of lock {name}");
-                    return Err(Error::new(ErrorKind::Internal, message));
-                }
-            }
-        }
+                .1
+        };
+        self.call(name, || Box::pin(read())).await?.pop().ok_or_else(|| {
+            Error::new(
+                ErrorKind::Internal,
+                format!("the store returned no snapshot of lock {name}"),
+            )
+        })
     }
 
     /// Changes the capacity of semaphore `name`, and returns the version of the change. The request
@@ -189,21 +211,39 @@ impl KvClient {
     }
 
     /// Updates the entry with a compare-and-set loop. `next` is called again after each conflict
-    /// and after each write whose response was lost.
+    /// and after each write whose response was lost. One client's writers take turns.
     pub(crate) async fn update<T>(
         &self,
         name: &Name,
         mut next: impl FnMut(Option<&KvEntry>) -> Result<UpdateAction<T>>,
     ) -> Result<T> {
+        let entry = self.extension::<SharedEntries>().enter(name);
         let (mut found, mut retry, mut conflicts) = (self.get(name).await?, self.retry(), 0);
+        let (read, mut own_turn) = (entry.writes.now(), None);
         loop {
             let (value, ttl, result) = match next(found.as_ref())? {
                 UpdateAction::Done(value) => return Ok(value),
                 UpdateAction::Write(value, ttl, result) => (value, ttl, result),
             };
-            let version = found.as_ref().map_or(0, |entry| entry.version);
+            let turn = match &mut own_turn {
+                Some(turn) => turn,
+                None => {
+                    let turn = own_turn
+                        .insert(entry.writes.take(&self.runtime.env, self.deadline()).await);
+                    if let Some((_, newer)) = turn.response_after(read) {
+                        found.clone_from(newer);
+                        continue;
+                    }
+                    turn
+                }
+            };
+            let (version, number) = (found.as_ref().map_or(0, |entry| entry.version), turn.begin());
             let write = self.kv()?.compare_and_set(name, version, &value, ttl);
-            match self.response(self.deadline(), write).await {
+            let response = self.response(self.deadline(), write).await;
+            if let Ok((_, current)) = &response {
+                turn.finish(number, current.clone());
+            }
+            match response {
                 Ok((true, _)) => return Ok(result),
                 Ok((false, current)) => {
                     retry = self.retry();
@@ -235,9 +275,19 @@ impl KvClient {
         value: &[u8],
         ttl: Duration,
     ) -> Result<bool> {
-        let write = self.kv()?.compare_and_set(name, version, value, Some(ttl));
+        let entry = self.extension::<SharedEntries>().enter(name);
+        let mut turn = entry.writes.take(&self.runtime.env, self.deadline()).await;
+        if turn
+            .missed_response()
+            .is_some_and(|it| it.as_ref().map_or(0, |it| it.version) != version)
+        {
+            return Ok(false);
+        }
+        let (number, write) =
+            (turn.begin(), self.kv()?.compare_and_set(name, version, value, Some(ttl)));
         match self.response(self.deadline(), write).await {
-            Ok((written, _)) => {
+            Ok((written, current)) => {
+                turn.finish(number, current);
                 *retry = self.retry();
                 Ok(written)
             }
@@ -276,25 +326,37 @@ impl KvClient {
         until: BootTime,
         interval: Duration,
     ) -> Result<Option<Option<KvEntry>>> {
-        let env = &self.runtime.env;
-        let waiter_ttl = WAITER_TTL.max(interval * 5 / 4);
+        let (env, kv) = (&self.runtime.env, self.kv()?);
+        let duration = WAITER_TTL.max(interval * 5 / 4);
         let watcher = self.kv_watchers.register(name);
-        let mut retry = self.retry();
+        let entry = self.extension::<SharedEntries>().enter(name);
+        // Subscribe before the request, so that a change right after it is not missed.
+        let mut notified = pin!(watcher.changed.notified());
+        let (mut retry, mut known) = (self.retry(), entry.watches.now());
         loop {
-            // Subscribe before the request, so that a change right after it is not missed.
-            let mut notified = pin!(watcher.changed.notified());
-            notified.as_mut().enable();
-            let request = self.kv()?.watch(name, version, waiter_ttl);
-            match self.response(until, request).await {
-                Ok(WatchResponse::Changed(entry)) => return Ok(Some(entry)),
-                Ok(WatchResponse::Unchanged { remaining_ttl }) => {
+            let request = async {
+                let send = async {
+                    let response = kv.watch(name, version, duration).await;
+                    Watched { version, duration, response, received: env.now() }
+                };
+                let fits = |it: &Watched| it.version == version && it.duration >= duration;
+                let watched;
+                (known, watched) = entry.watches.share(env, known, fits, send).await;
+                watched.response.map(|response| (response, watched.received))
+            };
+            match self.response(until, Box::pin(request)).await {
+                Ok((WatchResponse::Changed(entry), _)) => return Ok(Some(entry)),
+                Ok((WatchResponse::Unchanged { remaining_ttl }, received)) => {
                     retry = self.retry();
-                    let mut next_poll = env.now() + env.jitter(interval);
+                    let mut next_poll = received + env.jitter(interval);
                     if let Some(remaining) = remaining_ttl {
                         // Poll just after the entry has expired.
-                        next_poll = next_poll.min(env.now() + remaining + Duration::from_millis(1));
+                        next_poll = next_poll.min(received + remaining + Duration::from_millis(1));
                     }
-                    timeout_at(env, next_poll.min(until), notified).await;
+                    if timeout_at(env, next_poll.min(until), notified.as_mut()).await.is_some() {
+                        notified.set(watcher.changed.notified());
+                        known = entry.watches.now();
+                    }
                 }
                 Err(_) if env.now() >= until => {}
                 Err(error) => {
@@ -309,7 +371,7 @@ impl KvClient {
         }
     }
 
-    fn kv(&self) -> Result<&dyn KvStore> {
+    pub(crate) fn kv(&self) -> Result<&dyn KvStore> {
         let store = &self.store;
         store.kv().ok_or_else(|| {
             let name = store.capabilities().store;

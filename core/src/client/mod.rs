@@ -4,6 +4,7 @@ mod close;
 #[cfg(feature = "sqlite")]
 mod default_url;
 mod kv;
+mod kv_sharing;
 mod observe;
 mod options;
 

@@ -1,7 +1,8 @@
 //! The state that all leases and attempts of one client share within one process.
 
-use std::collections::HashSet;
-use std::sync::Arc;
+use std::any::{Any, TypeId};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::SetOnce;
 
@@ -11,7 +12,7 @@ use crate::observability::Monitor;
 use crate::options::REQUEST_TIMEOUT;
 use crate::owner::ProcessInfo;
 use crate::store::{Grant, KvWatchers, Retry, Store, StoreListener, TransferRequest};
-use crate::sys::{AttemptId, BootTime};
+use crate::sys::{AttemptId, BootTime, lock};
 use crate::watchdog::{AttemptTracker, CircuitBreaker, Runtime, Verifier};
 use crate::{Error, LostReason, Name, Result, RetryPolicy};
 
@@ -28,6 +29,7 @@ pub(crate) struct ClientContext {
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) closing: SetOnce<Closing>,
     verifier: Arc<Verifier>,
+    extensions: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
 
 impl ClientContext {
@@ -50,9 +52,18 @@ impl ClientContext {
             monitor,
             closing: SetOnce::new(),
             verifier: Verifier::new(&runtime, &store),
+            extensions: Mutex::default(),
             runtime,
             store,
         }
+    }
+
+    /// Returns this client's one value of type `T`, for state that the layers above share between
+    /// their handles.
+    pub(crate) fn extension<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        let mut extensions = lock(&self.extensions);
+        let value = extensions.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
+        Arc::clone(value).downcast().expect("each value is stored under its own type")
     }
 
     /// Returns the retry state for a call that waits until `deadline`, or does not wait.

@@ -199,6 +199,16 @@ impl Lock {
         }
     }
 
+    /// Waits for a degraded lease in the client's private store, which outlasts an outage.
+    pub(crate) async fn acquire_privately(mut self) -> Result<Lease> {
+        let options = self.options_mut();
+        (options.wait, options.on_unavailable) = (WaitTimeout::Unbounded, OnUnavailable::Wait);
+        let (attempt, mut spec, _) = self.begin()?;
+        let lease = attempt.local().acquire_one(&mut spec).await?.ok_or_else(Error::closed)?;
+        lease.state().set_degraded();
+        Ok(lease)
+    }
+
     /// Acquires the lock without waiting. Returns `None` if it is busy.
     ///
     /// # Errors

@@ -35,7 +35,7 @@ use crate::{Client, Error, Name, Result};
 
 pub use adaptive_ttl::{AdaptiveTtl, TtlEstimate};
 pub use batcher::Batcher;
-pub use cache::{Cache, CacheEntry, CacheGuard, CacheOptions};
+pub use cache::{Cache, CacheEntry, CacheGuard, CacheLoad, CacheOptions};
 pub use count_down_latch::CountDownLatch;
 pub use double_barrier::{BarrierGuard, DoubleBarrier};
 pub use election::{Campaign, Election, Leader, LeaderObserver, Leadership};

@@ -6,6 +6,7 @@ mod block_on;
 mod executor;
 #[cfg(not(feature = "native"))]
 mod hosted;
+mod lanes;
 mod schedule;
 mod shutdown;
 mod time;
@@ -20,6 +21,7 @@ pub(crate) use executor::spawn_here;
 pub use executor::{default_env, spawn};
 #[cfg(not(feature = "native"))]
 pub use hosted::{default_env, set_default_env, spawn};
+pub(crate) use lanes::Lanes;
 pub(crate) use schedule::Schedule;
 pub(crate) use shutdown::ShutdownSignal;
 pub(crate) use time::{Backoff, run_unless, timeout_at};

@@ -20,21 +20,28 @@ impl<K, V> Default for Schedule<K, V> {
     }
 }
 
-impl<K: Ord + Copy, V> Schedule<K, V> {
+impl<K: Ord + Clone, V> Schedule<K, V> {
     /// Adds or replaces an entry, without a due time.
     pub(crate) fn insert(&mut self, key: K, value: V) {
-        self.remove(key);
+        self.remove(&key);
         self.entries.insert(key, (value, None));
     }
 
-    pub(crate) fn get_mut(&mut self, key: K) -> Option<&mut V> {
-        self.entries.get_mut(&key).map(|(value, _)| value)
+    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.entries.get_mut(key).map(|(value, _)| value)
     }
 
-    pub(crate) fn remove(&mut self, key: K) -> Option<V> {
-        let (value, due) = self.entries.remove(&key)?;
+    pub(crate) fn get_or_default(&mut self, key: &K) -> &mut V
+    where
+        V: Default,
+    {
+        &mut self.entries.entry(key.clone()).or_default().0
+    }
+
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        let (value, due) = self.entries.remove(key)?;
         if let Some(due) = due {
-            self.due.remove(&(due, key));
+            self.due.remove(&(due, key.clone()));
         }
         Some(value)
     }
@@ -44,27 +51,35 @@ impl<K: Ord + Copy, V> Schedule<K, V> {
     }
 
     /// Sets when an entry is due. Does nothing if it was removed.
-    pub(crate) fn set_due(&mut self, key: K, at: BootTime) {
-        let Some((_, due)) = self.entries.get_mut(&key) else { return };
+    pub(crate) fn set_due(&mut self, key: &K, at: BootTime) {
+        let Some((_, due)) = self.entries.get_mut(key) else { return };
         if let Some(previous) = due.replace(at) {
-            self.due.remove(&(previous, key));
+            self.due.remove(&(previous, key.clone()));
         }
-        self.due.insert((at, key));
+        self.due.insert((at, key.clone()));
+    }
+
+    /// Like [`set_due`](Self::set_due), but keeps an earlier time.
+    pub(crate) fn set_due_by(&mut self, key: &K, at: BootTime) {
+        if self.entries.get(key).is_some_and(|(_, due)| due.is_none_or(|due| at < due)) {
+            self.set_due(key, at);
+        }
     }
 
     /// Makes every entry that has a due time due at `now`.
     pub(crate) fn expedite(&mut self, now: BootTime) {
         for (_, key) in self.due.clone() {
-            self.set_due(key, now);
+            self.set_due(&key, now);
         }
     }
 
     /// Returns the keys that are due, earliest first, and clears their due times.
     pub(crate) fn take_due(&mut self, now: BootTime) -> Vec<K> {
         let mut keys = Vec::new();
-        while let Some(&(at, key)) = self.due.first().filter(|(at, _)| *at <= now) {
-            self.due.remove(&(at, key));
-            self.entries.entry(key).and_modify(|(_, due)| *due = None);
+        while self.due.first().is_some_and(|(at, _)| *at <= now)
+            && let Some((_, key)) = self.due.pop_first()
+        {
+            self.entries.entry(key.clone()).and_modify(|(_, due)| *due = None);
             keys.push(key);
         }
         keys
@@ -106,10 +121,10 @@ mod tests {
         let mut schedule = Schedule::default();
         for (key, due) in [(1, 30), (2, 10), (3, 10), (4, 20)] {
             schedule.insert(key, ());
-            schedule.set_due(key, at(due));
+            schedule.set_due(&key, at(due));
         }
-        schedule.set_due(2, at(40));
-        schedule.remove(4);
+        schedule.set_due(&2, at(40));
+        schedule.remove(&4);
         assert_eq!(schedule.take_due(at(30)), [3, 1]);
         assert!(schedule.take_due(at(39)).is_empty());
         assert_eq!(schedule.plan_sleep(), Some(at(40)));
@@ -119,11 +134,11 @@ mod tests {
     fn the_task_is_woken_for_an_earlier_entry_or_after_oversleeping() {
         let mut schedule = Schedule::default();
         schedule.insert(1, ());
-        schedule.set_due(1, at(20));
+        schedule.set_due(&1, at(20));
         assert!(schedule.needs_task() && !schedule.needs_task());
         schedule.plan_sleep();
         assert!(!schedule.needs_wakeup(at(5)) && schedule.needs_wakeup(at(21)));
-        schedule.set_due(1, at(10));
+        schedule.set_due(&1, at(10));
         assert!(schedule.needs_wakeup(at(5)));
     }
 }

@@ -52,6 +52,10 @@ pub enum WatchResponse {
     Changed(Option<KvEntry>),
 }
 
+/// Maps an entry and the store's time in microseconds to the new value and its ttl, or to `None` to
+/// leave the entry alone. It may be called again if a transaction is repeated.
+pub type KvChange = Box<dyn Fn(Option<&KvEntry>, u64) -> Option<(Vec<u8>, Duration)> + Send + Sync>;
+
 /// Versioned values. An entry is unrelated to the lock of the same name.
 pub trait KvStore: Send + Sync {
     /// Returns the entry, if it exists.
@@ -67,6 +71,15 @@ pub trait KvStore: Send + Sync {
     /// `None` if the store reveals no clock, or runs on the caller's host.
     fn time<'a>(&'a self, _name: &'a Name) -> BoxFuture<'a, Result<Option<Duration>>> {
         Box::pin(std::future::ready(Ok(None)))
+    }
+
+    /// Applies `change` in one atomic operation. Returns `None` if the store cannot lock an entry.
+    fn modify<'a>(
+        &'a self,
+        _name: &'a Name,
+        _change: KvChange,
+    ) -> Option<BoxFuture<'a, Result<()>>> {
+        None
     }
 
     /// Writes `value` if the entry is at `version`, and returns whether it did, with the current

@@ -13,6 +13,7 @@ mod diagnosis;
 mod etcd;
 mod info;
 mod kv;
+mod listing;
 pub(crate) mod memory;
 mod net;
 mod open;
@@ -42,7 +43,7 @@ mod wait_graph;
 pub(crate) mod zookeeper;
 
 use std::fmt;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 pub use availability::Availability;
 pub(crate) use availability::{MAX_OUTAGE, OutageTimer, Retry};
@@ -57,7 +58,7 @@ pub use info::{
     WaiterInfo,
 };
 pub(crate) use kv::KvWatchers;
-pub use kv::{KvEntry, KvStore, WatchResponse};
+pub use kv::{KvChange, KvEntry, KvStore, WatchResponse};
 pub(crate) use net::{TlsOptions, TlsVerify};
 pub(crate) use open::OpenContext;
 use open::ParsedUrl;
@@ -107,7 +108,7 @@ pub trait Store: Send + Sync {
     fn acquire<'a>(
         &'a self,
         request: &'a AcquireRequest,
-        wait: &'a Wait,
+        wait: &'a Arc<Wait>,
     ) -> BoxFuture<'a, Result<Grant>>;
 
     /// Extends leases. It never shortens a lease or recreates a lost one. A store that reports

@@ -2,12 +2,13 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use tokio::sync::SetOnce;
+use tokio::sync::{Notify, SetOnce};
 
 use crate::sys::{AttemptId, BootTime};
-use crate::{ClientInfo, Error, ErrorKind, LostReason, Name, Owner};
+use crate::{ClientInfo, Error, ErrorKind, LostReason, Name, Owner, Result};
 
 /// How a lock is held.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -36,7 +37,7 @@ impl LockMode {
         self.capacity() == other.capacity()
     }
 
-    fn capacity(self) -> Option<u32> {
+    pub(super) fn capacity(self) -> Option<u32> {
         match self {
             Self::Permits { capacity, .. } => Some(capacity),
             _ => None,
@@ -107,11 +108,6 @@ impl AcquireRequest {
         }
     }
 
-    pub(crate) fn queue_full(&self, limit: u32) -> Error {
-        let message = format!("lock {} already has {limit} waiters", self.name);
-        Error::new(ErrorKind::QueueFull, message)
-    }
-
     pub(super) fn cancelled(&self) -> Error {
         let message = format!("the attempt to acquire lock {} was cancelled", self.name);
         Error::new(ErrorKind::Cancelled, message)
@@ -132,7 +128,10 @@ pub struct QueueOptions {
     pub waiter_ttl: Duration,
     /// How long the waiter has to confirm a hand-off.
     pub handoff_ttl: Duration,
-    /// How often the waiter repeats its request.
+    /// Whether a hand-off grants the full ttl instead, if the store sees that the waiter's client is
+    /// alive. It is set only for a backend that [sees that](super::queue::QueueBackend::sees_delivery).
+    pub direct_handoff: bool,
+    /// How often the waiter's client sends a heartbeat.
     pub heartbeat_interval: Duration,
     /// The request is rejected if this many are waiting already.
     pub max_queue: u32,
@@ -141,6 +140,8 @@ pub struct QueueOptions {
     /// How many consecutive fencing tokens an exclusive lease reserves for a cohort, from 1 to
     /// [`MAX_TOKEN_BLOCK`](super::queue::rules::MAX_TOKEN_BLOCK). The store returns the highest.
     pub token_count: u32,
+    /// How many callers wait in the client without an entry of their own. They count as waiters.
+    pub backlog: u32,
 }
 
 /// The state of one wait, shared between the caller and the store.
@@ -150,13 +151,46 @@ pub struct Wait {
     pub deadline: BootTime,
     /// Set by the store once the attempt has joined the queue.
     pub queued: SetOnce<()>,
+    backlog: AtomicU32,
+    pub(super) backlog_changed: Notify,
+    requests: AtomicU32,
+    responses: AtomicU32,
 }
 
 impl Wait {
     /// Creates a wait that ends at `deadline`.
     #[must_use]
-    pub fn until(deadline: BootTime) -> Self {
-        Self { deadline, queued: SetOnce::new() }
+    pub fn until(deadline: BootTime) -> Arc<Self> {
+        let (queued, backlog, backlog_changed, requests, responses) = Default::default();
+        Arc::new(Self { deadline, queued, backlog, backlog_changed, requests, responses })
+    }
+
+    /// Returns the current value of [`QueueOptions::backlog`], which the store should keep up with.
+    #[must_use]
+    pub fn backlog(&self) -> u32 {
+        self.backlog.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_backlog(&self, backlog: u32) {
+        if self.backlog.swap(backlog, Ordering::Relaxed) != backlog {
+            self.backlog_changed.notify_one();
+        }
+    }
+
+    /// Runs an acquire request, and records whether it had a response.
+    pub(super) async fn track<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        self.requests.fetch_add(1, Ordering::SeqCst);
+        request.await.inspect(|_| _ = self.responses.fetch_add(1, Ordering::SeqCst))
+    }
+
+    pub(super) fn was_sent(&self) -> bool {
+        self.requests.load(Ordering::SeqCst) > 0
+    }
+
+    /// Returns whether the store has tracked the attempt's requests, and none can still arrive.
+    pub(crate) fn is_settled(&self) -> bool {
+        let requests = self.requests.load(Ordering::SeqCst);
+        requests > 0 && requests == self.responses.load(Ordering::SeqCst)
     }
 }
 

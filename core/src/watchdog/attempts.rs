@@ -4,14 +4,14 @@
 //! watchdog. Whichever of cancellation and shutdown untracks it first must release it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
 use super::reaper::{Reaper, ReleaseJob};
 use crate::runtime::ShutdownSignal;
-use crate::store::{LeaseRef, Store};
+use crate::store::{LeaseRef, Store, Wait};
 use crate::sys::fork::ForkLocal;
 use crate::sys::{AttemptId, BootTime, lock};
 use crate::{Error, Result};
@@ -45,7 +45,11 @@ impl AttemptTracker {
             return Err(Error::closed());
         }
         in_flight.extend(attempts.into_iter().map(|attempt| (attempt.attempt_id, attempt)));
-        Ok(AttemptGuard(ForkLocal::new(Tracked { tracker: Arc::clone(self), ids })))
+        Ok(AttemptGuard(ForkLocal::new(Tracked {
+            tracker: Arc::clone(self),
+            ids,
+            wait: OnceLock::new(),
+        })))
     }
 
     #[cfg(feature = "manager")]
@@ -57,17 +61,17 @@ impl AttemptTracker {
     pub(crate) fn cancel_all(&self, permanent: bool) {
         self.shutdown.cancel(permanent);
         let attempts = std::mem::take(&mut *lock(&self.in_flight));
-        attempts.into_values().for_each(|attempt| self.release(attempt));
+        attempts.into_values().for_each(|attempt| self.release(attempt, true));
     }
 
-    fn release(&self, lease: LeaseRef) {
+    fn release(&self, lease: LeaseRef, in_doubt: bool) {
         let retry_for = (lease.ttl + lease.lock_delay).max(MAX_SERVER_PAUSE);
         let (store, keep_until) = (Arc::clone(&self.store), BootTime::default());
         self.reaper.enqueue(ReleaseJob {
             store,
             lease,
             keep_until,
-            in_doubt: true,
+            in_doubt,
             granted: false,
             retry_for,
         });
@@ -81,9 +85,16 @@ pub(crate) struct AttemptGuard(ForkLocal<Tracked>);
 struct Tracked {
     tracker: Arc<AttemptTracker>,
     ids: Vec<AttemptId>,
+    wait: OnceLock<Arc<Wait>>,
 }
 
 impl AttemptGuard {
+    /// Sets the wait that shows whether a request is in flight. If none is, the release needs no
+    /// tombstone, so waiters that time out leave nothing behind.
+    pub(crate) fn set_wait(&self, wait: &Arc<Wait>) {
+        let _ = self.0.wait.set(Arc::clone(wait));
+    }
+
     /// Untracks all attempts. Returns false if a shutdown has released them already.
     pub(crate) fn disarm(&self) -> bool {
         self.disarm_where(|_| true)
@@ -101,9 +112,10 @@ impl Drop for Tracked {
     fn drop(&mut self) {
         // A shutdown between untracking and enqueuing must wait for the release.
         let _in_flight = self.tracker.reaper.track_in_flight(&self.tracker.store);
+        let in_doubt = self.wait.get().is_none_or(|wait| !wait.is_settled());
         for id in &self.ids {
             let attempt = lock(&self.tracker.in_flight).remove(id);
-            attempt.into_iter().for_each(|attempt| self.tracker.release(attempt));
+            attempt.into_iter().for_each(|attempt| self.tracker.release(attempt, in_doubt));
         }
     }
 }

@@ -6,7 +6,8 @@
 //! to a probe, or at the first grant. Callers' requests never serve as probes, so no caller has to
 //! wait for one while the breaker is open.
 //!
-//! Only acquires whose policy is `fail` or `local` consult the breaker or start its probes.
+//! Only caches, rate limiters, and acquires whose policy is `fail` or `local` consult the breaker or
+//! start its probes.
 
 use std::future::pending;
 use std::sync::{Arc, Mutex, Weak};
@@ -54,8 +55,22 @@ impl CircuitBreaker {
         self.outage().is_some_and(|outage| outage.cause.initialized())
     }
 
+    /// Runs `work` until the breaker opens. If it is open already, `work` sends nothing.
+    pub(crate) async fn until_open<T>(
+        self: &Arc<Self>,
+        shutdown: &CancellationToken,
+        work: BoxFuture<'_, Result<T>>,
+    ) -> Result<Result<T>, Arc<Outage>> {
+        let result = run_unless(self.opened(shutdown), work).await?;
+        if result.is_err() {
+            // Otherwise calls that end quickly would never open the breaker.
+            self.probe_if_failing(shutdown);
+        }
+        Ok(result)
+    }
+
     /// Waits until the breaker is open, and starts the probes if the store stops responding.
-    pub(crate) async fn opened(self: &Arc<Self>, shutdown: &CancellationToken) -> Arc<Outage> {
+    async fn opened(self: &Arc<Self>, shutdown: &CancellationToken) -> Arc<Outage> {
         let env = &self.runtime.env;
         loop {
             if let Some(outage) = self.confirmed_outage().await {
@@ -75,7 +90,7 @@ impl CircuitBreaker {
     }
 
     /// Starts the probes if the latest requests have failed. They stop at `shutdown`.
-    pub(crate) fn probe_if_failing(self: &Arc<Self>, shutdown: &CancellationToken) {
+    fn probe_if_failing(self: &Arc<Self>, shutdown: &CancellationToken) {
         if !self.store.availability().is_failing(CHECK_INTERVAL / 2) {
             return;
         }
@@ -141,7 +156,10 @@ impl Outage {
 
     /// Returns the error for a call that fails because of this outage.
     pub(crate) fn error(&self, name: &Name) -> Error {
-        let message = format!("cannot acquire lock {name}: the store is unavailable");
+        self.error_with(format!("cannot acquire lock {name}: the store is unavailable"))
+    }
+
+    pub(crate) fn error_with(&self, message: String) -> Error {
         let cause = self.cause.get().cloned().unwrap_or_else(Error::no_response);
         Error::new(ErrorKind::StoreUnavailable, message).with_source(cause)
     }

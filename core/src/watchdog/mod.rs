@@ -14,7 +14,7 @@ mod state;
 mod verify;
 
 pub(crate) use attempts::{AttemptGuard, AttemptTracker};
-pub(crate) use breaker::{CircuitBreaker, Outage};
+pub(crate) use breaker::CircuitBreaker;
 #[cfg(feature = "native")]
 pub(crate) use global::shared_runtime;
 #[cfg(feature = "native")]

@@ -70,12 +70,12 @@ impl Watchdog {
 
     /// Stops watching a lease.
     pub(crate) fn unregister(&self, lease: &LeaseState) {
-        let _entry = lock(&self.schedule).remove(lease.id());
+        let _entry = lock(&self.schedule).remove(&lease.id());
     }
 
     /// Returns whether a lease is watched, which means that it has not ended.
     pub(super) fn watches(&self, lease: &LeaseState) -> bool {
-        lock(&self.schedule).get_mut(lease.id()).is_some()
+        lock(&self.schedule).get_mut(&lease.id()).is_some()
     }
 
     /// Takes note that a lease's deadline has moved.
@@ -165,10 +165,10 @@ impl Watchdog {
     fn update(self: &Arc<Self>, lease: &LeaseState, renew_at: Option<BootTime>) {
         let now = self.env.now();
         let mut schedule = lock(&self.schedule);
-        let Some(entry) = schedule.get_mut(lease.id()) else { return };
+        let Some(entry) = schedule.get_mut(&lease.id()) else { return };
         entry.renew_at = renew_at.filter(|_| lease.renews()).unwrap_or(entry.renew_at);
         let due = entry.renew_at.min(lease.deadline());
-        schedule.set_due(lease.id(), due);
+        schedule.set_due(&lease.id(), due);
         let (spawn, wake) = (schedule.needs_task(), schedule.needs_wakeup(now));
         drop(schedule);
         if spawn {
@@ -196,7 +196,7 @@ impl Watchdog {
         let (mut renewals, mut overdue) = (Vec::new(), Vec::new());
         let mut schedule = lock(&self.schedule);
         for id in schedule.take_due(now) {
-            let Some(Entry { lease, renew_at }) = schedule.get_mut(id) else { continue };
+            let Some(Entry { lease, renew_at }) = schedule.get_mut(&id) else { continue };
             if lease.deadline() <= now {
                 overdue.push(Arc::clone(lease));
                 continue;
@@ -206,7 +206,7 @@ impl Watchdog {
                 *renew_at = BootTime::NEVER;
             }
             let due = lease.deadline().min(*renew_at);
-            schedule.set_due(id, due);
+            schedule.set_due(&id, due);
         }
         (renewals, overdue)
     }

@@ -4,7 +4,7 @@ use std::future::{Ready, pending, ready};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use leasehold::recipes::{Cache, CacheEntry, CacheGuard, CacheOptions};
+use leasehold::recipes::{Cache, CacheEntry, CacheGuard, CacheLoad, CacheOptions};
 use leasehold::{Error, ErrorKind, Result};
 
 use crate::common::instrumented::{client_for, instrumented_client};
@@ -42,7 +42,10 @@ impl Setup {
     }
 
     fn begin_load(&self, cache: &Cache) -> CacheGuard {
-        self.run(cache.begin_load("key")).expect("the key is missing")
+        match self.run(cache.begin_load("key")) {
+            CacheLoad::Guard(guard) => *guard,
+            loaded => panic!("the key is cached: {loaded:?}"),
+        }
     }
 }
 

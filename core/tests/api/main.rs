@@ -17,6 +17,7 @@ mod fencing;
 mod in_flight;
 mod inputs;
 mod lease;
+mod load;
 mod lock_modes;
 mod metrics;
 mod min_hold;

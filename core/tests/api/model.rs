@@ -90,10 +90,12 @@ fn expired_waiter_keeps_position_after_conflict_with_holder() {
         let wait = Some(QueueOptions {
             waiter_ttl,
             handoff_ttl: millis(150),
+            direct_handoff: false,
             heartbeat_interval: millis(100),
             max_queue: 10_000,
             priority,
             token_count: 1,
+            backlog: 0,
         });
         Op::Acquire(
             vec![AcquireOp { name: 1, attempt, mode, ttl, lock_delay, wait }],
@@ -132,10 +134,12 @@ fn spec_resolves_uncertain_order_from_tokens() {
         let wait = waiter_ttl.map(|waiter_ttl| QueueOptions {
             waiter_ttl: Duration::from_millis(waiter_ttl),
             handoff_ttl: Duration::from_millis(150),
+            direct_handoff: false,
             heartbeat_interval: Duration::from_millis(100),
             max_queue: 9,
             priority: i32::from(attempt == 3),
             token_count: 1,
+            backlog: 0,
         });
         let (ttl, lock_delay) = (Duration::from_millis(500), Duration::from_millis(100));
         let mode = LockMode::Permits { count, capacity: 4 };

@@ -50,6 +50,7 @@ impl Hooks for Connection {
     ) -> Response<'a, T> {
         let operation = match request {
             Request::Acquire(..) => "acquire",
+            Request::Heartbeat => "heartbeat",
             Request::Renew(_) => "renew",
             Request::Release => "release",
             Request::KvRead | Request::KvWrite => "kv",

@@ -254,7 +254,8 @@ fn stopped_head_waiter_is_skipped_and_requeues() {
     let fixture = Fixture::new("stop-waiter");
     let client = fixture.client();
     let lease = client.lock("waiters").acquire_blocking().expect("lock is free");
-    let first = fixture.holder("waiters", 30_000);
+    // A hand-off would grant a shorter ttl in full.
+    let first = fixture.holder("waiters", 60_000);
     fixture.wait_for_waiters(&client, "waiters", 1);
     let mut second = fixture.holder("waiters", 30_000);
     fixture.wait_for_waiters(&client, "waiters", 2);

@@ -212,8 +212,10 @@ fn processes_exclude_each_other(target: &Target<'_>) {
     let process_changes = pairs().filter(|(one, next)| one.pid != next.pid).count();
     let local_handoffs = pairs().filter(|(one, next)| one.token + 1 == next.token).count();
     println!("{report}; {local_handoffs} local hand-offs, {process_changes} to another process");
+    // Without a queue, one process can win every round until it has finished.
+    let takes_turns = Client::connect(url).and_then(|it| it.capabilities()).expect("a store").queue;
     assert!(
-        local_handoffs as u64 > report.ended / 4 && process_changes > 2,
+        local_handoffs as u64 > report.ended / 4 && (process_changes > 2 || !takes_turns),
         "{local_handoffs} local hand-offs, {process_changes} to another process"
     );
 }

@@ -48,7 +48,8 @@ fn check_redis(server: &RedisServer) {
     assert_other_locks_are_kept(&format!("{}?prefix=app:", server.url()));
     for key in server.admin(&["KEYS", "*"]).list().iter().map(|key| key.text()) {
         assert!(key.starts_with("app:"), "{key} is outside the URL's prefix");
-        assert_ne!(server.admin(&["PTTL", &key]).integer(), -1, "{key} never expires");
+        let expires = server.admin(&["PTTL", &key]).integer() != -1;
+        assert!(expires || key.ends_with("}:token"), "{key} never expires");
     }
     let (passed, output) = run(&server.url(), "::faults::");
     assert!(passed && output.contains(" 0 passed"), "{output}");
@@ -65,5 +66,8 @@ fn check_redis(server: &RedisServer) {
 fn check_postgres(server: &SqlServer) {
     assert_other_locks_are_kept(&server.url());
     let query = "SELECT tablename::text FROM pg_tables WHERE schemaname = 'public' ORDER BY 1";
-    assert_eq!(server.connect().run(query), ["leasehold_kv", "leasehold_locks"]);
+    assert_eq!(
+        server.connect().run(query),
+        ["leasehold_kv", "leasehold_locks", "leasehold_waiters"]
+    );
 }

@@ -13,6 +13,7 @@ mod external;
 mod faults;
 mod fixture;
 mod languages;
+mod load;
 mod lock_modes;
 mod manager;
 mod names;
@@ -71,7 +72,8 @@ fn cases() -> Vec<(Scope, MatrixCase)> {
         }
     }
     cases.extend(scenarios::cases().into_iter().map(|case| (Scope::Sampled, case)));
-    let busy = [lock_modes::CASES, cohort::CASES, deadlock::CASES, names::CASES].concat();
+    let busy =
+        [lock_modes::CASES, cohort::CASES, load::CASES, deadlock::CASES, names::CASES].concat();
     let spacing = cases.len() / busy.len();
     for (index, case) in busy.into_iter().enumerate() {
         cases.insert(index * spacing, (Scope::Sampled, throttled(index, case)));

@@ -5,7 +5,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use leasehold::internal::{MemoryStore, Shared};
-use leasehold::raw::queue::{AcquireResponse, BackendListener, QueueBackend};
+use leasehold::raw::queue::{
+    AcquireResponse, BackendListener, Heartbeat, HeartbeatResponse, QueueBackend,
+};
 use leasehold::raw::{
     AcquireRequest, BatchMode, InspectQuery, KvEntry, KvStore, LeaseRef, ReleaseResponse,
     RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph, WatchResponse,
@@ -20,6 +22,7 @@ pub type Response<'a, T> = BoxFuture<'a, Result<T>>;
 #[derive(Clone, Copy)]
 pub enum Request<'a> {
     Acquire(&'a [AcquireRequest], BatchMode),
+    Heartbeat,
     Renew(&'a [LeaseRef]),
     Release,
     /// A `get`, `list` or `watch`.
@@ -41,6 +44,11 @@ pub trait Hooks: Send + Sync {
     /// Returns what the backend declares, in place of the memory store's capabilities.
     fn capabilities(&self) -> Option<&Capabilities> {
         None
+    }
+
+    /// Returns whether hand-offs grant the full ttl. By default they are provisional.
+    fn sees_delivery(&self) -> bool {
+        false
     }
 
     /// Called after each successful write of a key-value entry.
@@ -91,6 +99,17 @@ impl<H: Hooks> QueueBackend for Hooked<H> {
         mode: BatchMode,
     ) -> Response<'a, Vec<AcquireResponse>> {
         self.send(Request::Acquire(requests, mode), move || self.store.acquire(requests, mode))
+    }
+
+    fn heartbeat<'a>(
+        &'a self,
+        heartbeats: &'a [Heartbeat],
+    ) -> Response<'a, Vec<HeartbeatResponse>> {
+        self.send(Request::Heartbeat, move || self.store.heartbeat(heartbeats))
+    }
+
+    fn sees_delivery(&self) -> bool {
+        self.hooks.sees_delivery()
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> Response<'a, Vec<RenewResponse>> {

@@ -69,7 +69,7 @@ impl Hooks for Instruments {
                 self.batch_sizes.lock().expect("not poisoned").push(requests.len());
                 next_delay()
             }
-            Request::Renew(_) => next_delay(),
+            Request::Heartbeat | Request::Renew(_) => next_delay(),
             Request::KvRead | Request::KvWrite => KV_LATENCY,
             Request::Release | Request::Other(_) => return send(),
         };

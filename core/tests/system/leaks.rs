@@ -66,8 +66,8 @@ fn used_names_do_not_leak_on_sqlite() {
 
 fn used_names_do_not_leak_on_redis() {
     let server = RedisServer::start(&RedisSetup::new(ServerKind::Redis)).expect("a server");
-    let (_clients, names) = use_names(&server.url());
-    assert_keys_expire(&server, names);
+    let _clients = use_names(&server.url());
+    assert_only_last_tokens_remain(&server);
 }
 
 fn single_use_names_do_not_leak_in_the_manager() {
@@ -167,37 +167,8 @@ fn assert_no_lock_rows(url: &str) {
     assert!(size < 1 << 20, "the database has {size} bytes");
 }
 
-/// Asserts that the server keeps at most one state key per name, which expires within an hour.
-fn assert_keys_expire(server: &RedisServer, names: usize) {
-    const COUNT_KEYS: &str = "
-        local cursor, state_keys, other_keys, max_ttl = '0', 0, 0, 0
-        repeat
-          local found = redis.call('SCAN', cursor, 'COUNT', 1000)
-          cursor = found[1]
-          for _, key in ipairs(found[2]) do
-            if string.find(key, '^leasehold:{[^}]*}:state:') then state_keys = state_keys + 1
-            else other_keys = other_keys + 1 end
-            local ttl = redis.call('PTTL', key)
-            max_ttl = ttl < 0 and math.huge or math.max(max_ttl, ttl)
-          end
-        until cursor == '0'
-        return { state_keys, other_keys, max_ttl == math.huge and -1 or max_ttl }";
-    let count_keys = || {
-        let reply = server.admin(&["EVAL", COUNT_KEYS, "0"]);
-        let numbers: Vec<i64> = reply.list().iter().map(Reply::integer).collect();
-        let [state_keys, other_keys, max_ttl] = numbers[..] else { panic!("{numbers:?}") };
-        assert!(state_keys <= names as i64 && max_ttl > 0, "{numbers:?} (-1 means no expiry)");
-        (state_keys, other_keys, max_ttl)
-    };
-    eventually("only state keys are left", || count_keys().1 == 0);
-    let (state_keys, _, max_ttl) = count_keys();
-    let info = server.admin(&["INFO", "memory"]).text();
-    let used = info
-        .lines()
-        .find_map(|line| line.strip_prefix("used_memory:"))
-        .expect("INFO has used_memory");
-    println!(
-        "the server has {state_keys} state keys in {used} bytes; the longest ttl is {max_ttl} ms"
-    );
-    assert!(max_ttl <= 3_603_000, "a ttl of {max_ttl} ms outlasts the lease by more than an hour");
+fn assert_only_last_tokens_remain(server: &RedisServer) {
+    let is_last_token = |key: &Reply| key.text().ends_with("}:token");
+    let keys = || server.admin(&["KEYS", "*"]);
+    eventually("only the slots' last tokens are left", || keys().list().iter().all(is_last_token));
 }

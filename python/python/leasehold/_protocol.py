@@ -188,9 +188,9 @@ def audit_events() -> Topic[records.AuditEvent]:
     return Topic("AuditEvents", {}, lambda v: _audit_event(v))
 
 
-def cache_open(*, name: str, ttl: str, absent_ttl: str | None = None, lease_ttl: str | None = None, load_timeout: str | None = None, local_capacity: int | None = None, local_ttl: str | None = None, stale_while_revalidate: str | None = None, wait: str | None = None) -> Spec:
+def cache_open(*, name: str, ttl: str, absent_ttl: str | None = None, fail_open: bool | None = None, lease_ttl: str | None = None, load_timeout: str | None = None, local_capacity: int | None = None, local_ttl: str | None = None, stale_while_revalidate: str | None = None, wait: str | None = None) -> Spec:
     """Opens a cache on a client. Keep the handle, because it owns the local tier."""
-    return Spec("CacheOpen", {"name": name, "ttl": ttl, "absent_ttl": absent_ttl, "lease_ttl": lease_ttl, "load_timeout": load_timeout, "local_capacity": local_capacity, "local_ttl": local_ttl, "stale_while_revalidate": stale_while_revalidate, "wait": wait})
+    return Spec("CacheOpen", {"name": name, "ttl": ttl, "absent_ttl": absent_ttl, "fail_open": fail_open, "lease_ttl": lease_ttl, "load_timeout": load_timeout, "local_capacity": local_capacity, "local_ttl": local_ttl, "stale_while_revalidate": stale_while_revalidate, "wait": wait})
 
 
 def cache_get(*, key: str) -> Request[records.CacheEntry | None]:
@@ -208,10 +208,20 @@ def cache_invalidate(*, key: str) -> Request[None]:
     return Request("CacheInvalidate", {"key": key}, lambda v: v)
 
 
-def cache_begin_load(*, key: str) -> Acquisition:
-    """Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
-    start again with `CacheGet`."""
-    return Acquisition("CacheBeginLoad", {"key": key})
+def cache_open_miss(*, key: str) -> Spec:
+    """Opens one call's miss on a cache."""
+    return Spec("CacheOpenMiss", {"key": key})
+
+
+def cache_begin_load() -> Acquisition:
+    """Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
+    value, which `CacheLoaded` then returns."""
+    return Acquisition("CacheBeginLoad", {})
+
+
+def cache_loaded() -> Request[records.CacheEntry]:
+    """Returns the value of a miss for which `CacheBeginLoad` has returned no lease."""
+    return Request("CacheLoaded", {}, lambda v: _cache_entry(v))
 
 
 def cache_begin_refresh(*, key: str) -> Acquisition:
@@ -233,7 +243,8 @@ def cache_store(*, value: bytes | None = None) -> Request[bool]:
 
 
 def cache_fail(*, error: str) -> Request[None]:
-    """Reports that no value was produced under a lease. The error of a refresh is logged."""
+    """Reports that no value was produced under a lease. The client's callers that wait for the load fail
+    too, and the error of a refresh is logged."""
     return Request("CacheFail", {"error": error}, lambda v: v)
 
 
@@ -593,9 +604,9 @@ def each_results() -> Request[tuple[records.EachResult, ...]]:
     return Request("EachResults", {}, lambda v: tuple(_each_result(x) for x in v))
 
 
-def open_rate_limiter(*, name: str, limit: int, window: str, algorithm: str | None = None, burst: int | None = None) -> Spec:
+def open_rate_limiter(*, name: str, limit: int, window: str, algorithm: str | None = None, burst: int | None = None, fail_open: bool | None = None) -> Spec:
     """Opens a rate limiter on a client. It admits `limit` permits per `window`."""
-    return Spec("OpenRateLimiter", {"name": name, "limit": limit, "window": window, "algorithm": algorithm, "burst": burst})
+    return Spec("OpenRateLimiter", {"name": name, "limit": limit, "window": window, "algorithm": algorithm, "burst": burst, "fail_open": fail_open})
 
 
 def rate_limiter_try_acquire(*, weight: int) -> Request[records.RateDecision]:

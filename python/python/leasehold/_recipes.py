@@ -14,6 +14,7 @@ from leasehold._options import (
     optional_duration,
     optional_int,
     optional_str,
+    require_bool,
     require_int,
     require_name,
 )
@@ -107,11 +108,13 @@ class _Recipes(Source):
         *,
         algorithm: Literal["sliding_window", "token_bucket"] | None = None,
         burst: int | None = None,
+        fail_open: bool = False,
     ) -> RateLimiter:
         """Returns a rate limiter that admits ``limit`` permits per ``window``.
 
         The default algorithm is the sliding window. ``burst`` is how many permits a token bucket
-        holds, by default ``limit``.
+        holds, by default ``limit``. With ``fail_open``, calls are allowed during an outage instead
+        of failing.
         """
         name = require_name(name, "the limiter's name")
         spec = _protocol.open_rate_limiter(
@@ -120,6 +123,7 @@ class _Recipes(Source):
             window=duration("window", window),
             algorithm=optional_str("algorithm", algorithm),
             burst=optional_int("burst", burst),
+            fail_open=require_bool("fail_open", fail_open),
         )
         return RateLimiter(self, name, spec)
 
@@ -135,6 +139,7 @@ class _Recipes(Source):
         lease_ttl: Duration | None = None,
         load_timeout: Duration | None = None,
         wait: Duration | None = None,
+        fail_open: bool = False,
         codec: Codec = JSON,
     ) -> Cache:
         """Returns a cache whose values are fresh for ``ttl``.
@@ -147,6 +152,7 @@ class _Recipes(Source):
         - ``lease_ttl``: how soon a dead loader is replaced. The default is 30 s.
         - ``load_timeout``: how long a loader or writer may run. The default is unlimited.
         - ``wait``: how long to wait for another loader or writer. The default is unlimited.
+        - ``fail_open``: whether a read during an outage runs its loader instead of failing.
         - ``codec``: encodes the values. The default is JSON.
         """
         name = require_name(name, "the cache's name")
@@ -161,6 +167,7 @@ class _Recipes(Source):
             lease_ttl=optional_duration("lease_ttl", lease_ttl),
             load_timeout=optional_duration("load_timeout", load_timeout),
             wait=optional_duration("wait", wait),
+            fail_open=require_bool("fail_open", fail_open),
         )
         return Cache(self, name, spec, codec)
 

@@ -12,6 +12,7 @@ from typing import Any, ParamSpec, TypeVar, cast
 from leasehold import _protocol
 from leasehold._claim import Claim, NotGranted, describe, spawn
 from leasehold._decorator import is_async, require_function
+from leasehold._native import Handle
 from leasehold._operation import call, call_async, open_handle
 from leasehold._options import require_name
 from leasehold._source import Source
@@ -55,15 +56,17 @@ class Cache:
 
         A stale value is returned immediately, and ``loader`` refreshes it in a daemon thread.
         Raises the error of ``loader``, which is not cached, ``LockLost`` if its lease was lost,
-        ``LockTimeout`` if the cache's ``wait`` expires, ``Deadlock`` if called by the key's own
-        loader or writer, or a store error.
+        ``LoadFailed`` if the loader of another call of this client fails, ``LockTimeout`` if the
+        cache's ``wait`` expires, ``Deadlock`` if called by the key's own loader or writer, or a
+        store error.
         """
         key = _key(key)
-        while (entry := call(self._handle, _protocol.cache_get(key=key), self._name)) is None:
-            self._reject_recursion(key)
-            claim = self._claim(_protocol.cache_begin_load(key=key))
+        entry = call(self._handle, _protocol.cache_get(key=key), self._name)
+        if entry is None:
+            miss, claim = self._open_miss(key)
             with contextlib.suppress(NotGranted):
                 return self._produce(claim, key, loader)
+            entry = call(miss, _protocol.cache_loaded(), self._name)
         if entry.stale:
             self._refresh(key, loader)
         return cast(_T, decode(self._codec, entry.value))
@@ -74,12 +77,12 @@ class Cache:
         ``loader`` is called in the event loop. Wrap a blocking function in ``asyncio.to_thread``.
         """
         key = _key(key)
-        request = _protocol.cache_get(key=key)
-        while (entry := await call_async(self._handle, request, self._name)) is None:
-            self._reject_recursion(key)
-            claim = self._claim(_protocol.cache_begin_load(key=key))
+        entry = await call_async(self._handle, _protocol.cache_get(key=key), self._name)
+        if entry is None:
+            miss, claim = self._open_miss(key)
             with contextlib.suppress(NotGranted):
                 return await self._produce_async(claim, key, loader)
+            entry = await call_async(miss, _protocol.cache_loaded(), self._name)
         if entry.stale:
             await self._refresh_async(key, loader)
         return cast(_T, decode(self._codec, entry.value))
@@ -160,6 +163,11 @@ class Cache:
 
     def _claim(self, message: _protocol.Acquisition) -> Claim[Lease]:
         return Claim(self._handle, self._name, message, Lease)
+
+    def _open_miss(self, key: str) -> tuple[Handle, Claim[Lease]]:
+        self._reject_recursion(key)
+        miss = open_handle(self._handle, _protocol.cache_open_miss(key=key), self._name)
+        return miss, Claim(miss, self._name, _protocol.cache_begin_load(), Lease)
 
     def _reject_recursion(self, key: str) -> None:
         if [self._id, key] in _producers.get():

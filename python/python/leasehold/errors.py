@@ -97,6 +97,12 @@ class StateLost(LockError):
     code = "STATE_LOST"
 
 
+class LoadFailed(LockError):
+    """A cache's loader failed in another call of this client, whose load the caller had joined."""
+
+    code = "LOAD_FAILED"
+
+
 class ShutDown(LockError, RuntimeError):
     """The client was closed."""
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use leasehold::raw::queue::{AcquireResponse, QueueBackend};
+use leasehold::raw::queue::{AcquireResponse, Heartbeat, HeartbeatResponse, QueueBackend};
 use leasehold::raw::{
     AcquireRequest, AttemptId, BatchMode, InspectQuery, KvEntry, KvStore, LeaseRef, QueueOptions,
     ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, WaitEdge, WatchResponse,
@@ -88,10 +88,12 @@ impl<'r> Fixture<'r> {
         let wait = QueueOptions {
             waiter_ttl: WAITER_TTL,
             handoff_ttl: HANDOFF_TTL,
+            direct_handoff: false,
             heartbeat_interval: HEARTBEAT_INTERVAL,
             max_queue: 10_000,
             priority: 0,
             token_count: 1,
+            backlog: 0,
         };
         AcquireRequest { wait: Some(wait), ..self.request(name) }
     }
@@ -189,6 +191,12 @@ impl<'r> Fixture<'r> {
             AcquireResponse::Queued { is_head, .. } => is_head,
             other => panic!("expected to be queued for lock {}, got {other:?}", request.name),
         }
+    }
+
+    /// Sends one heartbeat for `waiters`, which wait for the same lock.
+    pub fn heartbeat(&self, waiters: &[AcquireRequest]) -> HeartbeatResponse {
+        let heartbeat = Heartbeat { name: waiters[0].name.clone(), waiters: waiters.to_vec() };
+        single(expect_ok(self.run(self.store(ClientId::First).heartbeat(&[heartbeat]))))
     }
 
     /// Renews the lease of `request` with the request's ttl.

@@ -127,7 +127,7 @@ impl Generator {
     }
 
     fn op(&self) -> Op {
-        match self.below(33) {
+        match self.below(37) {
             0..10 => Op::Acquire(vec![self.acquire_op(true, 80)], BatchMode::Independent),
             10..12 => Op::Acquire(self.requests(0..4, 80), BatchMode::Independent),
             12..14 => Op::Acquire(self.requests(1..3, 0), BatchMode::Atomic),
@@ -144,6 +144,13 @@ impl Generator {
             24 => Op::StepWallClock(self.below(10_000) as i64 - 5000),
             25 if matches!(self.mix, ModeMix::Permits | ModeMix::All) => self.resize(),
             26 => Op::Acquire(vec![self.acquire_op(true, 0)], BatchMode::Convert),
+            27..31 => {
+                let first = self.attempt();
+                let attempts =
+                    (first..ATTEMPT_COUNT).filter(|it| *it == first || self.percent(50)).collect();
+                let waiter_ttl = millis(self.choose([250, 1000, 60_000]));
+                Op::Heartbeat { name: self.name(), attempts, waiter_ttl }
+            }
             _ => Op::Advance(self.duration()),
         }
     }
@@ -181,11 +188,13 @@ impl Generator {
         let wait = self.percent(wait_percent).then(|| QueueOptions {
             waiter_ttl: millis(self.choose([250, 1000, 60_000])),
             handoff_ttl: millis(150),
+            direct_handoff: attempt.is_multiple_of(3),
             heartbeat_interval: millis(100),
             max_queue: self
                 .choose([0, 2, 2, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000, 10_000]),
             priority,
             token_count,
+            backlog: 0,
         });
         AcquireOp {
             name: self.name(),

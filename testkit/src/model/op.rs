@@ -33,6 +33,15 @@ pub struct AcquireOp {
 pub enum Op {
     /// Acquire a batch of locks.
     Acquire(Vec<AcquireOp>, BatchMode),
+    /// Send one heartbeat for several attempts.
+    Heartbeat {
+        /// The index of the lock.
+        name: usize,
+        /// The indexes of the attempts, which need not be waiting.
+        attempts: Vec<usize>,
+        /// How long they stay alive.
+        waiter_ttl: Duration,
+    },
     /// Renew a lease.
     Renew {
         /// The index of the lock.
@@ -82,7 +91,8 @@ impl Op {
     pub(super) fn touches(&self, name: usize) -> bool {
         match self {
             Self::Acquire(requests, _) => requests.iter().any(|request| request.name == name),
-            Self::Renew { name: target, .. }
+            Self::Heartbeat { name: target, .. }
+            | Self::Renew { name: target, .. }
             | Self::Release { name: target, .. }
             | Self::ForceRelease { name: target, .. }
             | Self::Resize { name: target, .. } => *target == name,

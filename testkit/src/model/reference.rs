@@ -61,7 +61,8 @@ pub(super) struct Waiter {
     earliest: u64,
     latest: u64,
     pub(super) expires_at: BootTime,
-    handoff_ttl: Duration,
+    /// How long the lease lasts that a hand-off grants, and whether it is provisional.
+    handoff: (Duration, bool),
     token_count: u32,
 }
 
@@ -319,14 +320,16 @@ impl LockModel {
     pub(super) fn enqueue(
         &mut self,
         (attempt, mode): (usize, LockMode),
-        wait: &QueueOptions,
+        (wait, store_ttl): (&QueueOptions, Duration),
         arrival: u64,
         now: BootTime,
     ) {
         let expires_at = now + wait.waiter_ttl;
+        let handoff =
+            if wait.direct_handoff { (store_ttl, false) } else { (wait.handoff_ttl, true) };
         if let Some(existing) = self.waiters.iter_mut().find(|waiter| waiter.attempt == attempt) {
             existing.expires_at = expires_at;
-            existing.handoff_ttl = wait.handoff_ttl;
+            existing.handoff = handoff;
             return;
         }
         let old = self
@@ -342,9 +345,25 @@ impl LockModel {
             earliest,
             latest: arrival,
             expires_at,
-            handoff_ttl: wait.handoff_ttl,
+            handoff,
             token_count: wait.token_count,
         });
+    }
+
+    /// Returns how long a hand-off to the waiter `attempt` would last.
+    pub(super) fn handoff_ttl(&self, attempt: usize) -> Option<Duration> {
+        let mut waiters = self.waiters.iter().chain(&self.expired_waiters);
+        waiters.find(|waiter| waiter.attempt == attempt).map(|waiter| waiter.handoff.0)
+    }
+
+    /// Records a heartbeat. An expired waiter comes back only if the store `has_kept` it.
+    pub(super) fn refresh(&mut self, attempt: usize, expires_at: BootTime, has_kept: bool) {
+        let is_own = |waiter: &mut Waiter| waiter.attempt == attempt;
+        let expired: Vec<_> = self.expired_waiters.extract_if(.., is_own).collect();
+        self.waiters.extend(expired.into_iter().filter(|_| has_kept));
+        if let Some(waiter) = self.waiters.iter_mut().find(|waiter| waiter.attempt == attempt) {
+            waiter.expires_at = expires_at;
+        }
     }
 
     /// Records a hand-off to the waiter `attempt`.
@@ -355,7 +374,7 @@ impl LockModel {
         at: &Timestamp,
     ) -> CheckResult {
         let waiter = self.waiters.iter().find(|waiter| waiter.attempt == attempt);
-        let Waiter { mode, handoff_ttl, token_count, .. } =
+        let Waiter { mode, handoff: (ttl, provisional), token_count, .. } =
             waiter.ok_or_else(|| format!("attempt {attempt} is not waiting"))?.clone();
         let holder = snapshot.holders.iter().find(|holder| holder.attempt == attempt);
         let holder = holder.ok_or_else(|| format!("attempt {attempt} was not granted"))?;
@@ -368,7 +387,7 @@ impl LockModel {
         };
         self.remove_waiter(attempt);
         self.check_token_block(mode, token, token_count)?;
-        self.start_lease(attempt, mode, token, at.now + handoff_ttl, true, at)
+        self.start_lease(attempt, mode, token, at.now + ttl, provisional, at)
     }
 
     /// Checks that the block of `count` tokens ending at `token` was not issued before.

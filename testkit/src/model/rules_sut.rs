@@ -8,8 +8,8 @@ use leasehold::raw::{AcquireRequest, BootTime, LeaseRef, Timestamp};
 use leasehold::{ForceReleaseOptions, LockInfo, LockMode};
 
 use super::sut::{
-    LockSnapshot, Outcome, SystemUnderTest, acquire_request, attempt_id, error_outcome, lock_name,
-    resize_request, to_snapshot,
+    LockSnapshot, Outcome, SystemUnderTest, acquire_request, attempt_id, error_outcome, heartbeat,
+    heartbeat_outcome, lock_name, resize_request, to_snapshot,
 };
 use super::{AcquireOp, Op};
 
@@ -46,6 +46,10 @@ impl SystemUnderTest for RulesSut {
                     Ok(responses) => Outcome::Acquire(responses),
                     Err(error) => error_outcome(&error),
                 }
+            }
+            Op::Heartbeat { name, attempts, waiter_ttl } => {
+                let heartbeats = [heartbeat(*name, attempts, *waiter_ttl)];
+                heartbeat_outcome(rules::heartbeat_many(locks, &heartbeats, at, &mut handoffs))
             }
             Op::Renew { name, attempt, mode, ttl } => {
                 let lease = lease_ref(*name, *attempt, *mode, *ttl);

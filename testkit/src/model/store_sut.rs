@@ -10,8 +10,8 @@ use leasehold::{ForceReleaseOptions, LockMode};
 use super::Op;
 use super::rules_sut::lease_ref;
 use super::sut::{
-    LockSnapshot, Outcome, SystemUnderTest, acquire_request, error_outcome, lock_name,
-    resize_request, to_snapshot,
+    LockSnapshot, Outcome, SystemUnderTest, acquire_request, error_outcome, heartbeat,
+    heartbeat_outcome, lock_name, resize_request, to_snapshot,
 };
 use crate::contract::{ClientId, StoreHarness};
 
@@ -54,6 +54,9 @@ impl SystemUnderTest for StoreSut<'_> {
                     Err(error) => error_outcome(&error),
                 }
             }
+            Op::Heartbeat { name, attempts, waiter_ttl } => heartbeat_outcome(
+                self.drive(store.heartbeat(&[heartbeat(*name, attempts, *waiter_ttl)])),
+            ),
             Op::Renew { name, attempt, mode, ttl } => {
                 match self.drive(store.renew(&[lease_ref(*name, *attempt, *mode, *ttl)])) {
                     Ok(responses) => Outcome::Renew(responses[0]),

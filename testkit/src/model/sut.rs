@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leasehold::raw::queue::AcquireResponse;
+use leasehold::raw::queue::{AcquireResponse, Heartbeat, HeartbeatResponse};
 use leasehold::raw::{
-    AcquireRequest, AttemptId, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse,
-    Timestamp,
+    AcquireRequest, AttemptId, QueueOptions, ReleaseResponse, RenewResponse, ResizeRequest,
+    ResizeResponse, Timestamp,
 };
 use leasehold::{ClientInfo, Error, ErrorKind, ForceReleaseResult, LockInfo, LockMode, Name};
 
@@ -18,6 +18,8 @@ use super::{AcquireOp, Op, Spec};
 pub enum Outcome {
     /// The responses to an acquire, one per request.
     Acquire(Vec<AcquireResponse>),
+    /// The response to a heartbeat.
+    Heartbeat(HeartbeatResponse),
     /// The response to a renewal.
     Renew(RenewResponse),
     /// The response to a release.
@@ -136,6 +138,35 @@ pub(super) fn acquire_request(op: &AcquireOp) -> AcquireRequest {
         wait: op.wait,
         owner: None,
         client_info: Arc::new(client_info),
+    }
+}
+
+/// Builds the heartbeat of [`Op::Heartbeat`].
+pub(super) fn heartbeat(name: usize, attempts: &[usize], waiter_ttl: Duration) -> Heartbeat {
+    let wait = Some(QueueOptions {
+        waiter_ttl,
+        handoff_ttl: Duration::from_millis(150),
+        direct_handoff: false,
+        heartbeat_interval: Duration::from_millis(100),
+        max_queue: 0,
+        priority: 0,
+        token_count: 1,
+        backlog: 0,
+    });
+    let (mode, ttl, lock_delay) = (LockMode::Exclusive, Duration::ZERO, Duration::ZERO);
+    let request =
+        |&attempt| acquire_request(&AcquireOp { name, attempt, mode, ttl, lock_delay, wait });
+    Heartbeat { name: lock_name(name), waiters: attempts.iter().map(request).collect() }
+}
+
+/// Returns the outcome of one heartbeat. The order of its attempts is not specified.
+pub(super) fn heartbeat_outcome(responses: leasehold::Result<Vec<HeartbeatResponse>>) -> Outcome {
+    match responses.map(|mut responses| responses.remove(0)) {
+        Ok(mut response) => {
+            response.repeat.sort();
+            Outcome::Heartbeat(response)
+        }
+        Err(error) => error_outcome(&error),
     }
 }
 

@@ -35,6 +35,8 @@ pub(crate) struct WorkloadMix {
     pub(crate) reentrancy: bool,
     /// Whether workers upgrade and downgrade their leases.
     pub(crate) conversions: bool,
+    /// Whether workers also use a lock with `fair = false`.
+    pub(crate) cohorts: bool,
 }
 
 impl WorkloadMix {
@@ -54,6 +56,7 @@ impl WorkloadMix {
             multi_locks: mixed && random.one_in(2),
             reentrancy: mixed && random.one_in(2),
             conversions: mixed && random.one_in(2),
+            cohorts: random.one_in(3),
         }
     }
 

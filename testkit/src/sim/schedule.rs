@@ -147,12 +147,15 @@ fn schedule_periodic_checks(cluster: &Arc<Cluster>) {
     });
 }
 
-/// O8: no lock, connection or task remains, and every remaining key expires.
+/// O8: no lock, connection or task remains, and every remaining key expires, except for the last
+/// fencing token of each slot.
 fn check_leftovers(cluster: &Cluster, clients: usize) {
     let Cluster { scheduler, checker, net, .. } = cluster;
     // Keys live longer if the server's clock has stepped back.
     let rewind = checker.clock_rewind();
-    for (key, ttl_ms) in net.keys_after(rewind) {
+    let keys_after =
+        |delay| net.keys_after(delay).into_iter().filter(|(key, _)| !key.ends_with("}:token"));
+    for (key, ttl_ms) in keys_after(rewind) {
         if cluster.mix.locks.iter().any(|lock| lock.name == key) {
             checker.fail(format!("O8: {key} is still held at the end of the schedule"));
         }
@@ -160,7 +163,7 @@ fn check_leftovers(cluster: &Cluster, clients: usize) {
             checker.fail(format!("O8: {key} has no expiry"));
         }
     }
-    for (key, ttl_ms) in net.keys_after(rewind + MAX_KEY_LIFETIME) {
+    for (key, ttl_ms) in keys_after(rewind + MAX_KEY_LIFETIME) {
         checker.fail(format!("O8: {key} outlives the maximum key lifetime by {ttl_ms:?} ms"));
     }
     let connections = net.open_connections();

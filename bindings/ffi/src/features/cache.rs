@@ -5,24 +5,27 @@
 //! ```text
 //! produce(lease, function):      # under the lease, which is always released at the end
 //!     try:    value = function(); lease.CacheStore(value); return value
-//!     except: lease.CacheFail(error text); raise
+//!     except: unless the caller was cancelled, lease.CacheFail(error text); raise
 //!
 //! get_or_compute(key, loader):
-//!     loop:
-//!         if entry = cache.CacheGet(key):
-//!             if entry.stale and lease = cache.CacheBeginRefresh(key):
-//!                 in the background, ignoring errors: produce(lease, loader)
-//!             return entry.value
-//!         if lease = cache.CacheBeginLoad(key):
-//!             return produce(lease, loader)
+//!     if entry = cache.CacheGet(key):
+//!         if entry.stale and lease = cache.CacheBeginRefresh(key):
+//!             in the background, ignoring errors: produce(lease, loader)
+//!         return entry.value
+//!     miss = cache.CacheOpenMiss(key)
+//!     if lease = miss.CacheBeginLoad():
+//!         return produce(lease, loader)
+//!     return miss.CacheLoaded().value
 //!
 //! write_through(key, writer):
 //!     return produce(cache.CacheBeginWrite(key), writer)
 //! ```
 
+use std::sync::OnceLock;
+
 use futures_util::future::BoxFuture;
-use leasehold::recipes::{Cache, CacheGuard, CacheOptions};
-use leasehold::{Client, ReleaseStatus, Result};
+use leasehold::recipes::{Cache, CacheGuard, CacheLoad, CacheOptions};
+use leasehold::{Client, Error, ReleaseStatus, Result};
 use macro_rules_attribute::apply;
 
 use crate::lease::{Grant, Selection};
@@ -35,7 +38,9 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.request::<CacheGet>();
     visitor.request::<CacheSet>();
     visitor.request::<CacheInvalidate>();
+    visitor.spec::<CacheOpenMiss>();
     visitor.acquisition::<CacheBeginLoad>();
+    visitor.request::<CacheLoaded>();
     visitor.acquisition::<CacheBeginRefresh>();
     visitor.acquisition::<CacheBeginWrite>();
     visitor.request::<CacheStore>();
@@ -76,6 +81,8 @@ struct CacheOpen {
     load_timeout: Option<DurationText>,
     /// How long to wait for another loader or writer. Default: forever.
     wait: Option<DurationText>,
+    /// Whether a read during an outage runs its loader instead of failing. Default false.
+    fail_open: Option<bool>,
 }
 
 impl Spec for CacheOpen {
@@ -91,6 +98,7 @@ impl Spec for CacheOpen {
         options.lease_ttl = optional("lease_ttl", self.lease_ttl.as_ref())?;
         options.load_timeout = optional("load_timeout", self.load_timeout.as_ref())?;
         options.wait = optional("wait", self.wait.as_ref())?;
+        options.fail_open = self.fail_open.unwrap_or(base.fail_open);
         Ok(parent.with(parent.get::<Client>()?.cache(self.name, options)?))
     }
 }
@@ -150,16 +158,53 @@ impl Request for CacheInvalidate {
     }
 }
 
-/// Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
-/// start again with `CacheGet`.
+/// One call's miss, with the value that another caller has produced for it.
+struct Miss {
+    key: String,
+    loaded: OnceLock<Option<Vec<u8>>>,
+}
+
+/// Opens one call's miss on a cache.
 #[apply(input)]
-struct CacheBeginLoad {
+struct CacheOpenMiss {
     key: String,
 }
 
+impl Spec for CacheOpenMiss {
+    fn open(self, parent: &Handle) -> Result<Handle> {
+        Ok(parent.with(Miss { key: self.key, loaded: OnceLock::new() }))
+    }
+}
+
+/// Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
+/// value, which `CacheLoaded` then returns.
+#[apply(input)]
+struct CacheBeginLoad {}
+
 impl Acquisition for CacheBeginLoad {
     async fn acquire(self, handle: Handle) -> Result<Option<LeaseHandle>> {
-        Ok(handle.get::<Cache>()?.begin_load(&self.key).await?.map(LeaseHandle::new))
+        let miss = handle.get::<Miss>()?;
+        match handle.get::<Cache>()?.begin_load(&miss.key).await? {
+            CacheLoad::Guard(guard) => Ok(Some(LeaseHandle::new(*guard))),
+            CacheLoad::Loaded(value) => {
+                miss.loaded.get_or_init(|| value);
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// Returns the value of a miss for which `CacheBeginLoad` has returned no lease.
+#[apply(input)]
+struct CacheLoaded {}
+
+impl Request for CacheLoaded {
+    type Response = CacheEntry;
+
+    async fn run(self, handle: Handle) -> Result<CacheEntry> {
+        let value = handle.get::<Miss>()?.loaded.get().cloned();
+        let value = value.ok_or_else(|| Error::invalid_input("the miss has no value yet"))?;
+        Ok(CacheEntry { value: value.map(Bytes), stale: false })
     }
 }
 
@@ -204,7 +249,8 @@ impl Request for CacheStore {
     }
 }
 
-/// Reports that no value was produced under a lease. The error of a refresh is logged.
+/// Reports that no value was produced under a lease. The client's callers that wait for the load fail
+/// too, and the error of a refresh is logged.
 #[apply(input)]
 struct CacheFail {
     error: String,

@@ -30,6 +30,8 @@ struct OpenRateLimiter {
     algorithm: Option<String>,
     /// How many permits a token bucket holds. The default is the limit.
     burst: Option<i64>,
+    /// Whether calls are allowed during an outage instead of failing. Default false.
+    fail_open: Option<bool>,
 }
 
 impl Spec for OpenRateLimiter {
@@ -42,7 +44,7 @@ impl Spec for OpenRateLimiter {
         if let Some(burst) = self.burst {
             limiter = limiter.burst(permits("burst", burst)?);
         }
-        Ok(parent.with(limiter))
+        Ok(parent.with(limiter.fail_open(self.fail_open.unwrap_or_default())))
     }
 }
 

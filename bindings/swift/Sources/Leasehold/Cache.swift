@@ -18,19 +18,20 @@ public struct Cache<Value: Codable & Sendable>: Sendable {
     /// logged. The loader runs under a lease, whose loss is handled as in ``Lock/withLock(isolation:_:)``.
     ///
     /// - Throws: The error of `loader` or the codec. ``LockError/Code/lockTimeout`` if the wait for another
-    ///   loader expires, or ``LockError/Code/invalidInput`` if the key or the value is too long.
+    ///   loader expires, ``LockError/Code/loadFailed`` if the loader of another call of this client fails, or
+    ///   ``LockError/Code/invalidInput`` if the key or the value is too long.
     public func getOrCompute(_ key: String, loader: @escaping @Sendable () async throws -> Value?) async throws -> Value? {
-        while true {
-            if let entry = try await handle.call(Messages.cacheGet(key: key), lock: name) {
-                if entry.stale, let lease = try await begin(Messages.cacheBeginRefresh(key: key)) {
-                    Task { try? await produce(under: lease, isolation: nil, loader) }
-                }
-                return try entry.value.map(decode)
+        if let entry = try await handle.call(Messages.cacheGet(key: key), lock: name) {
+            if entry.stale, let lease = try await begin(Messages.cacheBeginRefresh(key: key), on: handle) {
+                Task { try? await produce(under: lease, isolation: nil, loader) }
             }
-            if let lease = try await begin(Messages.cacheBeginLoad(key: key)) {
-                return try await produce(under: lease, isolation: nil, loader)
-            }
+            return try entry.value.map(decode)
         }
+        let miss = try handle.open(Messages.cacheOpenMiss(key: key), lock: name)
+        if let lease = try await begin(Messages.cacheBeginLoad(), on: miss) {
+            return try await produce(under: lease, isolation: nil, loader)
+        }
+        return try await miss.call(Messages.cacheLoaded(), lock: name).value.map(decode)
     }
 
     /// Removes the cached value, calls `writer` to update the source, and caches and returns its result.
@@ -60,7 +61,7 @@ public struct Cache<Value: Codable & Sendable>: Sendable {
         try await handle.call(Messages.cacheInvalidate(key: key), lock: name)
     }
 
-    private func begin(_ message: Acquisition) async throws -> LeaseState? {
+    private func begin(_ message: Acquisition, on handle: Handle) async throws -> LeaseState? {
         try await handle.tryAcquire(message, lock: name) { $0 }
     }
 
@@ -73,7 +74,10 @@ public struct Cache<Value: Codable & Sendable>: Sendable {
                 try await lease.handle.call(Messages.cacheStore(value: encode(value)), lock: name, cancellable: false)
                 return value
             } catch {
-                _ = try? await lease.handle.call(Messages.cacheFail(error: "\(error)"), cancellable: false)
+                // The other callers must not fail because this one was cancelled.
+                if !Task.isCancelled || !lease.native.isHeld() {
+                    _ = try? await lease.handle.call(Messages.cacheFail(error: "\(error)"), cancellable: false)
+                }
                 throw error
             }
         }
@@ -98,15 +102,16 @@ extension Client {
     ///   - leaseTTL: The ttl of a loader's lease, after which a dead loader is replaced. The default is 30 s.
     ///   - loadTimeout: How long a loader or writer may run. The default is unlimited.
     ///   - wait: How long to wait for another loader or writer. The default is unlimited.
+    ///   - failOpen: Whether a read during an outage runs its loader instead of failing.
     ///   - codec: Converts values to and from bytes.
     /// - Throws: ``LockError/Code/invalidInput`` if the name or an option is invalid.
     public func cache<Value>(
         _ name: String, of type: Value.Type = Value.self, ttl: Duration, staleWhileRevalidate: Duration? = nil,
         absentTTL: Duration? = nil, localCapacity: Int? = nil, localTTL: Duration? = nil, leaseTTL: Duration? = nil,
-        loadTimeout: Duration? = nil, wait: Duration? = nil, codec: any Codec = JSONCodec()
+        loadTimeout: Duration? = nil, wait: Duration? = nil, failOpen: Bool = false, codec: any Codec = JSONCodec()
     ) throws -> Cache<Value> {
         let spec = Messages.cacheOpen(
-            name: name, ttl: ttl.text, absentTTL: absentTTL?.text, leaseTTL: leaseTTL?.text,
+            name: name, ttl: ttl.text, absentTTL: absentTTL?.text, failOpen: failOpen, leaseTTL: leaseTTL?.text,
             loadTimeout: loadTimeout?.text, localCapacity: localCapacity, localTTL: localTTL?.text,
             staleWhileRevalidate: staleWhileRevalidate?.text, wait: wait?.text)
         return Cache(handle: try handle.open(spec, lock: name), codec: codec, name: name)

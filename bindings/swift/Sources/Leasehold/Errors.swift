@@ -37,6 +37,8 @@ public struct LockError: Error, Hashable {
         public static let storeFailed = Code(rawValue: "STORE_FAILED")
         /// The store no longer has the state of a latch, barrier or election, so its outcome is unknown.
         public static let stateLost = Code(rawValue: "STATE_LOST")
+        /// A cache's loader failed in another call of this client, whose load the caller had joined.
+        public static let loadFailed = Code(rawValue: "LOAD_FAILED")
         /// The lease or call was inherited from the parent process through `fork`.
         public static let forked = Code(rawValue: "FORKED")
         /// The client was closed.
@@ -47,7 +49,7 @@ public struct LockError: Error, Hashable {
         /// All codes.
         public static let allCases: [Code] = [
             .invalidInput, .unsupported, .lockTimeout, .queueFull, .cancelled, .deadlock, .lockLost,
-            .storeUnavailable, .storeFailed, .stateLost, .forked, .shutDown, .internalError,
+            .storeUnavailable, .storeFailed, .stateLost, .loadFailed, .forked, .shutDown, .internalError,
         ]
 
         /// Lets a `catch` clause match an error by its code.

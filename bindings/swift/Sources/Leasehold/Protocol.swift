@@ -179,8 +179,8 @@ enum Messages {
     }
 
     /// Opens a cache on a client. Keep the handle, because it owns the local tier.
-    static func cacheOpen(name: String, ttl: String, absentTTL: String? = nil, leaseTTL: String? = nil, loadTimeout: String? = nil, localCapacity: Int? = nil, localTTL: String? = nil, staleWhileRevalidate: String? = nil, wait: String? = nil) -> Spec {
-        Spec(name: "CacheOpen", json: object(["name": name.json, "ttl": ttl.json, "absent_ttl": absentTTL?.json, "lease_ttl": leaseTTL?.json, "load_timeout": loadTimeout?.json, "local_capacity": localCapacity?.json, "local_ttl": localTTL?.json, "stale_while_revalidate": staleWhileRevalidate?.json, "wait": wait?.json]))
+    static func cacheOpen(name: String, ttl: String, absentTTL: String? = nil, failOpen: Bool? = nil, leaseTTL: String? = nil, loadTimeout: String? = nil, localCapacity: Int? = nil, localTTL: String? = nil, staleWhileRevalidate: String? = nil, wait: String? = nil) -> Spec {
+        Spec(name: "CacheOpen", json: object(["name": name.json, "ttl": ttl.json, "absent_ttl": absentTTL?.json, "fail_open": failOpen?.json, "lease_ttl": leaseTTL?.json, "load_timeout": loadTimeout?.json, "local_capacity": localCapacity?.json, "local_ttl": localTTL?.json, "stale_while_revalidate": staleWhileRevalidate?.json, "wait": wait?.json]))
     }
 
     /// Returns a key's entry, or nothing on a miss. It does not wait for a loader.
@@ -198,10 +198,20 @@ enum Messages {
         Request(name: "CacheInvalidate", json: object(["key": key.json]))
     }
 
-    /// Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
-    /// start again with `CacheGet`.
-    static func cacheBeginLoad(key: String) -> Acquisition {
-        Acquisition(name: "CacheBeginLoad", json: object(["key": key.json]))
+    /// Opens one call's miss on a cache.
+    static func cacheOpenMiss(key: String) -> Spec {
+        Spec(name: "CacheOpenMiss", json: object(["key": key.json]))
+    }
+
+    /// Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
+    /// value, which `CacheLoaded` then returns.
+    static func cacheBeginLoad() -> Acquisition {
+        Acquisition(name: "CacheBeginLoad", json: object([:]))
+    }
+
+    /// Returns the value of a miss for which `CacheBeginLoad` has returned no lease.
+    static func cacheLoaded() -> Request<CacheEntry> {
+        Request(name: "CacheLoaded", json: object([:]))
     }
 
     /// Takes the right to reload a stale key, or returns no lease. It does not wait for the lock or
@@ -222,7 +232,8 @@ enum Messages {
         Request(name: "CacheStore", json: object(["value": value?.json]))
     }
 
-    /// Reports that no value was produced under a lease. The error of a refresh is logged.
+    /// Reports that no value was produced under a lease. The client's callers that wait for the load fail
+    /// too, and the error of a refresh is logged.
     static func cacheFail(error: String) -> Request<Empty> {
         Request(name: "CacheFail", json: object(["error": error.json]))
     }
@@ -584,8 +595,8 @@ enum Messages {
     }
 
     /// Opens a rate limiter on a client. It admits `limit` permits per `window`.
-    static func openRateLimiter(name: String, limit: Int, window: String, algorithm: String? = nil, burst: Int? = nil) -> Spec {
-        Spec(name: "OpenRateLimiter", json: object(["name": name.json, "limit": limit.json, "window": window.json, "algorithm": algorithm?.json, "burst": burst?.json]))
+    static func openRateLimiter(name: String, limit: Int, window: String, algorithm: String? = nil, burst: Int? = nil, failOpen: Bool? = nil) -> Spec {
+        Spec(name: "OpenRateLimiter", json: object(["name": name.json, "limit": limit.json, "window": window.json, "algorithm": algorithm?.json, "burst": burst?.json, "fail_open": failOpen?.json]))
     }
 
     /// Takes `weight` permits if they are all available, without waiting for them.

@@ -38,11 +38,14 @@ extension Client {
     /// Creates a rate limiter that admits `limit` permits per `window`.
     ///
     /// The default algorithm is the sliding window. A token bucket holds `burst` permits, by default `limit`.
+    /// With `failOpen`, calls are allowed during an outage instead of failing.
     public func rateLimiter(
-        _ name: String, limit: Int, window: Duration, algorithm: RateAlgorithm? = nil, burst: Int? = nil
+        _ name: String, limit: Int, window: Duration, algorithm: RateAlgorithm? = nil, burst: Int? = nil,
+        failOpen: Bool = false
     ) throws -> RateLimiter {
         let spec = Messages.openRateLimiter(
-            name: name, limit: limit, window: window.text, algorithm: algorithm?.rawValue, burst: burst)
+            name: name, limit: limit, window: window.text, algorithm: algorithm?.rawValue, burst: burst,
+            failOpen: failOpen)
         return RateLimiter(handle: try handle.open(spec, lock: name), name: name)
     }
 }

@@ -1,10 +1,12 @@
 //! The right to load or write one key.
 
 use std::fmt;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::flight::Leader;
 use super::slot::Slot;
-use crate::{Error, Lease, LostReason, ReleaseStatus, Result};
+use crate::{Error, ErrorKind, Lease, LostReason, ReleaseStatus, Result};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Purpose {
@@ -26,12 +28,30 @@ pub struct CacheGuard {
     /// Whether a writer may have changed the source without caching the value. If it also lost its
     /// lease, a loader may have cached the previous value, so the key must be invalidated.
     dirty: AtomicBool,
+    /// Present if the client's other callers may wait for this load.
+    leader: Option<Leader>,
+    failure: OnceLock<Error>,
 }
 
 impl CacheGuard {
-    fn new(slot: Slot, lease: Lease, purpose: Purpose) -> Self {
+    pub(super) fn new(slot: Slot, lease: Lease, purpose: Purpose) -> Self {
         let claim = slot.kv.runtime.env.attempt_id().to_hex();
-        Self { lease, slot, claim, purpose, dirty: AtomicBool::new(false) }
+        Self {
+            lease,
+            slot,
+            claim,
+            purpose,
+            dirty: AtomicBool::new(false),
+            leader: None,
+            failure: OnceLock::new(),
+        }
+    }
+
+    /// Makes this load's result that of the leader's followers.
+    pub(super) fn led_by(mut self, leader: Leader) -> Self {
+        leader.start(&self.lease);
+        self.leader = Some(leader);
+        self
     }
 
     /// Claims the key for a loader. Returns `None` if it has a fresh value.
@@ -86,14 +106,40 @@ impl CacheGuard {
         if self.is_forked() {
             return Err(Error::lost(self.lease.name(), LostReason::Forked));
         }
-        let stored = self.slot.store(&self.claim, value).await?;
+        let leader = self.leader.as_ref().filter(|leader| leader.close());
+        // `None` if the cache goes on without its store.
+        let stored = match self.lease.state().is_degraded() {
+            true => Ok(None),
+            false => match self.slot.store(&self.claim, value).await {
+                Err(error) if self.purpose != Purpose::Write => {
+                    self.slot.tolerate(error).map(|()| None)
+                }
+                result => result.map(Some),
+            },
+        };
+        if let Some(leader) = leader {
+            let result = stored.clone().map(|_| value.map(<[u8]>::to_vec));
+            leader.finish(result, !matches!(stored, Ok(Some(false))));
+        }
+        let stored = stored?.unwrap_or(false);
         self.dirty.fetch_and(!stored, Ordering::SeqCst);
         Ok(stored)
     }
 
-    /// Reports that no value could be produced. Errors are not cached. The error of a refresh is
-    /// logged as a warning, because no caller receives it.
+    /// Reports that no value could be produced. Do not call it if the caller was only cancelled.
+    ///
+    /// Errors are not cached. On [`release`](Self::release), this client's callers that wait for the
+    /// load get [`LoadFailed`](ErrorKind::LoadFailed). The error of a refresh is logged as a warning,
+    /// because no caller receives it.
     pub fn fail(&self, error: &str) {
+        if self.lease.is_held() {
+            let message = format!(
+                "another call's load of {} failed: {}",
+                self.slot.name,
+                error.escape_debug()
+            );
+            let _ = self.failure.set(Error::new(ErrorKind::LoadFailed, message));
+        }
         if self.purpose == Purpose::Refresh && !self.is_forked() {
             let (name, error) = (self.slot.name.clone(), error.to_owned());
             let log =
@@ -105,6 +151,15 @@ impl CacheGuard {
     /// Releases the key's lock. If a writer has not stored a value, the key is invalidated first.
     /// This method is idempotent.
     pub async fn release(&self) -> ReleaseStatus {
+        if let Some(leader) = self.leader.as_ref().filter(|_| !self.is_forked()) {
+            if let Some(error) = self.failure.get().filter(|_| leader.close()) {
+                let is_degraded = self.lease.state().is_degraded();
+                let is_intact =
+                    is_degraded || self.slot.has_claim(&self.claim).await.unwrap_or(false);
+                leader.finish(Err(error.clone()), is_intact);
+            }
+            leader.leave();
+        }
         if self.needs_invalidation() {
             // Try only briefly. Dropping the guard tries again in the background.
             let kv = self.slot.kv.until(self.slot.kv.runtime.env.now());

@@ -5,6 +5,7 @@
 //! that claim is still there. An invalidation, a write or the next loader replaces the claim. These
 //! are the leases of Nishtala et al., "Scaling Memcache at Facebook" (NSDI 2013), section 3.2.1.
 
+mod flight;
 mod guard;
 mod local;
 mod options;
@@ -15,10 +16,11 @@ use std::sync::Arc;
 
 use crate::client::KvClient;
 use crate::name::quote_truncated;
-use crate::runtime::run_unless;
+use crate::runtime::{run_unless, timeout_at};
 use crate::sys::{BootTime, ForkSafeOnce};
-use crate::{Client, Error, Lock, LockOptions, Name, Result};
+use crate::{Client, Error, Lock, LockOptions, Name, Result, WaitTimeout};
 
+use flight::{Flights, Role};
 pub use guard::CacheGuard;
 use guard::Purpose;
 use local::Local;
@@ -47,7 +49,8 @@ use slot::Slot;
 /// # Errors
 /// Every method returns [`InvalidInput`](crate::ErrorKind::InvalidInput) if the key or the value is
 /// too long, [`Unsupported`](crate::ErrorKind::Unsupported) if the store has no key-value API, and
-/// any store error.
+/// any store error. Once an outage is [known](crate::RetryPolicy::breaker_threshold), calls fail at
+/// once, unless the cache [fails open](CacheOptions::fail_open).
 #[derive(Clone)]
 pub struct Cache(Arc<Shared>);
 
@@ -68,6 +71,15 @@ pub struct CacheEntry {
     pub value: Option<Vec<u8>>,
     /// Whether the entry is older than its ttl, and is served until it has been refreshed.
     pub stale: bool,
+}
+
+/// The result of [`Cache::begin_load`].
+#[derive(Debug)]
+pub enum CacheLoad {
+    /// The caller must load the key.
+    Guard(Box<CacheGuard>),
+    /// Another caller has produced this value.
+    Loaded(Option<Vec<u8>>),
 }
 
 impl Client {
@@ -92,7 +104,8 @@ impl Cache {
     pub const MAX_KEY: usize = 1000;
 
     /// Returns the cached value, or runs `loader` and caches its result. Other callers, in any
-    /// process, wait for that result. If the loader fails or dies, one of them runs its own.
+    /// process, wait for that result. If the loader fails, those of this client get
+    /// [`LoadFailed`](crate::ErrorKind::LoadFailed). If it is cancelled or dies, one of them runs its own.
     ///
     /// If the value is stale, one caller runs `loader`, and the others get the stale value without
     /// waiting. That caller gets it too if `loader` fails. To refresh in the background instead,
@@ -109,18 +122,17 @@ impl Cache {
         F: Future<Output = Result<Option<Vec<u8>>, E>>,
         E: From<Error> + fmt::Display,
     {
-        loop {
-            if let Some(entry) = self.get(key).await? {
-                if entry.stale
-                    && let Some(guard) = self.begin_refresh(key).await
-                {
-                    return Ok(guard.run(loader()).await.unwrap_or(entry.value));
-                }
-                return Ok(entry.value);
+        if let Some(entry) = self.get(key).await? {
+            if entry.stale
+                && let Some(guard) = self.begin_refresh(key).await
+            {
+                return Ok(guard.run(loader()).await.unwrap_or(entry.value));
             }
-            if let Some(guard) = self.begin_load(key).await? {
-                return guard.run(loader()).await;
-            }
+            return Ok(entry.value);
+        }
+        match self.begin_load(key).await? {
+            CacheLoad::Guard(guard) => guard.run(loader()).await,
+            CacheLoad::Loaded(value) => Ok(value),
         }
     }
 
@@ -152,28 +164,70 @@ impl Cache {
     /// Concurrent calls may take effect in another order than their updates of the source. Use
     /// [`write_through`](Self::write_through) to keep the two in the same order.
     pub async fn set(&self, key: &str, value: Option<&[u8]>) -> Result<()> {
-        self.slot(key)?.set(value).await
+        let slot = self.slot(key)?;
+        slot.fail_fast(slot.set(value)).await
     }
 
     /// Removes the cached value. The result of a load that is in progress is not cached.
     pub async fn invalidate(&self, key: &str) -> Result<()> {
-        self.slot(key)?.invalidate().await
+        let slot = self.slot(key)?;
+        slot.fail_fast(slot.invalidate()).await
     }
 
-    /// Waits for the right to load `key` after a miss. Returns `None` if a value was cached
-    /// meanwhile, in which case the caller starts again with [`get`](Self::get).
+    /// Waits after a miss for the right to load `key`, or for another caller's value.
     ///
     /// # Errors
-    /// The errors of [`Lock::acquire`], and [`Lost`](crate::ErrorKind::Lost) if the lease is lost
-    /// before the load can start.
-    pub async fn begin_load(&self, key: &str) -> Result<Option<CacheGuard>> {
+    /// The errors of [`Lock::acquire`], [`LoadFailed`](crate::ErrorKind::LoadFailed) if the load of
+    /// another of this client's callers fails, and [`Lost`](crate::ErrorKind::Lost) if the lease is
+    /// lost before the load can start.
+    pub async fn begin_load(&self, key: &str) -> Result<CacheLoad> {
         let slot = self.slot(key)?;
-        // Waiters watch the record too, so that they need not pass through the lock one by one.
-        let first = run_unless(filled(&slot.kv, &slot.name), self.lock(&slot).acquire()).await;
-        match first {
-            Ok(lease) => CacheGuard::claim(slot, lease?, Purpose::Load).await,
-            Err(filled) => filled.map(|()| None),
+        let env = &slot.kv.runtime.env;
+        let deadline = self.0.lock_options.wait.until(env);
+        loop {
+            match slot.kv.extension::<Flights>().join(&slot.name) {
+                Role::Leader(leader) => {
+                    if let Some(guard) = self.claim_load(&slot, deadline).await? {
+                        return Ok(CacheLoad::Guard(Box::new(guard.led_by(leader))));
+                    }
+                }
+                Role::Follower(follower) => {
+                    let message = || format!("timed out waiting for the load of {}", slot.name);
+                    let result = timeout_at(env, deadline, follower.result()).await;
+                    if let Some(loaded) =
+                        result.ok_or_else(|| slot.kv.wait_expired(&slot.name, message()))?
+                    {
+                        return loaded.map(CacheLoad::Loaded);
+                    }
+                }
+            }
+            if let Some(entry) = self.get(key).await? {
+                return Ok(CacheLoad::Loaded(entry.value));
+            }
         }
+    }
+
+    /// Waits for the key's lock, and claims the key. Returns `None` if a value was cached meanwhile.
+    async fn claim_load(&self, slot: &Slot, deadline: BootTime) -> Result<Option<CacheGuard>> {
+        let mut options = self.0.lock_options.clone();
+        if let WaitTimeout::After(wait) = &mut options.wait {
+            *wait = deadline.since(slot.kv.runtime.env.now());
+        }
+        let claim = async {
+            // The record is watched too, so that clients need not pass through the lock one by one.
+            let acquire = self.lock(slot).with_options(options).acquire();
+            match run_unless(filled(&slot.kv, &slot.name), acquire).await {
+                Ok(lease) => CacheGuard::claim(slot.clone(), lease?, Purpose::Load).await,
+                Err(filled) => filled.map(|()| None),
+            }
+        };
+        let error = match slot.fail_fast(claim).await {
+            Err(error) => error,
+            claimed => return claimed,
+        };
+        slot.tolerate(error)?;
+        let lease = self.lock(slot).acquire_privately().await?;
+        Ok(Some(CacheGuard::new(slot.clone(), lease, Purpose::Load)))
     }
 
     /// Takes the right to reload a stale `key`, without waiting for the lock.
@@ -202,8 +256,11 @@ impl Cache {
     /// The errors of [`begin_load`](Self::begin_load).
     pub async fn begin_write(&self, key: &str) -> Result<CacheGuard> {
         let slot = self.slot(key)?;
-        let lease = self.lock(&slot).acquire().await?;
-        CacheGuard::claim_for_write(slot, lease).await
+        let claim = async {
+            let lease = self.lock(&slot).acquire().await?;
+            CacheGuard::claim_for_write(slot.clone(), lease).await
+        };
+        slot.fail_fast(claim).await
     }
 
     fn slot(&self, key: &str) -> Result<Slot> {

@@ -33,6 +33,10 @@ pub struct CacheOptions {
     pub load_timeout: Option<Duration>,
     /// How long to wait for another loader or writer; zero does not wait. Default: forever.
     pub wait: Option<Duration>,
+    /// Whether a read during an outage is a miss, so that its loader runs and nothing is cached. By
+    /// default it fails. Writes and invalidations always fail, and so does a client that has never
+    /// reached its store.
+    pub fail_open: bool,
 }
 
 impl CacheOptions {
@@ -48,6 +52,7 @@ impl CacheOptions {
             lease_ttl: None,
             load_timeout: None,
             wait: None,
+            fail_open: false,
         }
     }
 

@@ -12,6 +12,7 @@ use super::{Cache, CacheEntry, CacheOptions};
 use crate::client::{KvClient, UpdateAction};
 use crate::recipes::record;
 use crate::store::KvEntry;
+use crate::sys::fork::ForkLocal;
 use crate::{Error, Lease, Name, Result};
 
 pub(in crate::recipes) const RECORD_TAG: &str = "cache";
@@ -99,13 +100,35 @@ impl Slot {
         if let Some(entry) = self.local.get(&self.name, sent) {
             return Ok(Some(entry));
         }
-        let Some(found) = self.kv.get(&self.name).await? else { return Ok(None) };
+        let found = self.fail_fast(self.kv.get(&self.name)).await;
+        let Some(found) = found.or_else(|error| self.tolerate(error).map(|()| None))? else {
+            return Ok(None);
+        };
         let Some((entry, left)) = decode(&self.name, Some(&found))?.cached else { return Ok(None) };
         if !entry.stale {
             let until = sent + left.min(self.options.local_ttl);
             self.local.insert(self, epoch, &entry, found.version, until);
         }
         Ok(Some(entry))
+    }
+
+    /// Runs `work`, but fails as soon as the store is known to be unavailable.
+    pub(super) async fn fail_fast<T>(
+        &self,
+        work: impl Future<Output = Result<T>> + Send,
+    ) -> Result<T> {
+        self.kv.fail_fast(&self.name, Box::pin(work)).await
+    }
+
+    /// Returns `error`, unless the cache fails open and can go on without its store.
+    pub(super) fn tolerate(&self, error: Error) -> Result<()> {
+        if self.options.fail_open && self.kv.is_outage(&error) { Ok(()) } else { Err(error) }
+    }
+
+    /// Returns whether the record still has the claim `id`.
+    pub(super) async fn has_claim(&self, id: &str) -> Result<bool> {
+        let found = self.fail_fast(self.kv.get(&self.name)).await?;
+        Ok(decode(&self.name, found.as_ref())?.is_claimed_by(id))
     }
 
     /// Repeating the write after a lost response has the same result as a delayed request.
@@ -170,7 +193,7 @@ impl Slot {
                 _ => UpdateAction::Done(false),
             })
         };
-        self.kv.update(&self.name, store).await
+        self.fail_fast(self.kv.update(&self.name, store)).await
     }
 
     /// Runs an update that may replace a fresh value, which the local tier must then not serve.
@@ -178,9 +201,15 @@ impl Slot {
         &self,
         next: impl FnMut(Option<&KvEntry>) -> Result<UpdateAction<T>>,
     ) -> Result<T> {
-        let result = self.kv.update(&self.name, next).await;
-        self.local.remove(&self.name);
-        result
+        /// Also evicts the entry if the update is cancelled, because it may have taken effect.
+        struct Evict<'a>(&'a Slot);
+        impl Drop for Evict<'_> {
+            fn drop(&mut self) {
+                self.0.local.remove(&self.0.name);
+            }
+        }
+        let _evict = ForkLocal::new(Evict(self));
+        self.kv.update(&self.name, next).await
     }
 
     /// Returns the record for `value`, and its ttl.

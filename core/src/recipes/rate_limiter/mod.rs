@@ -3,6 +3,7 @@
 //! A store that implements [`RateLimitStore`](crate::store::RateLimitStore) decides each request by
 //! itself. On the others, the client applies the same rules to a key-value entry.
 
+mod batch;
 mod state;
 
 use std::convert::Infallible;
@@ -12,14 +13,13 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 
-use super::{deadline_after, record};
-use crate::client::{KvClient, UpdateAction};
+use super::deadline_after;
+use crate::client::KvClient;
 use crate::options::MAX_WAIT;
 use crate::runtime::{run_unless, timeout_at};
 use crate::store::{RateAlgorithm, RateDecision, RateRequest};
 use crate::sys::{BootTime, Env, ForkSafeOnce};
 use crate::{Client, Error, ErrorKind, Name, Result};
-use state::State;
 
 pub(super) const RECORD_TAG: &str = "rate_limiter";
 /// Lua counts in doubles, which still resolve a thousandth of a permit at this size.
@@ -44,6 +44,7 @@ pub struct RateLimiter {
     window: Duration,
     algorithm: RateAlgorithm,
     burst: Option<u64>,
+    fail_open: bool,
     /// Queues the waiters of this handle and its clones, so that only the first one polls the store.
     queue: Arc<ForkSafeOnce<Mutex<()>>>,
 }
@@ -61,6 +62,7 @@ impl Client {
             window,
             algorithm: RateAlgorithm::default(),
             burst: None,
+            fail_open: false,
             queue: Arc::default(),
         }
     }
@@ -81,6 +83,14 @@ impl RateLimiter {
         self
     }
 
+    /// Sets whether calls are allowed while the store is unavailable, with no permits remaining. By
+    /// default they fail. They always do if the client has never reached its store.
+    #[must_use]
+    pub fn fail_open(mut self, fail_open: bool) -> Self {
+        self.fail_open = fail_open;
+        self
+    }
+
     /// Takes `weight` permits if they are all available, without waiting for them.
     ///
     /// A call that is cancelled, or that fails with a store error, may have taken its permits.
@@ -89,10 +99,11 @@ impl RateLimiter {
     /// * [`InvalidInput`](ErrorKind::InvalidInput) if `weight` is zero or could never be admitted,
     ///   the name or an option is invalid, or the name is in use with another algorithm or window.
     /// * [`Unsupported`](ErrorKind::Unsupported) if the store has no KV support.
-    /// * [`StoreUnavailable`](ErrorKind::StoreUnavailable) after an outage of 15 s.
+    /// * [`StoreUnavailable`](ErrorKind::StoreUnavailable) once an outage is
+    ///   [known](crate::RetryPolicy::breaker_threshold).
     pub async fn try_acquire(&self, weight: u64) -> Result<RateDecision> {
         let kv_client = self.client.kv_client()?;
-        decide(&kv_client, &self.request(&kv_client.runtime.env, weight)?).await
+        self.decide_or_fail_fast(&kv_client, &self.request(&kv_client.runtime.env, weight)?).await
     }
 
     /// Waits until it has taken `weight` permits, for at most `wait`. `None` waits forever.
@@ -103,7 +114,7 @@ impl RateLimiter {
     /// # Errors
     /// [`Timeout`](ErrorKind::Timeout) as soon as the permits cannot be available within the wait,
     /// and the errors of [`try_acquire`](Self::try_acquire). An outage is retried until the wait
-    /// expires.
+    /// expires, unless the limiter [fails open](Self::fail_open) or the wait is zero.
     pub async fn acquire(&self, weight: u64, wait: Option<Duration>) -> Result<RateDecision> {
         let kv_client = self.client.kv_client()?;
         let request = self.request(&kv_client.runtime.env, weight)?;
@@ -128,7 +139,10 @@ impl RateLimiter {
         let Ok(queue) = self.queue.get_or_try_init(|| Ok::<_, Infallible>(Mutex::new(())));
         let mut turn = None;
         loop {
-            let decision = decide(&kv_client.until(deadline), request).await?;
+            let decision = match self.fail_open || deadline <= env.now() {
+                true => self.decide_or_fail_fast(&kv_client.until(deadline), request).await?,
+                false => decide(&kv_client.until(deadline), request).await?,
+            };
             if decision.allowed {
                 return Ok(decision);
             }
@@ -141,6 +155,19 @@ impl RateLimiter {
                 turn = Some(first.ok_or_else(|| timeout("earlier calls are still waiting"))?);
             }
             env.sleep_until(retry_at).await;
+        }
+    }
+
+    async fn decide_or_fail_fast(
+        &self,
+        kv_client: &KvClient,
+        request: &RateRequest,
+    ) -> Result<RateDecision> {
+        match kv_client.fail_fast(&request.name, Box::pin(decide(kv_client, request))).await {
+            Err(error) if self.fail_open && kv_client.is_outage(&error) => {
+                Ok(RateDecision { allowed: true, ..RateDecision::default() })
+            }
+            result => result,
         }
     }
 
@@ -176,27 +203,11 @@ impl RateLimiter {
 }
 
 async fn decide(kv_client: &KvClient, request: &RateRequest) -> Result<RateDecision> {
-    let (env, name) = (&kv_client.runtime.env, &request.name);
-    if let Some(store) = kv_client.store.rate_limits() {
-        return kv_client.call(name, || store.take_permits(request)).await;
-    }
-    let (store_time, read_at) = (kv_client.store_time(name).await?, env.now());
-    let update = kv_client.update(name, |entry| {
-        // Counting from the response gives a time that the store's clock has already reached.
-        let now = store_time.map_or_else(
-            || env.timestamp().wall_us,
-            |time| (time + env.now().since(read_at)).as_micros() as u64,
-        );
-        let found = record::read::<State>(RECORD_TAG, name, entry)?;
-        let mut state = found.map_or_else(|| State::new(request), |(state, _)| state);
-        Ok(match state.take(request, now)? {
-            (decision, None) => UpdateAction::Done(decision),
-            (decision, ttl) => {
-                UpdateAction::Write(record::write(RECORD_TAG, &state, b"")?, ttl, decision)
-            }
-        })
-    });
-    update.await
+    let send = || match kv_client.store.rate_limits() {
+        Some(store) => store.take_permits(request),
+        None => Box::pin(batch::decide(kv_client, request)),
+    };
+    kv_client.call(&request.name, send).await
 }
 
 impl fmt::Debug for RateLimiter {
@@ -207,6 +218,7 @@ impl fmt::Debug for RateLimiter {
             .field("window", &self.window)
             .field("algorithm", &self.algorithm)
             .field("burst", &self.burst)
+            .field("fail_open", &self.fail_open)
             .finish()
     }
 }

@@ -19,7 +19,7 @@ use crate::store::session::{holder_count, new_grant};
 use crate::store::{
     AcquireRequest, CurrentHolder, Grant, LeaseRef, LockMode, TryAcquire, lease_deadline,
 };
-use crate::sys::BootTime;
+use crate::sys::{BootTime, lock};
 use crate::{Error, Result};
 
 /// When a transaction creates its keys.
@@ -154,8 +154,9 @@ impl EtcdStore {
             return Ok(Some(attempt));
         }
         let session = self.session_for(&LeaseRef::of(request), auto_renew).await?;
-        let key = self.keys.contender(&request.name, session.id, attempt_id);
-        Ok(self.attempts.insert(attempt_id, Attempt::new(key, session)))
+        let key_id = lock(&self.key_ids).take();
+        let key = self.keys.contender(&request.name, key_id);
+        Ok(self.attempts.insert(attempt_id, Attempt::new(key, Some(key_id), session)))
     }
 
     /// Sends the transaction, and records which keys exist and which requests had no response.

@@ -10,6 +10,7 @@ use super::connection::send_txn;
 use super::keys::{Contender, Contenders, reads, revision};
 use super::store::{EtcdStore, MAX_LOCKS_PER_TXN};
 use crate::store::issued_token;
+use crate::store::listing::Page;
 use crate::store::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, LockInfo, MAX_LISTED, WaitEdge,
     WaitForGraph, WaiterInfo,
@@ -57,7 +58,9 @@ impl EtcdStore {
         };
         let waiting =
             described.split_off(holders.len().min(MAX_LISTED)).into_iter().map(waiter).collect();
-        Ok(LockInfo::new(name, (described, holders.len() as u64), (waiting, waiters.len() as u64)))
+        let backlogs = waiters.iter().filter_map(|it| Some(u64::from(it.record.as_ref()?.backlog)));
+        let waiter_count = waiters.len() as u64 + backlogs.sum::<u64>();
+        Ok(LockInfo::new(name, (described, holders.len() as u64), (waiting, waiter_count)))
     }
 
     /// Describes contenders as holders. Their ttls are rounded up to seconds.
@@ -79,24 +82,12 @@ impl EtcdStore {
         Ok(contenders.iter().map(describe).collect())
     }
 
-    pub(super) async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Vec<LockInfo>> {
-        let names = self.scan_names(prefix).await?.into_iter();
-        let names: Vec<_> = names.filter(|name| after.is_none_or(|after| name > after)).collect();
-        let mut locks = Vec::new();
-        for names in names.chunks(MAX_LOCKS_PER_TXN) {
-            if locks.len() >= limit {
-                break;
-            }
-            let found = try_join_all(names.iter().map(|name| self.lock_info(name))).await?;
-            locks.extend(found.into_iter().filter(LockInfo::is_in_use));
-        }
-        locks.truncate(limit);
-        Ok(locks)
+    pub(super) async fn list(&self, page: Page<'_>) -> Result<Vec<LockInfo>> {
+        let inspect = |names: Vec<_>| async move {
+            try_join_all(names.iter().map(|name| self.lock_info(name))).await
+        };
+        let scan = self.scan_names(page.prefix);
+        self.listing.page(&self.env, page, scan, (MAX_LOCKS_PER_TXN, inspect)).await
     }
 
     /// Returns all names with `prefix`. Key order differs from name order, so no scan can stop early.

@@ -2,7 +2,7 @@
 //!
 //! | key, after the prefix | value |
 //! |---|---|
-//! | `<name>/<lease id>-<attempt id>` | a holder or waiter: a [`Record`] |
+//! | `<name>/<client id>-<key id>` | a holder or waiter: a [`Record`] |
 //! | `leasehold:tombstone/<attempt id>` | empty; rejects a late request of an ended attempt |
 //! | `leasehold:waits/<owner>/<attempt id>` | the name of a lock that the owner waited for |
 //! | `leasehold:kv/<name>` | a key-value entry |
@@ -19,6 +19,8 @@ use crate::{Name, Owner};
 /// Maps names to the keys of one client.
 pub(super) struct KeyLayout {
     pub(super) prefix: String,
+    /// Random, and as long as an etcd lease id, which is what `etcdctl` puts into its keys.
+    pub(super) client_id: u64,
 }
 
 impl KeyLayout {
@@ -27,15 +29,15 @@ impl KeyLayout {
         format!("{}{}/", self.prefix, name.as_str())
     }
 
-    pub(super) fn contender(&self, name: &Name, lease_id: i64, attempt: AttemptId) -> String {
-        format!("{}{lease_id:x}-{}", self.lock(name), attempt.to_hex())
+    pub(super) fn contender(&self, name: &Name, key_id: u64) -> String {
+        format!("{}{:x}-{key_id:x}", self.lock(name), self.client_id)
     }
 
     /// Returns the lock's name if leasehold or `etcdctl lock` may have written `key`.
     pub(super) fn name_of(&self, key: &str) -> Option<Name> {
         let (name, id) = key.strip_prefix(&self.prefix)?.rsplit_once('/')?;
-        let lease_id = id.split_once('-').map_or(id, |(lease_id, _)| lease_id);
-        i64::from_str_radix(lease_id, 16).ok().and_then(|_| Name::from_caller(name).ok())
+        let client_id = id.split_once('-').map_or(id, |(client_id, _)| client_id);
+        u64::from_str_radix(client_id, 16).ok().and_then(|_| Name::from_caller(name).ok())
     }
 
     pub(super) fn tombstone(&self, attempt: AttemptId) -> String {
@@ -89,9 +91,9 @@ pub(super) struct Record {
     pub(super) mode: String,
     pub(super) lock_delay_ms: u64,
     pub(super) client: ClientRecord,
-    /// The holder's attempt id, if the lease was transferred from the one in the key.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) attempt: Option<String>,
+    pub(super) attempt: String,
+    /// How many callers wait in a waiter's client without a key of their own.
+    pub(super) backlog: u32,
 }
 
 impl Record {
@@ -101,7 +103,8 @@ impl Record {
             mode: request.mode.encode(),
             lock_delay_ms,
             client: ClientRecord::of(request),
-            attempt: None,
+            attempt: request.attempt_id.to_hex(),
+            backlog: 0,
         }
     }
 
@@ -123,7 +126,7 @@ pub(super) struct Contender {
 }
 
 impl Contender {
-    fn parse(key: &KeyValue) -> Self {
+    pub(super) fn parse(key: &KeyValue) -> Self {
         let record: Option<Record> = serde_json::from_slice(key.value()).ok();
         Self {
             key: key.key().to_vec(),
@@ -136,10 +139,7 @@ impl Contender {
     }
 
     pub(super) fn belongs_to(&self, attempt: AttemptId) -> bool {
-        match self.record.as_ref().and_then(|record| record.attempt.as_ref()) {
-            Some(current) => *current == attempt.to_hex(),
-            None => self.key.ends_with(attempt.to_hex().as_bytes()),
-        }
+        self.record.as_ref().is_some_and(|record| record.attempt == attempt.to_hex())
     }
 
     pub(super) fn fencing_token(&self) -> u64 {

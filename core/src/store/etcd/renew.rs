@@ -15,7 +15,7 @@ use super::error::if_lease_exists;
 use super::keys::reads;
 use super::store::{EtcdStore, MAX_LOCKS_PER_TXN};
 use crate::store::{LeaseRef, ReleaseResponse, RenewResponse};
-use crate::sys::AttemptId;
+use crate::sys::{AttemptId, lock};
 use crate::{LostReason, Result};
 
 impl EtcdStore {
@@ -142,6 +142,12 @@ impl EtcdStore {
         let mut responses = vec![ReleaseResponse::NotHeld; leases.len()];
         match self.send_deletes(&written).await {
             Ok(deleted) => {
+                for (_, id, attempt) in attempts.iter().filter(|(.., it)| it.puts_in_doubt == 0) {
+                    // Two concurrent releases must not both give the id back.
+                    if let Some(key_id) = self.attempts.remove(*id).and(attempt.key_id) {
+                        lock(&self.key_ids).give_back(key_id);
+                    }
+                }
                 for ((index, _, attempt), _) in
                     written.iter().zip(deleted).filter(|(_, deleted)| *deleted)
                 {
@@ -172,11 +178,8 @@ impl EtcdStore {
         }
         let in_doubt = attempts.iter().filter(|(.., attempt)| attempt.puts_in_doubt > 0);
         try_join_all(in_doubt.map(|(_, id, attempt)| self.put_tombstone(*id, attempt))).await?;
-        let keys = attempts.iter().map(|(.., attempt)| &attempt.key);
-        let keys =
-            keys.chain(attempts.iter().filter_map(|(.., attempt)| attempt.wait_key.as_ref()));
-        let txn = Txn::new()
-            .and_then(keys.map(|key| TxnOp::delete(key.clone(), None)).collect::<Vec<_>>());
+        let txn =
+            Txn::new().and_then(attempts.iter().map(|(.., it)| delete(it)).collect::<Vec<_>>());
         let tries = AtomicU32::new(0);
         let send = |client| {
             tries.fetch_add(1, Ordering::Relaxed);
@@ -184,8 +187,12 @@ impl EtcdStore {
         };
         let responses = self.requests.call(send).await?.op_responses();
         let resent = tries.into_inner() > 1;
-        let existed =
-            |it: &TxnOpResponse| matches!(it, TxnOpResponse::Delete(it) if it.deleted() > 0);
+        let existed = |response: &TxnOpResponse| match response {
+            TxnOpResponse::Txn(it) if it.succeeded() => {
+                matches!(it.op_responses().first(), Some(TxnOpResponse::Delete(it)) if it.deleted() > 0)
+            }
+            _ => false,
+        };
         Ok(responses.iter().map(|response| resent || existed(response)).collect())
     }
 
@@ -212,4 +219,14 @@ impl EtcdStore {
             self.revoke_in_background(attempt.session.id);
         }
     }
+}
+
+/// Deletes an attempt's keys. If it arrives late, it spares a later attempt's key of the same name.
+fn delete(attempt: &Attempt) -> TxnOp {
+    let key = || attempt.key.clone();
+    let is_own =
+        attempt.create_revision.map(|it| Compare::create_revision(key(), CompareOp::Equal, it));
+    let wait_key = Vec::from_iter(attempt.wait_key.clone().map(|key| TxnOp::delete(key, None)));
+    let both = [vec![TxnOp::delete(key(), None)], wait_key.clone()].concat();
+    TxnOp::txn(Txn::new().when(Vec::from_iter(is_own)).and_then(both).or_else(wait_key))
 }

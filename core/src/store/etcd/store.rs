@@ -1,15 +1,16 @@
 //! The [`Store`] implementation for etcd.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use futures_util::future::{join_all, try_join_all};
 
 use super::EtcdUrl;
-use super::attempts::Attempt;
+use super::attempts::{Attempt, KeyIds};
 use super::connection::Pool;
 use super::keys::KeyLayout;
 use super::kv::KvWatches;
 use super::session::{SharedSessions, revoke};
+use crate::store::listing::{Listing, Page};
 use crate::store::session::{Attempts, try_each};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding,
@@ -31,6 +32,8 @@ pub(in crate::store) struct EtcdStore {
     pub(super) renewals: Pool,
     pub(super) sessions: SharedSessions,
     pub(super) attempts: Attempts<Attempt>,
+    pub(super) key_ids: Mutex<KeyIds>,
+    pub(super) listing: Listing,
     pub(super) kv_watches: Arc<KvWatches>,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
     pub(super) availability: Availability,
@@ -73,11 +76,16 @@ impl EtcdStore {
         let requests = Pool::for_requests(url, env);
         Self {
             env: env.clone(),
-            keys: KeyLayout { prefix: url.prefix.clone() },
+            keys: KeyLayout {
+                prefix: url.prefix.clone(),
+                client_id: u128::from_be_bytes(*env.attempt_id().as_bytes()) as u64,
+            },
             renewals: requests.for_renewals(),
             requests: Arc::new(requests),
             sessions: SharedSessions::default(),
             attempts: Attempts::default(),
+            key_ids: Mutex::default(),
+            listing: Listing::default(),
             kv_watches: Arc::default(),
             listener: OnceLock::new(),
             availability: Availability::new(env.clone()),
@@ -117,7 +125,7 @@ impl Store for EtcdStore {
     fn acquire<'a>(
         &'a self,
         request: &'a AcquireRequest,
-        wait: &'a Wait,
+        wait: &'a Arc<Wait>,
     ) -> BoxFuture<'a, Result<Grant>> {
         Box::pin(self.acquire_waiting(request, wait))
     }
@@ -148,7 +156,7 @@ impl Store for EtcdStore {
         match query {
             InspectQuery::Name(name) => Box::pin(async { Ok(vec![self.lock_info(name).await?]) }),
             InspectQuery::Prefix { prefix, after, limit } => {
-                Box::pin(self.list(prefix, after.as_ref(), *limit as usize))
+                Box::pin(self.list(Page { prefix, after: after.as_ref(), limit: *limit as usize }))
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Moves a lease to another attempt.
 //!
-//! A key cannot be renamed without losing its create revision, which is the fencing token. The new
-//! attempt id is therefore stored in the value.
+//! A key cannot be renamed without losing its create revision, which is the fencing token. Only the
+//! attempt id in its value changes.
 
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 
@@ -32,7 +32,7 @@ impl EtcdStore {
             let record = Record {
                 lock_delay_ms: u64::try_from(to.lock_delay.as_millis()).unwrap_or(u64::MAX),
                 client: ClientRecord::without_owner(&client),
-                attempt: Some(to.attempt_id.to_hex()),
+                attempt: to.attempt_id.to_hex(),
                 ..record
             };
             let on_session = PutOptions::new().with_lease(session.id);
@@ -58,7 +58,7 @@ impl EtcdStore {
         let valid_until = session.deadline(to.lock_delay).min(lease_deadline(sent, to.ttl));
         if resumer.is_some() {
             let key = String::from_utf8_lossy(&holder.key).into_owned();
-            self.attempts.insert(to.attempt_id, Attempt::new(key, session));
+            self.attempts.insert(to.attempt_id, Attempt::new(key, None, session));
             self.attempts.update(to.attempt_id, |attempt| {
                 (attempt.create_revision, attempt.granted) = (Some(holder.create_revision), true);
             });

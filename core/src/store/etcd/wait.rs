@@ -4,14 +4,17 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::{WatchFilterType, WatchOptions, WatchStream};
+use etcd_client::{
+    Compare, CompareOp, PutOptions, Txn, TxnOp, WatchFilterType, WatchOptions, WatchStream,
+};
 
 use super::acquire::{Create, Position};
 use super::connection::Pool;
+use super::keys::{Contender, Record, reads};
 use super::session::Session;
 use super::store::EtcdStore;
 use crate::runtime::{run_unless, timeout_at};
-use crate::store::session::{blocker, min_initial_ttl};
+use crate::store::session::{blocker, min_initial_ttl, report_backlog};
 use crate::store::{AcquireRequest, Grant, LeaseRef, Wait};
 use crate::sys::BootTime;
 use crate::{Error, ErrorKind, Result};
@@ -72,7 +75,10 @@ impl EtcdStore {
         if !position.fits(request)? {
             let _ = wait.queued.set(());
             let keep_alive = self.keep_alive(request, &session);
-            sent = run_unless(keep_alive, self.await_turn(request, &mut position)).await??;
+            let report = report_backlog(&self.env, wait, |it| self.write_backlog(request, it));
+            let turn = run_unless(keep_alive, self.await_turn(request, &mut position));
+            let Ok(turn) = run_unless(report, turn).await;
+            sent = turn??;
         }
         // The attempt may also have waited in an earlier call, which ended with an outage.
         let until = sent + min_initial_ttl(request.ttl, session.shared) + request.lock_delay;
@@ -100,6 +106,22 @@ impl EtcdStore {
         }
     }
 
+    /// Updates the backlog in a waiter's record, unless that has been changed or deleted.
+    async fn write_backlog(&self, request: &AcquireRequest, backlog: u32) -> Result<()> {
+        let Some(attempt) = self.attempts.get(request.attempt_id) else { return Ok(()) };
+        let read = Txn::new().and_then([TxnOp::get(attempt.key, None)]);
+        let found = reads(&self.requests.txn(&read).await?).flatten().next();
+        let own =
+            found.as_ref().map(Contender::parse).filter(|it| it.belongs_to(request.attempt_id));
+        let Some(Contender { key, mod_revision, record: Some(record), .. }) = own else {
+            return Ok(());
+        };
+        let unchanged = Compare::mod_revision(key.clone(), CompareOp::Equal, mod_revision);
+        let value = Record { backlog, ..record }.encode();
+        let put = TxnOp::put(key, value, Some(PutOptions::new().with_ignore_lease()));
+        self.requests.txn(&Txn::new().when([unchanged]).and_then([put])).await.map(drop)
+    }
+
     /// Creates the attempt's key. If the request is rejected, it leaves none.
     async fn enqueue(&self, request: &AcquireRequest) -> Result<Position> {
         let result = async {
@@ -110,7 +132,7 @@ impl EtcdStore {
             }
             let limit = request.wait.map_or(0, |wait| wait.max_queue);
             if !fits && position.contenders.split().1.len() >= limit as usize {
-                return Err(request.queue_full(limit));
+                return Err(Error::queue_full(&request.name, limit));
             }
             let position = self.create_key(request, Create::Always).await?;
             position.fits(request).map(|_| position)

@@ -11,7 +11,9 @@ use tokio_util::sync::DropGuard;
 use super::kv::MemoryKv;
 use super::table::Locks;
 use crate::store::queue::rules::{self, HandOff, Transaction};
-use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, QueueBackend};
+use crate::store::queue::{
+    AcquireResponse, BackendListener, HandOffNotice, Heartbeat, HeartbeatResponse, QueueBackend,
+};
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, ReleaseResponse, RenewResponse,
@@ -164,6 +166,19 @@ impl QueueBackend for MemoryStore {
                 rules::acquire_many(locks, requests, mode, self.channel, at, hand_offs)
             })
         }))
+    }
+
+    fn heartbeat<'a>(
+        &'a self,
+        heartbeats: &'a [Heartbeat],
+    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+        resolved(self.transact(|locks, at, hand_offs| {
+            rules::heartbeat_many(locks, heartbeats, at, hand_offs)
+        }))
+    }
+
+    fn sees_delivery(&self) -> bool {
+        true
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {

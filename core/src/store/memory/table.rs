@@ -7,7 +7,7 @@ use crate::store::queue::rules::{
     CapacityRecord, EXPIRED_TOMBSTONE_TTL, HolderTotals, LeaseRecord, LockTable, QueueHead,
     TombstoneReason, Transaction, WaiterRecord,
 };
-use crate::store::{LockInfo, LockMode, WaitEdge};
+use crate::store::{LockInfo, LockMode, QueueOptions, WaitEdge};
 use crate::sys::{AttemptId, BootTime};
 use crate::{Error, Name, Owner, Result};
 
@@ -25,7 +25,9 @@ pub struct Locks {
     /// An index of waiters by owner, for deadlock detection.
     waiters_by_owner: HashMap<Owner, HashMap<AttemptId, Name>>,
     last_token: u64,
-    last_seq: u64,
+    pub(in crate::store) last_seq: u64,
+    /// How many live waiters the SQL store has left in the database. It loads one lock per table.
+    pub(in crate::store) unloaded_waiters: u64,
     /// The number of locks at which the next sweep runs.
     sweep_threshold: usize,
 }
@@ -86,7 +88,8 @@ impl Locks {
     #[must_use]
     pub fn snapshot(&self, name: &Name, now: BootTime) -> LockInfo {
         let (leases, queue) = self.live_records(name, now);
-        let (holder_count, waiter_count) = (leases.len() as u64, queue.len() as u64);
+        let holder_count = leases.len() as u64;
+        let waiter_count = queue.iter().map(|waiter| 1 + u64::from(waiter.backlog)).sum();
         LockInfo::of(name, now, (leases, holder_count), (queue, waiter_count))
     }
 
@@ -296,6 +299,25 @@ impl LockTable for MemoryLockTable<'_> {
         Ok(())
     }
 
+    fn refresh_waiter(
+        &mut self,
+        attempt_id: &AttemptId,
+        alive_until: BootTime,
+        wait: &QueueOptions,
+    ) -> Result<bool> {
+        let lock = self.locks.locks.get_mut(self.name);
+        let waiter = lock.and_then(|lock| lock.queue.get_mut(lock.queue_keys.get(attempt_id)?));
+        let Some(waiter) = waiter else { return Ok(false) };
+        waiter.alive_until = alive_until;
+        (waiter.handoff_ttl, waiter.backlog) = (wait.handoff_ttl, wait.backlog);
+        Ok(true)
+    }
+
+    /// The memory store releases the lease of a dropped client in the same transaction.
+    fn is_reachable(&mut self, _: u64) -> bool {
+        true
+    }
+
     fn remove_waiter(&mut self, attempt_id: &AttemptId) -> Result<bool> {
         let Some(lock) = self.locks.locks.get_mut(self.name) else { return Ok(false) };
         let Some(key) = lock.queue_keys.remove(attempt_id) else { return Ok(false) };
@@ -313,6 +335,7 @@ impl LockTable for MemoryLockTable<'_> {
     }
 
     fn is_queue_full(&mut self, limit: u64, now: BootTime) -> Result<bool> {
+        let limit = limit.saturating_sub(self.locks.unloaded_waiters);
         let Some(lock) = self.lock() else { return Ok(limit == 0) };
         if (lock.queue.len() as u64) < limit {
             return Ok(false);

@@ -6,8 +6,9 @@ use std::time::Duration;
 use super::rules::HandOff;
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, CurrentHolder, Finding, ForceReleaseOptions,
-    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, RateLimitStore,
-    ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest, WaitForGraph,
+    ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, QueueOptions,
+    RateLimitStore, ReleaseResponse, RenewResponse, ResizeRequest, ResizeResponse, TransferRequest,
+    WaitForGraph,
 };
 use crate::sys::{AttemptId, BootTime, BoxFuture};
 use crate::{Name, Result};
@@ -28,6 +29,22 @@ pub trait QueueBackend: Send + Sync {
         requests: &'a [AcquireRequest],
         mode: BatchMode,
     ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>>;
+
+    /// Keeps waiters in their queues, and returns one response per heartbeat. It is called only if
+    /// the backend has a [queue](Capabilities::queue). Otherwise each waiter repeats its request.
+    fn heartbeat<'a>(
+        &'a self,
+        heartbeats: &'a [Heartbeat],
+    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+        let unsupported = |it: &Heartbeat| Err(self.capabilities().unsupported("queues", &it.name));
+        Box::pin(std::future::ready(heartbeats.iter().map(unsupported).collect()))
+    }
+
+    /// Returns whether a hand-off sees that its notification reaches a live client, and is as
+    /// durable as any other grant. Only then may it grant the full ttl.
+    fn sees_delivery(&self) -> bool {
+        false
+    }
 
     /// Extends leases, and confirms provisional ones.
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>>;
@@ -115,7 +132,7 @@ pub enum AcquireResponse {
     Queued {
         /// Whether it is first. Its exact position would cost O(n) per heartbeat.
         is_head: bool,
-        /// When to repeat the request: at the next heartbeat, or when a lease expires.
+        /// When to send a heartbeat: after its interval, or when a lease expires.
         retry_after: Duration,
     },
     /// The lock is busy, and the request does not wait.
@@ -142,6 +159,46 @@ pub enum AcquireResponse {
     },
 }
 
+/// One client's waiters for one lock.
+#[derive(Clone, Debug)]
+pub struct Heartbeat {
+    /// The lock.
+    pub name: Name,
+    /// The waiters' requests, with their current [`QueueOptions`].
+    pub waiters: Vec<AcquireRequest>,
+}
+
+impl Heartbeat {
+    /// Returns the waiters' attempts.
+    pub fn attempts(&self) -> impl Iterator<Item = AttemptId> {
+        self.waiters.iter().map(|request| request.attempt_id)
+    }
+
+    /// Returns each waiter's attempt and options.
+    pub fn options(&self) -> impl Iterator<Item = (AttemptId, &QueueOptions)> {
+        self.waiters.iter().filter_map(|it| Some((it.attempt_id, it.wait.as_ref()?)))
+    }
+
+    /// Returns the longest time until the next heartbeat.
+    #[must_use]
+    pub fn interval(&self) -> Duration {
+        self.options().map(|(_, wait)| wait.heartbeat_interval).min().unwrap_or_default()
+    }
+}
+
+/// A backend's response to one [`Heartbeat`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HeartbeatResponse {
+    /// The waiters that must repeat their requests, because they have been granted or are no longer
+    /// in the queue. A backend whose heartbeat cannot advance the queue also lists a head whose turn
+    /// has come.
+    pub repeat: Vec<AttemptId>,
+    /// Whether one of the waiters is first.
+    pub is_head: bool,
+    /// When to send the next heartbeat.
+    pub retry_after: Duration,
+}
+
 /// Receives a backend's notifications. It is called outside the backend's own locks.
 pub trait BackendListener: Send + Sync {
     /// A lock was handed off to a waiter of this client.
@@ -157,13 +214,15 @@ pub trait BackendListener: Send + Sync {
     fn on_failover(&self) {}
 }
 
-/// The notification of a provisional lease.
+/// The notification of a lease that a waiter was granted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HandOffNotice {
     /// The attempt that now holds the lock.
     pub attempt_id: AttemptId,
     /// Its fencing token.
     pub fencing_token: u64,
+    /// Whether the lease must be confirmed. Otherwise it has its full ttl.
+    pub provisional: bool,
 }
 
 impl HandOffNotice {
@@ -171,6 +230,7 @@ impl HandOffNotice {
     #[doc(hidden)]
     #[must_use]
     pub fn of(handoff: &HandOff) -> Self {
-        Self { attempt_id: handoff.attempt_id, fencing_token: handoff.fencing_token }
+        let &HandOff { attempt_id, fencing_token, provisional, .. } = handoff;
+        Self { attempt_id, fencing_token, provisional }
     }
 }

@@ -5,9 +5,10 @@ use std::sync::{Arc, Weak};
 
 use futures_util::future::join_all;
 
-use super::waiters::{Turn, WaiterRegistry, grant_of};
+use super::waiters::{Turn, WaiterRegistry};
 use super::{AcquireResponse, BackendListener, QueueBackend};
-use crate::options::{REQUEST_TIMEOUT, TOMBSTONE_TTL};
+use crate::options::{MAX_DIRECT_HANDOFF_TTL, REQUEST_TIMEOUT, TOMBSTONE_TTL};
+use crate::runtime::timeout_at;
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, Finding, ForceReleaseOptions,
     ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo, RateLimitStore,
@@ -33,24 +34,45 @@ impl QueueStore {
     }
 
     /// Sends the request once, and waits in the queue if the lock is busy.
-    async fn enqueue(&self, request: &AcquireRequest, wait: &Wait) -> Result<Turn> {
+    async fn enqueue(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> Result<Turn> {
         let sent = self.env.now();
         // Registered first, because a hand-off notification can overtake the response.
-        let waiter = self.waiters.register(request);
+        let waiter = self.waiters.register(request, wait);
+        let request = &self.prepare(request, wait);
         // A slower response would leave too little of the lease.
         let deadline = sent + REQUEST_TIMEOUT.max(request.ttl / 2);
         let timeout = self.availability().response_timeout(wait.deadline);
-        let send = acquire_one(&*self.backend, request);
+        let send = wait.track(acquire_one(&*self.backend, request));
         let progress = || self.backend.last_response_at();
         let response = self.availability().request(deadline, timeout, progress, send).await?;
-        match response {
-            AcquireResponse::Queued { is_head, retry_after } => {
-                let _ = wait.queued.set(());
-                self.waiters.schedule_heartbeat(request.attempt_id, retry_after, is_head);
-                waiter.turn().await.unwrap_or_else(|| Err(request.cancelled()))
-            }
-            response => grant_of(request, sent, self.env.now(), response).map(Turn::Granted),
+        let (AcquireResponse::Queued { is_head, retry_after }, Some(options)) =
+            (&response, request.wait)
+        else {
+            return grant_of(request, sent, self.env.now(), response).map(Turn::Granted);
+        };
+        let _ = wait.queued.set(());
+        let due = self.waiters.heartbeat_time(*retry_after, *is_head);
+        let turn = if self.capabilities().queue {
+            self.waiters.pace.record(sent, self.env.now());
+            // This response may be slower than the request's limits have allowed for.
+            let due = due.min(sent + options.waiter_ttl / 2);
+            self.waiters.on_queued(request.attempt_id, sent, due);
+            waiter.turn().await
+        } else {
+            timeout_at(&self.env, due, waiter.turn()).await.unwrap_or(Some(Turn::Repeat))
+        };
+        turn.ok_or_else(|| request.cancelled())
+    }
+
+    /// Returns `request` with the options that depend on the backend.
+    fn prepare(&self, request: &AcquireRequest, wait: &Wait) -> AcquireRequest {
+        let mut request = self.waiters.pace.adapt(request, wait);
+        if let Some(options) = &mut request.wait {
+            options.direct_handoff = self.backend.sees_delivery()
+                && request.auto_renew
+                && request.ttl <= MAX_DIRECT_HANDOFF_TTL;
         }
+        request
     }
 }
 
@@ -82,17 +104,12 @@ impl Store for QueueStore {
     fn acquire<'a>(
         &'a self,
         request: &'a AcquireRequest,
-        wait: &'a Wait,
+        wait: &'a Arc<Wait>,
     ) -> BoxFuture<'a, Result<Grant>> {
         Box::pin(async move {
-            let mut was_in_doubt = false;
             loop {
-                match self.enqueue(request, wait).await? {
-                    Turn::Granted(grant) => {
-                        return Ok(Grant { in_doubt: was_in_doubt || grant.in_doubt, ..grant });
-                    }
-                    // Repeating the request extends the provisional lease to the full ttl.
-                    Turn::HandedOff { in_doubt } => was_in_doubt |= in_doubt,
+                if let Turn::Granted(grant) = self.enqueue(request, wait).await? {
+                    return Ok(grant);
                 }
             }
         })
@@ -184,11 +201,35 @@ impl Store for QueueStore {
     }
 }
 
+/// Interprets the final response to a request that was sent at `sent`.
+fn grant_of(
+    request: &AcquireRequest,
+    sent: BootTime,
+    now: BootTime,
+    response: AcquireResponse,
+) -> Result<Grant> {
+    let name = &request.name;
+    match response {
+        AcquireResponse::Granted { fencing_token, granted_ttl } => {
+            let ttl = request.ttl.min(granted_ttl.saturating_sub(request.lock_delay));
+            let token = Some(fencing_token).filter(|token| *token > 0);
+            Ok(Grant::new(token, now, lease_deadline(sent, ttl)))
+        }
+        AcquireResponse::Queued { .. } | AcquireResponse::Busy { .. } => {
+            Err(Error::new(ErrorKind::Timeout, format!("lock {name} is busy")))
+        }
+        AcquireResponse::QueueFull { limit } => Err(Error::queue_full(name, limit)),
+        AcquireResponse::Cancelled => Err(request.cancelled()),
+        AcquireResponse::ModeConflict { current } => Err(request.mode_conflict(current)),
+        AcquireResponse::Deadlock { cycle } => Err(Error::deadlock(name, cycle)),
+    }
+}
+
 /// Sends a batch, and returns one result per request.
 ///
 /// A backend may reject a whole independent batch because of one lock, after granting others. The
 /// requests are then repeated one by one, so that the error reaches only the caller it concerns.
-pub(super) async fn acquire_batch(
+async fn acquire_batch(
     backend: &dyn QueueBackend,
     requests: &[AcquireRequest],
     mode: BatchMode,

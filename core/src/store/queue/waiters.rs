@@ -1,60 +1,36 @@
-//! The waiting attempts of one client: their batched heartbeats, and the routing of hand-offs.
+//! The waiting attempts of one client: one heartbeat per lock, and the routing of hand-offs.
 
-use std::slice::from_ref;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
 
-use super::store::acquire_batch;
-use super::{AcquireResponse, BackendListener, HandOffNotice, QueueBackend};
-use crate::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT, TOMBSTONE_TTL};
-use crate::runtime::{Backoff, Schedule, timeout_at};
+use super::pace::Pace;
+use super::{BackendListener, HandOffNotice, Heartbeat, HeartbeatResponse, QueueBackend};
+use crate::options::{HEARTBEAT_INTERVAL, REQUEST_TIMEOUT};
+use crate::runtime::{Schedule, timeout_at};
 use crate::store::{
-    AcquireRequest, Availability, BatchMode, Grant, LeaseRef, MAX_OUTAGE, StoreListener,
-    lease_deadline,
+    AcquireRequest, Availability, Grant, MAX_OUTAGE, StoreListener, Wait, lease_deadline,
 };
 use crate::sys::fork::ForkLocal;
 use crate::sys::{AttemptId, BootTime, Env, lock};
-use crate::{Error, ErrorKind, Name, Result};
+use crate::{Error, Name};
 
+/// The most locks in one batch of heartbeats.
 const MAX_HEARTBEAT_BATCH: usize = 500;
 /// Heartbeats are delayed to a multiple of this, so that they share a batch.
 const HEARTBEAT_ALIGNMENT: Duration = Duration::from_millis(50);
+/// A direct hand-off is confirmed first if it would leave the lease short of its ttl by more than
+/// one part in this many.
+const MAX_AGE_DIVISOR: u32 = 10;
 
 /// How a wait in the queue ended.
 pub(super) enum Turn {
-    /// A response granted the lease.
+    /// The lock was handed off with its full ttl.
     Granted(Grant),
-    /// The waiter was notified of a provisional lease, which is too short to give to the caller.
-    HandedOff {
-        /// Whether a heartbeat got no response.
-        in_doubt: bool,
-    },
-}
-
-/// Interprets the final response to a request that was sent at `sent`.
-pub(super) fn grant_of(
-    request: &AcquireRequest,
-    sent: BootTime,
-    now: BootTime,
-    response: AcquireResponse,
-) -> Result<Grant> {
-    let name = &request.name;
-    match response {
-        AcquireResponse::Granted { fencing_token, granted_ttl } => {
-            let ttl = request.ttl.min(granted_ttl.saturating_sub(request.lock_delay));
-            let token = Some(fencing_token).filter(|token| *token > 0);
-            Ok(Grant::new(token, now, lease_deadline(sent, ttl)))
-        }
-        AcquireResponse::Queued { .. } | AcquireResponse::Busy { .. } => {
-            Err(Error::new(ErrorKind::Timeout, format!("lock {name} is busy")))
-        }
-        AcquireResponse::QueueFull { limit } => Err(request.queue_full(limit)),
-        AcquireResponse::Cancelled => Err(request.cancelled()),
-        AcquireResponse::ModeConflict { current } => Err(request.mode_conflict(current)),
-        AcquireResponse::Deadlock { cycle } => Err(Error::deadlock(name, cycle)),
-    }
+    /// The waiter must repeat its request, for example to confirm a provisional lease.
+    Repeat,
 }
 
 /// Tracks the waiters of one client.
@@ -62,32 +38,80 @@ pub(super) struct WaiterRegistry {
     env: Env,
     backend: Arc<dyn QueueBackend>,
     pub(super) availability: Availability,
+    pub(super) pace: Pace,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
-    waiters: Mutex<Schedule<AttemptId, Waiter>>,
+    state: Mutex<State>,
     wakeup: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    waiters: HashMap<AttemptId, Waiter>,
+    /// The locks with queued waiters, by the time of their next heartbeat.
+    locks: Schedule<Name, QueuedWaiters>,
+}
+
+#[derive(Default)]
+struct QueuedWaiters {
+    attempts: Vec<AttemptId>,
+    heartbeat_in_flight: bool,
+    /// A heartbeat that was asked for while another was in flight.
+    deferred: Option<BootTime>,
 }
 
 struct Waiter {
     request: AcquireRequest,
-    heartbeat_in_flight: bool,
-    /// Whether a heartbeat got no response.
-    in_doubt: bool,
-    /// Whether a hand-off was notified while a heartbeat was in flight.
-    notified: bool,
-    result: oneshot::Sender<Result<Turn>>,
+    wait: Arc<Wait>,
+    /// When the last request that found it in the queue was sent. A hand-off is later than that.
+    /// `None` until the first response.
+    queued_at: Option<BootTime>,
+    /// A notification that has overtaken the first response.
+    notice: Option<HandOffNotice>,
+    /// False if a notification may describe data that the store has since lost.
+    trusts_notice: bool,
+    turn: oneshot::Sender<Turn>,
 }
 
-/// A registered waiter. Dropping it stops the heartbeats.
+impl Waiter {
+    fn notify(self, notice: &HandOffNotice, now: BootTime) {
+        let ttl = self.request.ttl;
+        let is_recent = |sent: &BootTime| now.since(*sent) <= ttl / MAX_AGE_DIVISOR;
+        let turn = match self.queued_at.filter(is_recent) {
+            Some(sent) if self.trusts_notice && !notice.provisional => {
+                let token = Some(notice.fencing_token).filter(|token| *token > 0);
+                Turn::Granted(Grant::new(token, now, lease_deadline(sent, ttl)))
+            }
+            _ => Turn::Repeat,
+        };
+        let _ = self.turn.send(turn);
+    }
+}
+
+impl State {
+    fn remove(&mut self, attempt_id: AttemptId) -> Option<Waiter> {
+        let waiter = self.waiters.remove(&attempt_id)?;
+        let name = &waiter.request.name;
+        if let Some(queued) = self.locks.get_mut(name) {
+            queued.attempts.retain(|other| *other != attempt_id);
+            if queued.attempts.is_empty() && !queued.heartbeat_in_flight {
+                self.locks.remove(name);
+            }
+        }
+        Some(waiter)
+    }
+}
+
+/// A registered waiter. Dropping it removes the waiter from the heartbeats.
 pub(super) struct WaiterGuard<'a> {
     registry: ForkLocal<&'a WaiterRegistry>,
     attempt_id: AttemptId,
-    result: oneshot::Receiver<Result<Turn>>,
+    turn: oneshot::Receiver<Turn>,
 }
 
 impl WaiterGuard<'_> {
     /// Waits for the waiter's turn. Returns `None` if the attempt was released meanwhile.
-    pub(super) async fn turn(mut self) -> Option<Result<Turn>> {
-        (&mut self.result).await.ok()
+    pub(super) async fn turn(mut self) -> Option<Turn> {
+        (&mut self.turn).await.ok()
     }
 }
 
@@ -105,49 +129,68 @@ impl WaiterRegistry {
             env: env.clone(),
             backend,
             availability: Availability::new(env.clone()),
+            pace: Pace::default(),
             listener: OnceLock::new(),
-            waiters: Mutex::default(),
+            state: Mutex::default(),
             wakeup: Notify::new(),
         }
     }
 
-    pub(super) fn register(&self, request: &AcquireRequest) -> WaiterGuard<'_> {
-        let (sender, result) = oneshot::channel();
+    /// Registers a waiter whose request is about to be sent.
+    pub(super) fn register(&self, request: &AcquireRequest, wait: &Arc<Wait>) -> WaiterGuard<'_> {
+        let (sender, turn) = oneshot::channel();
         let waiter = Waiter {
             request: request.clone(),
-            heartbeat_in_flight: false,
-            in_doubt: false,
-            notified: false,
-            result: sender,
+            wait: Arc::clone(wait),
+            queued_at: None,
+            notice: None,
+            trusts_notice: !wait.was_sent(),
+            turn: sender,
         };
-        lock(&self.waiters).insert(request.attempt_id, waiter);
-        WaiterGuard { registry: ForkLocal::new(self), attempt_id: request.attempt_id, result }
+        lock(&self.state).waiters.insert(request.attempt_id, waiter);
+        WaiterGuard { registry: ForkLocal::new(self), attempt_id: request.attempt_id, turn }
     }
 
     pub(super) fn remove(&self, attempt_id: AttemptId) {
-        drop(self.take(attempt_id));
+        let _waiter = lock(&self.state).remove(attempt_id);
     }
 
-    fn take(&self, attempt_id: AttemptId) -> Option<Waiter> {
-        lock(&self.waiters).remove(attempt_id)
+    /// Records that the request that was sent at `sent` has joined the queue.
+    pub(super) fn on_queued(self: &Arc<Self>, id: AttemptId, sent: BootTime, heartbeat: BootTime) {
+        let mut state = lock(&self.state);
+        let Some(waiter) = state.waiters.get_mut(&id) else { return };
+        waiter.queued_at = Some(sent);
+        let name = waiter.request.name.clone();
+        if let Some(notice) = waiter.notice.take() {
+            drop(state);
+            return self.on_grant(notice);
+        }
+        state.locks.get_or_default(&name).attempts.push(id);
+        drop(state);
+        self.schedule(&name, heartbeat);
     }
 
-    /// Schedules the next heartbeat. The head of the queue sends it just after `delay`, because it
-    /// may be waiting for a lease to expire.
-    pub(super) fn schedule_heartbeat(self: &Arc<Self>, id: AttemptId, delay: Duration, head: bool) {
-        let now = self.env.now();
-        let mut waiters = lock(&self.waiters);
-        let Some(waiter) = waiters.get_mut(id) else { return };
-        let alignment = HEARTBEAT_ALIGNMENT.as_nanos() as u64;
-        let due = match (std::mem::take(&mut waiter.notified), head) {
-            // The notification may predate a loss of data, so only a new request can tell.
-            (true, _) => now + Duration::from_millis(1),
-            (_, true) => now + delay + Duration::from_millis(1),
-            _ => BootTime::from_nanos((now + delay).as_nanos().next_multiple_of(alignment)),
-        };
-        waiters.set_due(id, due);
-        let (spawn, wake) = (waiters.needs_task(), waiters.needs_wakeup(now));
-        drop(waiters);
+    /// Returns when the next heartbeat is due. The head of the queue sends it just after `delay`,
+    /// because it may be waiting for a lease to expire.
+    pub(super) fn heartbeat_time(&self, delay: Duration, is_head: bool) -> BootTime {
+        let (at, alignment) = (self.env.now() + delay, HEARTBEAT_ALIGNMENT.as_nanos() as u64);
+        match is_head {
+            true => at + Duration::from_millis(1),
+            false => BootTime::from_nanos(at.as_nanos().next_multiple_of(alignment)),
+        }
+    }
+
+    /// Makes a lock's heartbeat due at `due`, unless it is due earlier.
+    fn schedule(self: &Arc<Self>, name: &Name, due: BootTime) {
+        let mut state = lock(&self.state);
+        let Some(queued) = state.locks.get_mut(name) else { return };
+        if queued.heartbeat_in_flight {
+            queued.deferred = Some(queued.deferred.map_or(due, |other| other.min(due)));
+            return;
+        }
+        state.locks.set_due_by(name, due);
+        let (spawn, wake) = (state.locks.needs_task(), state.locks.needs_wakeup(self.env.now()));
+        drop(state);
         if spawn {
             self.env.spawn(Box::pin(Arc::clone(self).run()));
         } else if wake {
@@ -160,95 +203,89 @@ impl WaiterRegistry {
             for batch in self.take_due().chunks(MAX_HEARTBEAT_BATCH) {
                 self.env.spawn(Box::pin(Arc::clone(&self).send_heartbeats(batch.to_vec())));
             }
-            let Some(next) = lock(&self.waiters).plan_sleep() else { return };
+            let Some(next) = lock(&self.state).locks.plan_sleep() else { return };
             timeout_at(&self.env, next, self.wakeup.notified()).await;
         }
     }
 
-    fn take_due(&self) -> Vec<AcquireRequest> {
-        let mut waiters = lock(&self.waiters);
-        let due = waiters.take_due(self.env.now()).into_iter().filter_map(|id| {
-            let waiter = waiters.get_mut(id)?;
-            waiter.heartbeat_in_flight = true;
-            Some(waiter.request.clone())
+    fn take_due(&self) -> Vec<Heartbeat> {
+        let State { waiters, locks } = &mut *lock(&self.state);
+        let due = locks.take_due(self.env.now()).into_iter().filter_map(|name| {
+            let queued = locks.get_mut(&name)?;
+            queued.heartbeat_in_flight = true;
+            let queued = queued.attempts.iter().filter_map(|id| waiters.get(id));
+            let waiters = queued.map(|it| self.pace.adapt(&it.request, &it.wait)).collect();
+            Some(Heartbeat { name, waiters })
         });
         due.collect()
     }
 
-    async fn send_heartbeats(self: Arc<Self>, requests: Vec<AcquireRequest>) {
+    async fn send_heartbeats(self: Arc<Self>, heartbeats: Vec<Heartbeat>) {
         let sent = self.env.now();
-        let batch = acquire_batch(&*self.backend, &requests, BatchMode::Independent);
-        let progress = || self.backend.last_response_at();
+        let (batch, progress) =
+            (self.backend.heartbeat(&heartbeats), || self.backend.last_response_at());
         let responses =
-            self.availability.request(sent + MAX_OUTAGE, REQUEST_TIMEOUT, progress, batch);
-        let responses = responses.await.unwrap_or_else(|error| {
-            let (waiters, responses) = (requests.len(), vec![Err(error.clone()); requests.len()]);
-            self.env.log(move || tracing::warn!(%error, waiters, "heartbeat failed"));
-            responses
-        });
-        for (request, response) in requests.iter().zip(responses) {
-            match response {
-                Ok(response) => self.on_response(request, sent, response),
-                Err(error) => self.on_failure(request.attempt_id, error),
+            self.availability.request(sent + MAX_OUTAGE, REQUEST_TIMEOUT, progress, batch).await;
+        let responses = match responses {
+            Ok(responses) => {
+                self.pace.record(sent, self.env.now());
+                responses
             }
+            Err(error) => {
+                let responses = heartbeats.iter().map(|it| self.after_failure(it, &error));
+                let (responses, locks) = (responses.collect(), heartbeats.len());
+                self.env.log(move || tracing::warn!(%error, locks, "heartbeat failed"));
+                return self.on_responses(&heartbeats, None, responses);
+            }
+        };
+        self.on_responses(&heartbeats, Some(sent), responses);
+    }
+
+    /// The waiters keep waiting through an outage. After any other error they repeat their
+    /// requests, so that the error reaches only the callers that it concerns.
+    fn after_failure(&self, heartbeat: &Heartbeat, error: &Error) -> HeartbeatResponse {
+        let is_outage = error.kind().is_retryable() || error.is_transient();
+        HeartbeatResponse {
+            repeat: if is_outage { Vec::new() } else { heartbeat.attempts().collect() },
+            is_head: false,
+            retry_after: self.env.jitter(HEARTBEAT_INTERVAL / 2),
         }
     }
 
-    fn on_response(
+    /// Handles the responses to a batch. `sent` is `None` if they stand for a failure.
+    fn on_responses(
         self: &Arc<Self>,
-        request: &AcquireRequest,
-        sent: BootTime,
-        response: AcquireResponse,
+        heartbeats: &[Heartbeat],
+        sent: Option<BootTime>,
+        responses: Vec<HeartbeatResponse>,
     ) {
-        let id = request.attempt_id;
-        if let AcquireResponse::Queued { is_head, retry_after } = response {
-            let registered = lock(&self.waiters).get_mut(id).map(|waiter| {
-                waiter.heartbeat_in_flight = false;
-            });
-            return match registered {
-                Some(()) => self.schedule_heartbeat(id, retry_after, is_head),
-                None => self.release_orphan(request),
-            };
-        }
-        let result = grant_of(request, sent, self.env.now(), response);
-        match self.take(id) {
-            Some(Waiter { in_doubt, result: sender, .. }) => {
-                let _ = sender.send(result.map(|grant| Turn::Granted(Grant { in_doubt, ..grant })));
-            }
-            None if result.is_ok() => self.release_orphan(request),
-            None => {}
-        }
-    }
-
-    /// Handles a failed heartbeat. The waiter keeps waiting unless the error is permanent.
-    fn on_failure(self: &Arc<Self>, id: AttemptId, error: Error) {
-        if error.kind().is_retryable() || error.is_transient() {
-            if let Some(waiter) = lock(&self.waiters).get_mut(id) {
-                (waiter.heartbeat_in_flight, waiter.in_doubt) = (false, true);
-            }
-            self.schedule_heartbeat(id, self.env.jitter(HEARTBEAT_INTERVAL / 2), false);
-        } else if let Some(waiter) = self.take(id) {
-            let _ = waiter.result.send(Err(error));
-        }
-    }
-
-    /// Undoes a heartbeat that took effect after its attempt had been released. A tombstone normally
-    /// prevents that, but a backend may have none, or its clock may have stepped past it.
-    fn release_orphan(&self, request: &AcquireRequest) {
-        let (env, backend, lease) =
-            (self.env.clone(), Arc::clone(&self.backend), LeaseRef::of(request));
-        self.env.spawn(Box::pin(async move {
-            let expiry = env.now() + lease.ttl + lease.lock_delay;
-            let mut backoff = Backoff::new(HEARTBEAT_ALIGNMENT, HEARTBEAT_INTERVAL);
-            while env.now() < expiry {
-                let release = backend.release(from_ref(&lease), Some(TOMBSTONE_TTL));
-                match timeout_at(&env, env.now() + REQUEST_TIMEOUT, release).await {
-                    Some(Ok(_)) => return,
-                    Some(Err(error)) if !error.kind().is_retryable() => return,
-                    _ => env.sleep_until(backoff.next(&env)).await,
+        for (heartbeat, response) in heartbeats.iter().zip(responses) {
+            let mut due = self.heartbeat_time(response.retry_after, response.is_head);
+            let mut state = lock(&self.state);
+            let repeat: Vec<_> =
+                response.repeat.iter().filter_map(|id| state.remove(*id)).collect();
+            for id in heartbeat.attempts() {
+                // A waiter whose request is in flight again has no time yet.
+                let queued_at = state.waiters.get_mut(&id).and_then(|it| it.queued_at.as_mut());
+                if let Some((queued_at, sent)) = queued_at.zip(sent) {
+                    *queued_at = sent.max(*queued_at);
                 }
             }
-        }));
+            if let Some(queued) = state.locks.get_mut(&heartbeat.name) {
+                queued.heartbeat_in_flight = false;
+                due = queued.deferred.take().map_or(due, |deferred| deferred.min(due));
+                if queued.attempts.is_empty() {
+                    state.locks.remove(&heartbeat.name);
+                }
+            }
+            drop(state);
+            repeat.into_iter().for_each(|waiter| drop(waiter.turn.send(Turn::Repeat)));
+            self.schedule(&heartbeat.name, due);
+        }
+    }
+
+    fn distrust_notices(&self) {
+        lock(&self.state).waiters.values_mut().for_each(|waiter| waiter.trusts_notice = false);
     }
 
     fn listener(&self) -> Option<Arc<dyn StoreListener>> {
@@ -258,17 +295,14 @@ impl WaiterRegistry {
 
 impl BackendListener for WaiterRegistry {
     fn on_grant(&self, notice: HandOffNotice) {
-        let mut waiters = lock(&self.waiters);
-        // If the caller got the lease now, it could release it before the heartbeat arrives. The
-        // heartbeat would then acquire the lock again, with no holder.
-        if let Some(waiter) = waiters.get_mut(notice.attempt_id).filter(|it| it.heartbeat_in_flight)
-        {
-            waiter.notified = true;
-            return;
+        let mut state = lock(&self.state);
+        let Some(waiter) = state.waiters.get_mut(&notice.attempt_id) else { return };
+        if waiter.queued_at.is_none() {
+            waiter.notice = Some(notice);
+        } else if let Some(waiter) = state.remove(notice.attempt_id) {
+            drop(state);
+            waiter.notify(&notice, self.env.now());
         }
-        let Some(waiter) = waiters.remove(notice.attempt_id) else { return };
-        drop(waiters);
-        let _ = waiter.result.send(Ok(Turn::HandedOff { in_doubt: waiter.in_doubt }));
     }
 
     fn on_kv_change(&self, name: &Name) {
@@ -278,7 +312,8 @@ impl BackendListener for WaiterRegistry {
     }
 
     fn on_disconnect(&self) {
-        lock(&self.waiters).expedite(self.env.now());
+        self.distrust_notices();
+        lock(&self.state).locks.expedite(self.env.now());
         self.wakeup.notify_one();
         if let Some(listener) = self.listener() {
             listener.on_disconnect();
@@ -286,6 +321,7 @@ impl BackendListener for WaiterRegistry {
     }
 
     fn on_failover(&self) {
+        self.distrust_notices();
         if let Some(listener) = self.listener() {
             listener.on_failover();
         }

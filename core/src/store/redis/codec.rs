@@ -8,10 +8,11 @@ use redis::Value;
 use super::error::{check, unexpected_reply};
 use crate::store::client_record::ClientRecord;
 use crate::store::issued_token;
-use crate::store::queue::{AcquireResponse, rules};
+use crate::store::queue::{AcquireResponse, Heartbeat, HeartbeatResponse, rules};
 use crate::store::{
     AcquireRequest, CurrentHolder, HolderInfo, LockInfo, LockMode, ResizeResponse, WaiterInfo,
 };
+use crate::sys::AttemptId;
 use crate::{ClientInfo, Name, Owner, Result};
 
 pub(crate) fn encode_client(request: &AcquireRequest) -> String {
@@ -89,13 +90,10 @@ pub(super) fn acquire_response(
             AcquireResponse::Granted { fencing_token: int(token)?, granted_ttl }
         }
         ("queued", [is_head, expires_in, foreign]) => {
-            let (is_head, foreign) = (*is_head == Value::Int(1), *foreign == Value::Int(1));
-            let retry_after =
-                rules::retry_delay(is_head, duration(expires_in), request.wait.as_ref()?);
-            AcquireResponse::Queued {
-                is_head,
-                retry_after: retry_after.min(poll_interval(is_head, foreign)),
-            }
+            let interval = request.wait?.heartbeat_interval;
+            let (is_head, retry_after) =
+                position([is_head, expires_in, foreign], interval, poll_interval);
+            AcquireResponse::Queued { is_head, retry_after }
         }
         ("busy", [expires_in, client]) => {
             let client_info = (!text(client)?.is_empty()).then(|| decode_client(client).0);
@@ -111,6 +109,30 @@ pub(super) fn acquire_response(
         }
         _ => return None,
     })
+}
+
+/// Parses the reply of `heartbeat.lua`. See [`acquire_response`] for `poll_interval`.
+pub(super) fn heartbeat_response(
+    heartbeat: &Heartbeat,
+    reply: &Value,
+    poll_interval: impl Fn(bool, bool) -> Duration,
+) -> Option<HeartbeatResponse> {
+    let [left, is_head, expires_in, foreign] = list(reply)? else { return None };
+    let repeat = list(left)?.iter().map(|id| AttemptId::from_hex(text(id)?));
+    let (is_head, retry_after) =
+        position([is_head, expires_in, foreign], heartbeat.interval(), poll_interval);
+    Some(HeartbeatResponse { repeat: repeat.collect::<Option<_>>()?, is_head, retry_after })
+}
+
+/// Returns whether a waiter is first, and the time until its next heartbeat.
+fn position(
+    [is_head, expires_in, foreign]: [&Value; 3],
+    interval: Duration,
+    poll_interval: impl Fn(bool, bool) -> Duration,
+) -> (bool, Duration) {
+    let (is_head, foreign) = (*is_head == Value::Int(1), *foreign == Value::Int(1));
+    let delay = rules::retry_delay(is_head, duration(expires_in), interval);
+    (is_head, delay.min(poll_interval(is_head, foreign)))
 }
 
 pub(super) fn resize_response(reply: &Value) -> Option<ResizeResponse> {

@@ -20,8 +20,9 @@ pub(super) const SKIPPED_FIX: &str =
 /// The commands that the scripts call, with arguments for which they have no effect on a missing
 /// key. `HSET` and `HINCRBY` always write, so their arguments are invalid, which the server notices
 /// only after it has checked the ACL.
-const SCRIPT_COMMANDS: [(&str, &[&str]); 19] = [
+const SCRIPT_COMMANDS: [(&str, &[&str]); 20] = [
     ("GET", &[]),
+    ("MGET", &[]),
     ("SET", &["x", "XX"]),
     ("DEL", &[]),
     ("PTTL", &[]),

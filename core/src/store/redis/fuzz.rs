@@ -138,10 +138,12 @@ fn request() -> Result<AcquireRequest> {
         wait: Some(QueueOptions {
             waiter_ttl: 3 * HEARTBEAT,
             handoff_ttl: HEARTBEAT,
+            direct_handoff: false,
             heartbeat_interval: HEARTBEAT,
             max_queue: 10,
             priority: 0,
             token_count: 1,
+            backlog: 0,
         }),
         owner: None,
         client_info: Arc::default(),

@@ -8,6 +8,7 @@ use super::ConnectionRole;
 use super::codec::{self, decode, list, text};
 use super::store::RedisStore;
 use super::transport::query;
+use crate::store::listing::Page;
 use crate::store::{LockInfo, MAX_LISTED};
 use crate::{Name, Result};
 
@@ -46,23 +47,12 @@ impl RedisStore {
         }
     }
 
-    pub(super) async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Vec<LockInfo>> {
+    pub(super) async fn list(&self, page: Page<'_>) -> Result<Vec<LockInfo>> {
         self.negotiate(Some("listing locks")).await?;
-        let names = self.scan_names(&self.keys.state_pattern(prefix)).await?.into_iter();
-        let names: Vec<_> = names.filter(|name| after.is_none_or(|after| name > after)).collect();
-        let mut locks = Vec::new();
-        for names in names.chunks(INSPECT_BATCH) {
-            if locks.len() >= limit {
-                break;
-            }
-            locks.extend(self.inspect_each(names).await?.into_iter().filter(LockInfo::is_in_use));
-        }
-        locks.truncate(limit);
-        Ok(locks)
+        let pattern = self.keys.state_pattern(page.prefix);
+        let inspect = |names: Vec<_>| async move { self.inspect_each(&names).await };
+        self.listing
+            .page(&self.env, page, self.scan_names(&pattern), (INSPECT_BATCH, inspect))
+            .await
     }
 }

@@ -20,7 +20,7 @@ const INTERNAL: &str = "leasehold:{";
 pub struct LockKeys {
     /// The key that other libraries treat as the lock.
     pub lock: String,
-    /// The hash with the last token and the records of holders and waiters.
+    /// The records of holders and waiters.
     pub state: String,
     /// The sorted set of holders.
     pub holders: String,
@@ -28,6 +28,8 @@ pub struct LockKeys {
     pub queue: String,
     /// The sorted set of ended attempts.
     pub tombstones: String,
+    /// The highest fencing token of all locks in the same hash slot.
+    pub last_token: String,
 }
 
 impl LockKeys {
@@ -77,16 +79,21 @@ impl KeyLayout {
         let lock = self.lock_key(name);
         let [state, holders, queue, tombstones] = ["state", "holders", "queue", "tombstones"]
             .map(|kind| self.internal(tag_of(&lock), kind, name.as_str()));
-        LockKeys { lock, state, holders, queue, tombstones }
+        let last_token = self.last_token_key(tag_of(&lock));
+        LockKeys { lock, state, holders, queue, tombstones, last_token }
     }
 
-    /// Returns a lock's keys in the order in which `load_lock` reads them.
+    fn last_token_key(&self, tag: &str) -> String {
+        [&self.prefix, INTERNAL, tag, "}:token"].concat()
+    }
+
+    /// Returns a lock's keys in the order in which `read_lock` reads them.
     pub(super) fn script_keys(&self, name: &Name) -> Vec<String> {
-        let LockKeys { lock, state, holders, queue, tombstones } = self.lock_keys(name);
+        let LockKeys { lock, state, holders, queue, tombstones, last_token } = self.lock_keys(name);
         let key = |head: &str, prefix: &str| [head, prefix, name.as_str()].concat();
         let mut keys = vec![lock];
         keys.extend(self.dialect.signal_key_prefix().map(|head| key(head, &self.prefix)));
-        keys.extend([state, holders, queue, tombstones]);
+        keys.extend([state, holders, queue, tombstones, last_token]);
         if let Some(dual) = self.dual {
             keys.push(key(dual.prefix(), ""));
             keys.extend(dual.signal_key_prefix().map(|head| key(head, "")));
@@ -95,11 +102,11 @@ impl KeyLayout {
         keys
     }
 
-    /// Returns the keys of a key-value entry and of its watchers.
+    /// Returns the keys of a key-value entry, of its watchers, and of its slot's last token.
     pub(super) fn kv_keys(&self, name: &Name) -> Vec<String> {
         let tag = tag_of(&self.lock_key(name));
         let keys = ["kv", "watchers"].map(|kind| self.internal(tag, kind, name.as_str()));
-        keys.into_iter().chain(self.absent_key(name)).collect()
+        keys.into_iter().chain([self.last_token_key(tag)]).chain(self.absent_key(name)).collect()
     }
 
     /// Returns a key that never exists, and so keeps a script from running while its slot migrates.

@@ -7,7 +7,7 @@ use crate::Name;
 use crate::store::queue::{BackendListener, HandOffNotice};
 use crate::sys::AttemptId;
 
-/// Parses `grant <attempt> <token>` and `kv <name>`.
+/// Parses `grant <attempt> <token>`, `provisional <attempt> <token>` and `kv <name>`.
 pub(super) struct Notifications {
     pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
 }
@@ -27,11 +27,12 @@ impl Notifications {
         let listener = self.listener.get()?.upgrade()?;
         match std::str::from_utf8(payload).ok()?.split_once(' ')? {
             ("kv", name) => listener.on_kv_change(&Name::new(name).ok()?),
-            ("grant", fields) => {
+            (kind @ ("grant" | "provisional"), fields) => {
                 let mut fields = fields.split(' ');
                 listener.on_grant(HandOffNotice {
                     attempt_id: AttemptId::from_hex(fields.next()?)?,
                     fencing_token: fields.next()?.parse().ok()?,
+                    provisional: kind == "provisional",
                 });
             }
             _ => return None,

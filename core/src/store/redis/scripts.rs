@@ -22,6 +22,7 @@ pub(crate) struct Script {
 /// The scripts for one configuration.
 pub(super) struct Scripts {
     pub(super) acquire: Script,
+    pub(super) heartbeat: Script,
     pub(super) renew: Script,
     pub(super) release: Script,
     pub(super) transfer: Script,
@@ -62,6 +63,7 @@ impl Scripts {
         }
         Self {
             acquire: script!("acquire", &acquire, resend: false),
+            heartbeat: script!("heartbeat", &queue, resend: true),
             renew: script!("renew", &holders, resend: true),
             release: script!("release", &release, resend: true),
             transfer: script!("transfer", &queue, resend: true),

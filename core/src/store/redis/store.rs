@@ -16,7 +16,10 @@ use super::transport::query;
 use super::{ConnectionRole, Dialect, Protocol, PubSub, RedisConfig, ServerMode, Transport};
 use crate::store::client_record::ClientRecord;
 use crate::store::issued_token;
-use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
+use crate::store::listing::{Listing, Page};
+use crate::store::queue::{
+    AcquireResponse, BackendListener, Heartbeat, HeartbeatResponse, QueueBackend, rules,
+};
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, RateLimitStore, ReleaseResponse,
@@ -39,6 +42,7 @@ pub(super) struct RedisStore {
     pub(super) transport: Arc<dyn Transport>,
     pub(super) keys: KeyLayout,
     pub(super) scripts: Scripts,
+    pub(super) listing: Listing,
     config: RedisConfig,
     channel: String,
     notifications: Arc<Notifications>,
@@ -71,6 +75,7 @@ impl RedisStore {
             transport,
             keys,
             scripts: Scripts::new(config),
+            listing: Listing::default(),
             config: config.clone(),
             channel,
             notifications,
@@ -141,6 +146,7 @@ impl RedisStore {
             call.arg((millis(wait.waiter_ttl).max(1), millis(wait.handoff_ttl)))
                 .arg((wait.max_queue, wait.priority))
                 .arg((self.channel(), self.capabilities().skips_dead_waiters))
+                .arg((wait.direct_handoff && self.sees_delivery(), wait.backlog))
         })
     }
 
@@ -182,11 +188,38 @@ impl RedisStore {
                 each.collect::<Option<Vec<_>>>()
             })?);
         }
-        self.record_waits(requests, &responses).await;
+        let is_queued =
+            |(_, response): &(_, &_)| matches!(response, AcquireResponse::Queued { .. });
+        self.record_waits(
+            requests.iter().zip(&responses).filter(is_queued).map(|it| it.0).collect(),
+        )
+        .await;
         if responses.iter().any(|it| matches!(it, AcquireResponse::Granted { .. })) {
             transport.ensure_acknowledged()?;
         }
         Ok(responses)
+    }
+
+    async fn heartbeat_batch(&self, heartbeats: &[Heartbeat]) -> Result<Vec<HeartbeatResponse>> {
+        let call = |heartbeat: &Heartbeat| {
+            heartbeat.options().fold(self.invocation(&heartbeat.name), |call, (id, wait)| {
+                call.arg((
+                    id.to_hex(),
+                    millis(wait.waiter_ttl),
+                    millis(wait.handoff_ttl),
+                    wait.backlog,
+                ))
+            })
+        };
+        let calls: Vec<_> = heartbeats.iter().map(call).collect();
+        let script = &self.scripts.heartbeat;
+        let replies = script.call_each(&*self.transport, ConnectionRole::Requests, &calls).await?;
+        self.record_waits(heartbeats.iter().flat_map(|it| &it.waiters).collect()).await;
+        let poll_interval = |is_head, foreign| self.poll_interval(is_head, foreign);
+        let response = |(heartbeat, reply)| {
+            decode("heartbeat", reply, |it| codec::heartbeat_response(heartbeat, it, poll_interval))
+        };
+        heartbeats.iter().zip(replies.values).map(response).collect()
     }
 }
 
@@ -223,6 +256,20 @@ impl QueueBackend for RedisStore {
         mode: BatchMode,
     ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
         Box::pin(self.acquire_batch(requests, mode))
+    }
+
+    fn heartbeat<'a>(
+        &'a self,
+        heartbeats: &'a [Heartbeat],
+    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+        Box::pin(self.heartbeat_batch(heartbeats))
+    }
+
+    /// A hand-off neither waits for replicas nor takes the second key of `dual=`.
+    fn sees_delivery(&self) -> bool {
+        self.capabilities().skips_dead_waiters
+            && self.config.wait_replicas == 0
+            && self.config.dual.is_none()
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
@@ -298,7 +345,7 @@ impl QueueBackend for RedisStore {
         match query {
             InspectQuery::Name(name) => Box::pin(self.inspect_each(std::slice::from_ref(name))),
             InspectQuery::Prefix { prefix, after, limit } => {
-                Box::pin(self.list(prefix, after.as_ref(), *limit as usize))
+                Box::pin(self.list(Page { prefix, after: after.as_ref(), limit: *limit as usize }))
             }
         }
     }

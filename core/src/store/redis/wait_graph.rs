@@ -13,20 +13,14 @@ use super::store::RedisStore;
 use super::transport::query;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::timeout_at;
-use crate::store::queue::AcquireResponse;
 use crate::store::{AcquireRequest, MAX_LISTED, WaitEdge, WaitForGraph};
 use crate::sys::{AttemptId, BoxFuture};
 use crate::{Name, Owner, Result};
 
 impl RedisStore {
     /// Adds the queued requests to their owners' indexes. The next heartbeat repairs a failure.
-    pub(super) async fn record_waits(
-        &self,
-        requests: &[AcquireRequest],
-        responses: &[AcquireResponse],
-    ) {
-        let calls = requests.iter().zip(responses).filter_map(|(request, response)| {
-            let AcquireResponse::Queued { .. } = response else { return None };
+    pub(super) async fn record_waits(&self, queued: Vec<&AcquireRequest>) {
+        let calls = queued.into_iter().filter_map(|request| {
             let call = Invocation::new(vec![self.keys.waits_key(request.owner?)]);
             Some(call.arg((
                 index_entry(request.attempt_id, &request.name),

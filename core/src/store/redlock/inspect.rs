@@ -1,6 +1,5 @@
 //! Inspects and force-releases locks. A lock's holder is the owner of its key on a majority.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::try_join_all;
@@ -11,6 +10,7 @@ use super::ballot::{Ballot, Tally};
 use super::nodes::Nodes;
 use super::scripts::Reply;
 use crate::options::MAX_TTL;
+use crate::store::listing::Page;
 use crate::store::redis::ConnectionRole;
 use crate::store::redis::codec::{decode, list, millis, text};
 use crate::store::redis::error::foreign_key;
@@ -28,30 +28,19 @@ impl RedlockStore {
     }
 
     /// Returns a page of the held locks. Each has state on at least one node of any majority.
-    pub(super) async fn list(
-        &self,
-        prefix: &str,
-        after: Option<&Name>,
-        limit: usize,
-    ) -> Result<Vec<LockInfo>> {
-        let pattern = self.keys.state_pattern(prefix);
-        let ballot = Ballot::start(&self.nodes, ConnectionRole::Requests, |nodes, index| {
-            scan(nodes, index, pattern.clone())
-        });
-        let keys = ballot.majority().await?.into_iter().flatten();
-        let names: BTreeSet<_> = keys.filter_map(|key| self.keys.name_of_key(key)).collect();
-        let names: Vec<_> =
-            names.iter().filter(|name| after.is_none_or(|after| *name > after)).collect();
-        let mut locks = Vec::new();
-        for names in names.chunks(INSPECT_BATCH) {
-            if locks.len() >= limit {
-                break;
-            }
-            let infos = try_join_all(names.iter().map(|name| self.lock_info(name))).await?;
-            locks.extend(infos.into_iter().filter(LockInfo::is_in_use));
-        }
-        locks.truncate(limit);
-        Ok(locks)
+    pub(super) async fn list(&self, page: Page<'_>) -> Result<Vec<LockInfo>> {
+        let scan_names = async {
+            let pattern = self.keys.state_pattern(page.prefix);
+            let ballot = Ballot::start(&self.nodes, ConnectionRole::Requests, |nodes, index| {
+                scan(nodes, index, pattern.clone())
+            });
+            let keys = ballot.majority().await?.into_iter().flatten();
+            Ok(keys.filter_map(|key| self.keys.name_of_key(key)).collect())
+        };
+        let inspect = |names: Vec<_>| async move {
+            try_join_all(names.iter().map(|name| self.lock_info(name))).await
+        };
+        self.listing.page(&self.env, page, scan_names, (INSPECT_BATCH, inspect)).await
     }
 
     pub(super) async fn revoke(

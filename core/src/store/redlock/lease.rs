@@ -80,7 +80,8 @@ impl RedlockStore {
     /// majority would not survive the failure of one node.
     ///
     /// A delayed copy cannot revive a lease that had a successor, because a majority then stores a
-    /// higher fencing token and rejects it.
+    /// higher fencing token and rejects it. So does a node that has since granted another lock of the
+    /// same hash slot, which leaves the lease on the nodes that have it.
     pub(super) fn repair(&self, lease: &LeaseRef, held: &NodeLease) -> Call {
         self.call(&self.scripts.repair, lease, (durations(lease), held.token, &held.client))
     }

@@ -12,6 +12,7 @@ use super::ballot::Ballot;
 use super::nodes::{Call, Nodes};
 use super::scripts::Scripts;
 use crate::options::lock_delay;
+use crate::store::listing::{Listing, Page};
 use crate::store::redis::codec::millis;
 use crate::store::redis::keys::KeyLayout;
 use crate::store::redis::scripts::{Invocation, Script};
@@ -34,6 +35,7 @@ pub(in crate::store) struct RedlockStore {
     pub(super) nodes: Arc<Nodes>,
     pub(super) keys: KeyLayout,
     pub(super) scripts: Scripts,
+    pub(super) listing: Listing,
     pub(super) next_round: AtomicU64,
     pub(super) availability: Availability,
     pub(super) capabilities: Capabilities,
@@ -62,6 +64,7 @@ impl RedlockStore {
             nodes: Arc::new(Nodes::new(url, env)),
             keys: KeyLayout::new(&url.nodes[0].1.config()),
             scripts: Scripts::new(),
+            listing: Listing::default(),
             next_round: AtomicU64::new(1),
             availability: Availability::new(env.clone()),
             capabilities,
@@ -87,9 +90,12 @@ impl RedlockStore {
         id: &str,
         args: impl ToRedisArgs,
     ) -> Call {
-        let LockKeys { lock, state, tombstones, .. } = self.keys.lock_keys(name);
-        let invocation =
-            Invocation::new(vec![lock, state, tombstones]).arg((millis(self.quarantine), id, args));
+        let LockKeys { lock, state, tombstones, last_token, .. } = self.keys.lock_keys(name);
+        let invocation = Invocation::new(vec![lock, state, tombstones, last_token]).arg((
+            millis(self.quarantine),
+            id,
+            args,
+        ));
         Call {
             script: Arc::clone(script),
             invocation,
@@ -134,7 +140,7 @@ impl Store for RedlockStore {
     fn acquire<'a>(
         &'a self,
         request: &'a AcquireRequest,
-        wait: &'a Wait,
+        wait: &'a Arc<Wait>,
     ) -> BoxFuture<'a, Result<Grant>> {
         Box::pin(self.acquire_waiting(request, wait))
     }
@@ -172,7 +178,7 @@ impl Store for RedlockStore {
         match query {
             InspectQuery::Name(name) => Box::pin(async { Ok(vec![self.lock_info(name).await?]) }),
             InspectQuery::Prefix { prefix, after, limit } => {
-                Box::pin(self.list(prefix, after.as_ref(), *limit as usize))
+                Box::pin(self.list(Page { prefix, after: after.as_ref(), limit: *limit as usize }))
             }
         }
     }

@@ -54,8 +54,8 @@ impl<A: Clone> Attempts<A> {
         }
     }
 
-    pub(in crate::store) fn remove(&self, id: AttemptId) {
-        let _attempt = lock(&self.0).active.remove(&id);
+    pub(in crate::store) fn remove(&self, id: AttemptId) -> Option<A> {
+        lock(&self.0).active.remove(&id)
     }
 
     /// Returns the ids of the attempts that are `selected`.

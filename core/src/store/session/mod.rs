@@ -9,14 +9,16 @@
 
 mod attempts;
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{Shared, join_all};
 use tokio::sync::oneshot;
 
-use super::{Grant, LockMode, TryAcquire};
-use crate::sys::{BootTime, BoxFuture};
+use super::{Grant, LockMode, TryAcquire, Wait};
+use crate::options::HEARTBEAT_INTERVAL;
+use crate::sys::{BootTime, BoxFuture, Env};
 use crate::{Error, ErrorKind, Result};
 
 pub(super) use attempts::Attempts;
@@ -45,6 +47,28 @@ pub(super) async fn try_each(
         false => Err(error),
     };
     join_all(requests).await.into_iter().map(|result| result.or_else(own_error)).collect()
+}
+
+/// Passes each change of a waiter's backlog to `write`, at most once per heartbeat interval. A write
+/// that fails is repeated.
+pub(super) async fn report_backlog<F: Future<Output = Result<()>>>(
+    env: &Env,
+    wait: &Wait,
+    write: impl Fn(u32) -> F,
+) -> Infallible {
+    wait.queued.wait().await;
+    let mut reported = 0;
+    loop {
+        let backlog = wait.backlog();
+        if backlog == reported {
+            wait.backlog_changed.notified().await;
+            continue;
+        }
+        if write(backlog).await.is_ok() {
+            reported = backlog;
+        }
+        env.sleep_until(env.now() + HEARTBEAT_INTERVAL).await;
+    }
 }
 
 /// Returns how much of its ttl a lease must have left when its wait ends. With less, its session is

@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::select_ok;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::driver::{Connection, Driver, OnNotification};
 use super::statements::Statements;
@@ -55,6 +56,9 @@ pub(super) struct Connector {
     /// The index of the host that was last found to accept writes.
     primary: watch::Sender<usize>,
     searching: AtomicBool,
+    /// A permit for each connection that no longer counts towards its pool, because it has stalled.
+    pub(super) stalled: Semaphore,
+    pub(super) closed: CancellationToken,
 }
 
 impl Connector {
@@ -79,6 +83,8 @@ impl Connector {
             env: env.clone(),
             primary: watch::Sender::new(0),
             searching: AtomicBool::new(false),
+            stalled: Semaphore::new(url.max_connections),
+            closed: CancellationToken::new(),
         })
     }
 

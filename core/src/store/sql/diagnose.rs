@@ -90,7 +90,7 @@ impl Checks<'_> {
     async fn tables(&mut self) -> Result<Vec<String>> {
         let url = &self.connector.sql.url;
         if url.shedlock_table.is_none() {
-            return Ok(vec![url.table("locks"), url.table("kv")]);
+            return Ok(vec![url.table("locks"), url.table("waiters"), url.table("kv")]);
         }
         let found = match lookup_sql(url) {
             Some(lookup) => only_candidate(url, self.query(&lookup).await?)?,
@@ -106,6 +106,11 @@ impl Checks<'_> {
             true => (
                 "lock_until, locked_at, locked_by) SELECT NULL, now(), now(), ''",
                 "locked_by = ''",
+            ),
+            false if *table == self.connector.sql.waiters => (
+                "attempt, precedence, seq, alive_until, handoff_ttl, backlog, channel, state) \
+                 SELECT NULL, '', 0, 0, 0, 0, 0, 0, ''",
+                "seq = 0",
             ),
             false => ("last_token, expires_at) SELECT NULL, 0, 0", "last_token = 0"),
         };

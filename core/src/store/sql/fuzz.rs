@@ -4,7 +4,7 @@ use super::lock_row::LockRow;
 use super::statements::StoredRow;
 use crate::ErrorKind;
 
-/// A row that is written back has the same holders and waiters, and needs no further write.
+/// A row that is written back has the same holders, and needs no further write.
 ///
 /// The input is the database's time and the row's columns, separated by `|`. An empty column is `NULL`.
 pub(crate) fn row(input: &str) -> bool {
@@ -23,18 +23,22 @@ pub(crate) fn row(input: &str) -> bool {
         // The column is a BIGINT.
         return false;
     }
-    let Some(written) = row.changes(at.now).expect("the row is encoded") else { return true };
+    let Some(written) = row.changes(at.now, false).expect("the row is encoded") else {
+        return true;
+    };
     let stored = StoredRow {
         name: row.stored.name.clone(),
         last_token: written.last_token,
         state: written.state,
         time_base: Some(written.time_base),
         holder_token: written.holder_token,
+        has_waiters: written.has_waiters,
+        last_seq: written.last_seq,
     };
     let mut again = LockRow::load(stored, at).expect("the written row is valid");
     let snapshot = |row: &LockRow| row.records.snapshot(&row.stored.name, at.now);
     assert_eq!(snapshot(&again), snapshot(&row));
-    let changes = again.changes(at.now).expect("the row is encoded");
+    let changes = again.changes(at.now, false).expect("the row is encoded");
     assert_eq!(changes.map(|it| it.state), None, "was {:?}", again.stored.state);
     true
 }

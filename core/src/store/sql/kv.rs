@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::database::row_was_deleted;
 use super::notify::kv_message;
+use super::pool::Urgency;
 use super::statements::{Statements, StoredRow, Table, from_micros, to_micros};
-use super::store::{SqlStore, row_was_deleted};
+use super::store::SqlStore;
 use crate::store::queue::rules::next_token;
-use crate::store::{KvEntry, KvStore, WatchResponse};
+use crate::store::{KvChange, KvEntry, KvStore, WatchResponse};
 use crate::sys::{BoxFuture, Timestamp};
 use crate::{Name, Result};
 
@@ -66,6 +68,24 @@ impl KvRow {
         }
     }
 
+    /// Replaces the entry, and returns the statements that write it and notify its watchers.
+    fn set(
+        &mut self,
+        sql: &Statements,
+        name: &Name,
+        value: &[u8],
+        ttl: Option<Duration>,
+    ) -> Result<Vec<String>> {
+        self.last_token = next_token(self.last_token, self.at.wall_us)?;
+        let watchers = std::mem::take(&mut self.state).watchers;
+        if ttl != Some(Duration::ZERO) {
+            let (version, until) = (self.last_token, ttl.map(|ttl| to_micros(self.at.now + ttl)));
+            self.state = State { value: value.to_vec(), version, until, watchers: Vec::new() };
+        }
+        let notify = watchers.iter().map(|(channel, _)| sql.notify(*channel, &kv_message(name)));
+        Ok(notify.chain([self.write(sql, name)]).collect())
+    }
+
     fn write(&self, sql: &Statements, name: &Name) -> String {
         let never = i64::MAX.cast_unsigned();
         let entry_end = if self.state.version > 0 {
@@ -85,8 +105,13 @@ impl KvRow {
 }
 
 impl SqlStore {
+    async fn read(&self, sql: String) -> Result<(Vec<StoredRow>, Timestamp)> {
+        StoredRow::parse_all(self.db.requests.query(sql).await?.value)
+    }
+
     async fn read_entry(&self, name: &Name) -> Result<KvRow> {
-        let (rows, at) = self.read(self.connector.sql.read_rows(Table::Kv, from_ref(name))).await?;
+        let (rows, at) =
+            self.read(self.db.connector.sql.read_rows(Table::Kv, from_ref(name))).await?;
         KvRow::load(rows.first(), at)
     }
 
@@ -97,9 +122,9 @@ impl SqlStore {
         decide: impl Fn(&Statements, &Name, KvRow) -> Result<(T, Vec<String>)> + Send + Sync + 'static,
     ) -> Result<T> {
         self.sweep_occasionally();
-        let first = self.connector.sql.lock_rows(Table::Kv, from_ref(name));
-        let connector = Arc::clone(&self.connector);
-        let response = self.requests.transact(first, move |rows| {
+        let first = self.db.connector.sql.lock_rows(Table::Kv, from_ref(name), &[]);
+        let connector = Arc::clone(&self.db.connector);
+        let response = self.db.requests.transact(Urgency::Normal, first, move |rows| {
             let (sql, (rows, at)) = (&connector.sql, StoredRow::parse_all(rows)?);
             let stored = rows.first().ok_or_else(row_was_deleted)?;
             let (value, writes) = decide(sql, &stored.name, KvRow::load(Some(stored), at)?)?;
@@ -119,7 +144,7 @@ impl KvStore for SqlStore {
             let (mut entries, mut after) = (Vec::new(), None);
             loop {
                 let query =
-                    self.connector.sql.list_rows(Table::Kv, prefix, after.as_ref(), LIST_PAGE);
+                    self.db.connector.sql.list_rows(Table::Kv, prefix, after.as_ref(), LIST_PAGE);
                 let (rows, at) = self.read(query).await?;
                 for row in &rows {
                     let entry = KvRow::load(Some(row), at)?.entry();
@@ -133,8 +158,13 @@ impl KvStore for SqlStore {
         })
     }
 
-    fn time<'a>(&'a self, name: &'a Name) -> BoxFuture<'a, Result<Option<Duration>>> {
-        Box::pin(async { Ok(Some(Duration::from_micros(self.read_entry(name).await?.at.wall_us))) })
+    fn modify<'a>(&'a self, name: &'a Name, change: KvChange) -> Option<BoxFuture<'a, Result<()>>> {
+        Some(Box::pin(self.update_entry(name, move |sql, name, mut row| {
+            let Some((value, ttl)) = change(row.entry().as_ref(), row.at.wall_us) else {
+                return Ok(((), Vec::new()));
+            };
+            Ok(((), row.set(sql, name, &value, Some(ttl))?))
+        })))
     }
 
     fn compare_and_set<'a>(
@@ -151,20 +181,8 @@ impl KvStore for SqlStore {
                 if row.state.version != version {
                     return Ok(((false, row.entry()), Vec::new()));
                 }
-                row.last_token = next_token(row.last_token, row.at.wall_us)?;
-                let watchers = std::mem::take(&mut row.state).watchers;
-                if ttl != Some(Duration::ZERO) {
-                    let until = ttl.map(|ttl| to_micros(row.at.now + ttl));
-                    row.state = State {
-                        value: value.clone(),
-                        version: row.last_token,
-                        until,
-                        watchers: Vec::new(),
-                    };
-                }
-                let notify =
-                    watchers.iter().map(|(channel, _)| sql.notify(*channel, &kv_message(name)));
-                Ok(((true, row.entry()), notify.chain([row.write(sql, name)]).collect()))
+                let writes = row.set(sql, name, &value, ttl)?;
+                Ok(((true, row.entry()), writes))
             })
             .await
         })
@@ -177,11 +195,11 @@ impl KvStore for SqlStore {
         duration: Duration,
     ) -> BoxFuture<'a, Result<WatchResponse>> {
         Box::pin(async move {
-            let channel = self.notifier.channel();
+            let channel = self.db.notifier.channel();
             if channel == 0 {
                 let row = self.read_entry(name).await?;
                 if row.state.version == version {
-                    self.notifier.poll_entry(name, row.last_token, duration);
+                    self.db.notifier.poll_entry(name, row.last_token, duration);
                 }
                 return Ok(row.watch_response(version));
             }

@@ -1,20 +1,24 @@
-//! Converts between a lock's row and the in-memory table on which the state machine runs.
+//! Converts between a lock's rows and the in-memory table on which the state machine runs.
 //!
 //! The state does not contain absolute times or the exclusive lease's fencing token. The state of an
 //! uncontended acquire is therefore known before the database has chosen either.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::statements::{LockColumns, StoredRow, from_micros, to_micros};
-use crate::store::LockMode;
+use super::driver::Row;
+use super::notify::messages_for_pollers;
+use super::statements::{
+    LockColumns, Statements, StoredRow, from_micros, number, parse_name, to_micros, unexpected_row,
+};
+use super::waiter_row;
 use crate::store::client_record::ClientRecord;
 use crate::store::memory::{Locks, MemoryLockTable};
 use crate::store::queue::rules::{
     CapacityRecord, LeaseRecord, LockTable, TombstoneReason, Transaction, WaiterRecord,
 };
+use crate::store::{LockInfo, LockMode};
 use crate::sys::{AttemptId, BootTime, Timestamp};
 use crate::{Error, Name, Result};
 
@@ -23,7 +27,6 @@ use crate::{Error, Name, Result};
 #[serde(default, deny_unknown_fields)]
 struct State {
     leases: Vec<Lease>,
-    waiters: Vec<Waiter>,
     tombstones: Vec<(Id, TombstoneReason, i64)>,
     capacity: Option<Capacity>,
 }
@@ -44,19 +47,6 @@ struct Lease {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Waiter {
-    attempt: Id,
-    mode: String,
-    priority: i32,
-    seq: u64,
-    until: i64,
-    handoff_ttl: u64,
-    token_count: u32,
-    channel: u64,
-    client: ClientRecord,
-}
-
-#[derive(Serialize, Deserialize)]
 struct Capacity {
     permits: u32,
     previous: Vec<u32>,
@@ -64,15 +54,58 @@ struct Capacity {
     until: i64,
 }
 
-/// One lock, loaded from its row.
+/// One lock, loaded from its row and those of some of its waiters.
 pub(super) struct LockRow {
     pub(super) stored: StoredRow,
     pub(super) records: Locks,
     time_base: u64,
+    /// The waiters as they were read, in queue order.
+    loaded: Vec<WaiterRecord>,
+    /// The number of live waiters with their backlogs, if it was read.
+    waiter_count: u64,
 }
 
 /// The locks of one transaction.
+#[derive(Default)]
 pub(super) struct LockRows(pub(super) BTreeMap<Name, LockRow>);
+
+impl LockRows {
+    /// Parses rows of locks, then any rows of their waiters and of counts, and last the clock.
+    pub(super) fn parse(rows: Vec<Row>) -> Result<(Self, Timestamp)> {
+        let (waiters, rows): (Vec<_>, Vec<_>) =
+            rows.into_iter().partition(|row| row.len() == waiter_row::WIDTH);
+        let (counts, rows): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row.len() == 3);
+        let (rows, at) = StoredRow::parse_all(rows)?;
+        let rows = rows.into_iter().map(|row| Ok((row.name.clone(), LockRow::load(row, at)?)));
+        let mut locks: BTreeMap<_, _> = rows.collect::<Result<_>>()?;
+        for row in waiters {
+            let (name, waiter) = waiter_row::parse(row).ok_or_else(unexpected_row)?;
+            locks
+                .get_mut(&name)
+                .map(|lock| lock.records.rows(&name).set_waiter(&waiter))
+                .transpose()?;
+        }
+        for (name, lock) in &mut locks {
+            lock.loaded = lock
+                .records
+                .live_records(name, BootTime::default())
+                .1
+                .into_iter()
+                .cloned()
+                .collect();
+        }
+        for row in counts {
+            let count =
+                || Some((parse_name(row[0].as_ref()?)?, number(&row[1])?, number(&row[2])?));
+            let (name, live, backlog) = count().ok_or_else(unexpected_row)?;
+            let Some(lock) = locks.get_mut(&name) else { continue };
+            let loaded = lock.records.live_records(&name, at.now).1.len() as u64;
+            lock.records.unloaded_waiters = live.saturating_sub(loaded);
+            lock.waiter_count = live + backlog;
+        }
+        Ok((Self(locks), at))
+    }
+}
 
 impl Transaction for LockRows {
     type Error = Error;
@@ -91,15 +124,75 @@ impl LockRow {
     /// Returns a lock that has never been used, at time 0.
     pub(super) fn unused(name: &Name) -> Self {
         let (name, state, time_base, holder_token) = (name.clone(), None, None, None);
-        let stored = StoredRow { name, last_token: 0, state, time_base, holder_token };
-        Self { stored, records: Locks::default(), time_base: 0 }
+        let stored = StoredRow {
+            name,
+            last_token: 0,
+            state,
+            time_base,
+            holder_token,
+            has_waiters: false,
+            last_seq: 0,
+        };
+        Self::empty(stored, 0)
+    }
+
+    fn empty(stored: StoredRow, time_base: u64) -> Self {
+        let mut records = Locks::default();
+        records.last_seq = stored.last_seq;
+        Self { stored, records, time_base, loaded: Vec::new(), waiter_count: 0 }
     }
 
     pub(super) fn load(stored: StoredRow, at: Timestamp) -> Result<Self> {
         let time_base = stored.time_base.filter(|_| stored.state.is_some()).unwrap_or(at.wall_us);
-        let mut row = Self { stored, records: Locks::default(), time_base };
+        let mut row = Self::empty(stored, time_base);
         row.decode(at.now).ok_or_else(|| row.stored.corrupt())?;
         Ok(row)
+    }
+
+    pub(super) fn snapshot(&self, now: BootTime) -> LockInfo {
+        let info = self.records.snapshot(&self.stored.name, now);
+        LockInfo { waiter_count: self.waiter_count.max(info.waiter_count), ..info }
+    }
+
+    fn waiters(&self) -> Vec<&WaiterRecord> {
+        self.records.live_records(&self.stored.name, BootTime::default()).1
+    }
+
+    /// Returns whether an operation may have gone past the part of the queue that was read, which is
+    /// the first `limit` readers and the first `limit` other waiters.
+    pub(super) fn needs_more_waiters(&self, limit: usize) -> bool {
+        if limit == 0 {
+            return self.stored.has_waiters;
+        }
+        let remaining: HashSet<_> = self.waiters().iter().map(|it| it.attempt_id).collect();
+        let (readers, others): (Vec<_>, Vec<_>) =
+            self.loaded.iter().partition(|it| it.mode == LockMode::Shared);
+        [readers, others]
+            .iter()
+            .filter_map(|class| class.get(..limit))
+            .any(|head| !head.iter().any(|waiter| remaining.contains(&waiter.attempt_id)))
+    }
+
+    /// Returns the statements that write the changes. `has_queue` is whether the queue was read.
+    pub(super) fn writes(
+        &mut self,
+        sql: &Statements,
+        now: BootTime,
+        has_queue: bool,
+    ) -> Result<Vec<String>> {
+        let columns = self.changes(now, has_queue)?;
+        let (name, waiters) = (&self.stored.name, self.waiters());
+        let before: HashMap<_, _> = self.loaded.iter().map(|it| (it.attempt_id, it)).collect();
+        let (kept, added): (Vec<_>, Vec<_>) =
+            waiters.into_iter().partition(|it| before.get(&it.attempt_id) == Some(it));
+        let kept: HashSet<_> = kept.iter().map(|it| it.attempt_id).collect();
+        let removed: Vec<_> =
+            self.loaded.iter().map(|it| it.attempt_id).filter(|id| !kept.contains(id)).collect();
+        // The lock's row comes first. If a holder's check blocks it, no heartbeat has to wait too.
+        let mut writes = Vec::from_iter(columns.map(|columns| sql.write_lock(name, &columns)));
+        writes.extend((!removed.is_empty()).then(|| sql.delete_waiters(name, removed)));
+        writes.extend((!added.is_empty()).then(|| sql.insert_waiters(name, &added)));
+        Ok(writes)
     }
 
     fn decode(&mut self, now: BootTime) -> Option<()> {
@@ -122,22 +215,6 @@ impl LockRow {
             };
             table.set_lease(&lease).ok()?;
         }
-        for waiter in state.waiters {
-            let (client_info, owner) = waiter.client.into_parts();
-            let waiter = WaiterRecord {
-                attempt_id: AttemptId::from_bytes(waiter.attempt.0),
-                mode: LockMode::decode(&waiter.mode)?,
-                priority: waiter.priority,
-                seq: waiter.seq,
-                alive_until: time(waiter.until),
-                handoff_ttl: Duration::from_micros(waiter.handoff_ttl),
-                token_count: waiter.token_count,
-                channel: waiter.channel,
-                owner,
-                client_info,
-            };
-            table.set_waiter(&waiter).ok()?;
-        }
         for (id, reason, until) in state.tombstones.into_iter().filter(|it| time(it.2) > now) {
             table.put_tombstone(&AttemptId::from_bytes(id.0), reason, now, time(until)).ok()?;
         }
@@ -148,25 +225,30 @@ impl LockRow {
         Some(())
     }
 
-    /// Returns the columns to write, or `None` if nothing has changed.
-    pub(super) fn changes(&mut self, now: BootTime) -> Result<Option<LockColumns>> {
+    /// Returns the columns of the lock's own row, or `None` if nothing has changed.
+    pub(super) fn changes(
+        &mut self,
+        now: BootTime,
+        has_queue: bool,
+    ) -> Result<Option<LockColumns>> {
         let name = &self.stored.name;
         let capacity = self.records.rows(name).capacity(now)?;
         let last_token = self.records.rows(name).last_token()?;
+        let totals = self.records.rows(name).totals()?;
         let (leases, waiters) = self.records.live_records(name, BootTime::default());
+        let has_waiters = !waiters.is_empty() || (!has_queue && self.stored.has_waiters);
         let tombstones: Vec<_> = self.records.tombstones().collect();
         let expiries = (leases.iter().map(|it| it.until))
-            .chain(waiters.iter().map(|it| it.alive_until))
             .chain(tombstones.iter().map(|it| it.2))
             .chain(capacity.iter().map(|it| it.until));
         let expires_at = expiries.max();
         let exclusive = leases.first().filter(|lease| lease.mode == LockMode::Exclusive);
-        let uncontended = waiters.is_empty() && tombstones.is_empty() && capacity.is_none();
-        let handoffs = leases.iter().filter(|lease| lease.provisional);
-        let handoffs: Vec<_> = handoffs
-            .map(|it| super::notify::grant_message(it.attempt_id, it.fencing_token))
-            .collect();
-        let state = self.encode(&leases, &waiters, &tombstones, capacity);
+        let uncontended = !has_waiters && tombstones.is_empty() && capacity.is_none();
+        let held = leases.first().map(|lease| match lease.mode.capacity() {
+            Some(capacity) => (capacity, to_micros(totals.first_end)),
+            None => (0, to_micros(totals.last_end)),
+        });
+        let state = self.encode(&leases, &tombstones, capacity);
         let columns = LockColumns {
             state: expires_at.and_then(|_| serde_json::to_string(&state).ok()),
             time_base: self.time_base,
@@ -174,17 +256,20 @@ impl LockRow {
             last_token,
             holder_token: exclusive.map(|lease| lease.fencing_token),
             sole_holder: exclusive.filter(|_| uncontended).map(|lease| lease.attempt_id),
-            handoffs: (!handoffs.is_empty()).then(|| handoffs.join("\n")),
-            owned_waiters: waiters.iter().any(|waiter| waiter.owner.is_some()),
+            handoffs: messages_for_pollers(&leases, &waiters),
+            held,
+            has_waiters,
+            last_seq: self.records.last_seq,
         };
-        let unchanged = columns.state == self.stored.state && last_token == self.stored.last_token;
-        Ok((!unchanged).then_some(columns))
+        let StoredRow { state, last_token, has_waiters, last_seq, .. } = &self.stored;
+        let before = (state, *last_token, *has_waiters, *last_seq);
+        let after = (&columns.state, columns.last_token, columns.has_waiters, columns.last_seq);
+        Ok((before != after).then_some(columns))
     }
 
     fn encode(
         &self,
         leases: &[&LeaseRecord],
-        waiters: &[&WaiterRecord],
         tombstones: &[(AttemptId, TombstoneReason, BootTime)],
         capacity: Option<CapacityRecord>,
     ) -> State {
@@ -198,20 +283,8 @@ impl LockRow {
             provisional: lease.provisional,
             client: ClientRecord::new(&lease.client_info, lease.owner),
         };
-        let waiter = |waiter: &&WaiterRecord| Waiter {
-            attempt: Id(*waiter.attempt_id.as_bytes()),
-            mode: waiter.mode.encode(),
-            priority: waiter.priority,
-            seq: waiter.seq,
-            until: offset(waiter.alive_until),
-            handoff_ttl: to_micros(BootTime::default() + waiter.handoff_ttl),
-            token_count: waiter.token_count,
-            channel: waiter.channel,
-            client: ClientRecord::new(&waiter.client_info, waiter.owner),
-        };
         State {
             leases: leases.iter().map(lease).collect(),
-            waiters: waiters.iter().map(waiter).collect(),
             tombstones: tombstones
                 .iter()
                 .map(|&(id, reason, until)| (Id(*id.as_bytes()), reason, offset(until)))

@@ -1,14 +1,17 @@
 //! The store for PostgreSQL, MySQL and MariaDB. `docs/sql.md` describes its behaviour.
 //!
-//! Each lock is one row, which contains its leases, waiters and tombstones. An operation takes two
-//! round trips: the first locks and reads the row, and the second writes what the
-//! [state machine](super::queue::rules) decided and commits. An uncontended acquire or release takes
-//! one. All times come from the database's clock.
+//! Each lock is one row, which contains its leases and tombstones, and each waiter is a row of its
+//! own. An operation takes two round trips: the first locks the row and reads it with the head of its
+//! queue, and the second writes what the [state machine](super::queue::rules) decided and commits. An
+//! uncontended acquire or release takes one, and so does joining a queue. All times come from the
+//! database's clock.
 //!
 //! No lease depends on a connection, and statements are never prepared, so a connection pooler in
 //! transaction mode works.
 
+mod acquire;
 mod connector;
+mod database;
 mod diagnose;
 mod driver;
 #[cfg(any(test, leasehold_fuzz))]
@@ -24,6 +27,7 @@ mod passfile;
 mod pool;
 #[cfg(feature = "postgres")]
 mod postgres;
+mod queue_statements;
 mod schema;
 mod search_path;
 mod shedlock;
@@ -31,6 +35,7 @@ mod statements;
 mod store;
 mod tls_parameters;
 mod url;
+mod waiter_row;
 
 pub use store::SqlStore;
 use url::SqlDialect;

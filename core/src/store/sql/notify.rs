@@ -9,21 +9,23 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc};
-use tokio_util::sync::CancellationToken;
 
 use super::connector::{Connector, HostConnection, Role};
-use super::pool::Pool;
+use super::pool::{Pool, Urgency};
 use super::statements::{Statements, StoredRow, parse_name};
-use crate::options::{REQUEST_TIMEOUT, WAITER_TTL};
+use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{run_unless, timeout_at};
 use crate::store::AcquireRequest;
-use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice};
+use crate::store::queue::rules::{LeaseRecord, WaiterRecord};
+use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, Heartbeat};
 use crate::sys::{AttemptId, BootTime, lock};
 use crate::{Name, Result};
 
-/// The polling interval is a tenth of the time since the last new wait, within these bounds.
+/// The polling interval is a tenth of the time since the last new wait or move in a queue,
+/// within these bounds.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(3);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_ANNOUNCED: usize = 8;
 const TEST_MESSAGE: &str = "test";
 const TEST_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -31,9 +33,8 @@ pub(super) struct Notifier {
     connector: Arc<Connector>,
     pool: Arc<Pool>,
     pub(super) listener: OnceLock<Weak<dyn BackendListener>>,
-    /// This client's channel. It is never 0, which stands for a client that polls.
+    /// This client's channel. It fits a BIGINT, and is never 0, which stands for a client that polls.
     pub(super) own_channel: u64,
-    pub(super) closed: CancellationToken,
     state: Mutex<State>,
     new_wait: Notify,
 }
@@ -44,6 +45,7 @@ struct State {
     waiters: HashMap<AttemptId, Waiter>,
     /// The entries to poll, each with the last token that was seen and the end of the watch.
     watches: HashMap<Name, (u64, BootTime)>,
+    last_queued: Option<AttemptId>,
     last_new_wait: BootTime,
     polling: bool,
 }
@@ -59,12 +61,26 @@ enum Subscription {
 
 struct Waiter {
     name: Name,
-    /// Whether the last response was `Queued`. A notice is passed on only then.
-    queued: bool,
     /// Whether a notice has arrived since the last request was sent.
     notified: bool,
     polled: bool,
+    /// How many waiters were ahead of it, when it was last seen near the head of the queue.
+    position: Option<usize>,
     expires: BootTime,
+}
+
+/// Returns what a lock's row tells the clients that poll: its provisional leases, and which waiters
+/// are near the head of the queue. Only their clients need to poll often.
+pub(super) fn messages_for_pollers(
+    leases: &[&LeaseRecord],
+    waiters: &[&WaiterRecord],
+) -> Option<String> {
+    let grants = leases.iter().filter(|lease| lease.provisional);
+    let grants = grants.map(|lease| grant_message(lease.attempt_id, lease.fencing_token));
+    let next = waiters.iter().take(MAX_ANNOUNCED).enumerate().filter(|(_, it)| it.channel == 0);
+    let next = next.map(|(position, it)| format!("next {} {position}", it.attempt_id.to_hex()));
+    let messages: Vec<_> = grants.chain(next).collect();
+    (!messages.is_empty()).then(|| messages.join("\n"))
 }
 
 pub(super) fn grant_message(attempt_id: AttemptId, fencing_token: u64) -> String {
@@ -84,8 +100,7 @@ impl Notifier {
             connector: Arc::clone(connector),
             pool: Arc::clone(pool),
             listener: OnceLock::new(),
-            own_channel: random as u64 | 1,
-            closed: CancellationToken::new(),
+            own_channel: (random as u64 >> 1) | 1,
             state: Mutex::new(State { subscription, ..State::default() }),
             new_wait: Notify::new(),
         })
@@ -105,46 +120,67 @@ impl Notifier {
         lock(&self.state).waiters.contains_key(&attempt_id)
     }
 
+    /// Returns whether this client's latest waiter is still in the queue of `name`.
+    pub(super) fn has_waiters(&self, name: &Name) -> bool {
+        let state = lock(&self.state);
+        state
+            .last_queued
+            .as_ref()
+            .is_some_and(|id| state.waiters.get(id).is_some_and(|it| it.name == *name))
+    }
+
     /// Records that `requests` are about to be sent.
     pub(super) fn on_requests(&self, requests: &[AcquireRequest], channel: u64) {
         let (mut state, now) = (lock(&self.state), self.connector.env.now());
         if state.waiters.len() == state.waiters.capacity() {
             state.waiters.retain(|_, waiter| waiter.expires > now);
         }
-        for request in requests.iter().filter(|request| request.wait.is_some()) {
-            let (name, polled, expires) =
-                (request.name.clone(), channel == 0, now + REQUEST_TIMEOUT);
-            let waiter = Waiter { name, queued: false, notified: false, polled, expires };
+        for request in requests {
+            let Some(wait) = request.wait else { continue };
+            let (name, expires) = (request.name.clone(), now + REQUEST_TIMEOUT + wait.waiter_ttl);
+            let waiter =
+                Waiter { name, notified: false, polled: channel == 0, position: None, expires };
             if state.waiters.insert(request.attempt_id, waiter).is_none() {
                 state.last_new_wait = now;
             }
         }
     }
 
-    /// Records the response to a request. If a notice has overtaken it, the waiter retries immediately.
-    pub(super) fn on_response(
+    pub(super) fn on_responses(
         self: &Arc<Self>,
-        attempt_id: AttemptId,
-        response: &mut AcquireResponse,
+        requests: &[AcquireRequest],
+        responses: &[AcquireResponse],
     ) {
         let mut state = lock(&self.state);
-        let (Some(waiter), AcquireResponse::Queued { is_head, retry_after }) =
-            (state.waiters.get_mut(&attempt_id), response)
-        else {
-            state.waiters.remove(&attempt_id);
-            return;
-        };
-        if waiter.notified {
-            (*is_head, *retry_after) = (true, Duration::ZERO);
+        for (AcquireRequest { attempt_id, .. }, response) in requests.iter().zip(responses) {
+            if !matches!(response, AcquireResponse::Queued { .. }) {
+                state.waiters.remove(attempt_id);
+                continue;
+            }
+            state.last_queued = Some(*attempt_id);
+            if state.waiters.get(attempt_id).is_some_and(|waiter| waiter.polled) {
+                self.start_tasks(&mut state);
+            }
         }
-        (waiter.queued, waiter.expires) = (true, self.connector.env.now() + WAITER_TTL);
-        if waiter.polled {
+    }
+
+    /// Records that the waiters of `heartbeats` have been refreshed, and now have `channel`.
+    pub(super) fn on_heartbeats(self: &Arc<Self>, heartbeats: &[Heartbeat], channel: u64) {
+        let (mut state, now) = (lock(&self.state), self.connector.env.now());
+        for (attempt_id, wait) in heartbeats.iter().flat_map(Heartbeat::options) {
+            if let Some(waiter) = state.waiters.get_mut(&attempt_id) {
+                (waiter.polled, waiter.expires) =
+                    (channel == 0, now + REQUEST_TIMEOUT + wait.waiter_ttl);
+            }
+        }
+        if channel == 0 {
             self.start_tasks(&mut state);
         }
     }
 
-    pub(super) fn forget(&self, attempt_id: AttemptId) {
-        lock(&self.state).waiters.remove(&attempt_id);
+    /// Returns whether the attempt was waiting.
+    pub(super) fn forget(&self, attempt_id: AttemptId) -> bool {
+        lock(&self.state).waiters.remove(&attempt_id).is_some()
     }
 
     /// Polls an entry for `duration`, until its row's last token differs from `last_token`.
@@ -159,7 +195,7 @@ impl Notifier {
         self.start_tasks(&mut state);
     }
 
-    /// Handles a [`grant_message`] or a [`kv_message`]. Others are ignored.
+    /// Handles a [`kv_message`] or one of the [`messages_for_pollers`]. Others are ignored.
     pub(super) fn dispatch(&self, message: &str) -> Option<()> {
         let listener = self.listener.get()?.upgrade()?;
         match message.split(' ').collect::<Vec<_>>()[..] {
@@ -171,13 +207,21 @@ impl Notifier {
             ["grant", attempt_id, token] => {
                 let (attempt_id, fencing_token) =
                     (AttemptId::from_hex(attempt_id)?, token.parse().ok()?);
-                // Still locked during the call, so that no new request of the attempt can start.
-                let mut state = lock(&self.state);
-                let waiter = state.waiters.get_mut(&attempt_id)?;
-                waiter.notified = true;
-                if waiter.queued {
-                    state.waiters.remove(&attempt_id);
-                    listener.on_grant(HandOffNotice { attempt_id, fencing_token });
+                let mark = |waiter: &mut Waiter| std::mem::replace(&mut waiter.notified, true);
+                let was_notified = lock(&self.state).waiters.get_mut(&attempt_id).map(mark)?;
+                if !was_notified {
+                    listener.on_grant(HandOffNotice {
+                        attempt_id,
+                        fencing_token,
+                        provisional: true,
+                    });
+                }
+            }
+            ["next", attempt_id, position] => {
+                let (mut state, position) = (lock(&self.state), position.parse().ok()?);
+                let waiter = state.waiters.get_mut(&AttemptId::from_hex(attempt_id)?)?;
+                if waiter.position.replace(position) != Some(position) {
+                    state.last_new_wait = self.connector.env.now();
                 }
             }
             _ => return None,
@@ -197,7 +241,7 @@ impl Notifier {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let task = run_unless(self.closed.clone().cancelled_owned(), task);
+        let task = run_unless(self.connector.closed.clone().cancelled_owned(), task);
         self.connector.env.spawn(Box::pin(async { task.await.unwrap_or(()) }));
     }
 
@@ -233,7 +277,7 @@ impl Notifier {
     async fn poll_once(&self, locks: &[Name], entries: &[Name]) -> Result<()> {
         let sql = &self.connector.sql;
         if !locks.is_empty() {
-            let rows = self.pool.query(sql.read_handoffs(locks)).await?.value;
+            let rows = self.pool.query_as(Urgency::High, sql.read_handoffs(locks)).await?.value;
             for message in rows.iter().flatten().flatten().flat_map(|column| column.lines()) {
                 self.dispatch(message);
             }

@@ -2,12 +2,15 @@
 //!
 //! A transaction runs in a task of its own. If its caller is cancelled, it still commits, instead
 //! of leaving a row locked or costing a connection.
+//!
+//! Closing a connection does not end a backend that waits for a standby. A connection whose request
+//! has timed out is therefore kept, and counted, until the server responds.
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::connector::{Connector, HostConnection, Role};
 use super::driver::{Failure, Row, SqlError, schema_advice};
@@ -22,6 +25,10 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 const MAX_IDLE: Duration = Duration::from_secs(120);
 /// A request that takes longer may be waiting for a deposed primary.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
+/// How long a connection that does not respond is kept at most. A proxy may have swallowed it.
+const MAX_STALL: Duration = Duration::from_secs(600);
+/// How long a server that rejects a further connection is not asked again, while others are open.
+const CONNECTION_LIMIT_DELAY: Duration = Duration::from_secs(1);
 const MAX_RETRIES: u32 = 5;
 
 /// The connections of one runtime.
@@ -29,11 +36,34 @@ pub(super) struct Pool {
     connector: Arc<Connector>,
     role: Role,
     permits: Arc<Semaphore>,
+    /// Has one permit less, which is thereby reserved for urgent requests.
+    normal_permits: Arc<Semaphore>,
+    /// Notified when a request has finished with its connection.
+    returned: Notify,
     state: Mutex<State>,
+}
+
+/// Whether a request may use the reserved connection.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Urgency {
+    Normal,
+    /// Other clients wait for it, or a waiter could lose its place.
+    High,
+}
+
+/// Counts a connection as in use.
+struct InUse<'a>(&'a Pool);
+
+impl Drop for InUse<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.state).in_use -= 1;
+        self.0.returned.notify_waiters();
+    }
 }
 
 #[derive(Default)]
 struct State {
+    in_use: usize,
     /// Each with the time of its last use.
     idle: Vec<(HostConnection, BootTime)>,
     connect_error: Option<(Error, BootTime)>,
@@ -48,59 +78,91 @@ pub(super) struct Response<T> {
 
 impl Pool {
     pub(super) fn new(connector: &Arc<Connector>, role: Role) -> Arc<Self> {
-        let permits = Arc::new(Semaphore::new(connector.sql.url.max_connections));
-        Arc::new(Self { connector: Arc::clone(connector), role, permits, state: Mutex::default() })
+        let size = connector.sql.url.max_connections;
+        Arc::new(Self {
+            connector: Arc::clone(connector),
+            role,
+            permits: Arc::new(Semaphore::new(size)),
+            normal_permits: Arc::new(Semaphore::new((size - 1).max(1))),
+            returned: Notify::new(),
+            state: Mutex::default(),
+        })
     }
 
     /// Runs statements that are safe to repeat, in one round trip.
     pub(super) async fn query(self: &Arc<Self>, sql: String) -> Result<Response<Vec<Row>>> {
-        self.transact(sql, |rows| Ok((rows, None))).await
+        self.query_as(Urgency::Normal, sql).await
+    }
+
+    pub(super) async fn query_as(
+        self: &Arc<Self>,
+        urgency: Urgency,
+        sql: String,
+    ) -> Result<Response<Vec<Row>>> {
+        self.transact(urgency, sql, |rows| Ok((rows, None))).await
     }
 
     /// Runs `first`, which must be safe to repeat. `decide` maps its rows to the result, and to the
     /// statements that end the transaction.
     pub(super) async fn transact<T: Send + 'static>(
         self: &Arc<Self>,
+        urgency: Urgency,
         first: String,
         decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError> + Send + Sync + 'static,
     ) -> Result<Response<T>> {
-        let permit =
-            Arc::clone(&self.permits).acquire_owned().await.map_err(|_| Error::closed())?;
+        let normal = (urgency == Urgency::Normal).then_some(&self.normal_permits);
+        let mut permits = Vec::with_capacity(2);
+        for semaphore in normal.into_iter().chain([&self.permits]) {
+            permits.push(Arc::clone(semaphore).acquire_owned().await.map_err(|_| Error::closed())?);
+        }
         let (pool, (sender, result)) = (Arc::clone(self), oneshot::channel());
         let task = async move {
             let env = &pool.connector.env;
-            let start = env.now();
-            let mut run = pin!(pool.run(&first, &decide));
+            let (start, deadline) = (env.now(), env.now() + REQUEST_TIMEOUT);
+            let mut run = pin!(pool.run(&first, &decide, deadline));
             let mut response = timeout_at(env, start + STALL_THRESHOLD, &mut run).await;
             if response.is_none() {
                 pool.connector.suspect_primary(pool.role);
-                response = timeout_at(env, start + REQUEST_TIMEOUT, run).await;
+                response = timeout_at(env, deadline, &mut run).await;
             }
-            if response.is_none() {
-                pool.close_idle();
+            if let Some(response) = response {
+                drop(permits);
+                return drop(sender.send(response));
             }
-            drop(permit);
-            let _ = sender.send(response);
+            pool.close_idle();
+            // Beyond the client's allowance, a stalled connection keeps its place in the pool.
+            let allowance = pool.connector.stalled.try_acquire();
+            let _permits = allowance.is_err().then_some(permits);
+            drop(sender);
+            let stalled = timeout_at(env, start + MAX_STALL, run);
+            drop(run_unless(pool.connector.closed.cancelled(), stalled).await);
         };
         self.connector.spawn(self.role, Box::pin(task));
-        result.await.ok().flatten().unwrap_or_else(|| Err(Error::no_response()))
+        result.await.unwrap_or_else(|_| Err(Error::no_response()))
     }
 
+    /// Sends nothing after `deadline`, but waits for the response to what it has sent.
     async fn run<T>(
         &self,
         first: &str,
         decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError>,
+        deadline: BootTime,
     ) -> Result<Response<T>> {
+        let env = &self.connector.env;
         let mut resent = false;
         let mut created = false;
         let mut retries = 0;
         loop {
-            let (mut taken, reused) = self.take_connection().await?;
+            let taken = run_unless(env.sleep_until(deadline), self.take_connection()).await;
+            let (mut taken, reused, in_use) = taken.map_err(|()| Error::no_response())??;
             let connection = &mut taken.connection;
             let mut committing = false;
             let result = async {
                 let (value, last) = decide(connection.run(first).await?)?;
                 if let Some(last) = last {
+                    if env.now() >= deadline {
+                        return Err(Error::no_response().into());
+                    }
                     committing = true;
                     connection.run(&last).await?;
                 }
@@ -116,13 +178,13 @@ impl Pool {
                     }
                     Err(error) => error,
                 };
-            drop(taken);
+            drop((taken, in_use));
             if matches!(failure, Failure::Disconnected | Failure::ReadOnly) {
                 self.close_idle();
             }
             retries += 1;
             match failure {
-                _ if retries > MAX_RETRIES => return Err(error),
+                _ if retries > MAX_RETRIES || env.now() >= deadline => return Err(error),
                 Failure::Conflict => {}
                 Failure::ReadOnly if reused => {}
                 Failure::Disconnected if (reused || replaced) && !committing => resent = true,
@@ -140,7 +202,7 @@ impl Pool {
 
     async fn create_tables(&self) -> Result<()> {
         let sql = &self.connector.sql;
-        let (mut taken, _) = self.take_connection().await?;
+        let (mut taken, _, _in_use) = self.take_connection().await?;
         match taken.connection.run(&sql.create_tables()).await {
             Ok(_) => {
                 self.put_back(taken);
@@ -162,24 +224,48 @@ impl Pool {
         }
     }
 
-    /// Returns a connection, and whether it has been used before.
-    async fn take_connection(&self) -> Result<(HostConnection, bool)> {
+    /// Returns a connection, and whether it has been used before. If the server accepts no further
+    /// connection, it waits for one that is in use.
+    async fn take_connection(&self) -> Result<(HostConnection, bool, InUse<'_>)> {
+        loop {
+            let returned = self.returned.notified();
+            let error = match self.take_idle_or_connect().await {
+                Ok((connection, reused)) => return Ok((connection, reused, InUse(self))),
+                Err(error) => error,
+            };
+            let (has_idle, in_use) = {
+                let state = lock(&self.state);
+                (!state.idle.is_empty(), state.in_use > 0)
+            };
+            match (has_idle, in_use) {
+                (true, _) => {}
+                (false, true) => returned.await,
+                (false, false) => return Err(error),
+            }
+        }
+    }
+
+    async fn take_idle_or_connect(&self) -> Result<(HostConnection, bool)> {
         let env = &self.connector.env;
         {
             let (mut state, now) = (lock(&self.state), env.now());
             let primary = self.connector.primary();
             state.idle.retain(|(idle, since)| idle.host == primary && now.since(*since) < MAX_IDLE);
             if let Some((connection, _)) = state.idle.pop() {
+                state.in_use += 1;
                 return Ok((connection, true));
             }
-            if let Some((error, _)) = state.connect_error.as_ref().filter(|(_, until)| now < *until)
+            let delay = if state.in_use > 0 { CONNECTION_LIMIT_DELAY } else { RECONNECT_DELAY };
+            if let Some((error, _)) =
+                state.connect_error.as_ref().filter(|(_, at)| now < *at + delay)
             {
                 return Err(error.clone());
             }
         }
         let connection = self.connector.connect(self.role, None).await.inspect_err(|error| {
-            lock(&self.state).connect_error = Some((error.clone(), env.now() + RECONNECT_DELAY));
+            lock(&self.state).connect_error = Some((error.clone(), env.now()));
         })?;
+        lock(&self.state).in_use += 1;
         Ok((connection, false))
     }
 
@@ -196,9 +282,9 @@ impl Pool {
         let _idle = std::mem::take(&mut lock(&self.state).idle);
     }
 
-    pub(super) fn has_idle_connection(&self) -> bool {
-        let primary = self.connector.primary();
-        lock(&self.state).idle.iter().any(|(idle, _)| idle.host == primary)
+    pub(super) fn has_connection(&self) -> bool {
+        let (state, primary) = (lock(&self.state), self.connector.primary());
+        state.in_use > 0 || state.idle.iter().any(|(idle, _)| idle.host == primary)
     }
 
     pub(super) fn last_response_at(&self) -> BootTime {
@@ -207,6 +293,8 @@ impl Pool {
 
     pub(super) fn close(&self) {
         self.permits.close();
+        self.normal_permits.close();
+        self.connector.closed.cancel();
         self.close_idle();
     }
 }

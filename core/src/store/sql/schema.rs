@@ -27,17 +27,20 @@ CREATE TABLE IF NOT EXISTS {locks} (
             }
             return create + "\n";
         }
-        let (inline_index, index) = match self.dialect {
+        let waiters = self.table("waiters");
+        let (order, owner) = (format!("{prefix}queue_order"), format!("{prefix}queue_owner"));
+        let (inline_indexes, indexes) = match self.dialect {
             SqlDialect::Postgres => (
                 String::new(),
                 format!(
-                    "CREATE INDEX IF NOT EXISTS {prefix}owned_waiters ON {locks} (owned_waiters) \
-                     WHERE owned_waiters = 1;\n"
+                    "CREATE INDEX IF NOT EXISTS {order} ON {waiters} (name, precedence, seq);\n\
+                     CREATE INDEX IF NOT EXISTS {owner} ON {waiters} (owner) WHERE owner IS NOT NULL;\n"
                 ),
             ),
-            SqlDialect::Mysql => {
-                (format!(",\n  KEY {prefix}owned_waiters (owned_waiters)"), String::new())
-            }
+            SqlDialect::Mysql => (
+                format!(",\n  KEY {order} (name, precedence, seq),\n  KEY {owner} (owner)"),
+                String::new(),
+            ),
         };
         format!(
             "\
@@ -46,15 +49,31 @@ CREATE TABLE IF NOT EXISTS {locks} (
   name {name} PRIMARY KEY,
   last_token BIGINT NOT NULL, -- the highest fencing token so far
   expires_at BIGINT NOT NULL, -- when the last record in the state expires
-  state {text}, -- leases, waiters and tombstones as JSON, or NULL if there are none
+  state {text}, -- leases and tombstones as JSON, or NULL if there are none
   time_base BIGINT, -- the origin of the times in the state
   holder_token BIGINT, -- the fencing token of the exclusive lease
-  sole_holder CHAR(32), -- that lease's attempt id, if the state contains nothing else
-  handoffs {text}, -- provisional leases, for waiters that poll
-  owned_waiters SMALLINT, -- 1 if a waiter has an owner, for deadlock detection
-  CONSTRAINT {prefix}holder UNIQUE (name, holder_token){inline_index}
+  sole_holder CHAR(32), -- that lease's attempt id, if the lock has nothing else
+  held_capacity BIGINT, -- the holders' number of permits, or 0 if they are readers or a writer
+  held_until BIGINT, -- when the lock may become free
+  has_waiters SMALLINT NOT NULL DEFAULT 0,
+  last_seq BIGINT NOT NULL DEFAULT 0, -- the highest seq of its waiters so far
+  handoffs {text}, -- provisional leases and the next waiters, for clients that poll
+  CONSTRAINT {prefix}holder UNIQUE (name, holder_token)
 ){engine};
-{index}CREATE TABLE IF NOT EXISTS {values} (
+CREATE TABLE IF NOT EXISTS {waiters} (
+  attempt CHAR(32) NOT NULL,
+  name {name} NOT NULL,
+  precedence BIGINT NOT NULL, -- the negated priority; readers sort last
+  seq BIGINT NOT NULL, -- the order of arrival
+  alive_until BIGINT NOT NULL,
+  handoff_ttl BIGINT NOT NULL, -- the microseconds in which it must confirm a hand-off
+  backlog BIGINT NOT NULL, -- the callers that wait in its client without a row
+  channel BIGINT NOT NULL, -- where its client listens, or 0 if it polls
+  owner CHAR(32),
+  state {text} NOT NULL, -- its request as JSON
+  PRIMARY KEY (attempt, name){inline_indexes}
+){engine};
+{indexes}CREATE TABLE IF NOT EXISTS {values} (
   name {name} PRIMARY KEY,
   last_token BIGINT NOT NULL, -- the highest version so far
   expires_at BIGINT NOT NULL,

@@ -9,14 +9,14 @@ use std::time::Duration;
 use super::driver::Row;
 use super::{SqlDialect, SqlUrl};
 use crate::sys::{AttemptId, BootTime, Timestamp};
-use crate::{Error, ErrorKind, Name, Owner, Result};
+use crate::{Error, ErrorKind, Name, Result};
 
 /// How long an unused row is kept. Its last fencing token guards against a backward clock step.
 const ROW_RETENTION: Duration = Duration::from_secs(3600);
 
 /// The columns that [`StoredRow::parse`] expects after the name, in each table.
-const LOCK_COLUMNS: &str = "last_token, state, time_base, holder_token";
-const KV_COLUMNS: &str = "last_token, state, NULL, NULL";
+const LOCK_COLUMNS: &str = "last_token, state, time_base, holder_token, has_waiters, last_seq";
+const KV_COLUMNS: &str = "last_token, state, NULL, NULL, 0, 0";
 
 #[derive(Clone, Copy)]
 pub(super) enum Table {
@@ -28,21 +28,24 @@ pub(super) enum Table {
 pub(super) struct Statements {
     pub(super) url: Arc<SqlUrl>,
     pub(super) locks: String,
+    pub(super) waiters: String,
     kv: String,
     pub(super) postgres: bool,
     /// The current time in microseconds.
     pub(super) clock: &'static str,
     /// A time that is constant within a statement, and not earlier than the statement's arrival.
-    statement_time: &'static str,
+    pub(super) statement_time: &'static str,
 }
 
-/// A row of either table.
+/// The row of a lock or of a key-value entry.
 pub(super) struct StoredRow {
     pub(super) name: Name,
     pub(super) last_token: u64,
     pub(super) state: Option<String>,
     pub(super) time_base: Option<u64>,
     pub(super) holder_token: Option<u64>,
+    pub(super) has_waiters: bool,
+    pub(super) last_seq: u64,
 }
 
 /// The columns that are written for a lock.
@@ -54,7 +57,10 @@ pub(super) struct LockColumns {
     pub(super) holder_token: Option<u64>,
     pub(super) sole_holder: Option<AttemptId>,
     pub(super) handoffs: Option<String>,
-    pub(super) owned_waiters: bool,
+    /// The `held_capacity` and the `held_until`.
+    pub(super) held: Option<(u32, u64)>,
+    pub(super) has_waiters: bool,
+    pub(super) last_seq: u64,
 }
 
 impl Statements {
@@ -73,6 +79,7 @@ impl Statements {
         };
         Self {
             locks: url.table("locks"),
+            waiters: url.table("waiters"),
             kv: url.table("kv"),
             url,
             postgres,
@@ -118,7 +125,7 @@ impl Statements {
     }
 
     pub(super) fn ping(&self) -> String {
-        format!("SELECT 1 FROM {}, {} LIMIT 0", self.locks, self.kv)
+        format!("SELECT 1 FROM {}, {}, {} LIMIT 0", self.locks, self.waiters, self.kv)
     }
 
     /// Starts a transaction. The server ends it if the client is silent for a second, so that a
@@ -152,13 +159,13 @@ impl Statements {
         format!("{writes}{end}{reset}")
     }
 
-    /// Starts a transaction, locks and reads the rows of `names`, and then reads the clock. The names
-    /// must be sorted, which avoids deadlocks.
-    pub(super) fn lock_rows(&self, table: Table, names: &[Name]) -> String {
+    /// Starts a transaction, locks and reads the rows of `names`, and then runs `reads` and reads the
+    /// clock. The names must be sorted, which avoids deadlocks.
+    pub(super) fn lock_rows(&self, table: Table, names: &[Name], reads: &[String]) -> String {
         // Unlike FOR UPDATE, this does not wait for a holder's check (docs/sql.md). On MySQL, the
         // insert has locked the rows.
         let lock = if self.postgres { " ORDER BY name FOR NO KEY UPDATE" } else { "" };
-        let select = self.select(table, &format!("{}{lock}", self.name_in(names)));
+        let select = self.select(table, &format!("{}{lock}", self.name_in(names)), reads);
         // The rows may not fit into the socket's buffer. A backend that is blocked on sending them is
         // not idle, and `statement_timeout` does not interrupt it either.
         let limit = if self.postgres { "; SET LOCAL tcp_user_timeout = '2s'" } else { "" };
@@ -166,7 +173,7 @@ impl Statements {
     }
 
     /// A new row's last token is the current time, which exceeds the tokens of any deleted row.
-    fn insert_missing(&self, table: Table, names: &[Name]) -> String {
+    pub(super) fn insert_missing(&self, table: Table, names: &[Name]) -> String {
         let (table, now) = (self.table(table), self.statement_time);
         let rows: Vec<_> =
             names.iter().map(|name| format!("({}, {now}, 0)", self.name(name))).collect();
@@ -181,16 +188,29 @@ impl Statements {
         )
     }
 
-    /// Reads the rows that match `condition`, and then the clock.
-    fn select(&self, table: Table, condition: &str) -> String {
-        let name = if self.postgres { "encode(name, 'hex')" } else { "HEX(name)" };
+    /// Reads the rows that match `condition`, and then runs `reads` and reads the clock.
+    fn select(&self, table: Table, condition: &str, reads: &[String]) -> String {
         let columns = if matches!(table, Table::Locks) { LOCK_COLUMNS } else { KV_COLUMNS };
-        let (table, clock) = (self.table(table), self.clock);
-        format!("SELECT {name}, {columns} FROM {table} WHERE {condition}; SELECT {clock}")
+        let (name, table, clock) = (self.hex_name(), self.table(table), self.clock);
+        let reads: String = reads.iter().flat_map(|read| [read, "; "]).collect();
+        format!("SELECT {name}, {columns} FROM {table} WHERE {condition}; {reads}SELECT {clock}")
+    }
+
+    pub(super) fn hex_name(&self) -> &'static str {
+        if self.postgres { "encode(name, 'hex')" } else { "HEX(name)" }
     }
 
     pub(super) fn read_rows(&self, table: Table, names: &[Name]) -> String {
-        self.select(table, &self.name_in(names))
+        self.select(table, &self.name_in(names), &[])
+    }
+
+    /// Reads the locks that match `condition` and runs `reads`, all on one snapshot.
+    pub(super) fn read_consistently(&self, condition: &str, reads: &[String]) -> String {
+        let begin = match self.postgres {
+            true => "BEGIN ISOLATION LEVEL REPEATABLE READ",
+            false => "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION",
+        };
+        format!("{begin}; {}; ROLLBACK", self.select(Table::Locks, condition, reads))
     }
 
     /// Reads, in order, up to `limit` rows that may be in use.
@@ -206,20 +226,19 @@ impl Statements {
         // UTF-8 never contains the byte 0xFF.
         let (end, now) = (self.bytes(&[prefix.as_bytes(), &[0xFF]].concat()), self.statement_time);
         let range = format!("name >= {start} AND name > {after} AND name < {end}");
-        self.select(table, &format!("{range} AND expires_at > {now} ORDER BY name LIMIT {limit}"))
-    }
-
-    /// Reads the locks for which `owner` may be waiting.
-    pub(super) fn awaited_locks(&self, owner: Owner) -> String {
-        self.select(
-            Table::Locks,
-            &format!("owned_waiters = 1 AND state LIKE '%{:032x}%'", owner.id()),
-        )
+        let awaited = if matches!(table, Table::Locks) { " OR has_waiters = 1" } else { "" };
+        let condition =
+            format!("{range} AND (expires_at > {now}{awaited}) ORDER BY name LIMIT {limit}");
+        self.select(table, &condition, &[])
     }
 
     /// Reads the rows of entries, without their values.
     pub(super) fn read_versions(&self, names: &[Name]) -> String {
-        self.read_rows(Table::Kv, names).replacen(KV_COLUMNS, "last_token, NULL, NULL, NULL", 1)
+        self.read_rows(Table::Kv, names).replacen(
+            KV_COLUMNS,
+            "last_token, NULL, NULL, NULL, 0, 0",
+            1,
+        )
     }
 
     pub(super) fn read_handoffs(&self, names: &[Name]) -> String {
@@ -227,11 +246,13 @@ impl Statements {
     }
 
     pub(super) fn write_lock(&self, name: &Name, row: &LockColumns) -> String {
-        let LockColumns { time_base, expires_at, last_token, .. } = row;
-        let holder_token = row.holder_token.map_or("NULL".to_owned(), |token| token.to_string());
+        let LockColumns { time_base, expires_at, last_token, last_seq, .. } = row;
+        let (holder_token, held_until) =
+            (nullable(row.holder_token), nullable(row.held.map(|it| it.1)));
         format!(
             "UPDATE {} SET {}, holder_token = {holder_token}, last_token = {last_token}, \
-             time_base = {time_base}, expires_at = {expires_at} WHERE name = {}",
+             time_base = {time_base}, expires_at = {expires_at}, held_until = {held_until}, \
+             last_seq = {last_seq} WHERE name = {}",
             self.locks,
             self.set_state(row),
             self.name(name)
@@ -244,13 +265,15 @@ impl Statements {
         let now = self.statement_time;
         let token = format!("GREATEST(last_token + 1, {now})");
         let set = format!(
-            "{}, holder_token = {token}, last_token = {token}, time_base = {now}, expires_at = {now} + {}",
+            "{}, holder_token = {token}, last_token = {token}, time_base = {now}, \
+             expires_at = {now} + {ttl}, held_until = {now} + {ttl}",
             self.set_state(row),
-            row.expires_at
+            ttl = row.expires_at
         );
         let insert = self.insert_missing(Table::Locks, std::slice::from_ref(name));
         let max = crate::store::queue::rules::MAX_FENCING_TOKEN;
-        let update = self.update_if(name, &set, &format!("state IS NULL AND {token} <= {max}"));
+        let is_unused = format!("state IS NULL AND has_waiters = 0 AND {token} <= {max}");
+        let update = self.update_if(name, &set, &is_unused, "last_token");
         format!("{}; {}", self.begin(), self.end(&[insert, update]))
     }
 
@@ -258,31 +281,39 @@ impl Statements {
     pub(super) fn release_sole_holder(&self, name: &Name, attempt_id: AttemptId) -> String {
         let now = self.statement_time;
         let set = format!(
-            "state = NULL, sole_holder = NULL, handoffs = NULL, holder_token = NULL, expires_at = {now}"
+            "state = NULL, sole_holder = NULL, handoffs = NULL, holder_token = NULL, \
+             held_until = NULL, expires_at = {now}"
         );
         let condition = format!("sole_holder = '{}' AND expires_at > {now}", attempt_id.to_hex());
-        format!("{}; {}", self.begin(), self.end(&[self.update_if(name, &set, &condition)]))
+        format!("{}; {}", self.begin(), self.end(&[self.update_if(name, &set, &condition, "1")]))
     }
 
-    /// Updates a lock's row if it meets `condition`, and then returns its last token.
-    fn update_if(&self, name: &Name, set: &str, condition: &str) -> String {
+    /// Updates a lock's row if it meets `condition`, and then returns a row with `result`.
+    pub(super) fn update_if(
+        &self,
+        name: &Name,
+        set: &str,
+        condition: &str,
+        result: &str,
+    ) -> String {
         let (locks, name) = (&self.locks, self.name(name));
         let update = format!("UPDATE {locks} SET {set} WHERE name = {name} AND {condition}");
         match self.postgres {
-            true => format!("{update} RETURNING last_token"),
+            true => format!("{update} RETURNING {result}"),
             false => format!(
-                "{update}; SELECT last_token FROM {locks} WHERE name = {name} AND ROW_COUNT() = 1"
+                "{update}; SELECT {result} FROM {locks} WHERE name = {name} AND ROW_COUNT() = 1"
             ),
         }
     }
 
     fn set_state(&self, row: &LockColumns) -> String {
         format!(
-            "state = {}, handoffs = {}, sole_holder = {}, owned_waiters = {}",
+            "state = {}, handoffs = {}, sole_holder = {}, held_capacity = {}, has_waiters = {}",
             self.text(row.state.as_deref()),
             self.text(row.handoffs.as_deref()),
             row.sole_holder.map_or("NULL".to_owned(), |id| format!("'{}'", id.to_hex())),
-            if row.owned_waiters { "1" } else { "NULL" }
+            nullable(row.held.map(|it| it.0.into())),
+            u8::from(row.has_waiters)
         )
     }
 
@@ -308,20 +339,28 @@ impl Statements {
     }
 
     /// Deletes some of the rows that have long been unused.
-    pub(super) fn sweep(&self, table: Table) -> String {
-        let (table, cutoff) =
-            (self.table(table), format!("{} - {}", self.statement_time, ROW_RETENTION.as_micros()));
-        let unused = format!("expires_at < {cutoff} AND last_token < {cutoff} LIMIT 10000");
-        match self.postgres {
-            true => format!(
-                "DELETE FROM {table} WHERE name IN (SELECT name FROM {table} WHERE {unused} FOR UPDATE SKIP LOCKED)"
-            ),
-            // A DELETE that scans the table would wait for each locked row.
-            false => format!(
-                "DELETE t FROM (SELECT name FROM {table} WHERE {unused} FOR UPDATE SKIP LOCKED) unused \
-                 STRAIGHT_JOIN {table} t ON t.name = unused.name"
-            ),
-        }
+    pub(super) fn sweep(&self) -> String {
+        let cutoff = format!("{} - {}", self.statement_time, ROW_RETENTION.as_micros());
+        let unused = format!("expires_at < {cutoff} AND last_token < {cutoff}");
+        let dead = format!("alive_until < {cutoff}");
+        let tables = [
+            (&self.waiters, "attempt", &dead),
+            (&self.locks, "name", &unused),
+            (&self.kv, "name", &unused),
+        ];
+        let delete = |(table, key, condition)| {
+            let keys = format!(
+                "SELECT {key} FROM {table} WHERE {condition} LIMIT 10000 FOR UPDATE SKIP LOCKED"
+            );
+            match self.postgres {
+                true => format!("DELETE FROM {table} WHERE {key} IN ({keys})"),
+                // A DELETE that scans the table would wait for each locked row.
+                false => format!(
+                    "DELETE t FROM ({keys}) unused STRAIGHT_JOIN {table} t ON t.{key} = unused.{key}"
+                ),
+            }
+        };
+        tables.map(delete).join("; ")
     }
 
     fn table(&self, table: Table) -> &str {
@@ -331,14 +370,14 @@ impl Statements {
         }
     }
 
-    fn name_in(&self, names: &[Name]) -> String {
+    pub(super) fn name_in(&self, names: &[Name]) -> String {
         format!(
             "name IN ({})",
             names.iter().map(|name| self.name(name)).collect::<Vec<_>>().join(", ")
         )
     }
 
-    fn name(&self, name: &Name) -> String {
+    pub(super) fn name(&self, name: &Name) -> String {
         self.bytes(name.as_str().as_bytes())
     }
 
@@ -366,13 +405,16 @@ impl StoredRow {
     }
 
     fn parse(row: Row) -> Option<Self> {
-        let [name, last_token, state, time_base, holder_token] = row.try_into().ok()?;
+        let [name, last_token, state, time_base, holder_token, has_waiters, last_seq] =
+            row.try_into().ok()?;
         Some(Self {
             name: parse_name(&name?)?,
             last_token: number(&last_token)?,
             state,
             time_base: number(&time_base),
             holder_token: number(&holder_token),
+            has_waiters: number(&has_waiters)? > 0,
+            last_seq: number(&last_seq)?,
         })
     }
 
@@ -384,6 +426,10 @@ impl StoredRow {
         );
         Error::new(ErrorKind::StoreFailed, message)
     }
+}
+
+fn nullable(number: Option<u64>) -> String {
+    number.map_or("NULL".to_owned(), |number| number.to_string())
 }
 
 /// Parses a name from hexadecimal.

@@ -229,7 +229,7 @@ impl Db {
         }
         let transact = || {
             in_transaction(&open.connection, |connection| {
-                operation(&mut SqliteTransaction(connection), self.clock.timestamp())
+                operation(&mut SqliteTransaction(connection, None), self.clock.timestamp())
             })
         };
         match transact() {

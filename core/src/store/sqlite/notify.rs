@@ -27,9 +27,10 @@ use crate::{Error, Name, Result};
 
 /// `sockaddr_un.sun_path` has 108 bytes on Linux and 104 on macOS, including the final NUL.
 const MAX_SOCKET_PATH_LEN: usize = 103;
-/// The first byte of a hand-off message. The attempt id and the fencing token follow.
+/// The first byte of a hand-off message. The attempt id, the fencing token, and 1 for a
+/// provisional lease follow.
 const HANDOFF_TAG: u8 = 1;
-const HANDOFF_LEN: usize = 1 + 16 + 8;
+const HANDOFF_LEN: usize = 1 + 16 + 8 + 1;
 /// The first byte of a key-value change message. The entry's name follows.
 const KV_CHANGE_TAG: u8 = 2;
 const MAX_MESSAGE_LEN: usize = 1 + Name::MAX_BYTES;
@@ -168,12 +169,18 @@ impl Notifier {
         state.bound.is_some() && state.channel == Some(channel)
     }
 
+    /// Returns whether a process has the socket of `channel` open.
+    pub(super) fn is_reachable(&self, channel: u64) -> bool {
+        connect(&self.socket_dir().join(file_name(channel))).is_ok()
+    }
+
     /// Sends `hand_off` to its waiter's client.
     pub(super) fn notify_hand_off(&self, hand_off: &HandOff) -> SendResult {
         let mut message = Vec::with_capacity(HANDOFF_LEN);
         message.push(HANDOFF_TAG);
         message.extend_from_slice(hand_off.attempt_id.as_bytes());
         message.extend_from_slice(&hand_off.fencing_token.to_le_bytes());
+        message.push(hand_off.provisional.into());
         self.send(hand_off.channel, &message)
     }
 
@@ -257,6 +264,10 @@ impl Address {
     }
 }
 
+fn connect(socket: &Path) -> std::io::Result<()> {
+    UnixDatagram::unbound()?.connect(&Address::of(socket)?.path)
+}
+
 /// Removes the socket files that killed processes left in `dir`.
 fn remove_stale_sockets(dir: &Path) {
     let Ok(entries) = fs::read_dir(dir) else { return };
@@ -268,10 +279,7 @@ fn remove_stale_sockets(dir: &Path) {
         if !is_old {
             continue;
         }
-        let refused = Address::of(&entry.path())
-            .and_then(|address| UnixDatagram::unbound()?.connect(&address.path))
-            .is_err_and(|cause| cause.kind() == Io::ConnectionRefused);
-        if refused {
+        if connect(&entry.path()).is_err_and(|cause| cause.kind() == Io::ConnectionRefused) {
             let _ = fs::remove_file(entry.path());
         }
     }
@@ -343,6 +351,7 @@ fn parse_hand_off(message: &[u8]) -> Option<HandOffNotice> {
     Some(HandOffNotice {
         attempt_id: AttemptId::from_bytes(std::array::from_fn(|index| message[1 + index])),
         fencing_token: u64::from_le_bytes(std::array::from_fn(|index| message[17 + index])),
+        provisional: message[25] != 0,
     })
 }
 

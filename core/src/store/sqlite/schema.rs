@@ -15,7 +15,7 @@ use crate::sys::BootTime;
 /// The `application_id` that identifies a leasehold database: "lsho" in ASCII.
 const APPLICATION_ID: i32 = 0x6c73_686f;
 /// The current schema version, stored as `user_version`.
-const SCHEMA_VERSION: i32 = 3;
+const SCHEMA_VERSION: i32 = 4;
 
 /// The tables.
 ///
@@ -26,6 +26,7 @@ const SCHEMA_VERSION: i32 = 3;
 ///   fencing tokens to reserve.
 /// * `is_reader` sorts readers last, and `rank` is the negated priority.
 /// * `client_info` is JSON.
+/// * A waiter has a `ttl` and a `lock_delay` if a hand-off may grant them in one step.
 ///
 /// The lease row with an empty name, which no lock can have, stores the last fencing token. A
 /// separate table would add a second WAL page to every grant. The `kv` row with an empty name stores
@@ -60,6 +61,9 @@ CREATE TABLE waiter (
     channel INTEGER NOT NULL,
     owner BLOB,
     client_info TEXT NOT NULL,
+    backlog INTEGER NOT NULL,
+    ttl INTEGER,
+    lock_delay INTEGER,
     PRIMARY KEY (name, is_reader, rank, seq)
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX waiter_attempt ON waiter (attempt_id, name);
@@ -243,7 +247,7 @@ mod tests {
         for until in [500, 600] {
             let row = "INSERT INTO lease VALUES (CAST(?1 AS BLOB), zeroblob(16), 0, 0, 0, 1, ?1, 0, 0, NULL, '{}')";
             connection.execute(row, [until]).unwrap();
-            let row = "INSERT INTO waiter VALUES (CAST(?1 AS BLOB), 0, 0, 1, CAST(?1 AS BLOB), 0, 0, 0, ?1, 0, 0, NULL, '{}')";
+            let row = "INSERT INTO waiter VALUES (CAST(?1 AS BLOB), 0, 0, 1, CAST(?1 AS BLOB), 0, 0, 0, ?1, 0, 0, NULL, '{}', 0, NULL, NULL)";
             connection.execute(row, [until]).unwrap();
         }
         assert_eq!(open(STALE_ROW_RETENTION_NS), first + 4);

@@ -15,7 +15,9 @@ use super::notify::{Notifier, SendResult};
 use super::table::{SqlError, SqliteTransaction};
 use super::worker::Worker;
 use crate::store::queue::rules::{self, HandOff, LockTable, Transaction};
-use crate::store::queue::{AcquireResponse, BackendListener, HandOffNotice, QueueBackend};
+use crate::store::queue::{
+    AcquireResponse, BackendListener, HandOffNotice, Heartbeat, HeartbeatResponse, QueueBackend,
+};
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, FaultTolerance, Finding, ForceReleaseOptions,
     ForceReleaseResult, InspectQuery, KvStore, LeaseRef, LockInfo, LockMode, MAX_LISTED,
@@ -153,6 +155,7 @@ impl Inner {
     ) -> Result<Option<T>> {
         let result = this.db.transact(wait, |txn, at| {
             let mut hand_offs = Vec::new();
+            let txn = &mut SqliteTransaction(txn.0, Some(&this.notifier));
             operation(txn, at, &mut hand_offs).map(|value| (value, hand_offs))
         })?;
         let Some((value, hand_offs)) = result else { return Ok(None) };
@@ -247,6 +250,27 @@ impl QueueBackend for SqliteStore {
             })
             .await
         })
+    }
+
+    fn heartbeat<'a>(
+        &'a self,
+        heartbeats: &'a [Heartbeat],
+    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+        Box::pin(async move {
+            if let Some(listener) = self.inner.listener.get() {
+                // The socket may have been deleted.
+                self.inner.ensure_channel(listener)?;
+            }
+            let heartbeats = heartbeats.to_vec();
+            self.transact(move |txn, at, hand_offs| {
+                rules::heartbeat_many(txn, &heartbeats, at, hand_offs)
+            })
+            .await
+        })
+    }
+
+    fn sees_delivery(&self) -> bool {
+        true
     }
 
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
+use super::notify::Notifier;
 use crate::store::queue::rules::{
     CapacityRecord, HolderTotals, LeaseRecord, LockTable, QueueHead, TombstoneReason, Transaction,
     WaiterRecord,
 };
-use crate::store::{LockMode, MAX_LISTED, WaitEdge};
+use crate::store::{LockMode, MAX_LISTED, QueueOptions, WaitEdge};
 use crate::sys::{AttemptId, BootTime};
 use crate::{ClientInfo, Error, Name, Owner};
 
@@ -34,8 +35,9 @@ impl From<rusqlite::Error> for SqlError {
 
 type Result<T> = std::result::Result<T, SqlError>;
 
-/// Access to all locks of one database, within one transaction.
-pub(super) struct SqliteTransaction<'c>(pub(super) &'c Connection);
+/// Access to all locks of one database, within one transaction. Without a notifier, every hand-off
+/// is provisional.
+pub(super) struct SqliteTransaction<'c>(pub(super) &'c Connection, pub(super) Option<&'c Notifier>);
 
 impl<'c> Transaction for SqliteTransaction<'c> {
     type Error = SqlError;
@@ -45,7 +47,7 @@ impl<'c> Transaction for SqliteTransaction<'c> {
         Self: 'a;
 
     fn rows<'a>(&'a mut self, name: &'a Name) -> SqliteLockTable<'a> {
-        SqliteLockTable { connection: self.0, name }
+        SqliteLockTable { connection: self.0, notifier: self.1, name }
     }
 }
 
@@ -84,7 +86,7 @@ impl SqliteTransaction<'_> {
         let bytes = name.as_str().as_bytes();
         let mut statement = self.0.prepare_cached(
             "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
-                    client_info
+                    client_info, backlog, ttl, lock_delay
                FROM waiter WHERE name = ?1 AND alive_until > ?2
               ORDER BY is_reader, rank, seq LIMIT ?3",
         )?;
@@ -93,7 +95,7 @@ impl SqliteTransaction<'_> {
         let waiters = found.collect::<rusqlite::Result<Vec<_>>>()?;
         let count: i64 = self
             .0
-            .prepare_cached("SELECT count(*) FROM waiter WHERE name = ?1 AND alive_until > ?2")?
+            .prepare_cached("SELECT ifnull(sum(1 + backlog), 0) FROM waiter WHERE name = ?1 AND alive_until > ?2")?
             .query_row(params![bytes, to_sql_time(now)], |row| row.get(0))?;
         Ok((waiters, count.unsigned_abs()))
     }
@@ -102,12 +104,12 @@ impl SqliteTransaction<'_> {
     pub(super) fn wait_edges(&self, owner: Owner, now: BootTime) -> Result<Vec<WaitEdge>> {
         let mut statement = self.0.prepare_cached(
             "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
-                    client_info, name
+                    client_info, backlog, ttl, lock_delay, name
                FROM waiter WHERE owner = ?1 AND alive_until > ?2",
         )?;
         let found = statement
             .query_map(params![owner_bytes(Some(owner)), to_sql_time(now)], |row| {
-                Ok((waiter_from_row(row)?, row.get::<_, Vec<u8>>(11)?))
+                Ok((waiter_from_row(row)?, row.get::<_, Vec<u8>>(14)?))
             })?;
         let waiters = found.collect::<rusqlite::Result<Vec<_>>>()?;
         let edges = waiters.into_iter().map(|(waiter, name)| {
@@ -144,6 +146,7 @@ impl SqliteTransaction<'_> {
 /// The [`LockTable`] of one lock.
 pub(super) struct SqliteLockTable<'a> {
     connection: &'a Connection,
+    notifier: Option<&'a Notifier>,
     name: &'a Name,
 }
 
@@ -260,18 +263,18 @@ impl LockTable for SqliteLockTable<'_> {
     fn head(&mut self) -> Result<Option<QueueHead>> {
         let mut statement = self.connection.prepare_cached(
             "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
-                    client_info, EXISTS (SELECT 1 FROM waiter WHERE name = ?1 AND is_reader = 1)
+                    client_info, backlog, ttl, lock_delay, EXISTS (SELECT 1 FROM waiter WHERE name = ?1 AND is_reader = 1)
                FROM waiter WHERE name = ?1 ORDER BY is_reader, rank, seq LIMIT 1",
         )?;
         let head =
-            |row: &Row<'_>| Ok(QueueHead { waiter: waiter_from_row(row)?, readers: row.get(11)? });
+            |row: &Row<'_>| Ok(QueueHead { waiter: waiter_from_row(row)?, readers: row.get(14)? });
         Ok(statement.query_row([self.key()], head).optional()?)
     }
 
     fn readers(&mut self) -> Result<Vec<WaiterRecord>> {
         let mut statement = self.connection.prepare_cached(
             "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
-                    client_info
+                    client_info, backlog, ttl, lock_delay
                FROM waiter WHERE name = ?1 AND is_reader = 1 ORDER BY rank, seq",
         )?;
         let found = statement.query_map([self.key()], waiter_from_row)?;
@@ -281,7 +284,7 @@ impl LockTable for SqliteLockTable<'_> {
     fn waiter(&mut self, attempt_id: &AttemptId) -> Result<Option<WaiterRecord>> {
         let mut statement = self.connection.prepare_cached(
             "SELECT attempt_id, kind, count, capacity, rank, seq, alive_until, handoff_ttl, channel, owner,
-                    client_info
+                    client_info, backlog, ttl, lock_delay
                FROM waiter WHERE attempt_id = ?1 AND name = ?2",
         )?;
         Ok(statement
@@ -297,8 +300,9 @@ impl LockTable for SqliteLockTable<'_> {
         self.connection
             .prepare_cached(
                 "REPLACE INTO waiter (name, is_reader, rank, seq, attempt_id, kind, count, capacity,
-                                       alive_until, handoff_ttl, channel, owner, client_info)
-                 VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)",
+                                       alive_until, handoff_ttl, channel, owner, client_info, backlog,
+                                       ttl, lock_delay)
+                 VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16)",
             )?
             .execute(params![
                 self.key(),
@@ -314,8 +318,37 @@ impl LockTable for SqliteLockTable<'_> {
                 waiter.channel as i64,
                 owner_bytes(waiter.owner),
                 client_info_to_json(&waiter.client_info),
+                waiter.backlog,
+                waiter.direct_handoff.map(|(ttl, _)| nanos(ttl)),
+                waiter.direct_handoff.map(|(_, lock_delay)| nanos(lock_delay)),
             ])?;
         Ok(())
+    }
+
+    fn refresh_waiter(
+        &mut self,
+        attempt_id: &AttemptId,
+        alive_until: BootTime,
+        wait: &QueueOptions,
+    ) -> Result<bool> {
+        let changed = self
+            .connection
+            .prepare_cached(
+                "UPDATE waiter SET alive_until = ?3, handoff_ttl = ?4, backlog = ?5
+                  WHERE attempt_id = ?1 AND name = ?2",
+            )?
+            .execute(params![
+                attempt_id.as_bytes(),
+                self.key(),
+                to_sql_time(alive_until),
+                nanos(wait.handoff_ttl),
+                wait.backlog
+            ])?;
+        Ok(changed > 0)
+    }
+
+    fn is_reachable(&mut self, channel: u64) -> bool {
+        self.notifier.is_some_and(|notifier| notifier.is_reachable(channel))
     }
 
     fn remove_waiter(&mut self, attempt_id: &AttemptId) -> Result<bool> {
@@ -503,8 +536,10 @@ fn lease_from_row(row: &Row<'_>) -> rusqlite::Result<LeaseRecord> {
 
 fn waiter_from_row(row: &Row<'_>) -> rusqlite::Result<WaiterRecord> {
     let mode = mode_from_row(row)?;
-    // The count is 0 in rows from versions without token blocks.
-    let token_count = if mode == LockMode::Exclusive { row.get::<_, u32>(2)?.max(1) } else { 1 };
+    let token_count = if mode == LockMode::Exclusive { row.get(2)? } else { 1 };
+    let duration = |index| -> rusqlite::Result<_> {
+        Ok(row.get::<_, Option<i64>>(index)?.map(|it| Duration::from_nanos(it.unsigned_abs())))
+    };
     Ok(WaiterRecord {
         attempt_id: AttemptId::from_bytes(row.get(0)?),
         mode,
@@ -512,7 +547,9 @@ fn waiter_from_row(row: &Row<'_>) -> rusqlite::Result<WaiterRecord> {
         priority: i32::try_from(-row.get::<_, i64>(4)?).unwrap_or_default(),
         seq: row.get::<_, i64>(5)?.unsigned_abs(),
         alive_until: from_sql_time(row.get(6)?),
-        handoff_ttl: Duration::from_nanos(row.get::<_, i64>(7)?.unsigned_abs()),
+        handoff_ttl: duration(7)?.unwrap_or_default(),
+        direct_handoff: duration(12)?.zip(duration(13)?),
+        backlog: row.get(11)?,
         channel: row.get::<_, i64>(8)?.unsigned_abs(),
         owner: owner_from_bytes(row.get(9)?),
         client_info: client_info_from_json(&row.get::<_, String>(10)?),

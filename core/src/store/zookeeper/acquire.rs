@@ -155,7 +155,8 @@ impl ZooKeeperStore {
         let &AcquireRequest { attempt_id, mode, lock_delay, .. } = request;
         let prefix = self.url.contender_prefix(&request.name, attempt_id, mode);
         let (session_ttl, client) = (attempt.session.ttl, ClientRecord::of(request));
-        let data = Record { mode: mode.encode(), session_ttl, lock_delay, client }.encode();
+        let data =
+            Record { mode: mode.encode(), session_ttl, lock_delay, client, backlog: 0 }.encode();
         let node = (prefix.as_str(), data.as_slice(), zk::CreateMode::EphemeralSequential);
         let created = self.create(connection, request, node, |it| it.create_sent = true).await;
         if created.as_ref().is_err_and(|error| error.kind() == ErrorKind::StoreFailed) {

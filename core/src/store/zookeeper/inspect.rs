@@ -6,7 +6,9 @@ use super::acquire::apply_downgrade;
 use super::connection::Connection;
 use super::keys::{Contender, Contenders, Record, unescape};
 use super::store::ZooKeeperStore;
+use crate::options::MAX_QUEUED;
 use crate::store::issued_token;
+use crate::store::listing::Page;
 use crate::store::{
     ForceReleaseOptions, ForceReleaseResult, HolderInfo, InspectQuery, LockInfo, LockMode,
     MAX_LISTED, WaitEdge, WaitForGraph, WaiterInfo,
@@ -32,28 +34,25 @@ impl ZooKeeperStore {
 
     pub(super) async fn snapshots(&self, query: &InspectQuery) -> Result<Vec<LockInfo>> {
         let connection = self.synced_connection().await?;
-        let (prefix, after, limit) = match query {
+        let page = match query {
             InspectQuery::Name(name) => return Ok(vec![self.lock_info(&connection, name).await?]),
             InspectQuery::Prefix { prefix, after, limit } => {
-                (prefix, after.as_ref(), *limit as usize)
+                Page { prefix, after: after.as_ref(), limit: *limit as usize }
             }
         };
-        let nodes = connection.children(connection.root()).await?;
-        let mut names: Vec<_> = nodes.iter().filter_map(|node| unescape(node)).collect();
-        names.retain(|name| name.as_str().starts_with(prefix) && Some(name) > after);
-        names.retain(|name| !name.as_str().starts_with(Name::RESERVED_PREFIX));
-        names.sort();
-        let mut locks = Vec::new();
-        for names in names.chunks(LIST_PAGE) {
-            if locks.len() >= limit {
-                break;
-            }
-            let found =
-                try_join_all(names.iter().map(|it| self.lock_info(&connection, it))).await?;
-            locks.extend(found.into_iter().filter(LockInfo::is_in_use));
-        }
-        locks.truncate(limit);
-        Ok(locks)
+        let connection = &connection;
+        let scan = async {
+            let nodes = connection.children(connection.root()).await?;
+            let is_listed = |name: &Name| {
+                name.as_str().starts_with(page.prefix)
+                    && !name.as_str().starts_with(Name::RESERVED_PREFIX)
+            };
+            Ok(nodes.iter().filter_map(|node| unescape(node)).filter(is_listed).collect())
+        };
+        let inspect = |names: Vec<_>| async move {
+            try_join_all(names.iter().map(|name| self.lock_info(connection, name))).await
+        };
+        self.listing.page(&self.env, page, scan, (LIST_PAGE, inspect)).await
     }
 
     async fn lock_info(&self, connection: &Connection, name: &Name) -> Result<LockInfo> {
@@ -72,7 +71,7 @@ impl ZooKeeperStore {
             }
             let waiting =
                 describe_listed(connection, waiters).await?.into_iter().map(waiter).collect();
-            let counts = (holders.len() as u64, waiters.len() as u64);
+            let counts = (holders.len() as u64, count_waiters(connection, waiters).await?);
             return Ok(LockInfo::new(name, (holding, counts.0), (waiting, counts.1)));
         }
     }
@@ -124,6 +123,18 @@ impl ZooKeeperStore {
         let holders = describe_listed(connection, holders).await?;
         Ok(Some(WaitEdge { name, attempt, mode, priority: 0, client_info, holders }))
     }
+}
+
+/// Counts the waiters and their clients' backlogs.
+async fn count_waiters(connection: &Connection, waiters: &[Contender]) -> Result<u64> {
+    // A client has a backlog only if it has this many waiters.
+    let reporters = if waiters.len() >= MAX_QUEUED { waiters } else { &[] };
+    let reads: Vec<_> = reporters
+        .iter()
+        .map(|it| connection.if_exists(connection.client.get_data(&it.path)))
+        .collect();
+    let records = try_join_all(reads).await?.into_iter().filter_map(|it| Record::decode(&it?.0));
+    Ok(waiters.len() as u64 + records.map(|record| u64::from(record.backlog)).sum::<u64>())
 }
 
 /// Describes the first [`MAX_LISTED`] contenders, without those that have left meanwhile.

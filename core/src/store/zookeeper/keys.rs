@@ -80,6 +80,8 @@ pub(super) struct Record {
     pub(super) session_ttl: Duration,
     pub(super) lock_delay: Duration,
     pub(super) client: ClientRecord,
+    /// How many callers wait in a waiter's client without a node of their own.
+    pub(super) backlog: u32,
 }
 
 impl Record {

@@ -10,6 +10,7 @@ use super::attempts::Attempt;
 use super::connection::ensure_reactor_usable;
 use super::kv::KvState;
 use super::session::Sessions;
+use crate::store::listing::Listing;
 use crate::store::session::{Attempts, try_each};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, ForceReleaseOptions,
@@ -27,6 +28,7 @@ pub(in crate::store) struct ZooKeeperStore {
     pub(super) sessions: Sessions,
     pub(super) attempts: Arc<Attempts<Attempt>>,
     pub(super) kv: KvState,
+    pub(super) listing: Listing,
     pub(super) listener: OnceLock<Weak<dyn StoreListener>>,
     pub(super) availability: Availability,
     pub(super) capabilities: Capabilities,
@@ -79,6 +81,7 @@ impl ZooKeeperStore {
             sessions: Sessions::new(Some(HashMap::new())),
             attempts: Arc::default(),
             kv: KvState::default(),
+            listing: Listing::default(),
             listener: OnceLock::new(),
             availability: Availability::new(env.clone()),
             capabilities,
@@ -113,7 +116,7 @@ impl Store for ZooKeeperStore {
     fn acquire<'a>(
         &'a self,
         request: &'a AcquireRequest,
-        wait: &'a Wait,
+        wait: &'a Arc<Wait>,
     ) -> BoxFuture<'a, Result<Grant>> {
         Box::pin(self.acquire_waiting(request, wait))
     }

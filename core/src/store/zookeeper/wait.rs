@@ -7,10 +7,10 @@ use zookeeper_client as zk;
 use super::acquire::Position;
 use super::keys::{Contenders, Record, escape};
 use super::store::ZooKeeperStore;
-use crate::Result;
 use crate::runtime::{run_unless, timeout_at};
-use crate::store::session::blocker;
+use crate::store::session::{blocker, report_backlog};
 use crate::store::{AcquireRequest, Grant, LockMode, Wait};
+use crate::{Error, Result};
 
 impl ZooKeeperStore {
     /// Waits until the lock is granted.
@@ -29,7 +29,25 @@ impl ZooKeeperStore {
             }
             self.availability.observe(self.grant(request, &position)).await
         };
-        self.delete_if_rejected(request, result.await).await
+        let report = report_backlog(&self.env, wait, |it| self.write_backlog(request, it));
+        let Ok(result) = run_unless(report, result).await;
+        self.delete_if_rejected(request, result).await
+    }
+
+    /// Updates the backlog in a waiter's record, unless that has been changed or deleted.
+    async fn write_backlog(&self, request: &AcquireRequest, backlog: u32) -> Result<()> {
+        let attempt = self.attempts.get(request.attempt_id);
+        let queued = attempt.and_then(|it| it.node.zip(it.session.connection()));
+        let (node, connection) = queued.ok_or_else(Error::no_response)?;
+        let found = connection.if_exists(connection.client.get_data(&node.path)).await?;
+        let Some((record, stat)) =
+            found.and_then(|(data, stat)| Some((Record::decode(&data)?, stat)))
+        else {
+            return Ok(());
+        };
+        let data = Record { backlog, ..record }.encode();
+        let write = connection.client.set_data(&node.path, &data, Some(stat.version));
+        connection.if_exists(write).await.map(drop)
     }
 
     /// Creates the attempt's node and, if it has to wait, its entry in the wait-for graph.
@@ -40,7 +58,7 @@ impl ZooKeeperStore {
         };
         let limit = request.wait.map_or(0, |wait| wait.max_queue);
         if ahead >= limit as usize {
-            return Err(request.queue_full(limit));
+            return Err(Error::queue_full(&request.name, limit));
         }
         if let Some(owner) = request.owner {
             let (id, name) = (request.attempt_id.to_hex(), escape(&request.name));

@@ -30,7 +30,7 @@ struct Faults {
     fail_releases: AtomicBool,
     /// Releases are not executed and never complete.
     hang_releases: AtomicBool,
-    /// Acquires are rejected, as if the server were out of memory.
+    /// Acquires and heartbeats are rejected, as if the server were out of memory.
     reject_acquires: AtomicBool,
     /// Releases are rejected, as if the user lacked permission.
     reject_releases: AtomicBool,
@@ -59,7 +59,7 @@ impl Hooks for Faults {
             response
         };
         match request {
-            Request::Acquire(..) if is_set(&self.reject_acquires) => {
+            Request::Acquire(..) | Request::Heartbeat if is_set(&self.reject_acquires) => {
                 fail(ErrorKind::StoreFailed, "out of memory")
             }
             Request::Acquire(requests, mode) => Box::pin(async move {

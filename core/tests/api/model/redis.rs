@@ -23,9 +23,9 @@ fn redis_store_matches_state_machine() {
         let actual =
             run_history(&mut StoreSut::new(&harness, RulesSut::default().timestamp()), &history)?;
         check_equivalent_traces(&history, &actual, &expected)?;
-        // Every key must expire within an hour of its last use, and a waiter can live for a day.
+        // A waiter can live for a day, and so does the record of a resize.
         harness.advance(Duration::from_secs(26 * 3600));
-        let keys = harness.keys();
+        let keys = keys_of_names(&harness);
         if keys.is_empty() { Ok(()) } else { Err(format!("leaked keys: {keys:?}")) }
     });
 }
@@ -39,10 +39,12 @@ fn abandoned_keys_expire() {
         let wait = QueueOptions {
             waiter_ttl: millis(250),
             handoff_ttl: millis(150),
+            direct_handoff: false,
             heartbeat_interval: millis(100),
             max_queue: 2,
             priority: 0,
             token_count: 1,
+            backlog: 0,
         };
         let wait = waits.then_some(wait);
         let (ttl, lock_delay) = (millis(500), millis(100));
@@ -100,8 +102,13 @@ fn assert_no_leaked_keys(history: &[Op]) {
     let harness = SimRedisHarness::new(1);
     run_history(&mut StoreSut::new(&harness, RulesSut::default().timestamp()), history)
         .expect("history satisfies the spec");
-    harness.advance(Duration::from_secs(2 * 3600));
-    assert_eq!(harness.keys(), [""; 0]);
+    harness.advance(Duration::from_secs(180));
+    assert_eq!(keys_of_names(&harness), [""; 0]);
+}
+
+/// Returns all keys but the slots' last tokens, which never expire.
+fn keys_of_names(harness: &SimRedisHarness) -> Vec<String> {
+    harness.keys().into_iter().filter(|key| !key.ends_with("}:token")).collect()
 }
 
 /// Adapts a history to the known differences between Redis and the state machine.
@@ -150,6 +157,14 @@ fn adapt_for_redis(history: &[Op]) -> Vec<Op> {
                 steps.push(Op::Advance(truncate(duration)));
             }
             Op::StepWallClock(_) => {}
+            Op::Heartbeat { name, attempts, .. } if short_queue => {
+                let (name, attempts) = (*name, attempts.clone());
+                steps.push(Op::Heartbeat {
+                    name,
+                    attempts,
+                    waiter_ttl: Duration::from_secs(86_400),
+                });
+            }
             Op::Acquire(requests, batch_mode) => {
                 let batch_mode =
                     if requests.len() == 1 { BatchMode::Independent } else { *batch_mode };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use leasehold::ErrorKind;
-use leasehold::recipes::{Cache, CacheEntry, CacheOptions};
+use leasehold::recipes::{Cache, CacheEntry, CacheLoad, CacheOptions};
 use leasehold_testkit::Process;
 use leasehold_testkit::cases;
 
@@ -56,7 +56,9 @@ async fn largest_key_and_value_fit(fixture: &Fixture<'_>) {
     let cache = cache(fixture, 0, options);
     let key = "k".repeat(Cache::MAX_KEY - "cache".len());
     let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(Cache::MAX_VALUE + 1).collect();
-    let guard = cache.begin_load(&key).await.expect("begin").expect("the key is missing");
+    let CacheLoad::Guard(guard) = cache.begin_load(&key).await.expect("begin") else {
+        panic!("the key is cached")
+    };
     let error = guard.store(Some(&bytes)).await.expect_err("the value is too long");
     assert_eq!(error.kind(), ErrorKind::InvalidInput);
     assert!(error.message().contains("61441 bytes"), "{error}");
@@ -132,7 +134,9 @@ async fn paused_loader_cannot_overwrite_its_successor(fixture: &Fixture<'_>) {
     let mut loader = spawn_loader(fixture).await;
     fixture.target.pause(&loader);
     let cache = cache(fixture, 0, CacheOptions::new(LONG));
-    let guard = cache.begin_load("key").await.expect("begin").expect("the key is missing");
+    let CacheLoad::Guard(guard) = cache.begin_load("key").await.expect("begin") else {
+        panic!("the key is cached")
+    };
     assert!(guard.store(Some(b"new")).await.expect("store"));
     loader.resume();
     loader.send_line("old");

@@ -92,7 +92,9 @@ fn use_cache(client: &Handle, step: &Step) -> Result<Value> {
         "invalidate" => return call(&cache, "CacheInvalidate", key()).map(ok),
         "write_through" => acquire(&cache, "CacheBeginWrite", key())?,
         _ => match call(&cache, "CacheGet", key())? {
-            Value::Null => acquire(&cache, "CacheBeginLoad", key())?,
+            Value::Null => {
+                acquire(&open(&cache, "CacheOpenMiss", key())?, "CacheBeginLoad", json!({}))?
+            }
             mut entry => {
                 let value: Option<Vec<u8>> =
                     serde_json::from_value(entry["value"].take()).expect("bytes");

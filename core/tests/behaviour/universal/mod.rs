@@ -124,10 +124,12 @@ impl Stores {
         let wait = QueueOptions {
             waiter_ttl,
             handoff_ttl,
+            direct_handoff: false,
             heartbeat_interval,
             max_queue: 100,
             priority: 0,
             token_count: 1,
+            backlog: 0,
         };
         AcquireRequest { wait: Some(wait), ..new_request(lock, mode) }
     }

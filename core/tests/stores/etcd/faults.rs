@@ -97,11 +97,11 @@ fn former_leader_cannot_revoke_a_renewed_lease(cluster: &EtcdCluster) {
     let leader = cluster.leader();
     let client = connect(&cluster.url_from((leader + 1) % 3));
     let lease = acquire(&client, "x", LONG);
-    let key = keys(cluster, "x/").remove(0);
+    let session = lease_id(cluster, &keys(cluster, "x/")[0]);
     cluster.kill(leader);
     eventually("the lease is renewed", || block_on(lease.extend(LONG)).is_ok());
     cluster.restart();
-    cluster.etcdctl(&["lease", "revoke", lease_id(&key)]);
+    cluster.etcdctl(&["lease", "revoke", &session]);
     assert!(is_busy(&client, "x"));
     block_on(lease.extend(LONG)).expect("still held");
 }
@@ -112,11 +112,11 @@ fn keep_alive_on_a_deposed_leader_does_not_count(cluster: &EtcdCluster) {
     let leader = cluster.leader();
     let client = connect(&cluster.url_from(leader));
     let lease = client.lock("x").ttl(TTL).renew(false).acquire_blocking().expect("free");
-    let key = keys(cluster, "x/").remove(0);
+    let session = lease_id(cluster, &keys(cluster, "x/")[0]);
     // Without a leader, there is no response.
     let ttl_in_majority = || {
         let mut command = cluster.etcdctl_command_for([(leader + 1) % 3]);
-        command.args(["--command-timeout=1s", "lease", "timetolive", lease_id(&key)]);
+        command.args(["--command-timeout=1s", "lease", "timetolive", &session]);
         let output = String::from_utf8(command.output().ok()?.stdout).ok()?;
         let seconds = output.split_once("remaining(")?.1.split_once('s')?.0;
         seconds.parse().ok().map(Duration::from_secs)

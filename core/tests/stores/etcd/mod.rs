@@ -39,9 +39,11 @@ fn keys(cluster: &EtcdCluster, prefix: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns the id of the etcd lease that is part of a lock's key.
-fn lease_id(key: &str) -> &str {
-    key.rsplit_once('/').and_then(|(_, id)| id.split_once('-')).expect("a key of leasehold").0
+/// Returns the id of the etcd lease to which `key` is attached.
+fn lease_id(cluster: &EtcdCluster, key: &str) -> String {
+    let fields = cluster.etcdctl(&["get", "--write-out=fields", key]);
+    let id = fields.lines().find_map(|line| line.strip_prefix("\"Lease\" : ")?.parse::<i64>().ok());
+    format!("{:x}", id.expect("the key exists"))
 }
 
 /// Checks that `lease` is held for `span`.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold::{ErrorKind, ForceReleaseOptions, LostReason, Owner, ReleaseStatus, block_on};
 use leasehold_testkit::cases;
-use leasehold_testkit::proxy::Proxy;
+use leasehold_testkit::proxy::{Direction, Fault, Proxy, Selector};
 use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
 use leasehold_testkit::{ManualClock, ManualPoller};
 
@@ -18,6 +18,8 @@ pub(super) const CASES: &[Group] = &[(
     EtcdSetup::Single,
     cases![
         an_uncontended_pair_is_two_writes_on_a_shared_lease,
+        a_name_reuses_its_key,
+        a_late_delete_spares_the_next_lease,
         a_waiter_starts_with_a_fresh_session,
         a_lease_on_an_old_session_is_renewed_at_two_thirds_of_its_ttl,
         a_revoked_lease_ends_all_its_locks_and_waits,
@@ -36,7 +38,7 @@ fn an_uncontended_pair_is_two_writes_on_a_shared_lease(cluster: &EtcdCluster) {
     let held: Vec<_> = (0..20).map(|index| acquire(&client, &format!("n{index}"), LONG)).collect();
     let all = keys(cluster, "n");
     assert_eq!(
-        (all.len(), all.iter().map(|key| lease_id(key)).collect::<BTreeSet<_>>().len()),
+        (all.len(), all.iter().map(|key| lease_id(cluster, key)).collect::<BTreeSet<_>>().len()),
         (held.len(), 1)
     );
     let raft_index = || {
@@ -85,7 +87,7 @@ fn a_revoked_lease_ends_all_its_locks_and_waits(cluster: &EtcdCluster) {
     std::thread::scope(|scope| {
         let waiter = scope.spawn(|| acquire(&client, "busy", LONG));
         await_waiters(&other, "busy", 1);
-        cluster.etcdctl(&["lease", "revoke", lease_id(&keys(cluster, "a/")[0])]);
+        cluster.etcdctl(&["lease", "revoke", &lease_id(cluster, &keys(cluster, "a/")[0])]);
         // The waiter notices first, long before any renewal is due.
         await_waiters(&other, "busy", 1);
         assert!(leases.iter().all(|lease| lease.lost_reason() == Some(LostReason::SessionExpired)));
@@ -93,7 +95,7 @@ fn a_revoked_lease_ends_all_its_locks_and_waits(cluster: &EtcdCluster) {
         block_on(busy.release());
     });
     let renewed = acquire(&client, "d", SHORT);
-    cluster.etcdctl(&["lease", "revoke", lease_id(&keys(cluster, "d/")[0])]);
+    cluster.etcdctl(&["lease", "revoke", &lease_id(cluster, &keys(cluster, "d/")[0])]);
     assert_eq!(block_on(renewed.lost()), LostReason::SessionExpired);
 }
 
@@ -202,7 +204,8 @@ fn hand_off_bytes(cluster: &EtcdCluster, waiters: u64) -> u64 {
     let mut lease = acquire(&client, &name, LONG);
     let (sender, granted) = std::sync::mpsc::channel();
     for _ in 0..waiters {
-        let waiter = client.lock(&name).ttl(LONG).acquire();
+        // With a small `max_queue`, every caller has a key.
+        let waiter = client.lock(&name).ttl(LONG).max_queue(1000).acquire();
         let sender = sender.clone();
         let task = async move { _ = sender.send(waiter.await) };
         leasehold::internal::spawn(Box::pin(task)).expect("the runtime starts");
@@ -218,4 +221,29 @@ fn hand_off_bytes(cluster: &EtcdCluster, waiters: u64) -> u64 {
         fewest = fewest.min(proxy.stats().to_client.delivered - before);
     }
     fewest
+}
+
+/// etcd visits every deleted key of a lock until it compacts them.
+fn a_name_reuses_its_key(cluster: &EtcdCluster) {
+    let (client, mut used) = (connect(&cluster.url()), BTreeSet::new());
+    for renew in [true, false, true] {
+        let lease = client.lock("x").renew(renew).acquire_blocking().expect("granted");
+        used.extend(keys(cluster, "x/"));
+        block_on(lease.release());
+    }
+    assert_eq!(used.len(), 1, "{used:?}");
+}
+
+fn a_late_delete_spares_the_next_lease(cluster: &EtcdCluster) {
+    let proxy = Proxy::start(cluster.address(0));
+    let client = connect(&format!("etcd://{}", proxy.address()));
+    let first = acquire(&client, "x", LONG);
+    // The client gives up on this connection, and repeats the delete on a new one.
+    let stalled = Selector::Number(*proxy.stats().connections.keys().next().expect("a connection"));
+    proxy.set(stalled, Direction::ToServer, Fault::Hold);
+    block_on(first.release());
+    let second = acquire(&client, "x", LONG);
+    proxy.heal();
+    proxy.wait_for(|stats| stats.to_server.held == 0);
+    block_on(second.extend(LONG)).expect("the key still exists");
 }

@@ -36,9 +36,9 @@ fn reconnect_reports_only_the_missing_leases() -> Outcome {
     primary.await_replica();
     replica.admin(&["REPLICAOF", "NO", "ONE"]);
     let missing = [acquire(&client, "renewing", LONG_TTL), fixed("fixed").expect("free")];
-    let holders = LockKeys::new("", Dialect::Plain, kept.name()).holders;
-    let expiry = || replica.admin(&["ZRANGE", &holders, "0", "0", "WITHSCORES"]);
-    let before = expiry();
+    let keys = LockKeys::new("", Dialect::Plain, kept.name());
+    let thin = replica.admin(&["GET", &keys.state]).text();
+    let before = thin.split(' ').nth(2).expect("the state has an expiry");
 
     proxy.refuse_connections();
     proxy.reset(Selector::All);
@@ -47,7 +47,8 @@ fn reconnect_reports_only_the_missing_leases() -> Outcome {
     proxy.accept_connections();
     assert_eq!(missing.each_ref().map(await_loss), [LostReason::Expired; 2]);
     assert!(kept.is_held());
-    assert_eq!(expiry(), before, "the check must not extend a lease");
+    let holders = replica.admin(&["ZRANGE", &keys.holders, "0", "0", "WITHSCORES"]);
+    assert_eq!(holders.list()[1].text(), before, "the check must not extend a lease");
     Ok(())
 }
 

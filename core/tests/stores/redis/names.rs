@@ -7,23 +7,82 @@ use leasehold_testkit::suite::Case;
 use leasehold_testkit::{cases, scaled};
 
 use crate::common::seconds;
+use crate::support::{TTL, acquire, connect};
 
-pub(super) const CASES: &[Case<fn(&RedisServer)>] =
-    cases![token_ahead_of_clock_is_kept, waiters_share_two_connections];
+pub(super) const CASES: &[Case<fn(&RedisServer)>] = cases![
+    token_ahead_of_clock_is_kept,
+    released_names_leave_only_their_slots_last_tokens,
+    all_pages_of_a_listing_cost_one_scan,
+    waiters_share_two_connections,
+];
 
-/// After a name's state has expired, its next fencing token comes from the server's clock. The
-/// state must therefore be kept while its last token is ahead of the clock. That happens if the
-/// clock is set back, or if there is more than one grant per microsecond.
+fn calls(server: &RedisServer, command: &str) -> u64 {
+    server.commandstats().get(command).map_or(0, |(calls, _)| *calls)
+}
+
+fn released_names_leave_only_their_slots_last_tokens(server: &RedisServer) {
+    let [client, other] = [0; 2].map(|_| connect(&server.url()));
+    block_on(acquire(&client, "{slot} loads the scripts", TTL).release());
+    server.reset_stats();
+    block_on(acquire(&client, "{slot} uncontended", TTL).release());
+    let mut commands = server.commandstats();
+    commands.retain(|name, _| !["info", "config|resetstat"].contains(&&**name));
+    let count: u64 = commands.values().map(|(calls, _)| calls).sum();
+    assert_eq!(count, 10, "with the two script calls: {commands:?}");
+    block_on(async {
+        let lease = client.lock("{slot} renewed").await.expect("granted");
+        lease.extend(TTL).await.expect("renewed");
+        lease.release().await;
+        client.rwlock("{slot} read").read().await.expect("granted").release().await;
+        client.semaphore("{slot} permits", 2).permits(1).await.expect("granted").release().await;
+        let lease = client.lock("{slot} contended").await.expect("granted");
+        let (next, _) = tokio::join!(other.lock("{slot} contended").acquire(), async {
+            while client.inspect("{slot} contended").await.expect("inspect").waiters.is_empty() {}
+            lease.release().await
+        });
+        next.expect("handed off").release().await;
+    });
+    let keys = server.admin(&["KEYS", "*"]);
+    assert!(matches!(keys.list(), [key] if key.text().ends_with(":token")), "{keys:?}");
+}
+
+fn all_pages_of_a_listing_cost_one_scan(server: &RedisServer) {
+    let client = connect(&server.url());
+    let lock = |index| client.lock(format!("name {index:03}")).ttl(seconds(300)).renew(false);
+    let leases: Vec<_> =
+        (0..350).map(|index| lock(index).acquire_blocking().expect("free")).collect();
+    leases[300..].iter().for_each(|lease| _ = block_on(lease.release()));
+    let list = |limit| {
+        server.reset_stats();
+        let mut names: Vec<Name> = Vec::new();
+        loop {
+            let page = block_on(client.list("", names.last(), limit)).expect("a page");
+            let is_last = page.len() < limit as usize;
+            names.extend(page.into_iter().map(|lock| lock.name));
+            if is_last {
+                return (names.len(), calls(server, "scan"), calls(server, "evalsha"));
+            }
+        }
+    };
+    // The first listing loads the script.
+    let [_, whole, paged] = [1000, 1000, 100].map(list);
+    assert_eq!((whole.0, whole.2), (300, 300), "one script call per lock in use");
+    assert_eq!(paged, whole);
+}
+
+/// A slot's last token is ahead of the clock if that was set back, or if there is more than one grant
+/// per microsecond.
 fn token_ahead_of_clock_is_kept(server: &RedisServer) {
     const AHEAD_MS: i64 = 3 * 3_600_000;
-    let state =
-        |name: &str| LockKeys::new("", Dialect::Plain, &Name::new(name).expect("valid name")).state;
+    let key = |name: &str| {
+        LockKeys::new("", Dialect::Plain, &Name::new(name).expect("valid name")).last_token
+    };
     // Sets the last token ahead of the clock, and returns it.
     let set_ahead = |name: &str| {
-        let (key, time) = (state(name), server.admin(&["TIME"]));
+        let (key, time) = (key(name), server.admin(&["TIME"]));
         let now: i64 = time.list()[0].text().parse().expect("seconds");
         let token = (now * 1000 + AHEAD_MS) * 1000;
-        server.admin(&["HSET", &key, "last_token", &token.to_string()]);
+        server.admin(&["SET", &key, &token.to_string()]);
         u64::try_from(token).expect("token is positive")
     };
     let [client, other] =
@@ -58,8 +117,11 @@ fn token_ahead_of_clock_is_kept(server: &RedisServer) {
         leases.release().await;
     });
     for name in ["uncontended", "handed off", "two"] {
-        let key_ttl = server.admin(&["PTTL", &state(name)]).integer();
-        assert!(key_ttl > AHEAD_MS, "the last token of {name} expires after {key_ttl} ms");
+        assert_eq!(
+            server.admin(&["PTTL", &key(name)]).integer(),
+            -1,
+            "the last token of {name} expires"
+        );
     }
 }
 

@@ -35,6 +35,7 @@ const CASES: &[Case<fn(&Redlock)>] = cases![
     votes::failed_round_withdraws_its_votes,
     votes::delayed_abort_spares_a_later_round,
     votes::late_vote_cannot_confirm_an_overtaken_token,
+    votes::locks_of_one_slot_share_a_token_but_not_their_failures,
     votes::contenders_take_turns,
     votes::contenders_take_turns_with_a_paused_node,
     features::unsupported_features_are_rejected,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use leasehold::internal::redis::{Dialect, LockKeys};
 use leasehold::{Client, Name, block_on};
 use leasehold_testkit::deployments::Deployment;
-use leasehold_testkit::proxy::{Action, Direction, Fault, Selector};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy, Selector};
 use leasehold_testkit::scaled;
 
 use super::Redlock;
@@ -18,9 +18,7 @@ pub(super) const FUTURE_TOKEN: u64 = 8_000_000_000_000_000;
 
 pub(super) fn set_last_token(nodes: &Redlock, node: usize, token: u64) {
     let keys = LockKeys::new("", Dialect::Plain, &Name::new("x").expect("a name"));
-    assert!(
-        !nodes.0[node].admin(&["HSET", &keys.state, "last_token", &token.to_string()]).is_error()
-    );
+    assert!(!nodes.0[node].admin(&["SET", &keys.last_token, &token.to_string()]).is_error());
 }
 
 /// Returns the token of a lease that all nodes but `absent` have granted.
@@ -112,6 +110,30 @@ pub(super) fn late_vote_cannot_confirm_an_overtaken_token(nodes: &Redlock) {
         waiter.join().expect("granted")
     });
     assert!(token > FUTURE_TOKEN, "{token}");
+}
+
+/// Between a round's vote and its confirmation, another lock of the same slot gets a higher token.
+pub(super) fn locks_of_one_slot_share_a_token_but_not_their_failures(nodes: &Redlock) {
+    let (url, proxies) = nodes.behind_proxies();
+    let (client, other) = (connect(&url), connect(&nodes.url()));
+    let hold =
+        |proxy: &Proxy| proxy.add_trigger(Direction::ToServer, "\r\nconfirm\r\n", Action::Hold, 1);
+    let triggers: Vec<_> = proxies.iter().map(hold).collect();
+    std::thread::scope(|scope| {
+        let first = scope.spawn(|| block_on(client.lock("{slot} first").try_acquire()));
+        proxies[0].wait_for(|stats| stats.fired(triggers[0]) == 1);
+        block_on(acquire(&other, "{slot} second", TTL).release());
+        proxies.iter().for_each(Proxy::heal);
+        let lease = first.join().expect("no panic").expect("a response").expect("confirmed");
+        block_on(lease.release());
+    });
+    let is_bounded = |key: &str| key.ends_with(":token") || key.contains(":tombstones:");
+    eventually("only the token and short tombstones are left", || {
+        nodes
+            .0
+            .iter()
+            .all(|node| node.admin(&["KEYS", "*"]).list().iter().all(|key| is_bounded(&key.text())))
+    });
 }
 
 /// Lets clients compete for one lock. Each reaches one node sooner than the others, which splits votes.

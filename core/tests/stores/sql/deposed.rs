@@ -24,6 +24,7 @@ pub(super) fn tests() -> Vec<Test> {
     vec![
         trial(SqlKind::Postgres, "clients_follow_the_promoted_standby", follow_promotion),
         trial(SqlKind::Postgres, "unreplicated_commit_is_an_error", unreplicated_commit_fails),
+        trial(SqlKind::Postgres, "stalled_commits_use_few_connections", stalled_commits),
         trial(SqlKind::MariaDb, "clients_leave_only_a_host_that_cannot_commit", leave_mariadb),
     ]
 }
@@ -133,4 +134,20 @@ fn unreplicated_commit_fails(server: &SqlServer) {
             requests.is_finished()
         });
     });
+}
+
+/// A backend that waits for a standby does not notice that its client has closed the connection.
+fn stalled_commits(server: &SqlServer) {
+    let client = connect(&format!("{}?max_connections=2", server.url()));
+    block_on(acquire(&client, "creates the tables", TTL).release());
+    block_commits(server);
+    let wait = 3 * leasehold::internal::REQUEST_TIMEOUT + TTL / 10;
+    let calls = (0..8).map(|index| client.lock(index.to_string()).wait(wait).acquire());
+    assert!(block_on(futures_util::future::join_all(calls)).iter().all(Result::is_err));
+    let mut admin = server.connect();
+    let stalled = admin.run("SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'");
+    assert!(stalled.len() <= 4, "{} backends wait", stalled.len());
+    admin.run("ALTER SYSTEM RESET synchronous_standby_names");
+    admin.run("SELECT pg_reload_conf()");
+    block_on(acquire(&client, "afterwards", TTL).release());
 }

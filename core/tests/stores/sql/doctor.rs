@@ -35,15 +35,16 @@ fn schema_and_privileges(server: &SqlServer, role: &str, skipped: &[&str]) -> St
     let app = url.replace("leasehold@", "app:canary@");
     let schema = if server.kind() == SqlKind::Postgres { "\"public\"." } else { "" };
     let assert_app = |expected: &[&str]| assert_findings(&app, &[expected, skipped].concat());
-    assert_findings(
-        &url,
-        &["info MISSING_SCHEMA: leasehold_locks", "info MISSING_SCHEMA: leasehold_kv"],
-    );
+    let missing = |severity| {
+        ["locks", "waiters", "kv"].map(|it| format!("{severity} MISSING_SCHEMA: leasehold_{it}"))
+    };
+    assert_findings(&url, &missing("info").each_ref().map(String::as_str));
     // The tables are still missing, although the first user may create them.
-    assert_app(&["error MISSING_SCHEMA: leasehold_locks", "error MISSING_SCHEMA: leasehold_kv"]);
+    assert_app(&missing("error").each_ref().map(String::as_str));
 
     block_on(connect(&url).ping()).expect("the tables are created");
     admin.run(&format!("GRANT SELECT, UPDATE ON leasehold_locks TO {role}"));
+    admin.run(&format!("GRANT SELECT, INSERT, UPDATE, DELETE ON leasehold_waiters TO {role}"));
     admin.run(&format!("GRANT SELECT, INSERT, DELETE ON leasehold_kv TO {role}"));
     assert_app(&[
         &format!(
@@ -68,7 +69,7 @@ fn postgres(server: &SqlServer) {
     server.connect().run("CREATE USER app PASSWORD 'canary'");
     let app = schema_and_privileges(server, "app", &[]);
     let absent = format!("{}?schema=absent", server.url());
-    assert_findings(&absent, &["error MISSING_SCHEMA: absent"; 2]);
+    assert_findings(&absent, &["error MISSING_SCHEMA: absent"; 3]);
 
     let unsynced = format!("{app}?options=-csynchronous_commit%3Doff");
     assert_findings(&unsynced, &["warning NOT_DURABLE: synchronous_commit is off"]);

@@ -5,6 +5,7 @@ mod deposed;
 mod doctor;
 mod failover;
 mod libpq;
+mod load;
 mod pooler;
 mod search_path;
 mod shedlock;
@@ -23,7 +24,7 @@ pub(crate) fn tests() -> Vec<Test> {
     for kind in [SqlKind::Mysql, SqlKind::Postgres, SqlKind::MariaDb] {
         let server = Shared::new(kind.name(), move || SqlServer::start_with_tls(kind));
         tests.push(shedlock::test(kind, server.clone()));
-        let mut cases = [connecting::CASES, transactions::CASES].concat();
+        let mut cases = [connecting::CASES, transactions::CASES, load::CASES].concat();
         if kind == SqlKind::Postgres {
             cases.extend(search_path::CASES.iter().chain(libpq::CASES));
             tests.push(pooler::test(server.clone()));

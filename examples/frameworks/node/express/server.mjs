@@ -40,8 +40,7 @@ function closeSignal(res) {
 function rateLimit(name, limit, window) {
   return async (req, res, next) => {
     const limiter = client.rateLimiter(`${name}:${req.ip}`, limit, window);
-    // Without the signal, a request waits 15 s for an unavailable store.
-    const decision = await limiter.tryAcquire(1, { signal: AbortSignal.timeout(5000) });
+    const decision = await limiter.tryAcquire();
     if (decision.allowed) return next();
     res.set("Retry-After", String(Math.ceil(decision.retryAfter / 1000)));
     res.status(429).json({ error: "RATE_LIMITED" });
@@ -55,7 +54,6 @@ const STATUS = { LOCK_TIMEOUT: 409, QUEUE_FULL: 503, STORE_UNAVAILABLE: 503, LOC
 app.use((error, req, res, next) => {
   const { name, code } = error;
   if (name === "AbortError" && res.destroyed) return; // the HTTP client has disconnected
-  if (name === "TimeoutError") return res.status(503).json({ error: "TIMEOUT" });
   if (code in STATUS) return res.status(STATUS[code]).json({ error: code });
   next(error);
 });

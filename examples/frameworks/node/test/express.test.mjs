@@ -80,7 +80,7 @@ redisTest("a store outage is 503, and the server recovers", async (fixture) => {
   await fixture.fault("unplug");
   await Promise.all([
     assertError(server.send(1), 503, "STORE_UNAVAILABLE"),
-    assertError(server.search(), 503, "TIMEOUT"),
+    assertError(server.search(), 503, "STORE_UNAVAILABLE"),
   ]);
   assert.doesNotMatch(server.output.stdout, /sending/);
   await fixture.fault("plug");

@@ -60,7 +60,7 @@ async def rate_limit(request: Request) -> None:
     locks: leasehold.Client = request.state.locks
     caller = request.client.host if request.client else "local"
     try:
-        # During an outage, the limiter would retry for 15 s.
+        # The client needs a few seconds to notice an outage.
         async with asyncio.timeout(3):
             decision = await locks.rate_limiter(f"search:{caller}", 5, "1m").try_acquire_async()
     except TimeoutError:

@@ -5,6 +5,7 @@ mod cancel;
 mod fencing_token;
 mod force_release;
 mod grant;
+mod heartbeat;
 mod inspect;
 mod kv;
 mod name;
@@ -27,6 +28,7 @@ use super::Case;
 pub(super) const ALL: &[&[Case]] = &[
     grant::CASES,
     queue::CASES,
+    heartbeat::CASES,
     cancel::CASES,
     renew::CASES,
     fencing_token::CASES,

@@ -35,7 +35,7 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The minimal ACL rules that an application needs (see docs/redis.md). The handshake, `HELLO` with
 /// `AUTH` and `SETNAME`, needs no permission.
-pub const MINIMAL_ACL: &str = "~* resetchannels &*leasehold:* -@all +select +ping +subscribe +publish +scan +evalsha +eval +time +get +set +del +pttl +pexpire \
+pub const MINIMAL_ACL: &str = "~* resetchannels &*leasehold:* -@all +select +ping +subscribe +publish +scan +evalsha +eval +time +get +mget +set +del +pttl +pexpire \
 +exists +hget +hmget +hset +hdel +hincrby +zadd +zrem +zcard +zrange +zrangebyscore +zcount +zscore +zremrangebyscore";
 
 /// The minimal ACL rules for `lua=no`, except for the server-specific conditional delete command.
@@ -269,8 +269,8 @@ impl StoreHarness for RedisHarness {
         let mut other_records = |key: &Vec<u8>| match key {
             key if let Some(kind) = internal_key_kind(key) => match kind.as_str() {
                 "queue" | "tombstones" | "watchers" => self.command(&[b"ZCARD", key]).integer(),
-                // Holders are counted by their lock keys. The others are retained for an hour.
-                "holders" | "state" | "kv" | "waits" => 0,
+                // Holders are counted by their lock keys. A slot keeps its last token.
+                "holders" | "state" | "kv" | "waits" | "token" => 0,
                 _ => panic!("unknown key {key:?}"),
             },
             key if key == CLOCK_KEY.as_bytes() => 0,

@@ -127,9 +127,11 @@ impl StoreHarness for SqlHarness {
         let states = self.run(&format!("SELECT state FROM {prefix}locks WHERE expires_at > {now}"));
         let count = |state: &String| {
             let state: serde_json::Value = serde_json::from_str(state).expect("JSON");
-            let lists = ["leases", "waiters", "tombstones"].map(|list| state[list].as_array());
+            let lists = ["leases", "tombstones"].map(|list| state[list].as_array());
             lists.into_iter().map(|list| list.expect("a list").len()).sum::<usize>()
         };
-        Some(states.iter().map(count).sum())
+        let waiters =
+            self.run(&format!("SELECT attempt FROM {prefix}waiters WHERE alive_until > {now}"));
+        Some(states.iter().map(count).sum::<usize>() + waiters.len())
     }
 }

@@ -120,8 +120,13 @@ impl Spec {
             return self.check_not_granted(request, response);
         };
         ensure!(*granted_ttl >= request.ttl, "the granted ttl is less than requested");
+        // The request may have caused a hand-off to its own waiter, which it does not shorten.
+        let handed = lock.handoff_ttl(attempt).filter(|ttl| {
+            snapshot.holders.iter().any(|it| it.attempt == attempt && it.store_ttl == *ttl)
+        });
         lock.remove_waiter(attempt);
-        let expires_at = at.now + request.ttl + request.lock_delay;
+        let store_ttl = (request.ttl + request.lock_delay).max(handed.unwrap_or_default());
+        let expires_at = at.now + store_ttl;
         lock.check_token_block(
             request.mode,
             *token,
@@ -177,7 +182,12 @@ impl Spec {
                 );
                 self.arrivals += 1;
                 let lock = &mut self.locks[request.name];
-                lock.enqueue((request.attempt, request.mode), &wait, self.arrivals, now);
+                lock.enqueue(
+                    (request.attempt, request.mode),
+                    (&wait, request.ttl + request.lock_delay),
+                    self.arrivals,
+                    now,
+                );
                 let existing = lock.waiters.iter().find(|waiter| waiter.attempt == request.attempt);
                 let existing = existing.ok_or("the waiter is missing from the model")?;
                 let mut rest =

@@ -17,6 +17,7 @@ mod acquire;
 
 use std::time::Duration;
 
+use leasehold::raw::queue::HeartbeatResponse;
 use leasehold::raw::{
     BatchMode, BootTime, ReleaseResponse, RenewResponse, ResizeResponse, Timestamp,
 };
@@ -26,7 +27,7 @@ use super::Op;
 use super::op::{ATTEMPT_COUNT, LOCK_COUNT};
 use super::reference::{Lease, LockModel};
 use super::rules_sut::LOCK_DELAY;
-use super::sut::{LockSnapshot, Outcome, attempt_of};
+use super::sut::{LockSnapshot, Outcome, attempt_id, attempt_of};
 
 pub(super) type CheckResult = Result<(), String>;
 
@@ -102,6 +103,9 @@ impl Spec {
             (Op::Acquire(requests, BatchMode::Atomic), Outcome::Acquire(responses)) => {
                 self.check_atomic_batch(requests, responses, snapshots)?;
             }
+            (Op::Heartbeat { name, attempts, waiter_ttl }, Outcome::Heartbeat(response)) => {
+                self.check_heartbeat(*name, attempts, *waiter_ttl, response, snapshots)?;
+            }
             (Op::Renew { name, attempt, mode, ttl }, Outcome::Renew(response)) => {
                 self.check_renew(*name, (*attempt, *mode), *ttl, response)?;
                 self.check_optional_handoff(*name, snapshots)?;
@@ -124,6 +128,26 @@ impl Spec {
                 .map_err(|violation| format!("lock {name}: {violation}"))?;
         }
         Ok(())
+    }
+
+    /// A heartbeat refreshes its waiters, and names each that has left the queue.
+    fn check_heartbeat(
+        &mut self,
+        name: usize,
+        attempts: &[usize],
+        waiter_ttl: Duration,
+        response: &HeartbeatResponse,
+        snapshots: &[LockSnapshot],
+    ) -> CheckResult {
+        let (lock, snapshot) = (&mut self.locks[name], &snapshots[name]);
+        for &attempt in attempts {
+            let is_queued = snapshot.queue.iter().any(|(other, _)| *other == attempt);
+            let is_named = response.repeat.contains(&attempt_id(name, attempt));
+            ensure!(is_queued || is_named, "attempt {attempt} is not queued, but was not told so");
+            let was_kept = is_queued || lock.is_new_holder(attempt, snapshot);
+            lock.refresh(attempt, self.at.now + waiter_ttl, was_kept);
+        }
+        self.check_optional_handoff(name, snapshots)
     }
 
     fn check_renew(

@@ -35,6 +35,7 @@ pub(super) struct LockKeys {
     pub(super) state: Vec<u8>,
     pub(super) holders: Vec<u8>,
     pub(super) queue: Vec<u8>,
+    pub(super) last_token: Vec<u8>,
 }
 
 /// One lock at one instant.
@@ -134,9 +135,10 @@ pub(super) fn holders(
     (holders, violation)
 }
 
-/// Returns the lock's last fencing token.
+/// Returns the last fencing token of the lock's slot.
 pub(super) fn last_fencing_token(db: &Db, keys: &LockKeys, now_ms: i64) -> Option<u64> {
-    Snapshot { db, keys, now_ms }.state(b"last_token")?.parse().ok()
+    let Value::String(token) = &db.peek(&keys.last_token, now_ms)?.value else { return None };
+    std::str::from_utf8(token).ok()?.parse().ok()
 }
 
 /// Returns the live waiters that a hand-off would reach.

@@ -19,6 +19,8 @@ const RETRY_BOUND: u64 = 9 * SECOND;
 const HEARTBEAT_BOUND: u64 = SECOND * 3 / 2;
 /// The time after its last heartbeat at which the server drops a waiter.
 const WAITER_TTL: u64 = SECOND * 5 / 2;
+/// The most that a client adds to that time after a slow response.
+const MAX_WAITER_ALLOWANCE: u64 = 15 * SECOND;
 /// The time for which a client may delay a request to batch it.
 const MAX_BATCH_DELAY: u64 = 5 * MS;
 /// The time by which a call may exceed its timeout.
@@ -55,14 +57,19 @@ impl Checker {
             return Some(format!("O4: op{id} holds {name} without an expiry"));
         }
         let (ended, outcome) = op.attempt_end(attempt)?;
-        // A release may have succeeded, and then been undone by a store anomaly.
-        let is_revived = history.revived_at > op.released_at.map_or(ended, |at| at.min(ended));
+        // A release may have succeeded, and then been undone by a store anomaly. A rollback also
+        // revives waiters, which are handed the lock afterwards.
+        let revived_at = history.revived_at.max(state.rolled_back_at);
+        let is_revived = revived_at > op.released_at.map_or(ended, |at| at.min(ended));
         let disrupted_until = state.disrupted_until[op.process.node];
         // The lock-delay is the extra time for which the store keeps a lease that is not renewed.
         let lock_delay = (op.request.ttl / 10).max(SECOND / 2);
         let store_ttl = op.request.ttl.max(2 * SECOND) + lock_delay;
-        let ended = ended.max(history.revived_at);
-        let expiry_bound = store_ttl + RECOVERY_TIME + 2 * SECOND + state.clock_rewind;
+        let ended = ended.max(revived_at);
+        // A waiter that has crashed can be handed the lock until the server drops it.
+        let is_dead_waiter = outcome == Outcome::Crashed && op.fencing_token == 0;
+        let allowance = if is_dead_waiter { MAX_WAITER_ALLOWANCE } else { 0 };
+        let expiry_bound = store_ttl + RECOVERY_TIME + 2 * SECOND + allowance + state.clock_rewind;
         if now > ended.max(disrupted_until) + expiry_bound {
             return Some(format!("O4: op{id} has ended ({outcome:?}) but still holds {name}"));
         }

@@ -16,6 +16,7 @@
 //! | O8 | No state is left over, and a lock's keys are consistent. |
 
 mod cause;
+mod cohort;
 mod fairness;
 mod fencing;
 mod keys;

@@ -111,7 +111,8 @@ impl Checker {
             violations.extend(found.into_iter().map(|message| format!("{message} (lock {name})")));
         }
         if let Some(cause) = cause {
-            if let Some((key, _)) = engine.db.live(now_ms).find(|(_, it)| it.expires_ms.is_none()) {
+            let mut of_names = engine.db.live(now_ms).filter(|(key, _)| !key.ends_with(b"}:token"));
+            if let Some((key, _)) = of_names.find(|(_, it)| it.expires_ms.is_none()) {
                 let (key, phase) = (key.escape_ascii(), cause.phase.label());
                 violations.push(format!("O8: {phase} left {key} without an expiry"));
             }
@@ -132,10 +133,11 @@ impl State {
     /// Learns the names of each lock's keys from a request.
     fn record_keys(&mut self, locks: &[LockDef], request: &ParsedRequest) {
         for keys in &request.keys {
-            let [name, state, holders, queue, _] = keys.as_slice() else { continue };
+            let [name, state, holders, queue, _, last_token] = keys.as_slice() else { continue };
             if let Some(lock) = locks.iter().position(|lock| lock.name.as_bytes() == name) {
                 let (state, holders, queue) = (state.clone(), holders.clone(), queue.clone());
-                self.locks[lock].keys.get_or_insert(LockKeys { state, holders, queue });
+                let last_token = last_token.clone();
+                self.locks[lock].keys.get_or_insert(LockKeys { state, holders, queue, last_token });
             }
         }
     }

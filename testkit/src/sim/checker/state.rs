@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::RECOVERY_TIME;
+use super::cohort::CohortHolder;
 use super::ops::{Op, OpRequest, Outcome};
 use super::ownership::LockHistory;
 use crate::sim::coverage::Coverage;
@@ -72,6 +73,8 @@ pub(super) struct State {
     /// The total duration by which the server's clock has stepped back.
     pub(super) clock_rewind: u64,
     pub(super) has_lost_data: bool,
+    pub(super) has_had_anomaly: bool,
+    pub(super) cohort_holder: Option<CohortHolder>,
     /// The time of the last rollback, or 0.
     pub(super) rolled_back_at: u64,
     /// Fencing tokens are ordered only within one epoch.
@@ -169,6 +172,7 @@ impl Checker {
     pub(crate) fn on_store_anomaly(&self, anomaly: StoreAnomaly) {
         let mut state = self.state();
         state.locks.iter_mut().for_each(LockHistory::mark_uncertain);
+        state.has_had_anomaly = true;
         state.in_anomaly |= anomaly != StoreAnomaly::ClockForward;
         // Fencing tokens keep increasing after data loss (because of the clock) and after a step
         // back (because of the stored token). After both they may not, so a new epoch starts.
@@ -274,7 +278,7 @@ impl Checker {
         let mut bytes = bytes.to_vec();
         while let Ok(Some(args)) = take_request(&mut bytes) {
             let request = ParsedRequest::new(&args);
-            if matches!(request.phase, Phase::Acquire | Phase::Renew) {
+            if matches!(request.phase, Phase::Acquire | Phase::Heartbeat | Phase::Renew) {
                 for (attempt, keys) in request.attempts.iter().zip(&request.keys) {
                     state.assign_attempt(&self.locks, attempt, &keys[0]);
                 }
@@ -316,15 +320,6 @@ impl Checker {
             let Some(op) = op_by_attempt.get(attempt).map(|id| &mut ops[*id]) else { continue };
             let granted_at = locks[op.request.lock].held_since(attempt);
             update(op, granted_at);
-        }
-    }
-
-    /// Returns a request's phase. An acquire is a heartbeat if the server has seen its attempt.
-    pub(crate) fn request_phase(&self, request: &ParsedRequest) -> Phase {
-        let state = self.state();
-        match (request.phase, request.attempts.first()) {
-            (Phase::Acquire, Some(id)) if state.last_executed.contains_key(id) => Phase::Heartbeat,
-            (phase, _) => phase,
         }
     }
 

@@ -186,7 +186,7 @@ impl Network {
         }
         let phase = || {
             let first = take_request(&mut bytes.to_vec()).ok().flatten().unwrap_or_default();
-            self.checker.request_phase(&ParsedRequest::new(&first))
+            ParsedRequest::new(&first).phase
         };
         let at = self.arrival_time(phase);
         let mut state = self.state();
@@ -325,7 +325,7 @@ impl Network {
             for bytes in connection.to_server.data_in_flight() {
                 let mut bytes = bytes.clone();
                 while let Ok(Some(args)) = take_request(&mut bytes) {
-                    phases.push(self.checker.request_phase(&ParsedRequest::new(&args)));
+                    phases.push(ParsedRequest::new(&args).phase);
                 }
             }
             if connection.to_client.data_in_flight().any(|bytes| bytes.starts_with(b">")) {

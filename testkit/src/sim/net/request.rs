@@ -4,7 +4,7 @@
 /// An attempt id as it appears in requests and keys: 32 hexadecimal digits.
 pub(crate) type AttemptId = Vec<u8>;
 
-const KEYS_PER_LOCK: usize = 5;
+const KEYS_PER_LOCK: usize = 6;
 
 /// A phase of the protocol: the kind of message in flight, or a node's state if there is none.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -60,10 +60,9 @@ impl Phase {
 
 #[derive(Clone, Debug)]
 pub(crate) struct ParsedRequest {
-    /// A heartbeat has the arguments of an acquire, so it is parsed as [`Phase::Acquire`].
     pub(crate) phase: Phase,
     pub(crate) attempts: Vec<AttemptId>,
-    /// The keys of each attempt's lock.
+    /// The keys of each attempt's lock. The attempts of a heartbeat have one lock.
     pub(crate) keys: Vec<Vec<Vec<u8>>>,
     /// Whether the request acquires all of its locks or none.
     pub(crate) is_atomic: bool,
@@ -83,6 +82,7 @@ impl ParsedRequest {
         let phase = match argv[..] {
             [] => Phase::Connect,
             [b"acquire", ..] => Phase::Acquire,
+            [b"heartbeat", ..] => Phase::Heartbeat,
             [b"renew", ..] => Phase::Renew,
             [b"release", _, b"0"] => Phase::Release,
             [b"release", ..] => Phase::Tombstone,

@@ -36,7 +36,7 @@ impl Network {
                 self.reset(&mut state, id);
                 return;
             }
-            let phase = self.checker.request_phase(&request);
+            let phase = request.phase;
             let was_stalled = std::mem::take(&mut connection.request_stalled);
             let fault = if was_stalled || faults_stopped { None } else { self.random_fault() };
             if let Some(fault) = fault {
@@ -233,7 +233,7 @@ impl Network {
                 return;
             }
             net.checker.trace(|| format!("c{id} sends the duplicate"));
-            let phase = net.checker.request_phase(&request);
+            let phase = request.phase;
             let outputs = net.execute(&mut state, id, &args, &request, phase);
             let second = net.dispatch_to_others(&mut state, id, phase, outputs);
             let reply = if forwards_first { first } else { second };

@@ -51,6 +51,7 @@ impl Worker {
                     self.replace_client().await;
                 }
                 2..=9 if self.cluster.mix.multi_locks => self.use_multi_lock().await,
+                11..=18 if self.cluster.mix.cohorts => self.use_cohort().await,
                 _ => self.use_lock().await,
             }
             self.sleep_about(self.cluster.mean_think_ms).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::table::{HandOff, LockTable};
 use super::transitions;
-use crate::store::queue::AcquireResponse;
+use crate::store::queue::{AcquireResponse, Heartbeat, HeartbeatResponse};
 use crate::store::{AcquireRequest, BatchMode, LeaseRef, ReleaseResponse, RenewResponse};
 use crate::sys::Timestamp;
 use crate::{Error, ErrorKind, Name};
@@ -53,6 +53,23 @@ pub fn acquire_many<T: Transaction>(
         });
     }
     Ok(responses)
+}
+
+/// Runs a batch of heartbeats, and returns one response each. Grants to waiters are appended to
+/// `hand_offs`.
+///
+/// # Errors
+/// Any error of [`heartbeat`](super::heartbeat()).
+pub fn heartbeat_many<T: Transaction>(
+    txn: &mut T,
+    heartbeats: &[Heartbeat],
+    at: Timestamp,
+    hand_offs: &mut Vec<HandOff>,
+) -> Result<Vec<HeartbeatResponse>, T::Error> {
+    heartbeats
+        .iter()
+        .map(|it| super::heartbeat(&mut txn.rows(&it.name), it, at, hand_offs))
+        .collect()
 }
 
 /// Renews `leases`, and returns one response per lease.

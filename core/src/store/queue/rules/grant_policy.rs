@@ -11,6 +11,7 @@
 //! waiter is granted, because small requests would otherwise starve a large one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::fencing_token;
 use super::table::{HandOff, LeaseRecord, LockTable, QueueHead, WaiterRecord};
@@ -158,7 +159,8 @@ pub(super) fn grant_readers<T: LockTable>(
     Ok((first, caller_is_waiting))
 }
 
-/// Hands the lock off to `waiter`, with a provisional lease that the waiter must confirm.
+/// Hands the lock off to `waiter`. Unless its client is known to be alive, the lease is provisional,
+/// so that a dead waiter blocks the lock only briefly.
 fn hand_off<T: LockTable>(
     table: &mut T,
     waiter: WaiterRecord,
@@ -167,13 +169,15 @@ fn hand_off<T: LockTable>(
     handoffs: &mut Vec<HandOff>,
 ) -> Result<LeaseRecord, T::Error> {
     table.remove_waiter(&waiter.attempt_id)?;
+    let direct = waiter.direct_handoff.filter(|_| table.is_reachable(waiter.channel));
+    let (ttl, lock_delay) = direct.unwrap_or((waiter.handoff_ttl, Duration::ZERO));
     let lease = LeaseRecord {
         attempt_id: waiter.attempt_id,
         mode: waiter.mode,
         fencing_token: token_for(table, waiter.mode, epoch, waiter.token_count, at)?,
-        until: at.now + waiter.handoff_ttl,
-        holder_deadline: at.now + waiter.handoff_ttl,
-        provisional: true,
+        until: at.now + ttl + lock_delay,
+        holder_deadline: at.now + ttl,
+        provisional: direct.is_none(),
         owner: waiter.owner,
         client_info: waiter.client_info,
     };
@@ -182,7 +186,7 @@ fn hand_off<T: LockTable>(
         name: table.name().clone(),
         attempt_id: lease.attempt_id,
         fencing_token: lease.fencing_token,
-        until: lease.until,
+        provisional: lease.provisional,
         channel: waiter.channel,
     });
     Ok(lease)

@@ -6,6 +6,7 @@
 mod batch;
 mod fencing_token;
 mod grant_policy;
+mod heartbeat;
 mod resize;
 mod table;
 #[cfg(test)]
@@ -14,8 +15,9 @@ mod transfer;
 mod transitions;
 
 pub(crate) use batch::atomic_batch_wait_error;
-pub use batch::{Transaction, acquire_many, release_many, renew_many};
+pub use batch::{Transaction, acquire_many, heartbeat_many, release_many, renew_many};
 pub use fencing_token::{MAX_FENCING_TOKEN, MAX_TOKEN_BLOCK, next_token, next_token_block};
+pub use heartbeat::heartbeat;
 pub use resize::{CapacityRecord, RESIZE_RETENTION, resize};
 pub use table::{
     HandOff, HolderTotals, LeaseRecord, LockTable, QueueHead, TombstoneReason, WaiterRecord,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::resize::CapacityRecord;
-use crate::store::LockMode;
+use crate::store::{AcquireRequest, LockMode, QueueOptions};
 use crate::sys::{AttemptId, BootTime};
 use crate::{ClientInfo, Name, Owner};
 
@@ -47,6 +47,10 @@ pub struct WaiterRecord {
     pub alive_until: BootTime,
     /// The ttl of the provisional lease, within which the waiter must confirm a hand-off.
     pub handoff_ttl: Duration,
+    /// The ttl and the lock-delay of its lease, if a hand-off may grant them in one step.
+    pub direct_handoff: Option<(Duration, Duration)>,
+    /// How many callers wait in its client without a record of their own.
+    pub backlog: u32,
     /// The number of fencing tokens to reserve for its lease.
     pub token_count: u32,
     /// The store-specific address at which the waiter's client is notified.
@@ -55,6 +59,31 @@ pub struct WaiterRecord {
     pub owner: Option<Owner>,
     /// Describes the client, for diagnostics only.
     pub client_info: Arc<ClientInfo>,
+}
+
+impl WaiterRecord {
+    /// Returns the record of a request that joins a queue at `now`, with `seq` 0.
+    pub(crate) fn of(
+        request: &AcquireRequest,
+        wait: &QueueOptions,
+        channel: u64,
+        now: BootTime,
+    ) -> Self {
+        Self {
+            attempt_id: request.attempt_id,
+            mode: request.mode,
+            priority: wait.priority,
+            seq: 0,
+            alive_until: now + wait.waiter_ttl,
+            handoff_ttl: wait.handoff_ttl,
+            direct_handoff: wait.direct_handoff.then_some((request.ttl, request.lock_delay)),
+            backlog: wait.backlog,
+            token_count: request.token_count(),
+            channel,
+            owner: request.owner,
+            client_info: Arc::clone(&request.client_info),
+        }
+    }
 }
 
 /// The head of a lock's queue.
@@ -91,7 +120,7 @@ pub enum TombstoneReason {
     Expired,
 }
 
-/// A provisional lease granted to a waiter, which must be notified after the transaction commits.
+/// A lease granted to a waiter, which must be notified after the transaction commits.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HandOff {
     /// The lock.
@@ -100,8 +129,8 @@ pub struct HandOff {
     pub attempt_id: AttemptId,
     /// The lease's fencing token.
     pub fencing_token: u64,
-    /// When the provisional lease expires.
-    pub until: BootTime,
+    /// Whether the waiter must confirm the lease.
+    pub provisional: bool,
     /// The address at which to notify the waiter's client.
     pub channel: u64,
 }
@@ -148,6 +177,16 @@ pub trait LockTable {
     fn waiter(&mut self, attempt_id: &AttemptId) -> Result<Option<WaiterRecord>, Self::Error>;
     /// Adds a waiter, or replaces the one with the same attempt id.
     fn set_waiter(&mut self, waiter: &WaiterRecord) -> Result<(), Self::Error>;
+    /// Sets the `alive_until` of the waiter with `attempt_id`, live or dead, and takes its
+    /// `handoff_ttl` and `backlog` from `wait`. Returns whether it exists.
+    fn refresh_waiter(
+        &mut self,
+        attempt_id: &AttemptId,
+        alive_until: BootTime,
+        wait: &QueueOptions,
+    ) -> Result<bool, Self::Error>;
+    /// Returns whether a notification on `channel` would reach a live client.
+    fn is_reachable(&mut self, channel: u64) -> bool;
     /// Removes the waiter with `attempt_id`, and returns whether it existed.
     fn remove_waiter(&mut self, attempt_id: &AttemptId) -> Result<bool, Self::Error>;
     /// Returns whether the queue has at least `limit` live waiters. This must not cost O(n) while

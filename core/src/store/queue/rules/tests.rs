@@ -127,10 +127,12 @@ fn waiting(attempt: u8, mode: LockMode, waiter_ttl: Duration) -> AcquireRequest 
     let wait = QueueOptions {
         waiter_ttl,
         handoff_ttl,
+        direct_handoff: false,
         heartbeat_interval: heartbeat,
         max_queue,
         priority,
         token_count,
+        backlog: 0,
     };
     AcquireRequest { wait: Some(wait), ..request(attempt, mode) }
 }

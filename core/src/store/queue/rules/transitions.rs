@@ -7,7 +7,7 @@
 //! * A transition that finds an eligible waiter grants it before serving a new request, so no order
 //!   of operations loses a wake-up.
 //! * A dead waiter causes no delay once its heartbeat has lapsed. If it is chosen before that, it
-//!   delays the queue by one provisional lease.
+//!   delays the queue by one lease, which is provisional unless its client could be reached.
 //! * Expiry is strict: a lease ends at `until`, and a renewal at that instant is too late.
 //! * Every holder has its own lease, which other holders can neither extend nor end.
 
@@ -23,7 +23,7 @@ use crate::store::issued_token;
 use crate::store::queue::AcquireResponse;
 use crate::store::{
     AcquireRequest, CurrentHolder, ForceReleaseOptions, ForceReleaseResult, LeaseRef, LockMode,
-    QueueOptions, ReleaseResponse, RenewResponse,
+    ReleaseResponse, RenewResponse,
 };
 use crate::sys::Timestamp;
 use crate::sys::{AttemptId, BootTime};
@@ -346,39 +346,31 @@ fn enqueue_or_busy<T: LockTable>(
         Some(entry) => (entry.priority, entry.seq),
         None => (wait.priority, table.next_seq(request.mode, wait.priority)?),
     };
-    let waiter = WaiterRecord {
-        attempt_id: request.attempt_id,
-        mode: request.mode,
+    table.set_waiter(&WaiterRecord {
         priority,
         seq,
-        alive_until: at.now + wait.waiter_ttl,
-        handoff_ttl: wait.handoff_ttl,
-        token_count: request.token_count(),
-        channel,
-        owner: request.owner,
-        client_info: Arc::clone(&request.client_info),
-    };
-    table.set_waiter(&waiter)?;
+        ..WaiterRecord::of(request, &wait, channel, at.now)
+    })?;
     let is_head =
         live_head(table, at.now)?.is_some_and(|head| head.waiter.attempt_id == request.attempt_id);
     Ok(AcquireResponse::Queued {
         is_head,
-        retry_after: retry_delay(is_head, holder.expires_in, &wait),
+        retry_after: retry_delay(is_head, holder.expires_in, wait.heartbeat_interval),
     })
 }
 
-/// Returns when a waiter should repeat its request: at its heartbeat, or when a lease expires.
+/// Returns when a waiter's next heartbeat is due: after `interval`, or when a lease expires.
 ///
 /// Waiters behind the head also check, because they are not notified when they become the head.
 /// Their checks are spaced out, so that a stream of expiring permits cannot cause a busy loop.
 pub(crate) fn retry_delay(
     is_head: bool,
     expires_in: Option<Duration>,
-    wait: &QueueOptions,
+    interval: Duration,
 ) -> Duration {
     const MIN_FOLLOWER_DELAY: Duration = Duration::from_millis(100);
     let floor = if is_head { Duration::ZERO } else { MIN_FOLLOWER_DELAY };
-    expires_in.map_or(wait.heartbeat_interval, |left| left.max(floor).min(wait.heartbeat_interval))
+    expires_in.map_or(interval, |left| left.max(floor).min(interval))
 }
 
 /// Removes expired leases. Returns a live lease, if any, and the mode of the expired ones.
@@ -460,7 +452,7 @@ fn granted(lease: &LeaseRecord, request: &AcquireRequest) -> AcquireResponse {
 
 /// Describes the holders for a `Busy` or `Queued` response. The expiry is the time when the request
 /// may next fit: that of the last reader, or of the first permit holder.
-fn current_holder<T: LockTable>(
+pub(super) fn current_holder<T: LockTable>(
     table: &mut T,
     lease: &LeaseRecord,
     now: BootTime,

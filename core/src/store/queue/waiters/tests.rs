@@ -1,202 +1,82 @@
-//! Races between a hand-off or release and a heartbeat that is in flight.
-
-use std::pin::Pin;
-use std::sync::mpsc;
+//! When a notification is a grant, and when the waiter must repeat its request.
 
 use futures_util::FutureExt;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::*;
-use crate::runtime::{block_on, default_env};
+use crate::runtime::default_env;
+use crate::store::LockMode;
 use crate::store::memory::MemoryStore;
-use crate::store::queue::QueueStore;
-use crate::store::{
-    Capabilities, ForceReleaseOptions, ForceReleaseResult, InspectQuery, LockInfo, LockMode,
-    QueueOptions, ReleaseResponse, RenewResponse,
-};
-use crate::sys::BoxFuture;
 
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TTL: Duration = Duration::from_secs(10);
 const WAITER: AttemptId = AttemptId::from_bytes([2; 16]);
+const NOTICE: HandOffNotice =
+    HandOffNotice { attempt_id: WAITER, fencing_token: 7, provisional: false };
 
-/// A backend without tombstones, whose acquire requests can be held up.
-struct Gated {
-    inner: MemoryStore,
-    gate: Semaphore,
-    events: mpsc::Sender<&'static str>,
+fn registry() -> Arc<WaiterRegistry> {
+    let env = default_env().unwrap();
+    Arc::new(WaiterRegistry::new(Arc::new(MemoryStore::new(Arc::default(), env.clock())), &env))
 }
 
-impl QueueBackend for Gated {
-    fn capabilities(&self) -> &Capabilities {
-        self.inner.capabilities()
-    }
-
-    fn acquire<'a>(
-        &'a self,
-        requests: &'a [AcquireRequest],
-        mode: BatchMode,
-    ) -> BoxFuture<'a, Result<Vec<AcquireResponse>>> {
-        Box::pin(async move {
-            let _ = self.events.send("sent");
-            let _permit = self.gate.acquire().await;
-            self.inner.acquire(requests, mode).await
-        })
-    }
-
-    fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
-        self.inner.renew(leases)
-    }
-
-    fn release<'a>(
-        &'a self,
-        leases: &'a [LeaseRef],
-        _: Option<Duration>,
-    ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        let released = self.inner.release(leases, None);
-        let _ = self.events.send("released");
-        released
-    }
-
-    fn inspect<'a>(&'a self, query: &'a InspectQuery) -> BoxFuture<'a, Result<Vec<LockInfo>>> {
-        self.inner.inspect(query)
-    }
-
-    fn force_release<'a>(
-        &'a self,
-        name: &'a Name,
-        options: &'a ForceReleaseOptions,
-    ) -> BoxFuture<'a, Result<ForceReleaseResult>> {
-        self.inner.force_release(name, options)
-    }
-
-    fn subscribe(&self, listener: Weak<dyn BackendListener>) {
-        self.inner.subscribe(listener);
-    }
-
-    fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        self.inner.ping()
-    }
-}
-
-/// A held lock with one waiter.
-struct Fixture {
-    holder: QueueStore,
-    backend: Arc<Gated>,
-    registry: Arc<WaiterRegistry>,
-    events: mpsc::Receiver<&'static str>,
-}
-
-fn request(attempt_id: AttemptId) -> AcquireRequest {
-    let second = Duration::from_secs(1);
-    let wait = QueueOptions {
-        waiter_ttl: TIMEOUT,
-        handoff_ttl: TIMEOUT,
-        heartbeat_interval: second,
-        max_queue: 1,
-        priority: 0,
-        token_count: 1,
-    };
-    AcquireRequest {
+fn register(registry: &WaiterRegistry) -> WaiterGuard<'_> {
+    let request = AcquireRequest {
         name: Name::new("lock").unwrap(),
         mode: LockMode::Exclusive,
-        attempt_id,
-        ttl: 30 * second,
-        lock_delay: second,
+        attempt_id: WAITER,
+        ttl: TTL,
+        lock_delay: TTL / 10,
         auto_renew: true,
-        wait: (attempt_id == WAITER).then_some(wait),
+        wait: None,
         owner: None,
         client_info: Arc::default(),
-    }
+    };
+    registry.register(&request, &Wait::until(BootTime::NEVER))
 }
 
-fn holder() -> AcquireRequest {
-    request(AttemptId::from_bytes([1; 16]))
-}
-
-impl Fixture {
-    fn new() -> Self {
-        let (env, shared, (sender, events)) =
-            (default_env().unwrap(), Arc::default(), mpsc::channel());
-        let memory = || MemoryStore::new(Arc::clone(&shared), env.clock());
-        let backend = Arc::new(Gated { inner: memory(), gate: Semaphore::new(1), events: sender });
-        let registry = Arc::new(WaiterRegistry::new(Arc::clone(&backend) as _, &env));
-        backend.subscribe(Arc::downgrade(&registry) as _);
-        for request in [holder(), request(WAITER)] {
-            block_on(backend.inner.acquire(&[request], BatchMode::Independent)).unwrap();
-        }
-        Self { holder: QueueStore::new(Arc::new(memory()), &env), backend, registry, events }
-    }
-
-    /// Registers the waiter, and holds up its first heartbeat until the permit is dropped.
-    fn heartbeat_in_flight(
-        &self,
-    ) -> (SemaphorePermit<'_>, Pin<Box<impl Future<Output = Option<Result<Turn>>>>>) {
-        let gate = self.backend.gate.try_acquire().unwrap();
-        let waiter = self.registry.register(&request(WAITER));
-        self.registry.schedule_heartbeat(WAITER, Duration::ZERO, true);
-        self.expect("sent");
-        (gate, Box::pin(waiter.turn()))
-    }
-
-    fn expect(&self, event: &str) {
-        assert_eq!(self.events.recv_timeout(TIMEOUT).unwrap(), event);
-    }
-
-    fn release_holder(&self) {
-        block_on(crate::store::Store::release(&self.holder, &[LeaseRef::of(&holder())], false))
-            .unwrap();
-    }
-}
-
-/// After a quick release, the heartbeat would acquire the lock again.
-#[test]
-fn a_hand_off_waits_for_the_heartbeat_in_flight() {
-    let fixture = Fixture::new();
-    let (gate, mut granted) = fixture.heartbeat_in_flight();
-    fixture.release_holder();
-    assert!((&mut granted).now_or_never().is_none());
-    drop(gate);
-    assert!(matches!(block_on(granted), Some(Ok(Turn::Granted(_)))));
+/// Returns the turn of a waiter that was seen in the queue `age` ago, and when that was.
+fn turn_after(age: Duration, events: impl FnOnce(&WaiterRegistry)) -> (Option<Turn>, BootTime) {
+    let registry = registry();
+    let (waiter, sent) = (register(&registry), registry.env.now().before(age));
+    registry.on_queued(WAITER, sent, registry.env.now() + TTL);
+    events(&registry);
+    (waiter.turn().now_or_never().flatten(), sent)
 }
 
 #[test]
-fn a_heartbeat_that_arrives_after_the_release_is_undone() {
-    for finds_it_free in [true, false] {
-        let fixture = Fixture::new();
-        let (gate, granted) = fixture.heartbeat_in_flight();
-        drop(granted);
-        block_on(fixture.backend.inner.release(&[LeaseRef::of(&request(WAITER))], None)).unwrap();
-        if finds_it_free {
-            fixture.release_holder();
-        }
-        drop(gate);
-        fixture.expect("released");
-        let lock = block_on(fixture.backend.inspect(&InspectQuery::Name(holder().name)))
-            .unwrap()
-            .remove(0);
-        assert_eq!((lock.holder.is_none(), lock.waiter_count), (finds_it_free, 0));
+fn a_direct_grant_counts_from_the_last_request_that_found_the_waiter_queued() {
+    let (turn, sent) = turn_after(TTL / 100, |registry| registry.on_grant(NOTICE));
+    let Some(Turn::Granted(grant)) = turn else { panic!("the notice was not a grant") };
+    assert_eq!((grant.fencing_token, grant.valid_until), (Some(7), lease_deadline(sent, TTL)));
+}
+
+#[test]
+fn a_provisional_or_old_grant_is_confirmed() {
+    let provisional = HandOffNotice { provisional: true, ..NOTICE };
+    for (age, notice) in [(Duration::ZERO, provisional), (TTL / 9, NOTICE)] {
+        assert!(matches!(turn_after(age, |it| it.on_grant(notice)).0, Some(Turn::Repeat)));
     }
 }
 
-/// The server hands the lock off, crashes, and grants it to another client before the heartbeat.
+/// The server hands the lock off and crashes, and its replica still has the waiter in the queue.
 #[test]
-fn a_hand_off_that_the_store_has_lost_is_not_a_grant() {
-    let fixture = Fixture::new();
-    let (gate, granted) = fixture.heartbeat_in_flight();
-    fixture.registry.on_grant(HandOffNotice { attempt_id: WAITER, fencing_token: 7 });
-    drop(gate);
-    fixture.expect("sent");
-    fixture.release_holder();
-    let turn = block_on(granted).unwrap().unwrap();
-    assert!(!matches!(turn, Turn::Granted(Grant { fencing_token: Some(7), .. })));
+fn a_notice_after_a_failover_is_confirmed() {
+    let (turn, _) = turn_after(Duration::ZERO, |registry| {
+        registry.on_failover();
+        registry.on_grant(NOTICE);
+    });
+    assert!(matches!(turn, Some(Turn::Repeat)));
 }
 
-/// The provisional lease could otherwise expire before the next heartbeat.
 #[test]
-fn a_failed_heartbeat_is_repeated_at_once_after_a_hand_off() {
-    let fixture = Fixture::new();
-    let (_gate, _granted) = fixture.heartbeat_in_flight();
-    fixture.release_holder();
-    fixture.registry.on_failure(WAITER, Error::no_response());
-    fixture.events.recv_timeout(HEARTBEAT_INTERVAL / 3).unwrap();
+fn a_notice_for_another_attempt_is_ignored() {
+    let other = HandOffNotice { attempt_id: AttemptId::from_bytes([3; 16]), ..NOTICE };
+    assert!(turn_after(Duration::ZERO, |registry| registry.on_grant(other)).0.is_none());
+}
+
+#[test]
+fn a_notice_can_overtake_the_response() {
+    let registry = registry();
+    let waiter = register(&registry);
+    registry.on_grant(NOTICE);
+    registry.on_queued(WAITER, registry.env.now(), registry.env.now() + TTL);
+    assert!(matches!(waiter.turn().now_or_never(), Some(Some(Turn::Granted(_)))));
 }

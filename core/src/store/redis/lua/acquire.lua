@@ -12,7 +12,8 @@ local function read_request()
   local waiter_ttl = next_number()
   if waiter_ttl > 0 then
     request.wait = { ttl = waiter_ttl, handoff_ttl = next_arg(), max_queue = next_number(),
-      priority = next_number(), channel = next_arg(), needs_subscriber = next_arg() }
+      priority = next_number(), channel = next_arg(), needs_subscriber = next_arg(),
+      is_direct = next_arg() == '1', backlog = next_arg() }
   end
   return request
 end
@@ -56,12 +57,6 @@ local function can_grant(lock, request, head, in_reader_phase)
   return is_first and has_free_permits(lock, request.mode)
 end
 
--- A writer waits for the last reader, and a semaphore's waiter for the first permit.
-local function time_until_free(lock)
-  if not lock.holder then return foreign_ttl(lock) end
-  return (lock.holder.mode == 'shared' and last_expiry(lock) or lock.holder.expires_at) - now
-end
-
 local function busy(lock)
   if not lock.holder and not is_foreign(lock) then return { 'blocked' } end
   return { 'busy', time_until_free(lock), lock.holder and lock.holder.client or '' }
@@ -95,7 +90,9 @@ local function enqueue(lock, request)
     attempt .. ':client', request.client, attempt .. ':expires_at', int(expires_at),
     attempt .. ':handoff_ttl', wait.handoff_ttl, attempt .. ':token_count', request.token_count,
     attempt .. ':channel', wait.channel, attempt .. ':needs_subscriber', wait.needs_subscriber,
-    attempt .. ':dual', DUAL)
+    attempt .. ':dual', DUAL, attempt .. ':backlog', wait.backlog,
+    attempt .. ':direct_duration', wait.is_direct and int(request.duration) or 0,
+    attempt .. ':direct_lock_delay', int(request.lock_delay))
   local score = (request.mode == 'shared' and READER_SCORE or 0) - wait.priority
   local added = call('ZADD', lock.queue, 'NX', int(score), entry) == 1
   retain(lock, expires_at, added and lock.queue)

@@ -7,8 +7,8 @@ local time = redis.call('TIME')
 local now_us = time[1] * 1000000 + time[2]
 local now = math.floor(now_us / 1000)
 
--- State outlives its last use by this long, so that tokens keep increasing if the clock steps back.
-local RETENTION = 3600000
+-- How long an ended attempt is rejected. This is longer than any request can be in flight.
+local ENDED_TOMBSTONE_TTL = 60000
 local MAX_TOKEN = 9007199254740991
 
 local keys_read, args_read = 0, 1
@@ -28,7 +28,8 @@ local function next_number() return tonumber(next_arg()) end
 -- Lua and some Redis versions would write large numbers with an exponent.
 local function int(number) return string.format('%.0f', number) end
 
--- Returns the last of `count` new tokens. The clock keeps them increasing after the state is gone.
+-- Returns the last of `count` new tokens. Each hash slot keeps its last token in a key that never
+-- expires, and the clock keeps tokens increasing if that key is lost.
 local function next_token(previous, count)
   local token = math.max(previous + count, now_us)
   if token > MAX_TOKEN then error('LEASEHOLD_TOKEN_OVERFLOW') end

@@ -2,17 +2,21 @@
 --
 --   lock key    holds the exclusive holder's attempt id, or SHARED_MARKER. It expires with the last
 --               holder. A lease is live only while this key confirms it.
---   state       hash: `last_token`, `permits`, `retained_until`, and `<attempt>:<field>` for each
---               holder and waiter
+--   state       hash: `permits`, `retained_until`, and `<attempt>:<field>` for each holder and waiter
 --   holders     sorted set: attempt id by expiry
 --   queue       sorted set, see queue.lua
 --   tombstones  sorted set: ended attempt ids by the time until which they are rejected
+--   last token  the highest fencing token of the hash slot
 --   second key  with `dual=`, another library's lock key, which is held together with the first
+--
+-- An uncontended exclusive lock has a thin form, as in a JVM: only the lock key, and a string as the
+-- state, `<attempt> <token> <expiry> <lock-delay> <client>`. Any write other than its release converts
+-- it to the full form above. In either form, a released lock leaves no key of its own.
 --
 -- A mode is 'exclusive', 'shared', or '2/10' for 2 of 10 permits.
 local SHARED_MARKER = 'leasehold:shared'
--- Longer than any request can be in flight.
-local ENDED_TOMBSTONE_TTL = 60000
+-- The state outlives a lease or waiter that has expired by at least half of this.
+local RETENTION = 2 * ENDED_TOMBSTONE_TTL
 
 local function read_key(layout_name)
   local key = { name = next_key(), layout = layouts[layout_name] }
@@ -20,17 +24,26 @@ local function read_key(layout_name)
   return key
 end
 
-local function load_lock()
-  local lock = { key = read_key(LAYOUT) }
+local function parse_thin(state)
+  local attempt, token, expires_at, lock_delay, client = string.match(state, '^(%x+) (%d+) (%d+) (%d+) (.*)$')
+  return attempt and { attempt = attempt, mode = 'exclusive', token = tonumber(token),
+    expires_at = tonumber(expires_at), lock_delay = tonumber(lock_delay), client = client }
+end
+
+-- Reads a lock without changing it. `lock.thin` is its holder if it has the thin form.
+local function read_lock()
+  local lock = { key = read_key(LAYOUT), own_waiters = {} }
   lock.state, lock.holders, lock.queue, lock.tombstones = next_key(), next_key(), next_key(), next_key()
+  lock.last_token_key = next_key()
   lock.second_key = DUAL_LAYOUT and read_key(DUAL_LAYOUT)
   lock.keys = { lock.key, lock.second_key or nil }
-  local state = call('HMGET', lock.state, 'last_token', 'retained_until')
-  lock.last_token, lock.retained_until = tonumber(state[1] or 0), tonumber(state[2] or 0)
+  local values = call('MGET', lock.state, lock.last_token_key)
+  lock.thin, lock.last_token = values[1] and parse_thin(values[1]), tonumber(values[2] or 0)
+  lock.retained_until = not lock.thin and tonumber(call('HGET', lock.state, 'retained_until')) or 0
   return lock
 end
 
--- Keeps the state well beyond `expires_at`. `index` is a sorted set that may just have been created.
+-- Keeps the state beyond `expires_at`. `index` is a sorted set that may just have been created.
 -- The keys expire together, so that no record outlives its index entry.
 local function retain(lock, expires_at, index)
   if lock.retained_until < expires_at + RETENTION / 2 then
@@ -44,10 +57,28 @@ local function retain(lock, expires_at, index)
   end
 end
 
+local function save_record(lock, holder)
+  local attempt = holder.attempt
+  call('HSET', lock.state, attempt .. ':mode', holder.mode, attempt .. ':token', int(holder.token),
+    attempt .. ':lock_delay', holder.lock_delay, attempt .. ':provisional', holder.provisional and '1' or '0',
+    attempt .. ':client', holder.client)
+  call('ZADD', lock.holders, int(holder.expires_at), attempt)
+  retain(lock, math.max(holder.expires_at, now), lock.holders)
+end
+
+-- Reads a lock, and converts it to the full form.
+local function load_lock()
+  local lock = read_lock()
+  if lock.thin then
+    call('DEL', lock.state)
+    save_record(lock, lock.thin)
+  end
+  return lock
+end
+
 local function use_token(lock, token)
   lock.last_token = token
-  call('HSET', lock.state, 'last_token', int(token))
-  retain(lock, math.floor(token / 1000))
+  call('SET', lock.last_token_key, int(token))
   return token
 end
 
@@ -103,11 +134,7 @@ local function save_holder(lock, holder, first_key_only)
   local attempt = holder.attempt
   write_key(lock.key, key_value(holder), holder.expires_at)
   if lock.second_key and not first_key_only then write_key(lock.second_key, attempt, holder.expires_at) end
-  call('HSET', lock.state, attempt .. ':mode', holder.mode, attempt .. ':token', int(holder.token),
-    attempt .. ':lock_delay', holder.lock_delay, attempt .. ':provisional', holder.provisional and '1' or '0',
-    attempt .. ':client', holder.client)
-  call('ZADD', lock.holders, int(holder.expires_at), attempt)
-  retain(lock, holder.expires_at, lock.holders)
+  save_record(lock, holder)
   if not lock.holder or lock.holder.attempt == attempt or holder.expires_at < lock.holder.expires_at then
     lock.holder = holder
   end
@@ -145,10 +172,16 @@ local function vacate(lock, value)
   end
 end
 
+-- Deletes the vacated keys, and the state of a lock that is no longer in use.
 local function finish(lock)
   for _, key in ipairs(lock.keys) do
     if key.vacated and not key.value then key.layout.delete(key) end
     key.vacated = false
+  end
+  if not lock.holder and lock.retained_until > 0 and call('EXISTS', lock.holders, lock.queue) == 0
+    and tonumber(call('HGET', lock.state, 'capacity_expires_at') or 0) <= now then
+    call('DEL', lock.state)
+    lock.retained_until = 0
   end
 end
 

@@ -4,16 +4,25 @@
 -- Returns {holder count, holders, waiter count, waiters, ms left of a foreign holder or -2}.
 --   holder: {mode, token, ms left, lock-delay, provisional, client}
 --   waiter: {mode, ms left, priority, client}
-local lock = load_lock()
+local lock = read_lock()
 local limit, only_attempt = next_number(), next_arg()
+
+local function describe(holder)
+  return { holder.mode, holder.token, holder.expires_at - now, holder.lock_delay, holder.provisional and 1 or 0,
+    holder.client }
+end
+
+if lock.thin then
+  if is_live(lock, lock.thin) then return { 1, { describe(lock.thin) }, 0, {}, -2 } end
+  return { 0, {}, 0, {}, is_foreign(lock) and lock.key.value ~= lock.thin.attempt and foreign_ttl(lock) or -2 }
+end
 
 local holders, live = {}, int(now + 1)
 for _, attempt in ipairs(call('ZRANGEBYSCORE', lock.holders, live, '+inf', 'LIMIT', 0, limit)) do
   local holder = get_holder(lock, attempt)
   if is_live(lock, holder) then
     lock.holder = holder
-    table.insert(holders, { holder.mode, holder.token, holder.expires_at - now, holder.lock_delay,
-      holder.provisional and 1 or 0, holder.client })
+    table.insert(holders, describe(holder))
   end
 end
 local holder_count = lock.holder and call('ZCOUNT', lock.holders, live, '+inf') or 0
@@ -22,9 +31,11 @@ local waiters, waiter_count = {}, 0
 local entries = only_attempt == '' and call('ZRANGE', lock.queue, 0, -1)
   or { call('HGET', lock.state, only_attempt .. ':entry') or nil }
 for _, entry in ipairs(entries) do
-  local expires_at = tonumber(call('HGET', lock.state, string.match(entry, ':(.*)') .. ':expires_at') or 0)
-  if expires_at > now then waiter_count = waiter_count + 1 end
-  if expires_at > now and waiter_count <= limit then
+  local attempt = string.match(entry, ':(.*)')
+  local fields = call('HMGET', lock.state, attempt .. ':expires_at', attempt .. ':backlog')
+  local expires_at = tonumber(fields[1] or 0)
+  if expires_at > now then waiter_count = waiter_count + 1 + fields[2] end
+  if expires_at > now and #waiters < limit then
     local waiter = waiter_at(lock, entry)
     local score = tonumber(call('ZSCORE', lock.queue, entry) or 0)
     local priority = (waiter.mode == 'shared' and READER_SCORE or 0) - score

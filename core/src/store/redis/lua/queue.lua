@@ -6,8 +6,8 @@
 local READER_SCORE = 2 ^ 33
 -- How many unreachable waiters one script passes over.
 local MAX_SKIPPED = 64
-local WAITER_FIELDS =
-  { 'entry', 'mode', 'client', 'expires_at', 'handoff_ttl', 'token_count', 'channel', 'needs_subscriber', 'dual' }
+local WAITER_FIELDS = { 'entry', 'mode', 'client', 'expires_at', 'handoff_ttl', 'token_count', 'channel',
+  'needs_subscriber', 'dual', 'backlog', 'direct_duration', 'direct_lock_delay' }
 
 local function waiter_fields(attempt)
   local fields = {}
@@ -58,6 +58,12 @@ local function has_free_permits(lock, mode)
     and tonumber(call('HGET', lock.state, 'permits') or 0) + count <= capacity
 end
 
+-- A writer waits for the last reader, and a semaphore's waiter for the first permit.
+local function time_until_free(lock)
+  if not lock.holder then return foreign_ttl(lock) end
+  return (lock.holder.mode == 'shared' and last_expiry(lock) or lock.holder.expires_at) - now
+end
+
 -- Readers share the token of the last writer.
 local function token_for(lock, mode, token_count)
   if mode ~= 'shared' then return next_token(lock.last_token, token_count) end
@@ -72,21 +78,27 @@ local function add_holder(lock, holder, first_key_only)
   if holder.token > lock.last_token then use_token(lock, holder.token) end
 end
 
--- Grants a provisional lease to a waiter. Returns false if its client is not connected, in which case
--- it keeps its position. A waiter without a channel polls, and finds the lease that way.
+-- Grants a lease to a waiter. Returns false if its client is not connected, in which case it keeps its
+-- position. A waiter without a channel polls, and finds the lease that way.
 local function hand_off(lock, waiter)
-  local token = token_for(lock, waiter.mode, tonumber(waiter.token_count))
+  local token, is_direct = token_for(lock, waiter.mode, tonumber(waiter.token_count)), waiter.direct_duration ~= '0'
+  local grant = waiter.attempt .. ' ' .. int(token)
   if waiter.channel ~= '' then
     -- PUBLISH works on a replica. This write fails there, before the waiter is notified.
     call('ZREM', lock.queue, '')
-    local message = table.concat({ 'grant', waiter.attempt, int(token) }, ' ')
-    if call('PUBLISH', waiter.channel, message) == 0 and waiter.needs_subscriber == '1' then return false end
+    -- A direct grant is not confirmed, so it is announced only after its writes have succeeded.
+    local receivers = call('PUBLISH', waiter.channel, is_direct and '' or 'provisional ' .. grant)
+    local is_alive = receivers > 0 or waiter.needs_subscriber ~= '1' or lock.own_waiters[waiter.attempt]
+    if not is_alive then return false end
   end
   remove_waiter(lock, waiter)
+  lock.own_waiters[waiter.attempt] = nil
   add_holder(lock, {
-    attempt = waiter.attempt, mode = waiter.mode, token = token, expires_at = now + waiter.handoff_ttl,
-    lock_delay = 0, provisional = true, client = waiter.client,
+    attempt = waiter.attempt, mode = waiter.mode, token = token, client = waiter.client, provisional = not is_direct,
+    expires_at = now + (is_direct and waiter.direct_duration or waiter.handoff_ttl),
+    lock_delay = is_direct and tonumber(waiter.direct_lock_delay) or 0,
   }, waiter.dual ~= DUAL)
+  if is_direct then call('PUBLISH', waiter.channel, 'grant ' .. grant) end
   return true
 end
 

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use super::diagnose;
 use super::service::Service;
-use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend};
+use crate::store::queue::{
+    AcquireResponse, BackendListener, Heartbeat, HeartbeatResponse, QueueBackend,
+};
 use crate::store::redis::Standalone;
 use crate::store::{
     AcquireRequest, BatchMode, Capabilities, Finding, ForceReleaseOptions, ForceReleaseResult,
@@ -59,6 +61,17 @@ impl QueueBackend for SentinelBackend {
                 }
             }
             Ok(responses)
+        })
+    }
+
+    fn heartbeat<'a>(
+        &'a self,
+        heartbeats: &'a [Heartbeat],
+    ) -> BoxFuture<'a, Result<Vec<HeartbeatResponse>>> {
+        Box::pin(async move {
+            // A wait that expires at a replaced primary must report the outage.
+            self.confirm(heartbeats.iter().flat_map(|it| &it.waiters).map(|it| it.ttl)).await?;
+            self.inner.heartbeat(heartbeats).await
         })
     }
 

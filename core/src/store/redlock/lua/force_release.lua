@@ -1,5 +1,5 @@
 -- Ends the lease of the owner that `inspect.lua` reported. Its id is in place of the attempt id.
-local tombstone_ttl = math.max(next_number(), TOMBSTONE_TTL)
+local tombstone_ttl = math.max(next_number(), ENDED_TOMBSTONE_TTL)
 
 if value and owner_id() == attempt then
   if wrong_type then return redis.error_reply('WRONGTYPE the key does not hold a lock: delete it yourself') end

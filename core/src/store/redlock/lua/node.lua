@@ -1,18 +1,19 @@
 -- One lock on one node. It follows redis/lua/common.lua in every script.
 --
 --   lock key    the id of the attempt that has this node's vote, or another library's value
---   state       hash: `last_token`, and that attempt's `attempt`, `round`, `token`, `lock_delay` and
---               `client`. The token is 0 until the vote is confirmed.
+--   state       hash: that attempt's `attempt`, `round`, `token`, `floor`, `lock_delay` and `client`. The
+--               token is 0 until the vote is confirmed. The floor is the last token at the time of the vote.
 --   tombstones  sorted set: ended attempts and rounds, by the time until which they are rejected
+--   last token  the highest fencing token of the hash slot
 --
 -- The first arguments are the quarantine in milliseconds, and the attempt id.
-local lock_key, state_key, tombstones_key = next_key(), next_key(), next_key()
+local lock_key, state_key, tombstones_key, last_token_key = next_key(), next_key(), next_key(), next_key()
 local quarantine, attempt = next_number(), next_arg()
 
 -- The round of a lease that its holder has received. No abort applies to it.
 local FINAL_ROUND = MAX_TOKEN
--- Longer than any request can be in flight.
-local TOMBSTONE_TTL = 60000
+-- The state outlives the lock key, which would otherwise look foreign for a moment.
+local STATE_MARGIN = 1000
 
 local server = call('INFO', 'server')
 local run_id = assert(string.match(server, 'run_id:(%w+)'), 'INFO reports no run_id')
@@ -23,11 +24,11 @@ local value = redis.pcall('GET', lock_key)
 local wrong_type = type(value) == 'table'
 if wrong_type and not string.find(value.err, 'WRONGTYPE') then call('GET', lock_key) end
 
-local state = call('HMGET', state_key, 'last_token', 'attempt', 'round', 'token', 'lock_delay', 'client')
-local last_token = tonumber(state[1] or 0)
+local state = call('HMGET', state_key, 'floor', 'attempt', 'round', 'token', 'lock_delay', 'client')
+local last_token = tonumber(call('GET', last_token_key) or 0)
 -- The record of the key's owner, unless the key is free or foreign.
 local holder = value and value == state[2] and { attempt = value, round = tonumber(state[3]),
-  token = tonumber(state[4]), lock_delay = state[5], client = state[6] }
+  token = tonumber(state[4]), floor = tonumber(state[1]), lock_delay = state[5], client = state[6] }
 local own = value == attempt and holder
 
 -- Returns a reply if the node may have lost a lease that is still valid. The uptime is a difference
@@ -57,17 +58,13 @@ local function save(record, duration)
   else
     call('SET', lock_key, record.attempt, 'PX', int(duration))
   end
-  last_token = math.max(last_token, record.token)
-  call('HSET', state_key, 'last_token', int(last_token), 'attempt', record.attempt, 'round', int(record.round),
-    'token', int(record.token), 'lock_delay', record.lock_delay, 'client', record.client)
-  -- The last token may come from a faster clock, and must stay until this node's clock has passed it.
-  call('PEXPIRE', state_key, int(math.max(duration, last_token / 1000 - now) + RETENTION))
+  if record.token > last_token then call('SET', last_token_key, int(record.token)) end
+  call('HSET', state_key, 'attempt', record.attempt, 'round', int(record.round), 'token', int(record.token),
+    'floor', int(record.floor or last_token), 'lock_delay', record.lock_delay, 'client', record.client)
+  call('PEXPIRE', state_key, int(duration + STATE_MARGIN))
 end
 
-local function delete()
-  call('DEL', lock_key)
-  call('HDEL', state_key, 'attempt', 'round', 'token', 'lock_delay', 'client')
-end
+local function delete() call('DEL', lock_key, state_key) end
 
 local function held(record) return reply('held', record.token, record.client) end
 

@@ -9,7 +9,7 @@ if not is_available or has_tombstone(attempt) or last_token > record.token or qu
 end
 if holder and not own and holder.token > 0 then
   -- The earlier lease's release may still be in flight, and must not report a loss.
-  put_tombstone(holder.attempt .. ':replaced', math.min(call('PTTL', lock_key), TOMBSTONE_TTL))
+  put_tombstone(holder.attempt .. ':replaced', math.min(call('PTTL', lock_key), ENDED_TOMBSTONE_TTL))
 end
 save(record, duration)
 return held(record)

@@ -2,7 +2,7 @@
 local duration, lock_delay, from, client = next_number(), next_arg(), next_arg(), next_arg()
 
 if not own and has_tombstone(attempt) then return lost() end
-put_tombstone(from, TOMBSTONE_TTL)
+put_tombstone(from, ENDED_TOMBSTONE_TTL)
 if not own and not (value == from and holder and holder.token > 0) then
   if value == from then
     delete()

@@ -8,10 +8,12 @@ use futures_util::future::try_join_all;
 use super::row::ShedLockRow;
 use super::statements::ShedLockStatements;
 use super::table::{lookup_sql, only_candidate};
+use crate::runtime::Lanes;
 use crate::store::queue::{AcquireResponse, BackendListener, QueueBackend, rules};
 use crate::store::sql::connector::{Connector, Role};
 use crate::store::sql::diagnose::diagnose;
-use crate::store::sql::pool::Pool;
+use crate::store::sql::driver::Row;
+use crate::store::sql::pool::{Pool, Urgency};
 use crate::store::sql::statements::unexpected_row;
 use crate::store::sql::store::FAULT_TOLERANCE;
 use crate::store::{
@@ -30,6 +32,9 @@ pub(in crate::store::sql) struct ShedLockStore {
     requests: Arc<Pool>,
     /// These connections are driven by the watchdog thread.
     renewals: Arc<Pool>,
+    /// The table has no tombstones, so a cancelled attempt's release must not overtake its request.
+    /// This also keeps the pollers of a blocked row from occupying the whole pool.
+    acquires: Lanes<Name, Option<String>, Vec<Row>>,
     capabilities: Capabilities,
     /// The table's qualified name, once a lookup has found it.
     found_table: OnceLock<String>,
@@ -44,7 +49,14 @@ impl ShedLockStore {
         };
         let [requests, renewals] =
             [Role::Requests, Role::Renewals].map(|role| Pool::new(&connector, role));
-        Self { connector, requests, renewals, capabilities, found_table: OnceLock::new() }
+        Self {
+            connector,
+            requests,
+            renewals,
+            acquires: Lanes::default(),
+            capabilities,
+            found_table: OnceLock::new(),
+        }
     }
 
     /// Returns the statements for the table, which is first looked up on `pool` if necessary.
@@ -67,8 +79,28 @@ impl ShedLockStore {
         ShedLockRow::parse_all(self.requests.query(sql).await?.value)
     }
 
+    /// Runs `statements`, if there are any, after this client's earlier acquires of `name`.
+    async fn in_turn(&self, name: &Name, statements: Option<String>) -> Result<Vec<Row>> {
+        let pool = Arc::clone(&self.requests);
+        let run = move |batch: Vec<Option<String>>| {
+            let pool = Arc::clone(&pool);
+            async move {
+                let mut results = Vec::new();
+                for statements in batch {
+                    results.push(match statements {
+                        Some(statements) => pool.query(statements).await?.value,
+                        None => Vec::new(),
+                    });
+                }
+                Ok(results)
+            }
+        };
+        self.acquires.submit(&self.connector.env, name.clone(), statements, run).await
+    }
+
     async fn acquire_one(&self, request: &AcquireRequest) -> Result<AcquireResponse> {
-        let row = self.query(self.sql().await?.acquire(request)).await?.pop();
+        let rows = self.in_turn(&request.name, Some(self.sql().await?.acquire(request))).await?;
+        let row = ShedLockRow::parse_all(rows)?.pop();
         let row = row.ok_or_else(unexpected_row)?;
         Ok(match request.wait {
             _ if row.attempt == Some(request.attempt_id) => {
@@ -89,7 +121,7 @@ impl ShedLockStore {
             async { self.renewals.query(self.sql_on(&self.renewals).await?.renew(lease)).await };
         let rows = match renew.await {
             // A server that accepts no new connections may still serve the existing ones.
-            Err(_) if self.requests.has_idle_connection() => {
+            Err(_) if self.requests.has_connection() => {
                 self.query(self.sql().await?.renew(lease)).await?
             }
             response => ShedLockRow::parse_all(response?.value)?,
@@ -106,8 +138,12 @@ impl ShedLockStore {
         })
     }
 
-    async fn release_one(&self, lease: &LeaseRef) -> Result<ReleaseResponse> {
-        let response = self.requests.query(self.sql().await?.release(lease)).await?;
+    async fn release_one(&self, lease: &LeaseRef, in_doubt: bool) -> Result<ReleaseResponse> {
+        if in_doubt {
+            self.in_turn(&lease.name, None).await?;
+        }
+        let response =
+            self.requests.query_as(Urgency::High, self.sql().await?.release(lease)).await?;
         let rows = ShedLockRow::parse_all(response.value)?;
         let held = rows.first().is_some_and(|before| before.is_held_by(lease.attempt_id));
         // The first copy of the request may have released the lease.
@@ -174,9 +210,11 @@ impl QueueBackend for ShedLockStore {
     fn release<'a>(
         &'a self,
         leases: &'a [LeaseRef],
-        _: Option<Duration>,
+        tombstone_ttl: Option<Duration>,
     ) -> BoxFuture<'a, Result<Vec<ReleaseResponse>>> {
-        Box::pin(try_join_all(leases.iter().map(|lease| self.release_one(lease))))
+        Box::pin(try_join_all(
+            leases.iter().map(|lease| self.release_one(lease, tombstone_ttl.is_some())),
+        ))
     }
 
     fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {

@@ -27,7 +27,8 @@ pub(super) const TESTS: &[Test] = &[
 const FIND_PERMANENT_KEY: &str = "
     redis.call('SELECT', 1)
     for _, key in ipairs(redis.call('KEYS', '*')) do
-      if redis.call('TYPE', key).ok == 'string' and redis.call('PTTL', key) < 0 then return key end
+      local is_lock = redis.call('TYPE', key).ok == 'string' and not string.find(key, '}:token$')
+      if is_lock and redis.call('PTTL', key) < 0 then return key end
     end
     return ''";
 
@@ -168,10 +169,12 @@ fn queued_request(env: &Env, max_queue: u32) -> AcquireRequest {
     let wait = QueueOptions {
         waiter_ttl: LONG_TTL,
         handoff_ttl: LONG_TTL,
+        direct_handoff: false,
         heartbeat_interval: LONG_TTL,
         max_queue,
         priority: 0,
         token_count: 1,
+        backlog: 0,
     };
     AcquireRequest { wait: Some(wait), ..try_request(env, "acl") }
 }

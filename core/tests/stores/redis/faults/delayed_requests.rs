@@ -9,7 +9,7 @@ use super::fixture::{Fixture, LONG_TTL, SHORT_TTL, Test, eventually, now, test};
 pub(super) const TESTS: &[Test] = &[
     test("acquire_after_cancellation_is_rejected", acquire_after_cancellation_is_rejected),
     test("acquire_after_busy_retry_is_rejected", acquire_after_busy_retry_is_rejected),
-    test("heartbeat_after_release_is_rejected", heartbeat_after_release_is_rejected),
+    test("heartbeat_after_release_has_no_effect", heartbeat_after_release_has_no_effect),
     test("release_keeps_foreign_lock", release_keeps_foreign_lock),
     test("release_keeps_next_lease", release_keeps_next_lease),
     test("renewal_does_not_extend_foreign_lock", renewal_does_not_extend_foreign_lock),
@@ -68,7 +68,7 @@ fn acquire_after_busy_retry_is_rejected(fixture: &Fixture<'_>) {
 }
 
 /// Before the heartbeat arrives, the waiter acquires the lock with a later request and releases it.
-fn heartbeat_after_release_is_rejected(fixture: &Fixture<'_>) {
+fn heartbeat_after_release_has_no_effect(fixture: &Fixture<'_>) {
     fixture.warm_up();
     fixture.set_foreign_lock("queued-lock");
     std::thread::scope(|scope| {
@@ -91,7 +91,7 @@ fn heartbeat_after_release_is_rejected(fixture: &Fixture<'_>) {
     });
     assert_eq!(fixture.lock_value("queued-lock"), "");
     let replies = replay(fixture);
-    assert!(replies[0].contains("cancelled"), "{replies:?}");
+    assert!(replies[0].starts_with("*4\r\n*1\r\n"), "the waiter has not left: {replies:?}");
     assert_eq!(fixture.lock_value("queued-lock"), "", "the delayed request left an orphaned lock");
     fixture.assert_free("queued-lock");
 }

@@ -51,8 +51,8 @@ fn check_handoff_cost(fixture: &Fixture<'_>, start: BootTime) {
         usec as f64 / scripts as f64,
         per_waiter(total - scripts)
     ));
-    // Each waiter also sends one heartbeat per second, which is a script call of its own.
-    assert!(per_waiter(scripts) <= 3.0 + elapsed.as_secs_f64(), "{stats:?}");
+    // Each waiter joins the queue and releases. A hand-off that is noticed late is also confirmed.
+    assert!(per_waiter(scripts) <= 3.1, "{stats:?}");
 }
 
 fn one_process_is_served_in_order(fixture: &Fixture<'_>) {
@@ -156,9 +156,8 @@ fn concurrent_acquires_fail_independently(fixture: &Fixture<'_>) {
     let exhausted = "own50";
     let lease = fixture.other.lock(exhausted).acquire_blocking().expect("acquire");
     assert_eq!(block_on(lease.release()), ReleaseStatus::Released);
-    let state = fixture.keys(exhausted).state;
     // Pretend that the largest possible fencing token has been issued.
-    fixture.server.admin(&["HSET", &state, "last_token", "9007199254740991"]);
+    fixture.server.admin(&["SET", &fixture.keys(exhausted).last_token, "9007199254740991"]);
     for (name, result) in names.iter().zip(acquire_concurrently(fixture, &names)) {
         if name == exhausted {
             let error = result.expect_err("fencing tokens are exhausted");
@@ -216,14 +215,9 @@ fn hand_off_to_all(fixture: &Fixture<'_>) -> Vec<u64> {
                 lease.fencing_token().unwrap()
             })
         };
-        let mut tasks = Vec::new();
-        for number in 1..=WAITERS {
-            tasks.push(spawn_waiter(number));
-            // Waiters that arrive within a millisecond may queue in any order, so add one at a
-            // time.
-            while fixture.other.inspect(NAME).await.expect("inspect").waiter_count < number as u64 {
-                tokio::task::yield_now().await;
-            }
+        let tasks: Vec<_> = (0..WAITERS).map(spawn_waiter).collect();
+        while fixture.other.inspect(NAME).await.expect("inspect").waiter_count < WAITERS as u64 {
+            tokio::task::yield_now().await;
         }
         let start = start_measuring(fixture);
         holder.release().await;
@@ -279,10 +273,12 @@ impl Queue {
         let wait = QueueOptions {
             waiter_ttl: hours,
             handoff_ttl: hours,
+            direct_handoff: false,
             heartbeat_interval: hours,
             max_queue: 100_000,
             priority: 0,
             token_count: 1,
+            backlog: 0,
         };
         AcquireRequest {
             name: self.name.clone(),

@@ -149,8 +149,7 @@ fn state_outlives_lease_after_key_deletion(fixture: &Fixture<'_>) {
 fn token_exhaustion_rolls_back_multi_lock(fixture: &Fixture<'_>) {
     let lock = |name: &str| fixture.client.lock(name).ttl(LONG_TTL);
     block_on(lock("zero").acquire_blocking().expect("acquire").release());
-    let state = fixture.keys("zero").state;
-    fixture.server.admin(&["HSET", &state, "last_token", "9007199254740991"]);
+    fixture.server.admin(&["SET", &fixture.keys("zero").last_token, "9007199254740991"]);
     // Test with identical and with different client info.
     for note in ["", "other"] {
         let locks = [lock("first").note(note), lock("zero")];

@@ -11,6 +11,7 @@ public class CacheOptions private constructor(private val values: Values) {
     private data class Values(
         val ttl: String,
         val absentTtl: String? = null,
+        val failOpen: Boolean? = null,
         val leaseTtl: String? = null,
         val loadTimeout: String? = null,
         val localCapacity: Int? = null,
@@ -40,8 +41,11 @@ public class CacheOptions private constructor(private val values: Values) {
     /** Sets how long a call waits for another loader or writer. The default is unlimited. */
     public fun wait(wait: Duration): CacheOptions = CacheOptions(values.copy(wait = wait.toWaitText()))
 
+    /** Sets whether a read during an outage runs its loader instead of failing. The default is false. */
+    public fun failOpen(failOpen: Boolean): CacheOptions = CacheOptions(values.copy(failOpen = failOpen))
+
     internal fun toSpec(name: String): Spec =
-        with(values) { Protocol.cacheOpen(name, ttl, absentTtl, leaseTtl, loadTimeout, localCapacity, localTtl, stale, wait) }
+        with(values) { Protocol.cacheOpen(name, ttl, absentTtl, failOpen, leaseTtl, loadTimeout, localCapacity, localTtl, stale, wait) }
 }
 
 /**

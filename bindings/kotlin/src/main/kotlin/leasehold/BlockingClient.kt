@@ -140,8 +140,14 @@ public class BlockingClient internal constructor(
 
     /** Creates a rate limiter. See [Client.rateLimiter]. */
     @JvmOverloads
-    public fun rateLimiter(name: String, limit: Long, window: Duration, algorithm: RateAlgorithm? = null, burst: Long? = null): BlockingRateLimiter =
-        BlockingRateLimiter(client.rateLimiter(name, limit, window.toKotlinDuration(), algorithm, burst))
+    public fun rateLimiter(
+        name: String,
+        limit: Long,
+        window: Duration,
+        algorithm: RateAlgorithm? = null,
+        burst: Long? = null,
+        failOpen: Boolean = false,
+    ): BlockingRateLimiter = BlockingRateLimiter(client.rateLimiter(name, limit, window.toKotlinDuration(), algorithm, burst, failOpen))
 
     /**
      * Runs [body] on a schedule on this thread, until it is interrupted or the client is closed. A run that loses its lease

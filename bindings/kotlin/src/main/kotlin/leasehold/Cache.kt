@@ -3,6 +3,7 @@ package leasehold
 import kotlin.time.Duration
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.launch
+import leasehold.internal.Handle
 
 /**
  * A cache in the store, from [Client.cache]. Null means that the source has no value, which is cached too. An encoded value
@@ -28,6 +29,7 @@ public class Cache<T : Any> internal constructor(
         leaseTtl: Duration?,
         loadTimeout: Duration?,
         wait: Duration?,
+        failOpen: Boolean,
     ) : this(
         client,
         name,
@@ -36,6 +38,7 @@ public class Cache<T : Any> internal constructor(
             name = name,
             ttl = ttl.toText(),
             absentTtl = absentTtl?.toText(),
+            failOpen = failOpen,
             leaseTtl = leaseTtl?.toText(),
             loadTimeout = loadTimeout?.toText(),
             localCapacity = localCapacity,
@@ -53,17 +56,17 @@ public class Cache<T : Any> internal constructor(
      * in the background, outside the caller's coroutine context.
      *
      * @throws LockTimeoutException if the wait for another loader expires.
+     * @throws LoadFailedException if the loader of another call of this client fails.
      * @throws LockLostException if the loader was cancelled because it timed out or lost its lease.
      */
     public suspend fun getOrCompute(key: String, loader: suspend () -> T?): T? {
-        while (true) {
-            val entry = handle.call(Protocol.cacheGet(key), name)
-            if (entry != null) {
-                if (entry.stale) refresh(key, loader)
-                return entry.value?.let(codec::decode)
-            }
-            attempt(Protocol.cacheBeginLoad(key)).awaitOrNull()?.let { return produce(it, loader) }
+        handle.call(Protocol.cacheGet(key), name)?.let { entry ->
+            if (entry.stale) refresh(key, loader)
+            return entry.value?.let(codec::decode)
         }
+        val miss = handle.open(Protocol.cacheOpenMiss(key), name)
+        attempt(Protocol.cacheBeginLoad(), miss).awaitOrNull()?.let { return produce(it, loader) }
+        return miss.call(Protocol.cacheLoaded(), name).value?.let(codec::decode)
     }
 
     /**
@@ -84,7 +87,7 @@ public class Cache<T : Any> internal constructor(
 
     override fun toString(): String = "<Cache ${quote(name)}>"
 
-    private fun attempt(message: Acquisition) = Attempt(handle, message, name) { Lease(it.name(), it) }
+    private fun attempt(message: Acquisition, on: Handle = handle) = Attempt(on, message, name) { Lease(it.name(), it) }
 
     private suspend fun refresh(key: String, loader: suspend () -> T?) {
         val lease = attempt(Protocol.cacheBeginRefresh(key)).awaitOrNull() ?: return
@@ -96,7 +99,7 @@ public class Cache<T : Any> internal constructor(
         try {
             coroutineScope { function() }.also { lease.handle.call(Protocol.cacheStore(it?.let(codec::encode)), name) }
         } catch (error: Throwable) {
-            lease.handle.callLocal(Protocol.cacheFail(error.toText()), name)
+            if (!stopsCaller(error) || !lease.isHeld) lease.handle.callLocal(Protocol.cacheFail(error.toText()), name)
             throw error
         }
     }

@@ -212,9 +212,17 @@ public class Client internal constructor(internal val handle: Handle) {
      *
      * @param algorithm the default is a sliding window.
      * @param burst how many permits a token bucket holds. The default is [limit].
+     * @param failOpen whether calls are allowed during an outage instead of failing.
      */
-    public fun rateLimiter(name: String, limit: Long, window: Duration, algorithm: RateAlgorithm? = null, burst: Long? = null): RateLimiter =
-        RateLimiter(handle.open(Protocol.openRateLimiter(name, limit, window.toText(), algorithm?.name?.lowercase(), burst), name), name)
+    public fun rateLimiter(
+        name: String,
+        limit: Long,
+        window: Duration,
+        algorithm: RateAlgorithm? = null,
+        burst: Long? = null,
+        failOpen: Boolean = false,
+    ): RateLimiter =
+        RateLimiter(handle.open(Protocol.openRateLimiter(name, limit, window.toText(), algorithm?.name?.lowercase(), burst, failOpen), name), name)
 
     /**
      * Runs [block] on a schedule, until the caller is cancelled or the client is closed. Use `launch` to run it in the
@@ -265,6 +273,7 @@ public class Client internal constructor(internal val handle: Handle) {
      * @param leaseTtl the time after which a loader that has crashed is replaced. The default is 30 s.
      * @param loadTimeout the time after which a loader or writer is cancelled. The default is unlimited.
      * @param wait how long a call waits for another loader or writer. The default is unlimited.
+     * @param failOpen whether a read during an outage runs its loader instead of failing.
      */
     public inline fun <reified T : Any> cache(
         name: String,
@@ -277,7 +286,8 @@ public class Client internal constructor(internal val handle: Handle) {
         leaseTtl: Duration? = null,
         loadTimeout: Duration? = null,
         wait: Duration? = null,
-    ): Cache<T> = Cache(this, name, ttl, codec, staleWhileRevalidate, absentTtl, localCapacity, localTtl, leaseTtl, loadTimeout, wait)
+        failOpen: Boolean = false,
+    ): Cache<T> = Cache(this, name, ttl, codec, staleWhileRevalidate, absentTtl, localCapacity, localTtl, leaseTtl, loadTimeout, wait, failOpen)
 
     /**
      * Defines a saga of [steps] from [sagaStep]. Its input is stored as JSON unless a [codec] is given.

@@ -84,6 +84,10 @@ public class ForkedException internal constructor(message: String, details: Erro
 public class StateLostException internal constructor(message: String, details: ErrorDetails) :
     LockException(message, "STATE_LOST", false, details)
 
+/** A cache's loader failed in another call of this client, whose load the caller had joined. */
+public class LoadFailedException internal constructor(message: String, details: ErrorDetails) :
+    LockException(message, "LOAD_FAILED", false, details)
+
 /** The client was closed. */
 public class ShutDownException internal constructor(message: String, details: ErrorDetails) :
     LockException(message, "SHUT_DOWN", false, details)
@@ -103,6 +107,7 @@ internal val EXCEPTIONS_BY_CODE: Map<String, (String, ErrorDetails) -> LockExcep
     "STORE_UNAVAILABLE" to ::StoreUnavailableException,
     "STORE_FAILED" to ::StoreFailedException,
     "STATE_LOST" to ::StateLostException,
+    "LOAD_FAILED" to ::LoadFailedException,
     "FORKED" to ::ForkedException,
     "SHUT_DOWN" to ::ShutDownException,
     "INTERNAL" to ::InternalException,

@@ -197,8 +197,8 @@ internal object Protocol {
         Topic("AuditEvents", fields().toString()) { v -> toAuditEvent(v) }
 
     /** Opens a cache on a client. Keep the handle, because it owns the local tier. */
-    fun cacheOpen(name: String, ttl: String, absentTtl: String? = null, leaseTtl: String? = null, loadTimeout: String? = null, localCapacity: Int? = null, localTtl: String? = null, staleWhileRevalidate: String? = null, wait: String? = null): Spec =
-        Spec("CacheOpen", fields("name" to JsonPrimitive(name), "ttl" to JsonPrimitive(ttl), "absent_ttl" to absentTtl?.let { JsonPrimitive(it) }, "lease_ttl" to leaseTtl?.let { JsonPrimitive(it) }, "load_timeout" to loadTimeout?.let { JsonPrimitive(it) }, "local_capacity" to localCapacity?.let { JsonPrimitive(it) }, "local_ttl" to localTtl?.let { JsonPrimitive(it) }, "stale_while_revalidate" to staleWhileRevalidate?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
+    fun cacheOpen(name: String, ttl: String, absentTtl: String? = null, failOpen: Boolean? = null, leaseTtl: String? = null, loadTimeout: String? = null, localCapacity: Int? = null, localTtl: String? = null, staleWhileRevalidate: String? = null, wait: String? = null): Spec =
+        Spec("CacheOpen", fields("name" to JsonPrimitive(name), "ttl" to JsonPrimitive(ttl), "absent_ttl" to absentTtl?.let { JsonPrimitive(it) }, "fail_open" to failOpen?.let { JsonPrimitive(it) }, "lease_ttl" to leaseTtl?.let { JsonPrimitive(it) }, "load_timeout" to loadTimeout?.let { JsonPrimitive(it) }, "local_capacity" to localCapacity?.let { JsonPrimitive(it) }, "local_ttl" to localTtl?.let { JsonPrimitive(it) }, "stale_while_revalidate" to staleWhileRevalidate?.let { JsonPrimitive(it) }, "wait" to wait?.let { JsonPrimitive(it) }).toString())
 
     /** Returns a key's entry, or nothing on a miss. It does not wait for a loader. */
     fun cacheGet(key: String): Request<CacheEntry?> =
@@ -212,12 +212,20 @@ internal object Protocol {
     fun cacheInvalidate(key: String): Request<Unit> =
         Request("CacheInvalidate", fields("key" to JsonPrimitive(key)).toString()) {}
 
+    /** Opens one call's miss on a cache. */
+    fun cacheOpenMiss(key: String): Spec =
+        Spec("CacheOpenMiss", fields("key" to JsonPrimitive(key)).toString())
+
     /**
-     * Waits for the right to load a key after a miss. Returns no lease if a value was cached meanwhile:
-     * start again with `CacheGet`.
+     * Waits for the right to load the key of a miss. Returns no lease if another caller has produced the
+     * value, which `CacheLoaded` then returns.
      */
-    fun cacheBeginLoad(key: String): Acquisition =
-        Acquisition("CacheBeginLoad", fields("key" to JsonPrimitive(key)).toString())
+    fun cacheBeginLoad(): Acquisition =
+        Acquisition("CacheBeginLoad", fields().toString())
+
+    /** Returns the value of a miss for which `CacheBeginLoad` has returned no lease. */
+    fun cacheLoaded(): Request<CacheEntry> =
+        Request("CacheLoaded", fields().toString()) { v -> toCacheEntry(v) }
 
     /**
      * Takes the right to reload a stale key, or returns no lease. It does not wait for the lock or
@@ -240,7 +248,10 @@ internal object Protocol {
     fun cacheStore(value: ByteArray? = null): Request<Boolean> =
         Request("CacheStore", fields("value" to value?.let { JsonArray(it.map { JsonPrimitive(it.toInt() and 0xFF) }) }).toString()) { v -> v.jsonPrimitive.boolean }
 
-    /** Reports that no value was produced under a lease. The error of a refresh is logged. */
+    /**
+     * Reports that no value was produced under a lease. The client's callers that wait for the load fail
+     * too, and the error of a refresh is logged.
+     */
     fun cacheFail(error: String): Request<Unit> =
         Request("CacheFail", fields("error" to JsonPrimitive(error)).toString()) {}
 
@@ -543,8 +554,8 @@ internal object Protocol {
         Request("EachResults", fields().toString()) { v -> v.jsonArray.map { toEachResult(it) } }
 
     /** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
-    fun openRateLimiter(name: String, limit: Long, window: String, algorithm: String? = null, burst: Long? = null): Spec =
-        Spec("OpenRateLimiter", fields("name" to JsonPrimitive(name), "limit" to JsonPrimitive(limit), "window" to JsonPrimitive(window), "algorithm" to algorithm?.let { JsonPrimitive(it) }, "burst" to burst?.let { JsonPrimitive(it) }).toString())
+    fun openRateLimiter(name: String, limit: Long, window: String, algorithm: String? = null, burst: Long? = null, failOpen: Boolean? = null): Spec =
+        Spec("OpenRateLimiter", fields("name" to JsonPrimitive(name), "limit" to JsonPrimitive(limit), "window" to JsonPrimitive(window), "algorithm" to algorithm?.let { JsonPrimitive(it) }, "burst" to burst?.let { JsonPrimitive(it) }, "fail_open" to failOpen?.let { JsonPrimitive(it) }).toString())
 
     /** Takes `weight` permits if they are all available, without waiting for them. */
     fun rateLimiterTryAcquire(weight: Long): Request<RateDecision> =

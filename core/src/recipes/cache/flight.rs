@@ -1,0 +1,120 @@
+//! Merges one client's concurrent loads of a key, as Go's `singleflight` does.
+//!
+//! The first caller, the leader, competes for the key's lock, and the others wait for its outcome. If
+//! it has none, because it was cancelled, timed out or lost its lease, one of them takes over.
+//!
+//! A follower must not get a result that was invalidated before its own call began. It gets the result
+//! if it joined before the loader started, or if the claim was still intact after it had joined.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::SetOnce;
+
+use crate::runtime::run_unless;
+use crate::sys::fork::ForkLocal;
+use crate::sys::lock;
+use crate::watchdog::LeaseState;
+use crate::{Lease, Name, Result};
+
+/// A loader's value, or its error.
+type Loaded = Result<Option<Vec<u8>>>;
+
+/// The loads of one client that callers can still join.
+#[derive(Default)]
+pub(super) struct Flights(Mutex<HashMap<Name, Arc<Flight>>>);
+
+#[derive(Default)]
+struct Flight {
+    /// Set before the loader starts.
+    lease: SetOnce<Arc<LeaseState>>,
+    /// The result, if there is one, and whether the claim was intact.
+    outcome: SetOnce<Option<(Loaded, bool)>>,
+}
+
+pub(super) enum Role {
+    Leader(Leader),
+    Follower(Follower),
+}
+
+/// A caller's reference to a flight.
+struct Member {
+    flights: Arc<Flights>,
+    name: Name,
+    flight: Arc<Flight>,
+}
+
+impl Member {
+    fn close(&self) {
+        let mut flights = lock(&self.flights.0);
+        if flights.get(&self.name).is_some_and(|open| Arc::ptr_eq(open, &self.flight)) {
+            flights.remove(&self.name);
+        }
+    }
+}
+
+impl Flights {
+    pub(super) fn join(self: Arc<Self>, name: &Name) -> Role {
+        let mut flights = lock(&self.0);
+        let is_first = !flights.contains_key(name);
+        let flight = Arc::clone(flights.entry(name.clone()).or_default());
+        drop(flights);
+        let is_early = !flight.lease.initialized();
+        let member = Member { flights: self, name: name.clone(), flight };
+        match is_first {
+            true => Role::Leader(Leader(ForkLocal::new(member))),
+            false => Role::Follower(Follower { member, is_early }),
+        }
+    }
+}
+
+/// The caller that loads for the others. Dropping it without a result lets one of them take over.
+pub(super) struct Leader(ForkLocal<Member>);
+
+impl Leader {
+    pub(super) fn start(&self, lease: &Lease) {
+        let _ = self.0.flight.lease.set(Arc::clone(lease.state()));
+    }
+
+    /// Admits no further followers, and returns whether there are any. The claim is checked afterwards.
+    pub(super) fn close(&self) -> bool {
+        self.0.close();
+        Arc::strong_count(&self.0.flight) > 1
+    }
+
+    pub(super) fn finish(&self, result: Loaded, is_claim_intact: bool) {
+        let _ = self.0.flight.outcome.set(Some((result, is_claim_intact)));
+    }
+
+    /// Ends the flight. Unless it has a result, one of the followers takes over.
+    pub(super) fn leave(&self) {
+        if !self.0.forked() {
+            self.0.close();
+            let _ = self.0.flight.outcome.set(None);
+        }
+    }
+}
+
+impl Drop for Leader {
+    fn drop(&mut self) {
+        self.leave();
+    }
+}
+
+pub(super) struct Follower {
+    member: Member,
+    is_early: bool,
+}
+
+impl Follower {
+    /// Waits for the leader. Returns `None` if it has no result for this caller.
+    pub(super) async fn result(self) -> Option<Loaded> {
+        let Flight { lease, outcome } = &*self.member.flight;
+        // A loader that cannot be cancelled keeps running after its lease has ended.
+        let lease_ended = async { lease.wait().await.finished().await };
+        let outcome = run_unless(outcome.wait(), lease_ended).await.err();
+        self.member.close();
+        let (result, is_claim_intact) = outcome?.as_ref()?;
+        (self.is_early || *is_claim_intact).then(|| result.clone())
+    }
+}

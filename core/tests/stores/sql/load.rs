@@ -1,0 +1,153 @@
+//! What long queues, blocked rows and bursts cost, and the shortcuts that avoid a transaction.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use leasehold::block_on;
+use leasehold_testkit::contract::SqlHarness;
+use leasehold_testkit::deployments::Deployment;
+use leasehold_testkit::model::{
+    ModeMix, Op, RulesSut, StoreSut, SystemUnderTest, histories, run_history,
+};
+use leasehold_testkit::proxy::{Action, Direction, Proxy};
+use leasehold_testkit::server::{SqlKind, SqlServer};
+use leasehold_testkit::{cases, property, scaled};
+
+use super::Case;
+use super::connecting::{create_user, migrate, url};
+use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, await_waiters, connect};
+
+pub(super) const CASES: &[Case] = cases![
+    shortcuts_satisfy_the_specification,
+    hand_off_costs_the_same_at_any_queue_length,
+    waiters_do_not_hold_the_row_for_a_round_trip,
+    blocked_lock_does_not_delay_others,
+    burst_on_a_limiter_shares_transactions,
+    requests_share_the_connections_that_the_server_allows,
+];
+
+fn bytes(proxy: &Proxy) -> u64 {
+    let stats = proxy.stats();
+    stats.to_server.received + stats.to_client.received
+}
+
+/// A database has one clock, which counts microseconds. It cannot see whether a notification is
+/// delivered.
+fn for_a_database(mut op: Op) -> Option<Op> {
+    match &mut op {
+        Op::StepWallClock(_) => return None,
+        Op::Advance(duration) => *duration = Duration::from_micros(duration.as_micros() as u64),
+        Op::Acquire(requests, _) => {
+            let waits = requests.iter_mut().flat_map(|request| &mut request.wait);
+            waits.for_each(|wait| wait.direct_handoff = false);
+        }
+        _ => {}
+    }
+    Some(op)
+}
+
+fn shortcuts_satisfy_the_specification(server: &SqlServer) {
+    for mix in [ModeMix::Exclusive, ModeMix::ReadWrite, ModeMix::Permits, ModeMix::All] {
+        property(scaled(5, 500) as u32, &histories(mix, 30..80), |history: &Vec<Op>| {
+            let history: Vec<_> = history.iter().cloned().filter_map(for_a_database).collect();
+            let harness = SqlHarness::new(server);
+            run_history(&mut StoreSut::new(&harness, RulesSut::default().timestamp()), &history)
+                .map(drop)
+        });
+    }
+}
+
+fn hand_off_costs_the_same_at_any_queue_length(server: &SqlServer) {
+    let query = "?table_prefix=long_&sslmode=disable";
+    let (url, proxies) = server.behind_proxies();
+    let [holder, waiters] = [url, server.url()].map(|url| connect(&format!("{url}{query}")));
+    let [short, long] = [20, 400].map(|count| {
+        let name = format!("{count:03}");
+        let lease = acquire(&holder, &name, 10 * TTL);
+        // With a small `max_queue`, every caller has a row.
+        let wait = |_| async {
+            waiters.lock(&name).max_queue(1000).await.expect("granted").release().await
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| block_on(join_all((0..count).map(wait))));
+            await_waiters(&waiters, &name, count);
+            let before = bytes(&proxies[0]);
+            block_on(lease.release());
+            // The release may finish in the background.
+            block_on(holder.ping()).expect("a response");
+            bytes(&proxies[0]) - before
+        })
+    });
+    assert!(long < short + short / 2, "{long} bytes with 400 waiters, and {short} with 20");
+}
+
+/// Only a transaction that runs the state machine reads the head of the queue, with `UNION ALL`.
+fn waiters_do_not_hold_the_row_for_a_round_trip(server: &SqlServer) {
+    let query = "?table_prefix=short_&sslmode=disable";
+    let (url, proxies) = server.behind_proxies();
+    let [waiter, holder] = [url, server.url()].map(|url| connect(&format!("{url}{query}")));
+    let _lease = acquire(&holder, "x", TTL);
+    let transactions = proxies[0].add_trigger(Direction::ToServer, "UNION ALL", Action::Count, 1);
+    // A try, and a wait with two heartbeats that then leaves the queue.
+    assert!(block_on(waiter.lock("x").try_acquire()).expect("a response").is_none());
+    waiter.lock("x").wait(leasehold::internal::WAITER_TTL).acquire_blocking().expect_err("busy");
+    await_waiters(&holder, "x", 0);
+    assert_eq!(proxies[0].stats().fired(transactions), 0);
+}
+
+fn blocked_lock_does_not_delay_others(server: &SqlServer) {
+    let url = format!("{}?table_prefix=blocked_", server.url());
+    let (client, mut user) = (connect(&url), server.connect());
+    block_on(acquire(&client, "stuck", TTL).release());
+    user.run("BEGIN; SELECT 1 FROM blocked_locks WHERE name = 'stuck' FOR UPDATE");
+    let stuck = (0..20).map(|_| async {
+        client.lock("stuck").wait(TIMEOUT).await.expect("granted").release().await
+    });
+    let free = async {
+        for index in 0..10 {
+            client
+                .lock(format!("free {index}"))
+                .wait(SHORT_TTL)
+                .await
+                .expect("granted")
+                .release()
+                .await;
+        }
+        user.run("COMMIT");
+    };
+    block_on(futures_util::future::join(join_all(stuck), free));
+}
+
+fn burst_on_a_limiter_shares_transactions(server: &SqlServer) {
+    let (url, proxies) = server.behind_proxies();
+    let client = connect(&format!("{url}?table_prefix=burst_&sslmode=disable"));
+    let limiter = client.rate_limiter("api", 150, 10 * TTL);
+    let call = |_| async { limiter.try_acquire(1).await.expect("a decision").allowed };
+    let cost = |calls| {
+        let before = bytes(&proxies[0]);
+        let allowed = block_on(join_all((0..calls).map(call))).into_iter().filter(|it| *it).count();
+        (allowed, bytes(&proxies[0]) - before)
+    };
+    // The first call connects and creates the tables.
+    let [_, (_, one), (allowed, burst)] = [1, 1, 160].map(cost);
+    assert_eq!(allowed, 148);
+    assert!(burst < 20 * one, "{burst} bytes for 160 calls, and {one} for one");
+}
+
+fn requests_share_the_connections_that_the_server_allows(server: &SqlServer) {
+    create_user(server, "limited");
+    migrate(server, "limited_", "limited");
+    server.connect().run(match server.kind() {
+        SqlKind::Postgres => "ALTER USER limited CONNECTION LIMIT 1",
+        _ => "ALTER USER limited@'127.0.0.1' WITH MAX_USER_CONNECTIONS 1",
+    });
+    let client = connect(&url(server, "limited:canary", "table_prefix=limited_"));
+    block_on(client.ping()).expect("a response");
+    let cycle = async |index| {
+        let lease =
+            client.lock(format!("{index}")).try_acquire().await.expect("a response").expect("free");
+        lease.extend(TTL).await.expect("renewed");
+        lease.release().await
+    };
+    block_on(join_all((0..30).map(cycle)));
+}
