@@ -1,6 +1,7 @@
 //! Measures uncontended acquire/release cycles, and prints tables of the overhead of metrics, of languages and of
-//! stores. See `bench/README.md`.
+//! stores. A further table is about one contended lock. See `bench/README.md`.
 
+mod contention;
 mod metrics;
 mod rust;
 mod stores;
@@ -15,7 +16,7 @@ use leasehold_testkit::server::{RedisServer, RedisSetup, ServerKind};
 
 use worker::Worker;
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
 
 const ROUND_TRIP: Duration = Duration::from_micros(500);
 const COLUMNS: &str = "0.5 ms, 1 task | 0.5 ms, 64 tasks | loopback, 1 task | loopback, 64 tasks";
@@ -39,6 +40,7 @@ enum Table {
     Languages,
     Limiters,
     Stores,
+    Contention,
 }
 
 /// A language, the function that starts its worker, and the implementations that it compares.
@@ -108,6 +110,7 @@ fn main() -> Result<()> {
         Table::Languages => compare("cycles", LOCKS, &redis, &arguments),
         Table::Limiters => compare("decisions", LIMITERS, &redis, &arguments),
         Table::Stores => stores::compare(delay, &arguments),
+        Table::Contention => contention::report(&arguments),
     })
 }
 

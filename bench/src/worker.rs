@@ -16,7 +16,7 @@ pub(crate) struct Worker {
     output: Lines<BufReader<ChildStdout>>,
 }
 
-fn root() -> PathBuf {
+pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
