@@ -173,14 +173,14 @@ impl LockRow {
             .any(|head| !head.iter().any(|waiter| remaining.contains(&waiter.attempt_id)))
     }
 
-    /// Returns the statements that write the changes. `has_queue` is whether the queue was read.
+    /// Returns the statements that write the changes.
     pub(super) fn writes(
         &mut self,
         sql: &Statements,
         now: BootTime,
-        has_queue: bool,
+        queue_was_read: bool,
     ) -> Result<Vec<String>> {
-        let columns = self.changes(now, has_queue)?;
+        let columns = self.changes(now, queue_was_read)?;
         let (name, waiters) = (&self.stored.name, self.waiters());
         let before: HashMap<_, _> = self.loaded.iter().map(|it| (it.attempt_id, it)).collect();
         let (kept, added): (Vec<_>, Vec<_>) =
@@ -229,14 +229,15 @@ impl LockRow {
     pub(super) fn changes(
         &mut self,
         now: BootTime,
-        has_queue: bool,
+        queue_was_read: bool,
     ) -> Result<Option<LockColumns>> {
         let name = &self.stored.name;
         let capacity = self.records.rows(name).capacity(now)?;
         let last_token = self.records.rows(name).last_token()?;
         let totals = self.records.rows(name).totals()?;
         let (leases, waiters) = self.records.live_records(name, BootTime::default());
-        let has_waiters = !waiters.is_empty() || (!has_queue && self.stored.has_waiters);
+        // An operation can add a waiter without reading the queue.
+        let has_waiters = !waiters.is_empty() || (!queue_was_read && self.stored.has_waiters);
         let tombstones: Vec<_> = self.records.tombstones().collect();
         let expiries = (leases.iter().map(|it| it.until))
             .chain(tombstones.iter().map(|it| it.2))
