@@ -95,8 +95,8 @@ fn resident() -> Option<u64> {
 }
 
 /// Uses each name once: mostly uncontended, sometimes with an owner or a second client.
-/// Returns the clients and the number of names.
-fn use_names(url: &str) -> ([Client; 2], usize) {
+/// Returns the clients.
+fn use_names(url: &str) -> [Client; 2] {
     let [client, other] = [0; 2].map(|_| Client::connect(url).expect("client is created"));
     let use_once = |number: usize| {
         block_on(async {
@@ -118,12 +118,12 @@ fn use_names(url: &str) -> ([Client; 2], usize) {
         })
         .expect("granted");
     };
-    let names = assert_no_growth(use_once);
-    ([client, other], names)
+    assert_no_growth(use_once);
+    [client, other]
 }
 
-/// Calls `use_once` with many numbers, and returns how many.
-fn assert_no_growth(use_once: impl Fn(usize)) -> usize {
+/// Calls `use_once` with many numbers, and asserts that memory does not grow with them.
+fn assert_no_growth(use_once: impl Fn(usize)) {
     let warm_up = scaled(3_000, 50_000);
     let all = scaled(12_000, 1_000_000);
     (0..warm_up).for_each(&use_once);
@@ -141,7 +141,6 @@ fn assert_no_growth(use_once: impl Fn(usize)) -> usize {
     // Allow 8 bytes per name, which is far less than a leaked name of 400 bytes.
     let bound = (2 << 20) + 8 * all as u64;
     assert!(growth < bound, "memory grew by {growth} bytes after {all} names");
-    warm_up + all
 }
 
 async fn acquire_and_release(lock: leasehold::Lock) -> Result<()> {
