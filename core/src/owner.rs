@@ -51,6 +51,7 @@ pub struct ClientInfo {
     #[serde(rename = "since_us", with = "wall_time::optional")]
     pub since: Option<SystemTime>,
     /// The caller's free-text note, at most 256 bytes.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub note: String,
     /// The wait's [`deadlock_priority`](LockOptions::deadlock_priority), or `None` to use its queue
     /// priority. It is stored so that all clients that detect a deadlock choose the same victim.

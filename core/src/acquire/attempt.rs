@@ -1,10 +1,13 @@
 //! One call to acquire a lock, from the first request to the lease. If the future is dropped at any
 //! point, whatever it obtained is released.
+//!
+//! Futures that a free lock does not need are boxed, which keeps the others small.
 
 use std::ops::Deref;
 use std::slice::from_ref;
 use std::sync::{Arc, OnceLock};
 
+use futures_util::FutureExt;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -102,10 +105,10 @@ impl Attempt {
         if spec.options.on_unavailable == OnUnavailable::Wait || !self.breaker.is_open() {
             self.await_cleanup(&spec.name, deadline).await;
         }
-        let acquire = Box::pin(self.acquire_until(spec, deadline));
-        let result = self.while_admitted(spec.options.owner, acquire).await;
+        let result =
+            self.while_admitted(spec.options.owner, self.acquire_until(spec, deadline)).await;
         if result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Timeout) {
-            return Err(self.timeout_error(&spec.name, spec.options.wait).await);
+            return Err(Box::pin(self.timeout_error(&spec.name, spec.options.wait)).await);
         }
         result
     }
@@ -118,21 +121,21 @@ impl Attempt {
 
     /// Like [`until_shutdown`](Self::until_shutdown), but also fails as soon as the call is no longer
     /// [admitted](Self::admit).
-    pub(super) async fn while_admitted<T>(
+    pub(super) fn while_admitted<T>(
         &self,
         owner: Option<Owner>,
-        work: BoxFuture<'_, Result<T>>,
-    ) -> Result<T> {
-        let rejected = self.rejected(&self.scope, owner);
-        let stopped = run_unless(self.shutdown.cancelled(), rejected);
-        let result = run_unless(stopped, work).await;
-        result.unwrap_or_else(|stopped| Err(stopped.unwrap_or_else(|()| Error::closed())))
+        work: impl Future<Output = Result<T>>,
+    ) -> impl Future<Output = Result<T>> {
+        let stopped = run_unless(self.shutdown.cancelled(), self.rejected(&self.scope, owner));
+        let to_error =
+            |stopped: Result<Error, ()>| Err(stopped.unwrap_or_else(|()| Error::closed()));
+        run_unless(stopped, work).map(move |result| result.unwrap_or_else(to_error))
     }
 
     async fn acquire_until(&self, spec: &LockSpec, deadline: BootTime) -> Result<Option<Lease>> {
         let LockSpec { name, mode, options, .. } = spec;
         if !options.fair {
-            return cohort::acquire(self, spec, deadline).await;
+            return Box::pin(cohort::acquire(self, spec, deadline)).await;
         }
         let mut first_acquire = None;
         if let Some(owner) = options.owner.filter(|_| *mode == LockMode::Exclusive) {
@@ -303,10 +306,10 @@ impl Attempt {
             place.mark_sent();
             wait.queued.wait().await;
             if let Some(call) = call {
-                self.observe_wait(call, &request.name).await;
+                Box::pin(self.observe_wait(call, &request.name)).await;
             }
             let Some(owner) = request.owner else { return std::future::pending().await };
-            deadlock::detect(&self.acquirer, owner, request.attempt_id).await
+            Box::pin(deadlock::detect(&self.acquirer, owner, request.attempt_id)).await
         };
         // The grant wins if both are ready: a wait that was granted is not part of a deadlock.
         let race = run_unless(self.store.acquire(request, wait), detect_deadlock);
@@ -353,7 +356,7 @@ impl Attempt {
     }
 
     pub(super) fn track(&self, requests: &[AcquireRequest]) -> Result<AttemptGuard> {
-        self.attempts.track(requests.iter().map(LeaseRef::of).collect(), &self.shutdown)
+        self.attempts.track(requests.iter().map(LeaseRef::of), &self.shutdown)
     }
 
     /// Passes a granted lease to the watchdog, and ends the client's degraded leases.

@@ -75,7 +75,12 @@ impl Callers {
     }
 
     fn admit(&mut self, position: Position) {
-        let Some(caller) = self.backlog.remove(&position) else { return };
+        if let Some(caller) = self.backlog.remove(&position) {
+            self.enter(position, caller);
+        }
+    }
+
+    fn enter(&mut self, position: Position, caller: Arc<Caller>) {
         let predecessor = self.admitted.range(..position).next_back();
         let _ = caller.admitted.set(predecessor.map_or_else(Weak::new, |it| Arc::downgrade(it.1)));
         self.admitted.insert(position, caller);
@@ -130,11 +135,12 @@ impl Backlogs {
         if !enters && callers.admitted.len() + callers.backlog.len() >= options.max_queue as usize {
             return Err(Error::queue_full(name, options.max_queue));
         }
-        callers.backlog.insert(position, Arc::clone(&caller));
         if enters {
-            callers.admit(position);
-        } else if let Some(owner) = owner {
-            state.waits.insert((owner.id(), position.2), (name.clone(), position));
+            callers.enter(position, Arc::clone(&caller));
+        } else {
+            callers.backlog.insert(position, Arc::clone(&caller));
+            let wait = |owner: Owner| ((owner.id(), position.2), (name.clone(), position));
+            state.waits.extend(owner.map(wait));
         }
         callers.advance();
         Ok(Place { backlogs: ForkLocal::new(self), name, position, caller })

@@ -26,12 +26,11 @@ impl Attempt {
         deadline: BootTime,
         token_count: u32,
     ) -> Result<Option<Arc<LeaseState>>> {
+        let acquire = || self.acquire_from_store(spec, deadline, token_count);
         match spec.options.on_unavailable {
+            OnUnavailable::Wait => acquire().await,
             OnUnavailable::Local => Box::pin(self.acquire_or_degrade(spec, deadline)).await,
-            policy => {
-                let acquire = Box::pin(self.acquire_from_store(spec, deadline, token_count));
-                self.fail_fast(policy, &spec.name, acquire).await
-            }
+            policy => self.fail_fast(policy, &spec.name, Box::pin(acquire())).await,
         }
     }
 

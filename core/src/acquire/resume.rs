@@ -28,7 +28,7 @@ impl Attempt {
             resumer: Some(Arc::new(self.process.client_info(env.timestamp(), &options))),
         };
         self.admit(None)?;
-        let guard = self.attempts.track(vec![request.to.clone()], &self.shutdown)?;
+        let guard = self.attempts.track([request.to.clone()], &self.shutdown)?;
         let transfer = self.transfer(&request, env.now() + MAX_OUTAGE);
         let Some(grant) = self.until_shutdown(Box::pin(transfer)).await? else {
             guard.disarm();

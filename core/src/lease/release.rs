@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use smallvec::{SmallVec, smallvec};
 
 use super::{Inner, Lease, Successors};
 use crate::LostReason;
@@ -19,6 +20,9 @@ use crate::watchdog::{InFlightGuard, LeaseState, Runtime, release_or_keep};
 
 /// How long a caller waits for a release before it continues in the background.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// One value for each lease of a release, of which there is usually one.
+type PerLease<T> = SmallVec<[T; 1]>;
 
 /// The outcome of releasing a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,7 +64,10 @@ impl Lease {
     /// It waits for the store for at most one second, and not past the lease's deadline. After
     /// that, or if the future is dropped, the release continues in the background.
     pub async fn release(&self) -> ReleaseStatus {
-        release_together(std::slice::from_ref(self)).await[0]
+        match self.begin_release() {
+            Ok(guard) => self.finish_release(release_batch(smallvec![guard]).await[0]),
+            Err(status) => status,
+        }
     }
 
     /// Ends the lease locally. Returns the final status as `Err` if no request to the store is
@@ -116,6 +123,15 @@ impl Lease {
         Some(ReleaseGuard { state, runtime, successors, armed: true, _in_flight: in_flight })
     }
 
+    /// Returns the final status of a release to which the store has responded with `status`.
+    fn finish_release(&self, status: ReleaseStatus) -> ReleaseStatus {
+        self.inner.hold.get().inspect(|hold| hold.release_finished());
+        // The release of a keeper does not undo the loss that the holder was told of.
+        let status = self.state().lost_reason().map_or(status, ReleaseStatus::Lost);
+        self.record_loss(status);
+        status
+    }
+
     /// Records a loss that only the release discovered.
     pub(super) fn record_loss(&self, status: ReleaseStatus) {
         if let ReleaseStatus::Lost(reason) = status {
@@ -169,28 +185,26 @@ pub(crate) async fn release_together(leases: &[Lease]) -> Vec<ReleaseStatus> {
     };
     let mut batches = Vec::new();
     while let Some(first) = guards.first().map(|(_, guard)| key(guard)) {
-        let (indices, batch): (Vec<usize>, Vec<_>) =
+        let (indices, batch): (Vec<usize>, _) =
             guards.extract_if(.., |(_, guard)| key(guard) == first).unzip();
-        batches.push(async move { indices.into_iter().zip(release_batch(batch, first.1).await) });
+        batches.push(async move { indices.into_iter().zip(release_batch(batch).await) });
     }
     for (index, status) in join_all(batches).await.into_iter().flatten() {
-        leases[index].inner.hold.get().inspect(|hold| hold.release_finished());
-        // The release of a keeper does not undo the loss that the holder was told of.
-        let status = leases[index].state().lost_reason().map_or(status, ReleaseStatus::Lost);
-        leases[index].record_loss(status);
-        statuses[index] = status;
+        statuses[index] = leases[index].finish_release(status);
     }
     statuses
 }
 
-/// Releases leases of one store, waiting at most until the last of their deadlines.
-async fn release_batch(mut guards: Vec<ReleaseGuard<'_>>, in_doubt: bool) -> Vec<ReleaseStatus> {
+/// Releases leases of one store, all or none of which are in doubt. It waits at most until the last of
+/// their deadlines.
+async fn release_batch(mut guards: PerLease<ReleaseGuard<'_>>) -> PerLease<ReleaseStatus> {
+    let in_doubt = guards[0].state.is_in_doubt();
     let (env, store) = (&guards[0].runtime.env, guards[0].state.store());
-    let leases: Vec<LeaseRef> =
+    let leases: PerLease<LeaseRef> =
         guards.iter().map(|guard| guard.state.lease_ref().clone()).collect();
     let last = guards.iter().map(|guard| guard.state.deadline()).max().unwrap_or_default();
     let deadline = last.min(env.now() + RELEASE_TIMEOUT);
-    let keep_until: Vec<_> = guards.iter().map(|guard| guard.state.keep_until()).collect();
+    let keep_until: PerLease<_> = guards.iter().map(|guard| guard.state.keep_until()).collect();
     let release = release_or_keep(&**store, env, &leases, &keep_until, in_doubt);
     let mut release = pin!(timeout_at(env, deadline, release));
     let response = poll_fn(|context| {
@@ -206,7 +220,7 @@ async fn release_batch(mut guards: Vec<ReleaseGuard<'_>>, in_doubt: bool) -> Vec
                 let (name, locks) = (&leases[0].name, leases.len());
                 tracing::warn!(%name, locks, %error, "release failed; retrying");
             }
-            return vec![ReleaseStatus::Pending; leases.len()];
+            return smallvec![ReleaseStatus::Pending; leases.len()];
         }
     };
     guards.iter_mut().for_each(ReleaseGuard::disarm);
@@ -218,7 +232,7 @@ async fn release_batch(mut guards: Vec<ReleaseGuard<'_>>, in_doubt: bool) -> Vec
             && now < guards[*index].state.deadline()
     };
     let lost: Vec<usize> = (0..leases.len()).filter(was_lost).collect();
-    let mut statuses = vec![ReleaseStatus::Released; leases.len()];
+    let mut statuses = smallvec![ReleaseStatus::Released; leases.len()];
     if lost.is_empty() {
         return statuses;
     }

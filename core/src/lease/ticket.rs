@@ -42,7 +42,7 @@ impl Lease {
         let (state, context) = (self.state(), &self.inner.context);
         let to = LeaseRef { attempt_id: context.runtime.env.attempt_id(), ..state.request() };
         let attempts = &context.attempts;
-        let new_attempt = attempts.track(vec![to.clone()], &attempts.shutdown.token())?;
+        let new_attempt = attempts.track([to.clone()], &attempts.shutdown.token())?;
         let mut old_attempt = self.begin_release().map_err(|status| match status {
             ReleaseStatus::Lost(reason) => Error::lost(self.name(), reason),
             _ => Error::new(ErrorKind::Lost, format!("lock {} was released", self.name())),

@@ -195,7 +195,7 @@ impl Lock {
         let (attempt, mut spec, usage) = self.begin()?;
         match attempt.acquire_one(&mut spec).await? {
             Some(lease) => Ok(lease.counted(usage)),
-            None => Err(attempt.timeout_error(&spec.name, spec.options.wait).await),
+            None => Err(Box::pin(attempt.timeout_error(&spec.name, spec.options.wait)).await),
         }
     }
 

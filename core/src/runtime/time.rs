@@ -1,16 +1,18 @@
 //! Timeouts and backoff on the injected clock. Tokio's own clock cannot be simulated by the test
 //! kit, and does not advance during system suspend.
 
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures_util::FutureExt;
-use futures_util::future::{Either, select};
+use pin_project_lite::pin_project;
 
 use crate::sys::{BootTime, Env};
 
 /// Runs `future` until `deadline`, and returns `None` if it has not completed by then. The future
-/// is polled at least once.
+/// is polled at least once, and the timer is set only if it is pending.
 pub(crate) fn timeout_at<F: Future>(
     env: &Env,
     deadline: BootTime,
@@ -27,15 +29,31 @@ pub(crate) fn timeout_at<F: Future>(
 
 /// Runs `work`, unless `stop` completes first, in which case its output is the error. `stop` wins
 /// if both are ready.
-pub(crate) fn run_unless<S: Future, W: Future>(
-    stop: S,
-    work: W,
-) -> impl Future<Output = Result<W::Output, S::Output>> {
-    // Boxed, because nested async functions would store each future twice (rust-lang/rust#62958).
-    select(Box::pin(stop), Box::pin(work)).map(|first| match first {
-        Either::Left((stopped, _)) => Err(stopped),
-        Either::Right((output, _)) => Ok(output),
-    })
+pub(crate) fn run_unless<S: Future, W: Future>(stop: S, work: W) -> RunUnless<S, W> {
+    RunUnless { stop, work }
+}
+
+pin_project! {
+    /// An async function would store each future twice (rust-lang/rust#62958), and
+    /// `futures_util::select` would need them boxed.
+    pub(crate) struct RunUnless<S, W> {
+        #[pin]
+        stop: S,
+        #[pin]
+        work: W,
+    }
+}
+
+impl<S: Future, W: Future> Future for RunUnless<S, W> {
+    type Output = Result<W::Output, S::Output>;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        match this.stop.poll(context) {
+            Poll::Ready(stopped) => Poll::Ready(Err(stopped)),
+            Poll::Pending => this.work.poll(context).map(Ok),
+        }
+    }
 }
 
 /// Exponentially growing delays, with jitter from the injected generator.

@@ -8,9 +8,9 @@ use super::AcquireRequest;
 use crate::{ClientInfo, Owner};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct ClientRecord {
+pub(super) struct ClientRecord<Info = ClientInfo> {
     #[serde(flatten)]
-    info: ClientInfo,
+    info: Info,
     /// Hexadecimal, because many JSON parsers cannot read a 128-bit number. It must be the last
     /// field, where `transfer.lua` looks for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -19,19 +19,25 @@ pub(super) struct ClientRecord {
 
 impl ClientRecord {
     pub(super) fn new(info: &ClientInfo, owner: Option<Owner>) -> Self {
-        Self { info: info.clone(), owner: owner.map(|owner| format!("{:032x}", owner.id())) }
+        Self { info: info.clone(), owner: owner.map(to_hex) }
     }
 
+    /// Returns the record's JSON, without copying `info`.
+    pub(super) fn encode(info: &ClientInfo, owner: Option<Owner>) -> String {
+        serde_json::to_string(&ClientRecord { info, owner: owner.map(to_hex) }).unwrap_or_default()
+    }
+
+    #[allow(dead_code, reason = "Redis only needs `encode`")]
     pub(super) fn of(request: &AcquireRequest) -> Self {
         Self::new(&request.client_info, request.owner)
-    }
-
-    pub(super) fn without_owner(info: &ClientInfo) -> Self {
-        Self { info: info.clone(), owner: None }
     }
 
     pub(super) fn into_parts(self) -> (Arc<ClientInfo>, Option<Owner>) {
         let owner = self.owner.and_then(|owner| u128::from_str_radix(&owner, 16).ok());
         (Arc::new(self.info), owner.map(Owner::from_id))
     }
+}
+
+fn to_hex(owner: Owner) -> String {
+    format!("{:032x}", owner.id())
 }

@@ -45,12 +45,16 @@ impl LockMode {
     }
 
     /// Returns the stored form: `exclusive`, `shared`, or `2/10` for 2 of 10 permits.
+    pub(crate) fn encoded(self) -> impl fmt::Display {
+        fmt::from_fn(move |f| match self {
+            Self::Exclusive => f.write_str("exclusive"),
+            Self::Shared => f.write_str("shared"),
+            Self::Permits { count, capacity } => write!(f, "{count}/{capacity}"),
+        })
+    }
+
     pub(crate) fn encode(self) -> String {
-        match self {
-            Self::Exclusive => "exclusive".to_owned(),
-            Self::Shared => "shared".to_owned(),
-            Self::Permits { count, capacity } => format!("{count}/{capacity}"),
-        }
+        self.encoded().to_string()
     }
 
     pub(crate) fn decode(text: &str) -> Option<Self> {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use smallvec::SmallVec;
 use tokio_util::sync::CancellationToken;
 
 use super::reaper::{Reaper, ReleaseJob};
@@ -36,15 +37,18 @@ impl AttemptTracker {
     /// Tracks attempts that are about to be sent. Fails if `shutdown` is cancelled.
     pub(crate) fn track(
         self: &Arc<Self>,
-        attempts: Vec<LeaseRef>,
+        attempts: impl IntoIterator<Item = LeaseRef>,
         shutdown: &CancellationToken,
     ) -> Result<AttemptGuard> {
-        let ids = attempts.iter().map(|attempt| attempt.attempt_id).collect();
         let mut in_flight = lock(&self.in_flight);
         if shutdown.is_cancelled() {
             return Err(Error::closed());
         }
-        in_flight.extend(attempts.into_iter().map(|attempt| (attempt.attempt_id, attempt)));
+        let mut ids = SmallVec::new();
+        for attempt in attempts {
+            ids.push(attempt.attempt_id);
+            in_flight.insert(attempt.attempt_id, attempt);
+        }
         Ok(AttemptGuard(ForkLocal::new(Tracked {
             tracker: Arc::clone(self),
             ids,
@@ -84,7 +88,7 @@ pub(crate) struct AttemptGuard(ForkLocal<Tracked>);
 
 struct Tracked {
     tracker: Arc<AttemptTracker>,
-    ids: Vec<AttemptId>,
+    ids: SmallVec<[AttemptId; 1]>,
     wait: OnceLock<Arc<Wait>>,
 }
 

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering, fe
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use super::holder::Holder;
@@ -596,7 +597,8 @@ impl LeaseState {
             return;
         }
         // Dropped after the mutex is unlocked, because their destructors run user code.
-        let _removed: Vec<_> = self.listeners().extract_if(.., |it| it.is_released()).collect();
+        let _removed: SmallVec<[_; 4]> =
+            self.listeners().extract_if(.., |it| it.is_released()).collect();
     }
 
     fn listeners(&self) -> std::sync::MutexGuard<'_, Vec<Listener>> {

@@ -5,6 +5,7 @@
 mod common;
 
 mod clock;
+mod cost;
 mod disk;
 mod fencing_sql;
 mod interop;
@@ -18,12 +19,13 @@ use leasehold_testkit::suite;
 const THREADS: usize = 8;
 
 fn main() -> ExitCode {
-    if clock::run_as_child() || leaks::run_as_child() {
+    if clock::run_as_child() || cost::run_as_child() || leaks::run_as_child() {
         return ExitCode::SUCCESS;
     }
     let report = Box::leak(Box::default());
     let suites = [
         leaks::tests(),
+        cost::tests(),
         interop::tests(report),
         fencing_sql::tests(),
         disk::tests(),

@@ -31,7 +31,7 @@ impl EtcdStore {
             let client = resumer.clone().unwrap_or_else(|| record.client.clone().into_parts().0);
             let record = Record {
                 lock_delay_ms: u64::try_from(to.lock_delay.as_millis()).unwrap_or(u64::MAX),
-                client: ClientRecord::without_owner(&client),
+                client: ClientRecord::new(&client, None),
                 attempt: to.attempt_id.to_hex(),
                 ..record
             };

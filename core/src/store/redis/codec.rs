@@ -1,22 +1,43 @@
 //! Converts between the store's types and the scripts' arguments and replies.
 
+use std::fmt::{self, Display};
 use std::sync::Arc;
 use std::time::Duration;
 
-use redis::Value;
+use redis::{RedisWrite, ToRedisArgs, Value};
 
 use super::error::{check, unexpected_reply};
 use crate::store::client_record::ClientRecord;
 use crate::store::issued_token;
 use crate::store::queue::{AcquireResponse, Heartbeat, HeartbeatResponse, rules};
 use crate::store::{
-    AcquireRequest, CurrentHolder, HolderInfo, LockInfo, LockMode, ResizeResponse, WaiterInfo,
+    AcquireRequest, CurrentHolder, HolderInfo, LockInfo, LockMode, ResizeResponse, TransferRequest,
+    WaiterInfo,
 };
 use crate::sys::AttemptId;
 use crate::{ClientInfo, Name, Owner, Result};
 
 pub(crate) fn encode_client(request: &AcquireRequest) -> String {
-    serde_json::to_string(&ClientRecord::of(request)).unwrap_or_default()
+    ClientRecord::encode(&request.client_info, request.owner)
+}
+
+/// Returns the record of the client that resumes a lease, or an empty string if there is none.
+pub(crate) fn encode_resumer(request: &TransferRequest) -> String {
+    request.resumer.as_ref().map(|info| ClientRecord::encode(info, None)).unwrap_or_default()
+}
+
+/// An argument that is formatted directly into its command.
+pub(crate) struct Text<T>(pub(crate) T);
+
+impl<T: Display> ToRedisArgs for Text<T> {
+    fn write_redis_args<W: RedisWrite + ?Sized>(&self, out: &mut W) {
+        out.write_arg_fmt(&self.0);
+    }
+}
+
+/// Returns an attempt id as an argument, in hexadecimal.
+pub(crate) fn id(id: AttemptId) -> impl ToRedisArgs {
+    Text(fmt::from_fn(move |f| write!(f, "{:032x}", u128::from_be_bytes(*id.as_bytes()))))
 }
 
 pub(crate) fn decode_client(value: &Value) -> (Arc<ClientInfo>, Option<Owner>) {
@@ -118,7 +139,7 @@ pub(super) fn heartbeat_response(
     poll_interval: impl Fn(bool, bool) -> Duration,
 ) -> Option<HeartbeatResponse> {
     let [left, is_head, expires_in, foreign] = list(reply)? else { return None };
-    let repeat = list(left)?.iter().map(|id| AttemptId::from_hex(text(id)?));
+    let repeat = list(left)?.iter().map(|hex| AttemptId::from_hex(text(hex)?));
     let (is_head, retry_after) =
         position([is_head, expires_in, foreign], heartbeat.interval(), poll_interval);
     Some(HeartbeatResponse { repeat: repeat.collect::<Option<_>>()?, is_head, retry_after })

@@ -5,7 +5,11 @@
 //! The tag is instead a short text that hashes to the lock key's slot (Redis Cluster specification,
 //! "Hash tags").
 
+use std::borrow::Cow;
+use std::fmt::{self, Display};
+
 use once_cell::race::OnceBox;
+use smallvec::SmallVec;
 
 use super::{Dialect, RedisConfig, ServerMode};
 use crate::sys::AttemptId;
@@ -41,6 +45,21 @@ impl LockKeys {
     }
 }
 
+/// A key as its parts, which are joined only in the command that it is written to.
+pub(crate) struct Key<'a>(SmallVec<[&'a str; 9]>);
+
+impl<'a> Key<'a> {
+    fn new<const N: usize>(parts: [&'a str; N]) -> Self {
+        Self(SmallVec::from_slice(&parts))
+    }
+}
+
+impl Display for Key<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|part| f.write_str(part))
+    }
+}
+
 /// Maps names to the keys of one client.
 pub(crate) struct KeyLayout {
     prefix: String,
@@ -60,8 +79,11 @@ impl KeyLayout {
         }
     }
 
-    pub(super) fn lock_key(&self, name: &Name) -> String {
-        [self.dialect.prefix(), &self.prefix, name.as_str()].concat()
+    pub(super) fn lock_key<'a>(&self, name: &'a Name) -> Cow<'a, str> {
+        match (self.dialect.prefix(), &*self.prefix) {
+            ("", "") => name.as_str().into(),
+            (head, prefix) => [head, prefix, name.as_str()].concat().into(),
+        }
     }
 
     /// Rejects a name whose lock key could be an internal key of any client.
@@ -75,55 +97,66 @@ impl KeyLayout {
         Ok(())
     }
 
-    pub(crate) fn lock_keys(&self, name: &Name) -> LockKeys {
-        let lock = self.lock_key(name);
-        let [state, holders, queue, tombstones] = ["state", "holders", "queue", "tombstones"]
-            .map(|kind| self.internal(tag_of(&lock), kind, name.as_str()));
-        let last_token = self.last_token_key(tag_of(&lock));
-        LockKeys { lock, state, holders, queue, tombstones, last_token }
+    fn lock_keys(&self, name: &Name) -> LockKeys {
+        let ([state, holders, queue, tombstones], last_token) = self.internal_keys(name);
+        LockKeys {
+            lock: self.lock_key(name).into_owned(),
+            state: state.to_string(),
+            holders: holders.to_string(),
+            queue: queue.to_string(),
+            tombstones: tombstones.to_string(),
+            last_token: last_token.to_string(),
+        }
     }
 
-    fn last_token_key(&self, tag: &str) -> String {
-        [&self.prefix, INTERNAL, tag, "}:token"].concat()
+    /// Returns a lock's own internal keys, and the key of its slot's last token.
+    fn internal_keys<'a>(&'a self, name: &'a Name) -> ([Key<'a>; 4], Key<'a>) {
+        let tag = self.tag(name);
+        let kinds = ["state", "holders", "queue", "tombstones"];
+        (kinds.map(|kind| self.internal(tag, kind, name.as_str())), self.last_token_key(tag))
+    }
+
+    fn last_token_key<'a>(&'a self, tag: &'a str) -> Key<'a> {
+        Key::new([&self.prefix, INTERNAL, tag, "}:token"])
     }
 
     /// Returns a lock's keys in the order in which `read_lock` reads them.
-    pub(super) fn script_keys(&self, name: &Name) -> Vec<String> {
-        let LockKeys { lock, state, holders, queue, tombstones, last_token } = self.lock_keys(name);
-        let key = |head: &str, prefix: &str| [head, prefix, name.as_str()].concat();
-        let mut keys = vec![lock];
-        keys.extend(self.dialect.signal_key_prefix().map(|head| key(head, &self.prefix)));
-        keys.extend([state, holders, queue, tombstones, last_token]);
-        if let Some(dual) = self.dual {
-            keys.push(key(dual.prefix(), ""));
-            keys.extend(dual.signal_key_prefix().map(|head| key(head, "")));
-        }
-        keys.extend(self.absent_key(name));
-        keys
+    pub(super) fn script_keys<'a>(&'a self, name: &'a Name) -> impl Iterator<Item = Key<'a>> {
+        let (own, last_token) = self.internal_keys(name);
+        let dual = self.dual.into_iter().flat_map(|dual| library_keys(dual, "", name));
+        let keys = library_keys(self.dialect, &self.prefix, name).chain(own).chain([last_token]);
+        keys.chain(dual).chain(self.absent_key(name))
+    }
+
+    /// Returns a lock's keys in the order in which a Redlock node reads them.
+    #[cfg(feature = "redis")]
+    pub(crate) fn redlock_keys<'a>(&'a self, name: &'a Name) -> [Key<'a>; 4] {
+        let ([state, _, _, tombstones], last_token) = self.internal_keys(name);
+        [Key::new([&self.prefix, name.as_str()]), state, tombstones, last_token]
     }
 
     /// Returns the keys of a key-value entry, of its watchers, and of its slot's last token.
-    pub(super) fn kv_keys(&self, name: &Name) -> Vec<String> {
-        let tag = tag_of(&self.lock_key(name));
+    pub(super) fn kv_keys<'a>(&'a self, name: &'a Name) -> impl Iterator<Item = Key<'a>> {
+        let tag = self.tag(name);
         let keys = ["kv", "watchers"].map(|kind| self.internal(tag, kind, name.as_str()));
-        keys.into_iter().chain([self.last_token_key(tag)]).chain(self.absent_key(name)).collect()
+        keys.into_iter().chain([self.last_token_key(tag)]).chain(self.absent_key(name))
     }
 
     /// Returns a key that never exists, and so keeps a script from running while its slot migrates.
     /// Redis would run it if all of its keys existed, and abort it halfway if it deleted one and then
     /// wrote it again.
-    fn absent_key(&self, name: &Name) -> Option<String> {
-        self.clustered.then(|| self.internal(tag_of(&self.lock_key(name)), "absent", ""))
+    fn absent_key(&self, name: &Name) -> Option<Key<'_>> {
+        self.clustered.then(|| self.internal(self.tag(name), "absent", ""))
     }
 
     /// Returns the key of a rate limiter.
-    pub(super) fn rate_key(&self, name: &Name) -> String {
-        self.internal(tag_of(&self.lock_key(name)), "rate", name.as_str())
+    pub(super) fn rate_key<'a>(&'a self, name: &'a Name) -> Key<'a> {
+        self.internal(self.tag(name), "rate", name.as_str())
     }
 
     /// Returns the key of an owner's waits, which refer to locks in any slot.
     pub(super) fn waits_key(&self, owner: Owner) -> String {
-        self.internal(&format!("{:032x}", owner.id()), "waits", "")
+        self.internal(&format!("{:032x}", owner.id()), "waits", "").to_string()
     }
 
     pub(super) fn channel(&self, client_id: AttemptId) -> String {
@@ -145,7 +178,7 @@ impl KeyLayout {
             let escaped = |c| "*?[]\\^-".contains(c).then_some('\\').into_iter().chain([c]);
             text.chars().flat_map(escaped).collect()
         };
-        let kind = escape(&self.kind(kind));
+        let kind = escape(&self.kind(kind).concat());
         format!("{}{INTERNAL}????}}:{kind}:{}*", escape(&self.prefix), escape(name_prefix))
     }
 
@@ -155,17 +188,32 @@ impl KeyLayout {
         Name::new(rest.split_once(':')?.1).ok()
     }
 
-    fn internal(&self, tag: &str, kind: &str, name: &str) -> String {
-        [&self.prefix, INTERNAL, tag, "}:", &self.kind(kind), ":", name].concat()
+    fn tag(&self, name: &Name) -> &'static str {
+        tag_of(&self.lock_key(name))
+    }
+
+    fn internal<'a>(&'a self, tag: &'a str, kind: &'a str, name: &'a str) -> Key<'a> {
+        let [dialect, dot, kind] = self.kind(kind);
+        Key::new([&self.prefix, INTERNAL, tag, "}:", dialect, dot, kind, ":", name])
     }
 
     /// Clients of different dialects lock different keys, so they must not share state.
-    fn kind(&self, kind: &str) -> String {
+    fn kind<'a>(&self, kind: &'a str) -> [&'a str; 3] {
         match self.dialect {
-            Dialect::Plain => kind.to_owned(),
-            dialect => format!("{dialect}.{kind}"),
+            Dialect::Plain => ["", "", kind],
+            dialect => [dialect.name(), ".", kind],
         }
     }
+}
+
+/// Returns the key that a library treats as the lock, and its signal key if it has one.
+fn library_keys<'a>(
+    dialect: Dialect,
+    prefix: &'a str,
+    name: &'a Name,
+) -> impl Iterator<Item = Key<'a>> {
+    let heads = [dialect.prefix()].into_iter().chain(dialect.signal_key_prefix());
+    heads.map(move |head| Key::new([head, prefix, name.as_str()]))
 }
 
 /// Returns the first four-character tag that hashes to the slot of `key`.
@@ -225,7 +273,8 @@ mod tests {
             for prefix in ["", "p:"] {
                 let (layout, name) =
                     (layout(prefix, Dialect::Plain, None), Name::new(text).unwrap());
-                for key in [layout.script_keys(&name), layout.kv_keys(&name)].concat() {
+                for key in layout.script_keys(&name).chain(layout.kv_keys(&name)) {
+                    let key = key.to_string();
                     assert!(key.starts_with(prefix), "{key}");
                     assert_eq!(slot(&key), slot(&layout.lock_key(&name)), "{key}");
                 }
@@ -243,7 +292,8 @@ mod tests {
     #[test]
     fn a_dialect_uses_the_keys_of_its_library() {
         let keys = |prefix, dialect, dual| {
-            let mut keys = layout(prefix, dialect, dual).script_keys(&Name::new("n").unwrap());
+            let (layout, name) = (layout(prefix, dialect, dual), Name::new("n").unwrap());
+            let mut keys: Vec<_> = layout.script_keys(&name).map(|key| key.to_string()).collect();
             keys.retain(|key| !key.contains(INTERNAL));
             keys.join(" ")
         };

@@ -11,7 +11,7 @@ use crate::sys::BoxFuture;
 
 impl RateLimitStore for RedisStore {
     fn take_permits<'a>(&'a self, request: &'a RateRequest) -> BoxFuture<'a, Result<RateDecision>> {
-        let call = Invocation::new(vec![self.keys.rate_key(&request.name)])
+        let call = Invocation::new([self.keys.rate_key(&request.name)])
             .arg((request.algorithm.code(), request.window_us, request.limit, request.capacity))
             .arg((request.weight, &request.id, RateRequest::ID_LEN * RateRequest::REMEMBERED_IDS))
             .arg((RateRequest::SLOTS, millis(RateRequest::RETENTION)));

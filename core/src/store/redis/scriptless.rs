@@ -123,7 +123,7 @@ impl ScriptlessStore {
         if let Some(delete) = *lock(&self.delete) {
             return Ok(delete);
         }
-        let (key, unknown) = (self.keys.lock_key(name), self.env.attempt_id());
+        let (key, unknown) = (self.keys.lock_key(name).into_owned(), self.env.attempt_id());
         let deletes = ConditionalDelete::ALL.map(|delete| delete.command(&key, unknown));
         let commands =
             || [extend(&key, unknown, 1000)].into_iter().chain(deletes.clone()).collect();
@@ -149,7 +149,7 @@ impl ScriptlessStore {
     }
 
     async fn acquire_each(&self, requests: &[AcquireRequest]) -> Result<Vec<AcquireResponse>> {
-        let key = |request: &AcquireRequest| self.keys.lock_key(&request.name);
+        let key = |request: &AcquireRequest| self.keys.lock_key(&request.name).into_owned();
         let ttl = |request: &AcquireRequest| px(request.ttl + request.lock_delay);
         let set =
             |it| command("SET", (key(it), it.attempt_id.to_hex(), "NX", "GET", "PX", ttl(it)));
@@ -209,7 +209,7 @@ impl ScriptlessStore {
     }
 
     async fn inspect_one(&self, name: &Name) -> Result<LockInfo> {
-        let commands = || vec![command("PTTL", self.keys.lock_key(name))];
+        let commands = || vec![command("PTTL", self.keys.lock_key(name).into_owned())];
         let (mut replies, _) =
             send_idempotent(&*self.transport, ConnectionRole::Requests, commands).await?;
         let holders = match check(replies.pop().unwrap_or_default())? {
@@ -257,7 +257,7 @@ impl QueueBackend for ScriptlessStore {
     fn renew<'a>(&'a self, leases: &'a [LeaseRef]) -> BoxFuture<'a, Result<Vec<RenewResponse>>> {
         Box::pin(async move {
             let (transport, key) =
-                (&*self.transport, |lease: &LeaseRef| self.keys.lock_key(&lease.name));
+                (&*self.transport, |lease: &LeaseRef| self.keys.lock_key(&lease.name).into_owned());
             // SET replaces the expiry, so it is read first in order never to shorten it.
             let commands = || leases.iter().map(|lease| command("PTTL", key(lease))).collect();
             let (ttls, _) = send_idempotent(transport, ConnectionRole::Renewal, commands).await?;
@@ -347,13 +347,20 @@ impl QueueBackend for ScriptlessStore {
                 };
             }
             // Unlike DEL, this leaves application data of other types alone.
-            Ok(match query(&*self.transport, command("GETDEL", self.keys.lock_key(name))).await? {
-                Value::Nil => ForceReleaseResult::NotHeld,
-                _ => {
-                    let client_info = HolderInfo::foreign(None, UNKNOWN_HOLDER).client_info;
-                    ForceReleaseResult::Released { fencing_token: None, client_info }
-                }
-            })
+            Ok(
+                match query(
+                    &*self.transport,
+                    command("GETDEL", self.keys.lock_key(name).into_owned()),
+                )
+                .await?
+                {
+                    Value::Nil => ForceReleaseResult::NotHeld,
+                    _ => {
+                        let client_info = HolderInfo::foreign(None, UNKNOWN_HOLDER).client_info;
+                        ForceReleaseResult::Released { fencing_token: None, client_info }
+                    }
+                },
+            )
         })
     }
 
@@ -373,8 +380,8 @@ impl QueueBackend for ScriptlessStore {
         Box::pin(async {
             diagnose::check_server(&*self.transport, &self.env, findings).await?;
             let name = diagnose::unused_name(&self.env)?;
-            let commands =
-                ["PTTL", "GETDEL"].map(|it| (it, command(it, self.keys.lock_key(&name))));
+            let commands = ["PTTL", "GETDEL"]
+                .map(|it| (it, command(it, self.keys.lock_key(&name).into_owned())));
             diagnose::check_commands(&*self.transport, commands.into(), findings).await?;
             self.probe(&name).await.map(drop)
         })

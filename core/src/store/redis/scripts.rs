@@ -1,6 +1,8 @@
 //! Assembles the Lua scripts, and calls them by their SHA-1.
 
-use redis::{Cmd, ToRedisArgs, Value};
+use std::fmt::Display;
+
+use redis::{Arg, Cmd, RedisWrite, ToRedisArgs, Value};
 
 use super::error::Failure;
 use super::transport::send_idempotent;
@@ -51,7 +53,8 @@ impl Scripts {
         // The early returns know only the plain layout.
         let early = |source| if layout == "string" && dual.is_empty() { source } else { "" };
         let acquire = [early(include_str!("lua/acquire_free.lua")), &capacity].concat();
-        let release = [early(include_str!("lua/release_last.lua")), &queue].concat();
+        let release_last = early(include_str!("lua/release_last.lua"));
+        let release = [release_last, &common, &queue, include_str!("lua/release.lua")];
         macro_rules! script {
             ($name:literal, $library:expr, resend: $resend:literal) => {
                 Script::new(
@@ -65,7 +68,7 @@ impl Scripts {
             acquire: script!("acquire", &acquire, resend: false),
             heartbeat: script!("heartbeat", &queue, resend: true),
             renew: script!("renew", &holders, resend: true),
-            release: script!("release", &release, resend: true),
+            release: Script::new("release", &release, true),
             transfer: script!("transfer", &queue, resend: true),
             force_release: script!("force_release", &queue, resend: false),
             resize: script!("resize", &capacity, resend: false),
@@ -80,19 +83,31 @@ impl Scripts {
 
 /// The keys and arguments of one script call.
 pub(crate) struct Invocation {
-    pub(super) keys: Vec<String>,
-    args: Vec<Vec<u8>>,
+    key_count: usize,
+    /// The keys, and then the other arguments. It is only a buffer.
+    args: Cmd,
 }
 
 impl Invocation {
-    pub(crate) fn new(keys: Vec<String>) -> Self {
-        Self { keys, args: Vec::new() }
+    pub(crate) fn new(keys: impl IntoIterator<Item = impl Display>) -> Self {
+        // Enough for an acquire, unless its name or note is long.
+        let mut args = Cmd::with_capacity(24, 512);
+        keys.into_iter().for_each(|key| args.write_arg_fmt(key));
+        let key_count = args.args_iter().len();
+        Self { key_count, args }
     }
 
     /// Appends an argument, or each element of a tuple.
     pub(crate) fn arg(mut self, arg: impl ToRedisArgs) -> Self {
-        arg.write_redis_args(&mut self.args);
+        self.args.arg(arg);
         self
+    }
+
+    fn args(&self) -> impl Iterator<Item = &[u8]> {
+        self.args.args_iter().filter_map(|arg| match arg {
+            Arg::Simple(bytes) => Some(bytes),
+            _ => None,
+        })
     }
 }
 
@@ -118,25 +133,41 @@ impl Script {
         role: ConnectionRole,
         invocations: &[Invocation],
     ) -> Result<Replies> {
-        let mut replies = Replies { values: vec![Value::Nil; invocations.len()], resent: false };
-        let (mut pending, mut load): (Vec<usize>, _) = ((0..invocations.len()).collect(), false);
+        if invocations.is_empty() {
+            return Ok(Replies { values: Vec::new(), resent: false });
+        }
+        let commands = || invocations.iter().map(|call| self.command(call, false)).collect();
+        let mut replies = self.send(transport, role, commands).await?;
+        replies.values.resize(invocations.len(), Value::Nil);
+        let is_unknown = |reply: &Value| Failure::of(reply) == Some(Failure::NoScript);
+        let mut pending: Vec<_> =
+            (0..replies.values.len()).filter(|index| is_unknown(&replies.values[*index])).collect();
         while let Some(&first) = pending.first() {
             // EVAL also loads the script for the calls that follow it. Proxies reject SCRIPT LOAD.
-            let command =
-                |index: &usize| self.command(&invocations[*index], load && *index == first);
-            let commands = || pending.iter().map(command).collect();
-            let (values, resent) = match self.resend {
-                true => send_idempotent(transport, role, commands).await?,
-                false => (transport.send(role, commands()).await?, false),
-            };
-            replies.resent |= resent;
-            pending.iter().zip(values).for_each(|(index, value)| replies.values[*index] = value);
-            let unknown =
-                |index: usize| Failure::of(&replies.values[index]) == Some(Failure::NoScript);
-            pending.retain(|index| unknown(*index) && !(load && *index == first));
-            load = true;
+            let command = |index: &usize| self.command(&invocations[*index], *index == first);
+            let again =
+                self.send(transport, role, || pending.iter().map(command).collect()).await?;
+            replies.resent |= again.resent;
+            for (index, value) in pending.iter().zip(again.values) {
+                replies.values[*index] = value;
+            }
+            pending.retain(|index| *index != first && is_unknown(&replies.values[*index]));
         }
         Ok(replies)
+    }
+
+    async fn send(
+        &self,
+        transport: &dyn Transport,
+        role: ConnectionRole,
+        commands: impl Fn() -> Vec<Cmd>,
+    ) -> Result<Replies> {
+        let (values, resent) = if self.resend {
+            send_idempotent(transport, role, commands).await?
+        } else {
+            (transport.send(role, commands()).await?, false)
+        };
+        Ok(Replies { values, resent })
     }
 
     /// Calls the script once, and turns an error reply into an error.
@@ -150,11 +181,15 @@ impl Script {
         super::error::check(replies.values.pop().unwrap_or_default())
     }
 
-    fn command(&self, Invocation { keys, args }: &Invocation, with_source: bool) -> Cmd {
+    fn command(&self, invocation: &Invocation, with_source: bool) -> Cmd {
         let (command, script) =
             if with_source { ("EVAL", &self.source) } else { ("EVALSHA", &self.sha) };
-        let mut cmd = Cmd::with_capacity(4 + keys.len() + args.len(), 512);
-        cmd.arg(command).arg(script).arg(keys.len()).arg(keys).arg(self.name).arg(args);
+        let mut cmd = Cmd::with_capacity(4 + invocation.args.args_iter().len(), 512);
+        let mut args = invocation.args();
+        cmd.arg((command, script, invocation.key_count));
+        args.by_ref().take(invocation.key_count).for_each(|key| cmd.write_arg(key));
+        cmd.arg(self.name);
+        args.for_each(|arg| cmd.write_arg(arg));
         cmd
     }
 }

@@ -4,8 +4,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use redis::{Value, cmd};
+use smallvec::SmallVec;
 
-use super::codec::{self, decode, int, list, millis, text};
+use super::codec::{self, Text, decode, id, int, list, millis, text};
 use super::diagnose;
 use super::error::foreign_key;
 use super::keys::KeyLayout;
@@ -14,7 +15,6 @@ use super::replication::Replicated;
 use super::scripts::{Invocation, Scripts};
 use super::transport::query;
 use super::{ConnectionRole, Dialect, Protocol, PubSub, RedisConfig, ServerMode, Transport};
-use crate::store::client_record::ClientRecord;
 use crate::store::issued_token;
 use crate::store::listing::{Listing, Page};
 use crate::store::queue::{
@@ -137,9 +137,9 @@ impl RedisStore {
     /// Builds one call of `acquire.lua` for `requests`.
     fn acquire_invocation(&self, requests: &[AcquireRequest], mode: &str) -> Invocation {
         let keys = requests.iter().flat_map(|request| self.keys.script_keys(&request.name));
-        requests.iter().fold(Invocation::new(keys.collect()).arg(mode), |call, request| {
+        requests.iter().fold(Invocation::new(keys).arg(mode), |call, request| {
             let call = call
-                .arg((request.attempt_id.to_hex(), request.mode.encode()))
+                .arg((id(request.attempt_id), Text(request.mode.encoded())))
                 .arg((millis(request.ttl + request.lock_delay), millis(request.lock_delay)))
                 .arg((codec::encode_client(request), request.token_count()));
             let Some(wait) = &request.wait else { return call.arg(0) };
@@ -172,7 +172,7 @@ impl RedisStore {
         if let Some(request) = requests.iter().find(|it| mode == "atomic" && it.wait.is_some()) {
             return Err(rules::atomic_batch_wait_error(&request.name));
         }
-        let calls: Vec<_> =
+        let calls: SmallVec<[_; 1]> =
             requests.chunks(per_call).map(|it| self.acquire_invocation(it, mode)).collect();
         let transport = self.replicated(true);
         let replies =
@@ -185,7 +185,7 @@ impl RedisStore {
                     requests.iter().zip(list(reply).filter(|it| it.len() == requests.len())?);
                 let each = each
                     .map(|(request, reply)| codec::acquire_response(request, reply, poll_interval));
-                each.collect::<Option<Vec<_>>>()
+                each.collect::<Option<SmallVec<[_; 1]>>>()
             })?);
         }
         let is_queued =
@@ -202,9 +202,9 @@ impl RedisStore {
 
     async fn heartbeat_batch(&self, heartbeats: &[Heartbeat]) -> Result<Vec<HeartbeatResponse>> {
         let call = |heartbeat: &Heartbeat| {
-            heartbeat.options().fold(self.invocation(&heartbeat.name), |call, (id, wait)| {
+            heartbeat.options().fold(self.invocation(&heartbeat.name), |call, (attempt, wait)| {
                 call.arg((
-                    id.to_hex(),
+                    id(attempt),
                     millis(wait.waiter_ttl),
                     millis(wait.handoff_ttl),
                     wait.backlog,
@@ -276,7 +276,7 @@ impl QueueBackend for RedisStore {
         Box::pin(async move {
             let call = |lease: &LeaseRef| {
                 self.invocation(&lease.name)
-                    .arg((lease.attempt_id.to_hex(), lease.mode.encode()))
+                    .arg((id(lease.attempt_id), Text(lease.mode.encoded())))
                     .arg((millis(lease.ttl + lease.lock_delay), millis(lease.lock_delay)))
             };
             let calls: Vec<_> = leases.iter().map(call).collect();
@@ -303,9 +303,9 @@ impl QueueBackend for RedisStore {
         Box::pin(async move {
             let tombstone_ttl = tombstone_ttl.map_or(0, millis);
             let call = |lease: &LeaseRef| {
-                self.invocation(&lease.name).arg((lease.attempt_id.to_hex(), tombstone_ttl))
+                self.invocation(&lease.name).arg((id(lease.attempt_id), tombstone_ttl))
             };
-            let calls: Vec<_> = leases.iter().map(call).collect();
+            let calls: SmallVec<[_; 1]> = leases.iter().map(call).collect();
             let replies = self
                 .scripts
                 .release
@@ -324,14 +324,13 @@ impl QueueBackend for RedisStore {
 
     fn transfer<'a>(&'a self, request: &'a TransferRequest) -> BoxFuture<'a, Result<Option<u64>>> {
         Box::pin(async move {
-            let TransferRequest { from, to, resumer } = request;
+            let TransferRequest { from, to, .. } = request;
             self.keys.validate(&to.name)?;
-            let client = resumer.as_deref().map(ClientRecord::without_owner);
             let call = self
                 .invocation(&to.name)
-                .arg((from.to_hex(), to.attempt_id.to_hex()))
+                .arg((id(*from), id(to.attempt_id)))
                 .arg((millis(to.ttl + to.lock_delay), millis(to.lock_delay)))
-                .arg(client.and_then(|it| serde_json::to_string(&it).ok()).unwrap_or_default());
+                .arg(codec::encode_resumer(request));
             let transport = self.replicated(true);
             let reply = self.scripts.transfer.call(&transport, call).await?;
             transport.ensure_acknowledged()?;
@@ -415,7 +414,8 @@ impl QueueBackend for RedisStore {
     fn diagnose<'a>(&'a self, findings: &'a mut Vec<Finding>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async {
             diagnose::check_server(&*self.transport, &self.env, findings).await?;
-            let keys = self.keys.script_keys(&diagnose::unused_name(&self.env)?);
+            let name = diagnose::unused_name(&self.env)?;
+            let keys: Vec<_> = self.keys.script_keys(&name).map(|key| key.to_string()).collect();
             diagnose::check_scripts(&*self.transport, &keys, &self.channel, findings).await
         })
     }

@@ -21,7 +21,7 @@ impl RedisStore {
     /// Adds the queued requests to their owners' indexes. The next heartbeat repairs a failure.
     pub(super) async fn record_waits(&self, queued: Vec<&AcquireRequest>) {
         let calls = queued.into_iter().filter_map(|request| {
-            let call = Invocation::new(vec![self.keys.waits_key(request.owner?)]);
+            let call = Invocation::new([self.keys.waits_key(request.owner?)]);
             Some(call.arg((
                 index_entry(request.attempt_id, &request.name),
                 millis(request.wait?.waiter_ttl),

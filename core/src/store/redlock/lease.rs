@@ -5,9 +5,8 @@ use super::ballot::{Ballot, Tally};
 use super::nodes::Call;
 use super::scripts::{NodeLease, Reply};
 use crate::options::TOMBSTONE_TTL;
-use crate::store::client_record::ClientRecord;
 use crate::store::redis::ConnectionRole;
-use crate::store::redis::codec::millis;
+use crate::store::redis::codec::{encode_resumer, millis};
 use crate::store::{
     Grant, LeaseRef, ReleaseResponse, RenewResponse, TransferRequest, lease_deadline,
 };
@@ -37,11 +36,10 @@ impl RedlockStore {
 
     /// Each node moves the lease once, so at most one of two concurrent transfers wins a majority.
     pub(super) async fn transfer_one(&self, request: &TransferRequest) -> Result<Option<Grant>> {
-        let TransferRequest { from, to, resumer } = request;
+        let TransferRequest { from, to, .. } = request;
         self.keys.validate(&to.name)?;
         self.capabilities.ensure_within_max_ttl("ttl", to.ttl, &to.name)?;
-        let client = resumer.as_deref().map(ClientRecord::without_owner);
-        let client = client.and_then(|it| serde_json::to_string(&it).ok()).unwrap_or_default();
+        let client = encode_resumer(request);
         let valid_until = lease_deadline(self.env.now(), to.ttl);
         let transfer =
             self.call(&self.scripts.transfer, to, (durations(to), from.to_hex(), client));
@@ -99,6 +97,8 @@ fn is_decided(tally: &Tally<'_>) -> bool {
 /// Returns whether a node lacks the lease, and its key is free or belongs to another leasehold client.
 pub(super) fn needs_repair(response: &Result<Reply>) -> bool {
     match response {
+        // It has declined the token that a majority has accepted.
+        Ok(Reply::Vote { .. }) => true,
         Ok(Reply::Lost(reason)) => *reason != LostReason::Revoked,
         Ok(Reply::Busy { holder, .. }) => holder.provisional || holder.fencing_token.is_some(),
         _ => false,

@@ -13,10 +13,10 @@ use super::nodes::{Call, Nodes};
 use super::scripts::Scripts;
 use crate::options::lock_delay;
 use crate::store::listing::{Listing, Page};
+use crate::store::redis::ConnectionRole;
 use crate::store::redis::codec::millis;
 use crate::store::redis::keys::KeyLayout;
 use crate::store::redis::scripts::{Invocation, Script};
-use crate::store::redis::{ConnectionRole, LockKeys};
 use crate::store::{
     AcquireRequest, Availability, BatchMode, Capabilities, FaultTolerance, Finding,
     ForceReleaseOptions, ForceReleaseResult, Grant, InspectQuery, KvStore, LeaseRef, LockInfo,
@@ -90,12 +90,8 @@ impl RedlockStore {
         id: &str,
         args: impl ToRedisArgs,
     ) -> Call {
-        let LockKeys { lock, state, tombstones, last_token, .. } = self.keys.lock_keys(name);
-        let invocation = Invocation::new(vec![lock, state, tombstones, last_token]).arg((
-            millis(self.quarantine),
-            id,
-            args,
-        ));
+        let keys = self.keys.redlock_keys(name);
+        let invocation = Invocation::new(keys).arg((millis(self.quarantine), id, args));
         Call {
             script: Arc::clone(script),
             invocation,

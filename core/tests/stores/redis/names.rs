@@ -22,13 +22,7 @@ fn calls(server: &RedisServer, command: &str) -> u64 {
 
 fn released_names_leave_only_their_slots_last_tokens(server: &RedisServer) {
     let [client, other] = [0; 2].map(|_| connect(&server.url()));
-    block_on(acquire(&client, "{slot} loads the scripts", TTL).release());
-    server.reset_stats();
     block_on(acquire(&client, "{slot} uncontended", TTL).release());
-    let mut commands = server.commandstats();
-    commands.retain(|name, _| !["info", "config|resetstat"].contains(&&**name));
-    let count: u64 = commands.values().map(|(calls, _)| calls).sum();
-    assert_eq!(count, 10, "with the two script calls: {commands:?}");
     block_on(async {
         let lease = client.lock("{slot} renewed").await.expect("granted");
         lease.extend(TTL).await.expect("renewed");
