@@ -9,6 +9,11 @@
 //! one holder, and each token exceeds the previous one. This is the write-back of Attiya, Bar-Noy
 //! and Dolev, "Sharing memory robustly in message-passing systems" (1995). After a failed round,
 //! the client withdraws its votes.
+//!
+//! An attempt's first vote also *offers* a token: the nodes' current time, as far as the client knows it.
+//! A node for which that token is high enough runs both phases at once, so a free lock usually takes
+//! one round trip. Later rounds make no offer, because a client that crashed after a split vote would
+//! then block nodes for its whole ttl.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,13 +22,14 @@ use super::RedlockStore;
 use super::ballot::{Ballot, Tally};
 use super::lease::needs_repair;
 use super::nodes::NODE_TIMEOUT;
-use super::scripts::Reply;
+use super::scripts::{NodeLease, Reply};
 use crate::Result;
 use crate::options::TOMBSTONE_TTL;
 use crate::store::redis::codec::{encode_client, millis};
 use crate::store::{
     AcquireRequest, CurrentHolder, Grant, LeaseRef, TryAcquire, Wait, lease_deadline,
 };
+use crate::sys::BootTime;
 
 /// A vote outlasts both phases. If its client crashes, it blocks the node no longer than this.
 const VOTE_TTL: Duration = NODE_TIMEOUT.saturating_mul(2);
@@ -39,7 +45,8 @@ impl RedlockStore {
     ) -> Result<Grant> {
         let mut max_delay = INITIAL_POLL_DELAY;
         loop {
-            match self.availability.observe(self.run_round(request)).await? {
+            let offer = if wait.queued.initialized() { None } else { self.nodes.clock_us() };
+            match self.availability.observe(self.run_round(request, offer)).await? {
                 TryAcquire::Granted(grant) => return Ok(grant),
                 TryAcquire::Rejected(error) => return Err(error),
                 TryAcquire::Busy(_) => _ = wait.queued.set(()),
@@ -52,50 +59,60 @@ impl RedlockStore {
     }
 
     /// Runs one round. An error means that no majority has replied.
-    pub(super) async fn run_round(&self, request: &AcquireRequest) -> Result<TryAcquire> {
+    pub(super) async fn run_round(
+        &self,
+        request: &AcquireRequest,
+        offer: Option<u64>,
+    ) -> Result<TryAcquire> {
         if let Err(error) = self.validate(request) {
             return Ok(TryAcquire::Rejected(error));
         }
-        let (lease, round) =
-            (LeaseRef::of(request), self.next_round.fetch_add(1, Ordering::Relaxed));
-        let (duration, token_count) = (request.ttl + request.lock_delay, request.token_count());
-        let vote = (
-            round,
-            token_count,
-            millis(duration.min(VOTE_TTL)),
-            millis(request.lock_delay),
-            encode_client(request),
-        );
+        let lease = LeaseRef::of(request);
+        let round = self.next_round.fetch_add(1, Ordering::Relaxed);
+        let duration = request.ttl + request.lock_delay;
+        let terms = (round, request.token_count(), millis(duration));
+        let record = (millis(request.lock_delay), encode_client(request));
+        let vote = (terms, millis(duration.min(VOTE_TTL)), offer.unwrap_or(0), record);
+
+        let sent = self.env.now();
         let mut ballot = Ballot::send(&self.nodes, self.call(&self.scripts.vote, &lease, vote));
         let is_decided = |tally: &Tally<'_>| {
             tally.is_majority(tally.count(Reply::is_vote).max(tally.count(Reply::is_busy)))
         };
-        let token = choose_token(&ballot.tally(is_decided).await);
+        let votes = ballot.tally(is_decided).await;
+        if let Some(held) = votes.lease() {
+            return Ok(self.grant(&lease, &ballot, held, sent));
+        }
+        let token = choose_token(&votes);
         if let Some(token) = token {
-            // No node receives the confirmation earlier, so none starts the lease earlier.
-            let valid_until = lease_deadline(self.env.now(), request.ttl);
-            let confirm = self.call(
-                &self.scripts.confirm,
-                &lease,
-                (round, token_count, millis(duration), token),
-            );
+            let sent = self.env.now();
+            let confirm = self.call(&self.scripts.confirm, &lease, (terms, token));
             ballot = ballot.follow_up(confirm, |it| it.as_ref().is_ok_and(Reply::is_vote));
             if let Some(held) = ballot.tally(|tally| tally.lease().is_some()).await.lease() {
-                ballot.follow_up(self.repair(&lease, held), needs_repair);
-                return Ok(TryAcquire::Granted(Grant::new(
-                    Some(token),
-                    self.env.now(),
-                    valid_until,
-                )));
+                return Ok(self.grant(&lease, &ballot, held, sent));
             }
         }
         let result = refusal(request, &ballot.tally(|_| true).await);
         // A node that failed to respond may have voted.
         let abort = self.call(&self.scripts.abort, &lease, (round, millis(TOMBSTONE_TTL)));
         // Unlike a confirmed key, a vote soon expires by itself.
-        let abort = if token.is_some() { self.repeated(abort, request.ttl) } else { abort };
+        let may_be_confirmed = token.or(offer).is_some();
+        let abort = if may_be_confirmed { self.repeated(abort, request.ttl) } else { abort };
         ballot.follow_up(abort, |it| !it.as_ref().is_ok_and(Reply::is_busy)).linger().await;
         result
+    }
+
+    /// Grants a lease that a majority has extended after `sent`, and copies it to the other nodes.
+    fn grant(
+        &self,
+        lease: &LeaseRef,
+        ballot: &Ballot,
+        held: &NodeLease,
+        sent: BootTime,
+    ) -> TryAcquire {
+        ballot.follow_up(self.repair(lease, held), needs_repair);
+        let valid_until = lease_deadline(sent, lease.ttl);
+        TryAcquire::Granted(Grant::new(Some(held.token), self.env.now(), valid_until))
     }
 
     fn validate(&self, request: &AcquireRequest) -> Result<()> {
@@ -108,6 +125,7 @@ impl RedlockStore {
 fn choose_token(tally: &Tally<'_>) -> Option<u64> {
     let proposals = tally.replies.iter().filter_map(|reply| match reply {
         Reply::Vote { token, confirmed } => Some((*confirmed, *token)),
+        Reply::Held(offered) => Some((false, offered.token)),
         _ => None,
     });
     let (_, token) = proposals.max()?;

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::select_all;
 use tokio::sync::SetOnce;
 
@@ -18,10 +19,12 @@ use crate::{Error, ErrorKind, Result};
 /// How long a caller that may be about to exit waits for the nodes outside the majority.
 const LINGER: Duration = Duration::from_millis(100);
 
+type Response<T> = Arc<SetOnce<Result<T>>>;
+
 /// One request to all nodes. Dropping it does not cancel the request.
 pub(super) struct Ballot<T = Reply> {
     nodes: Arc<Nodes>,
-    responses: Vec<Arc<SetOnce<Result<T>>>>,
+    responses: Vec<Response<T>>,
 }
 
 /// The responses that a ballot has received so far.
@@ -42,16 +45,7 @@ impl<T: Send + Sync + 'static> Ballot<T> {
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let spawn = |index| {
-            let response = Arc::new(SetOnce::new());
-            let (slot, request) = (Arc::clone(&response), request(Arc::clone(nodes), index));
-            let task = Box::pin(async move { _ = slot.set(request.await) });
-            match role {
-                ConnectionRole::Requests => nodes.env.spawn(task),
-                ConnectionRole::Renewal => nodes.env.spawn_watchdog(task),
-            }
-            response
-        };
+        let spawn = |index| spawn(nodes, role, request(Arc::clone(nodes), index));
         Self { nodes: Arc::clone(nodes), responses: (0..nodes.count()).map(spawn).collect() }
     }
 
@@ -107,14 +101,36 @@ impl Ballot {
     /// responses carry over to the new ballot.
     pub(super) fn follow_up(&self, call: Call, needed: fn(&Result<Reply>) -> bool) -> Self {
         let call = Arc::new(call);
-        Self::start(&self.nodes, call.role, |nodes, index| {
-            let (call, previous) = (Arc::clone(&call), Arc::clone(&self.responses[index]));
-            async move {
+        let follow_up = |(index, previous): (usize, &Response<Reply>)| {
+            let previous = Arc::clone(previous);
+            if previous.get().is_some_and(|response| !needed(response)) {
+                return previous;
+            }
+            let (nodes, call) = (Arc::clone(&self.nodes), Arc::clone(&call));
+            spawn(&self.nodes, call.role, async move {
                 let previous = previous.wait().await;
                 if needed(previous) { nodes.deliver(index, &call).await } else { previous.clone() }
-            }
-        })
+            })
+        };
+        let responses = self.responses.iter().enumerate().map(follow_up).collect();
+        Self { nodes: Arc::clone(&self.nodes), responses }
     }
+}
+
+/// Runs one node's request in a task.
+fn spawn<T: Send + Sync + 'static>(
+    nodes: &Nodes,
+    role: ConnectionRole,
+    request: impl Future<Output = Result<T>> + Send + 'static,
+) -> Response<T> {
+    let response = Arc::new(SetOnce::new());
+    let slot = Arc::clone(&response);
+    let task = Box::pin(request.map(move |result| _ = slot.set(result)));
+    match role {
+        ConnectionRole::Requests => nodes.env.spawn(task),
+        ConnectionRole::Renewal => nodes.env.spawn_watchdog(task),
+    }
+    response
 }
 
 impl<T> Tally<'_, T> {

@@ -9,7 +9,7 @@ use redis::{Cmd, Value};
 
 use super::RedlockUrl;
 use super::backlog::Backlog;
-use super::scripts::Reply;
+use super::scripts::{Reply, Report};
 use crate::runtime::timeout_at;
 use crate::store::redis::codec::decode;
 use crate::store::redis::scripts::{Invocation, Script};
@@ -35,8 +35,16 @@ pub(super) struct Call {
 pub(super) struct Nodes {
     pub(super) env: Env,
     nodes: Vec<Node>,
-    /// The `run_id` in each node's last reply.
-    run_ids: Mutex<Vec<Option<String>>>,
+    seen: Mutex<Vec<Seen>>,
+}
+
+/// What a node has last reported about itself.
+#[derive(Clone, Default)]
+struct Seen {
+    /// Empty until it is known.
+    run_id: String,
+    /// Its clock in microseconds, and when that reply arrived.
+    clock: Option<(u64, BootTime)>,
 }
 
 struct Node {
@@ -59,8 +67,8 @@ impl Nodes {
             suspect: AtomicBool::new(false),
             backlog: Mutex::default(),
         });
-        let run_ids = Mutex::new(vec![None; url.nodes.len()]);
-        Self { env: env.clone(), nodes: nodes.collect(), run_ids }
+        let seen = Mutex::new(vec![Seen::default(); url.nodes.len()]);
+        Self { env: env.clone(), nodes: nodes.collect(), seen }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -89,8 +97,11 @@ impl Nodes {
         let send = call.script.call_each(transport, call.role, from_ref(&call.invocation));
         let mut replies = self.with_timeout(index, send).await?;
         let value = replies.values.pop().unwrap_or_default();
-        let (run_id, reply) = decode("a Redlock script", value, Reply::parse)?;
-        lock(&self.run_ids)[index] = Some(run_id);
+        let reply = decode("a Redlock script", value, |value| {
+            let (report, reply) = Reply::parse(value)?;
+            self.record(index, &report);
+            Some(reply)
+        })?;
         // Checked for every reply, so that no majority counts one server twice.
         self.ensure_distinct()?;
         match reply {
@@ -122,10 +133,30 @@ impl Nodes {
         response
     }
 
+    /// Returns a time in microseconds that the fastest of the nodes' clocks has reached, if one has
+    /// replied. It allows for the same drift as a lease's deadline does.
+    pub(super) fn clock_us(&self) -> Option<u64> {
+        let now = self.env.now();
+        let advanced = |(clock_us, received): (u64, BootTime)| {
+            let elapsed = now.since(received);
+            clock_us + (elapsed - elapsed / 1000).as_micros() as u64
+        };
+        lock(&self.seen).iter().filter_map(|seen| seen.clock.map(advanced)).max()
+    }
+
+    fn record(&self, index: usize, report: &Report<'_>) {
+        let seen = &mut lock(&self.seen)[index];
+        seen.clock = Some((report.clock_us, self.env.now()));
+        if !report.run_id.is_empty() {
+            report.run_id.clone_into(&mut seen.run_id);
+        }
+    }
+
     fn ensure_distinct(&self) -> Result<()> {
-        let run_ids = lock(&self.run_ids);
-        for (second, run_id) in run_ids.iter().enumerate().filter(|(_, id)| id.is_some()) {
-            if let Some(first) = run_ids[..second].iter().position(|other| other == run_id) {
+        let seen = lock(&self.seen);
+        for (second, node) in seen.iter().enumerate().filter(|(_, node)| !node.run_id.is_empty()) {
+            if let Some(first) = seen[..second].iter().position(|other| other.run_id == node.run_id)
+            {
                 return Err(Error::invalid_input(format!(
                     "{} and {} in the Redlock URL are the same server; each node must be a separate one",
                     self.address(first),

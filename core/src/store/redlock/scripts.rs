@@ -81,10 +81,18 @@ pub(super) struct NodeLease {
     pub(super) client: String,
 }
 
+/// A node's identity and time.
+pub(super) struct Report<'a> {
+    /// Empty if the script has not read it.
+    pub(super) run_id: &'a str,
+    pub(super) clock_us: u64,
+}
+
 impl Reply {
-    /// Returns the node's `run_id` and its reply.
-    pub(super) fn parse(value: &Value) -> Option<(String, Self)> {
-        let [run_id, reply] = list(value)? else { return None };
+    /// Returns the reply, and what the node has reported about itself.
+    pub(super) fn parse(value: &Value) -> Option<(Report<'_>, Self)> {
+        let [run_id, clock_us, reply] = list(value)? else { return None };
+        let report = Report { run_id: text(run_id)?, clock_us: int(clock_us)? };
         let reply = match status(reply)? {
             ("vote", [token, confirmed]) => {
                 Self::Vote { token: int(token)?, confirmed: *confirmed == Value::Int(1) }
@@ -105,11 +113,12 @@ impl Reply {
             ("quarantined", [remaining]) => Self::Quarantined(duration(remaining)?),
             _ => return None,
         };
-        Some((text(run_id)?.to_owned(), reply))
+        Some((report, reply))
     }
 
+    /// Returns whether the node has reserved its key for the attempt, or has granted it a lease.
     pub(super) fn is_vote(&self) -> bool {
-        matches!(self, Self::Vote { .. })
+        matches!(self, Self::Vote { .. } | Self::Held(_))
     }
 
     pub(super) fn is_busy(&self) -> bool {

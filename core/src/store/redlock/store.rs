@@ -125,7 +125,7 @@ impl Store for RedlockStore {
                     unsupported("changing a lease's mode", &first.name)
                 }
                 // Not `try_join_all`, because every failed round must withdraw its votes.
-                _ => join_all(requests.iter().map(|it| self.run_round(it)))
+                _ => join_all(requests.iter().map(|it| self.run_round(it, self.nodes.clock_us())))
                     .await
                     .into_iter()
                     .collect(),

@@ -2,6 +2,7 @@
 
 mod faults;
 mod features;
+mod offers;
 mod repair;
 mod setup;
 mod votes;
@@ -30,6 +31,10 @@ const CASES: &[Case<fn(&Redlock)>] = cases![
     repair::replaced_key_is_not_reported_as_a_loss,
     repair::bare_majority_survives_the_failure_of_one_of_its_nodes,
     repair::single_copy_does_not_displace_a_successor,
+    offers::free_lock_takes_one_round_trip,
+    offers::offer_below_a_stored_token_is_declined,
+    offers::node_that_has_lost_its_tokens_declines_offers,
+    offers::lost_race_does_not_keep_the_winner_off_a_node,
     votes::tokens_increase_across_majorities_and_restarts,
     votes::tokens_increase_after_all_nodes_lose_their_data,
     votes::failed_round_withdraws_its_votes,

@@ -2,7 +2,7 @@
 --
 --   lock key    the id of the attempt that has this node's vote, or another library's value
 --   state       hash: that attempt's `attempt`, `round`, `token`, `floor`, `lock_delay` and `client`. The
---               token is 0 until the vote is confirmed. The floor is the last token at the time of the vote.
+--               token is 0 until the vote is confirmed. The floor is the last token before the record got its own.
 --   tombstones  sorted set: ended attempts and rounds, by the time until which they are rejected
 --   last token  the highest fencing token of the hash slot
 --
@@ -15,10 +15,13 @@ local FINAL_ROUND = MAX_TOKEN
 -- The state outlives the lock key, which would otherwise look foreign for a moment.
 local STATE_MARGIN = 1000
 
-local server = call('INFO', 'server')
-local run_id = assert(string.match(server, 'run_id:(%w+)'), 'INFO reports no run_id')
+-- INFO is the slowest command here. A script that only follows a vote needs neither the node's identity
+-- nor its uptime.
+local follows_vote = ARGV[1] == 'confirm' or ARGV[1] == 'abort' or ARGV[1] == 'release'
+local server = not follows_vote and call('INFO', 'server')
+local run_id = server and assert(string.match(server, 'run_id:(%w+)'), 'INFO reports no run_id') or ''
 
-local function reply(...) return { run_id, { ... } } end
+local function reply(...) return { run_id, now_us, { ... } } end
 
 local value = redis.pcall('GET', lock_key)
 local wrong_type = type(value) == 'table'
@@ -30,12 +33,15 @@ local last_token = tonumber(call('GET', last_token_key) or 0)
 local holder = value and value == state[2] and { attempt = value, round = tonumber(state[3]),
   token = tonumber(state[4]), floor = tonumber(state[1]), lock_delay = state[5], client = state[6] }
 local own = value == attempt and holder
+local stored_token = holder and holder.token
 
--- Returns a reply if the node may have lost a lease that is still valid. The uptime is a difference
--- of whole seconds, so it can be up to a second too high.
+-- Returns the least time since the node's start. INFO reports a difference of whole seconds, which can
+-- be up to a second too high.
+local function uptime() return (tonumber(string.match(server, 'uptime_in_seconds:(%-?%d+)')) - 1) * 1000 end
+
+-- Returns a reply if the node may have lost a lease that is still valid.
 local function quarantined()
-  local uptime = tonumber(string.match(server, 'uptime_in_seconds:(%-?%d+)'))
-  local remaining = quarantine - (uptime - 1) * 1000
+  local remaining = quarantine - uptime()
   return quarantine > 0 and remaining > 0 and reply('quarantined', remaining)
 end
 
@@ -58,7 +64,11 @@ local function save(record, duration)
   else
     call('SET', lock_key, record.attempt, 'PX', int(duration))
   end
-  if record.token > last_token then call('SET', last_token_key, int(record.token)) end
+  if record.token > 0 and record.token ~= stored_token then
+    -- The last token changes in any case, which abort.lua relies on.
+    call('SET', last_token_key, int(math.max(record.token, last_token + 1)))
+    record.floor = last_token
+  end
   call('HSET', state_key, 'attempt', record.attempt, 'round', int(record.round), 'token', int(record.token),
     'floor', int(record.floor or last_token), 'lock_delay', record.lock_delay, 'client', record.client)
   call('PEXPIRE', state_key, int(duration + STATE_MARGIN))

@@ -1,6 +1,17 @@
--- Reserves a free lock for one round, and proposes a fencing token.
+-- Grants a free lock with the client's offer as its fencing token, if that is acceptable. Otherwise it
+-- reserves the lock for one round, and proposes a token. An offer of 0 stands for none.
 local round, token_count, duration = next_number(), next_number(), next_number()
-local lock_delay, client = next_arg(), next_arg()
+local vote_duration, offer, lock_delay, client = next_number(), next_number(), next_arg(), next_arg()
+
+-- How far an offer may be from this node's clock.
+local MAX_OFFER_ERROR = 1000
+
+-- The clock stands in for tokens that the node has forgotten, and an offer may be behind it. So the node
+-- must have a last token, and must have been up for too long to have lost a recent one.
+local function accepts_offer()
+  return last_token > 0 and offer - token_count >= last_token
+    and math.abs(offer - now_us) <= MAX_OFFER_ERROR * 1000 and uptime() >= 2 * MAX_OFFER_ERROR
+end
 
 if has_tombstone(attempt) then return reply('cancelled') end
 if has_tombstone(attempt .. ':' .. int(round)) then return lost() end
@@ -9,8 +20,13 @@ local refusal = quarantined()
 if refusal then return refusal end
 
 local record = own or { attempt = attempt, round = round, token = 0, lock_delay = lock_delay, client = client }
+if not own and accepts_offer() then
+  record.token = offer
+  save(record, duration)
+  return held(record)
+end
 local confirmed = record.token > 0
 local token = confirmed and record.token or next_token(last_token, token_count)
 record.round = math.max(record.round, round)
-save(record, duration)
+save(record, vote_duration)
 return reply('vote', token, confirmed and 1 or 0)
