@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::database::{Database, Plan, Queues, TIME_ZERO};
 use super::driver::Row;
 use super::lock_row::{LockRow, LockRows};
+use super::merge::Grant;
 use super::pool::Urgency;
 use super::statements::{Table, number, parse_name, unexpected_row};
 use crate::store::queue::rules::{self, Transaction, WaiterRecord};
@@ -137,13 +138,10 @@ impl Database {
         else {
             return Ok(None);
         };
-        let statements = self.connector.sql.acquire_unused(&request.name, &columns);
-        let rows = self.requests.query(statements).await?.value;
-        let token =
-            rows.iter().flatten().next().map(|token| number(token).ok_or_else(unexpected_row));
-        Ok(token
-            .transpose()?
-            .map(|fencing_token| AcquireResponse::Granted { fencing_token, granted_ttl }))
+        let grant =
+            Grant { name: request.name.clone(), attempt_id: request.attempt_id, row: columns };
+        let token = self.grant_if_unused(grant).await?;
+        Ok(token.map(|fencing_token| AcquireResponse::Granted { fencing_token, granted_ttl }))
     }
 
     /// Adds the requests that certainly have to wait to their lock's queue, in one round trip.

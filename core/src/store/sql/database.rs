@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::connector::Connector;
 use super::driver::{Failure, SqlError};
 use super::lock_row::LockRows;
+use super::merge::Merged;
 use super::notify::{Notifier, grant_message};
 use super::pool::{Pool, Response, Urgency};
 use super::statements::Table;
@@ -26,6 +27,7 @@ pub(super) struct Database {
     pub(super) connector: Arc<Connector>,
     pub(super) requests: Arc<Pool>,
     pub(super) notifier: Arc<Notifier>,
+    pub(super) merged: Arc<Merged>,
 }
 
 /// What a transaction reads, and how it is sent.

@@ -19,6 +19,7 @@ pub(crate) mod fuzz;
 mod kv;
 mod libpq;
 mod lock_row;
+mod merge;
 #[cfg(feature = "mysql")]
 mod mysql;
 mod notify;

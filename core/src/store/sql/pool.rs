@@ -282,6 +282,12 @@ impl Pool {
         let _idle = std::mem::take(&mut lock(&self.state).idle);
     }
 
+    /// Returns whether a request would have to wait for another to finish.
+    pub(super) fn is_saturated(&self, urgency: Urgency) -> bool {
+        self.permits.available_permits() == 0
+            || (urgency == Urgency::Normal && self.normal_permits.available_permits() == 0)
+    }
+
     pub(super) fn has_connection(&self) -> bool {
         let (state, primary) = (lock(&self.state), self.connector.primary());
         state.in_use > 0 || state.idle.iter().any(|(idle, _)| idle.host == primary)

@@ -3,6 +3,7 @@
 //! Values are written into the text, because several statements with parameters cannot share a round
 //! trip. They are only numbers and hexadecimal literals, so nothing needs escaping.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -262,30 +263,45 @@ impl Statements {
     /// Grants a lock if it is unused, and then returns a row with the fencing token. `row` is the
     /// result of the same grant at time 0.
     pub(super) fn acquire_unused(&self, name: &Name, row: &LockColumns) -> String {
-        let now = self.statement_time;
-        let token = format!("GREATEST(last_token + 1, {now})");
-        let set = format!(
-            "{}, holder_token = {token}, last_token = {token}, time_base = {now}, \
-             expires_at = {now} + {ttl}, held_until = {now} + {ttl}",
-            self.set_state(row),
-            ttl = row.expires_at
-        );
+        let set = format!("{}, {}", self.set_state(row), self.start_lease(row.expires_at));
         let insert = self.insert_missing(Table::Locks, std::slice::from_ref(name));
-        let max = crate::store::queue::rules::MAX_FENCING_TOKEN;
-        let is_unused = format!("state IS NULL AND has_waiters = 0 AND {token} <= {max}");
-        let update = self.update_if(name, &set, &is_unused, "last_token");
+        let update = self.update_if(name, &set, &self.is_unused(), "last_token");
         format!("{}; {}", self.begin(), self.end(&[insert, update]))
     }
 
     /// Releases a live lease if the lock has no other records, and then returns a row.
     pub(super) fn release_sole_holder(&self, name: &Name, attempt_id: AttemptId) -> String {
         let now = self.statement_time;
-        let set = format!(
-            "state = NULL, sole_holder = NULL, handoffs = NULL, holder_token = NULL, \
-             held_until = NULL, expires_at = {now}"
-        );
         let condition = format!("sole_holder = '{}' AND expires_at > {now}", attempt_id.to_hex());
-        format!("{}; {}", self.begin(), self.end(&[self.update_if(name, &set, &condition, "1")]))
+        let update = self.update_if(name, &self.end_lease(), &condition, "1");
+        format!("{}; {}", self.begin(), self.end(&[update]))
+    }
+
+    pub(super) fn is_unused(&self) -> String {
+        let max = crate::store::queue::rules::MAX_FENCING_TOKEN;
+        format!("state IS NULL AND has_waiters = 0 AND {} <= {max}", self.next_token())
+    }
+
+    fn next_token(&self) -> String {
+        format!("GREATEST(last_token + 1, {})", self.statement_time)
+    }
+
+    /// Returns the assignments that give a new exclusive lease its token and its times.
+    pub(super) fn start_lease(&self, ttl_micros: impl Display) -> String {
+        let (token, now) = (self.next_token(), self.statement_time);
+        format!(
+            "holder_token = {token}, last_token = {token}, time_base = {now}, \
+             expires_at = {now} + {ttl_micros}, held_until = {now} + {ttl_micros}"
+        )
+    }
+
+    /// Returns the assignments that make a lock unused.
+    pub(super) fn end_lease(&self) -> String {
+        format!(
+            "state = NULL, sole_holder = NULL, handoffs = NULL, holder_token = NULL, \
+             held_until = NULL, expires_at = {}",
+            self.statement_time
+        )
     }
 
     /// Updates a lock's row if it meets `condition`, and then returns a row with `result`.

@@ -84,7 +84,12 @@ impl SqlStore {
             request_count: AtomicUsize::new(
                 u128::from_be_bytes(*env.attempt_id().as_bytes()) as usize
             ),
-            db: Database { notifier: Notifier::new(&connector, &requests), connector, requests },
+            db: Database {
+                notifier: Notifier::new(&connector, &requests),
+                merged: Arc::default(),
+                connector,
+                requests,
+            },
         }
     }
 
@@ -184,21 +189,25 @@ impl SqlStore {
             return release(self.db.clone(), leases.to_vec(), tombstone_ttl).await;
         };
         let LeaseRef { name, attempt_id, .. } = lease;
-        let (sql, mut resent) = (&self.db.connector.sql, false);
-        let shortcut = match (was_waiting, lease.mode) {
-            _ if tombstone_ttl.is_some() => None,
-            (true, _) => Some((sql.dequeue(name, *attempt_id), ReleaseResponse::Dequeued)),
+        let mut resent = false;
+        match (was_waiting, lease.mode) {
+            _ if tombstone_ttl.is_some() => {}
+            (true, _) => {
+                let dequeue = self.db.connector.sql.dequeue(name, *attempt_id);
+                let dequeued = self.db.requests.query_as(Urgency::High, dequeue).await?;
+                if !dequeued.value.is_empty() {
+                    return Ok(vec![ReleaseResponse::Dequeued]);
+                }
+                resent = dequeued.resent;
+            }
             (false, LockMode::Exclusive) if !self.db.notifier.has_waiters(name) => {
-                Some((sql.release_sole_holder(name, *attempt_id), ReleaseResponse::Released))
+                let released = self.db.release_if_sole(name, *attempt_id).await?;
+                if released.value {
+                    return Ok(vec![ReleaseResponse::Released]);
+                }
+                resent = released.resent;
             }
-            (false, _) => None,
-        };
-        if let Some((statements, response)) = shortcut {
-            let result = self.db.requests.query_as(Urgency::High, statements).await?;
-            if !result.value.is_empty() {
-                return Ok(vec![response]);
-            }
-            resent = result.resent;
+            (false, _) => {}
         }
         let db = self.db.clone();
         let run = move |leases| release(db.clone(), leases, tombstone_ttl);

@@ -1,21 +1,22 @@
 //! What long queues, blocked rows and bursts cost, and the shortcuts that avoid a transaction.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use leasehold::block_on;
+use leasehold::{Lease, LockInfo, block_on};
 use leasehold_testkit::contract::SqlHarness;
 use leasehold_testkit::deployments::Deployment;
 use leasehold_testkit::model::{
     ModeMix, Op, RulesSut, StoreSut, SystemUnderTest, histories, run_history,
 };
-use leasehold_testkit::proxy::{Action, Direction, Proxy};
+use leasehold_testkit::proxy::{Action, Direction, Fault, Proxy};
 use leasehold_testkit::server::{SqlKind, SqlServer};
 use leasehold_testkit::{cases, property, scaled};
 
 use super::Case;
 use super::connecting::{create_user, migrate, url};
-use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, await_waiters, connect};
+use crate::support::{SHORT_TTL, TIMEOUT, TTL, acquire, await_waiters, connect, eventually};
 
 pub(super) const CASES: &[Case] = cases![
     shortcuts_satisfy_the_specification,
@@ -23,6 +24,7 @@ pub(super) const CASES: &[Case] = cases![
     waiters_do_not_hold_the_row_for_a_round_trip,
     blocked_lock_does_not_delay_others,
     burst_on_a_limiter_shares_transactions,
+    burst_of_names_shares_statements_but_not_a_blocked_row,
     requests_share_the_connections_that_the_server_allows,
 ];
 
@@ -132,6 +134,47 @@ fn burst_on_a_limiter_shares_transactions(server: &SqlServer) {
     let [_, (_, one), (allowed, burst)] = [1, 1, 160].map(cost);
     assert_eq!(allowed, 148);
     assert!(burst < 20 * one, "{burst} bytes for 160 calls, and {one} for one");
+}
+
+fn burst_of_names_shares_statements_but_not_a_blocked_row(server: &SqlServer) {
+    const NAMES: usize = 200;
+    if server.kind() != SqlKind::Postgres {
+        return;
+    }
+    let query = "?table_prefix=merged_&sslmode=disable";
+    let (url, proxies) = server.behind_proxies();
+    let [client, other] = [url, server.url()].map(|url| connect(&format!("{url}{query}")));
+    block_on(acquire(&client, "stuck", TTL).release());
+    let _busy = acquire(&other, "busy", TTL);
+    let mut user = server.connect();
+    user.run("BEGIN; SELECT 1 FROM merged_locks WHERE name = 'stuck' FOR UPDATE");
+    // With a delay, the whole burst arrives before a connection is free again.
+    proxies[0].set_all(Fault::Delay(Duration::from_millis(50)));
+    let commits = proxies[0].add_trigger(Direction::ToServer, "COMMIT", Action::Count, 1000);
+
+    let try_lock = async |name: String| client.lock(name).try_acquire().await.expect("a response");
+    let free = async {
+        let names = (0..NAMES).map(|index| format!("free {index}")).chain(["busy".to_owned()]);
+        let mut leases = join_all(names.map(try_lock)).await;
+        assert!(leases.pop().expect("a result").is_none(), "a busy lock was granted");
+        let leases: Vec<_> = leases.into_iter().map(|lease| lease.expect("free")).collect();
+        let listed = other.list("free", None, 1000).await.expect("a listing");
+        let token = |lock: &LockInfo| lock.holder.as_ref().and_then(|holder| holder.fencing_token);
+        let stored: HashMap<_, _> = listed.iter().map(|lock| (&lock.name, token(lock))).collect();
+        assert!(leases.iter().all(|lease| stored[lease.name()] == lease.fencing_token().ok()));
+        join_all(leases.iter().map(Lease::release)).await;
+        user.run("COMMIT");
+    };
+    // It is polled last, and so is part of a merged statement.
+    let stuck = client.lock("stuck").wait(TIMEOUT).acquire();
+    let ((), stuck) = block_on(futures_util::future::join(free, stuck));
+    drop(stuck.expect("granted"));
+
+    eventually("all are released", || {
+        block_on(other.list("free", None, 1)).expect("a listing").is_empty()
+    });
+    let commits = proxies[0].stats().fired(commits);
+    assert!(commits < 50, "{commits} commits for {NAMES} cycles");
 }
 
 fn requests_share_the_connections_that_the_server_allows(server: &SqlServer) {
