@@ -32,15 +32,22 @@ pub(crate) fn report(arguments: &Arguments) -> Result<()> {
     );
     println!("|---|---|--:|--:|--:|--:|--:|");
     let ours = |store: &str, url: &str| {
-        SIZES.into_iter().try_for_each(|(clients, waiters)| -> Result<()> {
-            let cells = runtime.block_on(leasehold(url, clients, waiters, duration))?;
-            println!("| {store} | leasehold | {clients} | {waiters} | {cells} |");
-            Ok(())
-        })
+        SIZES.into_iter().filter(|_| arguments.includes(store)).try_for_each(
+            |(clients, waiters)| -> Result<()> {
+                let cells = runtime.block_on(leasehold(url, clients, waiters, duration))?;
+                println!("| {store} | leasehold | {clients} | {waiters} | {cells} |");
+                Ok(())
+            },
+        )
     };
-    let peer = |store: &str, library: &str, clients: usize, cells: Result<String>| match cells {
-        Ok(cells) => println!("| {store} | {library} | {clients} | {PEER_WAITERS} | {cells} | |"),
-        Err(error) => eprintln!("skipped {library}: {error}"),
+    let peer = |store: &str, library: &str, clients: usize, run: &dyn Fn() -> Result<String>| {
+        match arguments.includes(store).then(run) {
+            Some(Ok(cells)) => {
+                println!("| {store} | {library} | {clients} | {PEER_WAITERS} | {cells} | |")
+            }
+            Some(Err(error)) => eprintln!("skipped {library}: {error}"),
+            None => {}
+        }
     };
     let run = |command: &[&str], address: SocketAddr| run_peer(command, address, duration);
     let java = |library| {
@@ -52,8 +59,8 @@ pub(crate) fn report(arguments: &Arguments) -> Result<()> {
     let redis = RedisServer::start(&RedisSetup::new(ServerKind::Redis))?;
     ours("Redis", &redis.url())?;
     let python = [".cache/peers/python/bin/python", "bench/workers/contention.py"];
-    peer("Redis", "python-redis-lock", 1, run(&python, redis.address()));
-    peer("Redis", "Redisson's fair lock", 1, run(&java("redisson"), redis.address()));
+    peer("Redis", "python-redis-lock", 1, &|| run(&python, redis.address()));
+    peer("Redis", "Redisson's fair lock", 1, &|| run(&java("redisson"), redis.address()));
     for (store, kind) in [
         ("PostgreSQL", SqlKind::Postgres),
         ("MySQL", SqlKind::Mysql),
@@ -63,28 +70,22 @@ pub(crate) fn report(arguments: &Arguments) -> Result<()> {
         ours(store, &server.url())?;
         if kind == SqlKind::Postgres {
             let address = (Ipv4Addr::LOCALHOST, server.port()).into();
-            peer(
-                store,
-                "`pg_advisory_lock`",
-                PEER_WAITERS,
-                runtime.block_on(advisory_lock(address, duration)),
-            );
+            peer(store, "`pg_advisory_lock`", PEER_WAITERS, &|| {
+                runtime.block_on(advisory_lock(address, duration))
+            });
         }
     }
     let zookeeper = ZooKeeperEnsemble::start(ZooKeeperSetup::Single)?;
     ours("ZooKeeper", &format!("zookeeper://{}", zookeeper.addresses()[0]))?;
-    peer("ZooKeeper", "Curator", 1, run(&java("curator"), zookeeper.addresses()[0]));
+    peer("ZooKeeper", "Curator", 1, &|| run(&java("curator"), zookeeper.addresses()[0]));
     #[cfg(feature = "etcd")]
     {
         use leasehold_testkit::server::{EtcdCluster, EtcdSetup};
         let etcd = EtcdCluster::start(EtcdSetup::Single)?;
         ours("etcd", &format!("etcd://{}", etcd.address(0)))?;
-        peer(
-            "etcd",
-            "Go's `concurrency.Mutex`",
-            1,
-            run(&[".cache/peers/go/etcdcontention"], etcd.address(0)),
-        );
+        peer("etcd", "Go's `concurrency.Mutex`", 1, &|| {
+            run(&[".cache/peers/go/etcdcontention"], etcd.address(0))
+        });
     }
     println!();
     Ok(())

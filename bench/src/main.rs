@@ -29,9 +29,18 @@ struct Arguments {
     /// The duration of one measurement, in milliseconds.
     #[arg(long, default_value_t = 500)]
     millis: u64,
+    /// Measures only these stores in the tables `stores` and `contention`, for example `etcd,MySQL`.
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<String>,
     /// The tables to print. The default is all of them.
     #[arg(value_enum)]
     tables: Vec<Table>,
+}
+
+impl Arguments {
+    fn includes(&self, store: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|name| name.eq_ignore_ascii_case(store))
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]

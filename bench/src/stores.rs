@@ -16,6 +16,9 @@ const SLOW_DELAY: Duration = Duration::from_millis(15);
 pub(crate) fn compare(delay: Duration, arguments: &Arguments) -> Result<()> {
     println!("| store | | {COLUMNS} | round trips per cycle |\n|---|---|--:|--:|--:|--:|--:|");
     let rows = |label, url, addresses: &[SocketAddr], raw| {
+        if !arguments.includes(label) {
+            return Ok(());
+        }
         print_rows(
             label,
             [delay, SLOW_DELAY].map(|it| Target::new(url, addresses, it)),
