@@ -156,8 +156,8 @@ impl Database {
             Some((WaiterRecord::of(request, wait, channel, TIME_ZERO.now), wait.max_queue))
         });
         let statements = self.connector.sql.enqueue(name, &Vec::from_iter(waiters));
-        let found = Found::parse(self.requests.query(statements).await?.value)
-            .ok_or_else(unexpected_row)?;
+        let rows = self.requests.update(Urgency::Normal, name, statements).await?.value;
+        let found = Found::parse(rows).ok_or_else(unexpected_row)?;
         let Status { expires_in, head, .. } = found.locks.get(name).copied().unwrap_or_default();
         let response = |request: &AcquireRequest| {
             let wait = request.wait.filter(|_| found.attempts.contains(&request.attempt_id))?;

@@ -1,9 +1,11 @@
 //! The key-value entries. Like a lock, each is one row that is changed while it is locked.
 
+use std::num::NonZeroUsize;
 use std::slice::from_ref;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use lru::LruCache;
 use serde::{Deserialize, Serialize};
 
 use super::database::row_was_deleted;
@@ -13,11 +15,21 @@ use super::statements::{Statements, StoredRow, Table, from_micros, to_micros};
 use super::store::SqlStore;
 use crate::store::queue::rules::next_token;
 use crate::store::{KvChange, KvEntry, KvStore, WatchResponse};
-use crate::sys::{BoxFuture, Timestamp};
+use crate::sys::{BoxFuture, Timestamp, lock};
 use crate::{Name, Result};
 
 /// How many rows one query of a listing reads.
 const LIST_PAGE: usize = 100;
+const MAX_UNWRITTEN: NonZeroUsize = NonZeroUsize::new(256).unwrap();
+
+/// Some of the entries that their last [`modify`](KvStore::modify) did not write.
+pub(super) struct Unwritten(Mutex<LruCache<Name, ()>>);
+
+impl Default for Unwritten {
+    fn default() -> Self {
+        Self(Mutex::new(LruCache::new(MAX_UNWRITTEN)))
+    }
+}
 
 /// The JSON in the `state` column. Times are microseconds since the Unix epoch.
 #[derive(Default, Serialize, Deserialize)]
@@ -124,13 +136,35 @@ impl SqlStore {
         self.sweep_occasionally();
         let first = self.db.connector.sql.lock_rows(Table::Kv, from_ref(name), &[]);
         let connector = Arc::clone(&self.db.connector);
-        let response = self.db.requests.transact(Urgency::Normal, first, move |rows| {
+        let response = self.db.requests.transact(Urgency::Normal, &[], first, move |rows| {
             let (sql, (rows, at)) = (&connector.sql, StoredRow::parse_all(rows)?);
             let stored = rows.first().ok_or_else(row_was_deleted)?;
             let (value, writes) = decide(sql, &stored.name, KvRow::load(Some(stored), at)?)?;
             Ok((value, Some(sql.end(&writes))))
         });
         Ok(response.await?.value)
+    }
+
+    /// Unless the previous call wrote the entry, this one first looks at it without locking it. The
+    /// clients of an exhausted rate limiter then do not queue for its row.
+    async fn modify_entry(&self, name: &Name, change: KvChange) -> Result<()> {
+        let was_unwritten = lock(&self.unwritten.0).put(name.clone(), ()).is_some();
+        if was_unwritten {
+            let row = self.read_entry(name).await?;
+            if change(row.entry().as_ref(), row.at.wall_us).is_none() {
+                return Ok(());
+            }
+        }
+        let written = self.update_entry(name, move |sql, name, mut row| {
+            let Some((value, ttl)) = change(row.entry().as_ref(), row.at.wall_us) else {
+                return Ok((false, Vec::new()));
+            };
+            Ok((true, row.set(sql, name, &value, Some(ttl))?))
+        });
+        if written.await? {
+            lock(&self.unwritten.0).pop(name);
+        }
+        Ok(())
     }
 }
 
@@ -159,12 +193,7 @@ impl KvStore for SqlStore {
     }
 
     fn modify<'a>(&'a self, name: &'a Name, change: KvChange) -> Option<BoxFuture<'a, Result<()>>> {
-        Some(Box::pin(self.update_entry(name, move |sql, name, mut row| {
-            let Some((value, ttl)) = change(row.entry().as_ref(), row.at.wall_us) else {
-                return Ok(((), Vec::new()));
-            };
-            Ok(((), row.set(sql, name, &value, Some(ttl))?))
-        })))
+        Some(Box::pin(self.modify_entry(name, change)))
     }
 
     fn compare_and_set<'a>(

@@ -41,7 +41,7 @@ impl Database {
             return self.merged.acquires.submit(&self.connector.env, (), grant, run).await;
         }
         let statements = self.connector.sql.acquire_unused(&grant.name, &grant.row);
-        let rows = self.requests.query(statements).await?.value;
+        let rows = self.requests.update(Urgency::Normal, &grant.name, statements).await?.value;
         let token = rows.iter().flatten().next();
         token.map(|token| number(token).ok_or_else(unexpected_row)).transpose()
     }
@@ -58,7 +58,8 @@ impl Database {
             return self.merged.releases.submit(&self.connector.env, (), lease, run).await;
         }
         let statements = self.connector.sql.release_sole_holder(name, id);
-        let Response { value, resent } = self.requests.query_as(Urgency::High, statements).await?;
+        let Response { value, resent } =
+            self.requests.update(Urgency::High, name, statements).await?;
         Ok(Response { value: !value.is_empty(), resent })
     }
 

@@ -35,6 +35,7 @@ mod shedlock;
 mod statements;
 mod store;
 mod tls_parameters;
+mod turns;
 mod url;
 mod waiter_row;
 

@@ -14,10 +14,11 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::connector::{Connector, HostConnection, Role};
 use super::driver::{Failure, Row, SqlError, schema_advice};
+use super::turns::Turns;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{run_unless, timeout_at};
 use crate::sys::{BootTime, lock};
-use crate::{Error, ErrorKind, Result};
+use crate::{Error, ErrorKind, Name, Result};
 
 /// After a failed connect, requests fail with the same error for this long.
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);
@@ -38,6 +39,8 @@ pub(super) struct Pool {
     permits: Arc<Semaphore>,
     /// Has one permit less, which is thereby reserved for urgent requests.
     normal_permits: Arc<Semaphore>,
+    /// By urgency, so that a release does not queue behind acquires.
+    turns: [Turns; 2],
     /// Notified when a request has finished with its connection.
     returned: Notify,
     state: Mutex<State>,
@@ -84,6 +87,7 @@ impl Pool {
             role,
             permits: Arc::new(Semaphore::new(size)),
             normal_permits: Arc::new(Semaphore::new((size - 1).max(1))),
+            turns: Default::default(),
             returned: Notify::new(),
             state: Mutex::default(),
         })
@@ -99,17 +103,29 @@ impl Pool {
         urgency: Urgency,
         sql: String,
     ) -> Result<Response<Vec<Row>>> {
-        self.transact(urgency, sql, |rows| Ok((rows, None))).await
+        self.transact(urgency, &[], sql, |rows| Ok((rows, None))).await
+    }
+
+    /// Like [`query_as`](Self::query_as), for statements that lock the row of lock `name`.
+    pub(super) async fn update(
+        self: &Arc<Self>,
+        urgency: Urgency,
+        name: &Name,
+        sql: String,
+    ) -> Result<Response<Vec<Row>>> {
+        self.transact(urgency, std::slice::from_ref(name), sql, |rows| Ok((rows, None))).await
     }
 
     /// Runs `first`, which must be safe to repeat. `decide` maps its rows to the result, and to the
-    /// statements that end the transaction.
+    /// statements that end the transaction. It first waits for its [turns](Turns) on the locks `names`.
     pub(super) async fn transact<T: Send + 'static>(
         self: &Arc<Self>,
         urgency: Urgency,
+        names: &[Name],
         first: String,
         decide: impl Fn(Vec<Row>) -> Result<(T, Option<String>), SqlError> + Send + Sync + 'static,
     ) -> Result<Response<T>> {
+        let turns = self.turns[urgency as usize].take(names).await;
         let normal = (urgency == Urgency::Normal).then_some(&self.normal_permits);
         let mut permits = Vec::with_capacity(2);
         for semaphore in normal.into_iter().chain([&self.permits]) {
@@ -126,9 +142,10 @@ impl Pool {
                 response = timeout_at(env, deadline, &mut run).await;
             }
             if let Some(response) = response {
-                drop(permits);
+                drop((permits, turns));
                 return drop(sender.send(response));
             }
+            drop(turns);
             pool.close_idle();
             // Beyond the client's allowance, a stalled connection keeps its place in the pool.
             let allowance = pool.connector.stalled.try_acquire();

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::SqlUrl;
 use super::connector::{Connector, Role};
 use super::database::{Database, Plan, Queues};
+use super::kv::Unwritten;
 use super::lock_row::LockRows;
 use super::notify::Notifier;
 use super::pool::{Pool, Urgency};
@@ -41,6 +42,7 @@ pub struct SqlStore {
     /// whole pool.
     acquires: Lanes<(Name, Urgency), AcquireRequest, AcquireResponse>,
     releases: Lanes<(Name, Option<Duration>), LeaseRef, ReleaseResponse>,
+    pub(super) unwritten: Unwritten,
     capabilities: Capabilities,
     /// Replaces `capabilities` if notifications are off or do not arrive.
     polling_capabilities: Capabilities,
@@ -78,6 +80,7 @@ impl SqlStore {
             renewals: Pool::new(&connector, Role::Renewals),
             acquires: Lanes::default(),
             releases: Lanes::default(),
+            unwritten: Unwritten::default(),
             polling_capabilities: Capabilities { push: false, ..capabilities },
             capabilities,
             // A random start lets short-lived clients do their share of the sweeps.
@@ -194,7 +197,7 @@ impl SqlStore {
             _ if tombstone_ttl.is_some() => {}
             (true, _) => {
                 let dequeue = self.db.connector.sql.dequeue(name, *attempt_id);
-                let dequeued = self.db.requests.query_as(Urgency::High, dequeue).await?;
+                let dequeued = self.db.requests.update(Urgency::High, name, dequeue).await?;
                 if !dequeued.value.is_empty() {
                     return Ok(vec![ReleaseResponse::Dequeued]);
                 }

@@ -23,6 +23,8 @@ pub(super) const CASES: &[Case] = cases![
     hand_off_costs_the_same_at_any_queue_length,
     waiters_do_not_hold_the_row_for_a_round_trip,
     blocked_lock_does_not_delay_others,
+    multi_locks_with_a_blocked_lock_do_not_delay_others,
+    exhausted_limiter_denies_without_locking_its_row,
     burst_on_a_limiter_shares_transactions,
     burst_of_names_shares_statements_but_not_a_blocked_row,
     requests_share_the_connections_that_the_server_allows,
@@ -118,6 +120,40 @@ fn blocked_lock_does_not_delay_others(server: &SqlServer) {
         user.run("COMMIT");
     };
     block_on(futures_util::future::join(join_all(stuck), free));
+}
+
+fn multi_locks_with_a_blocked_lock_do_not_delay_others(server: &SqlServer) {
+    let (url, proxies) = server.behind_proxies();
+    let (client, mut user) =
+        (connect(&format!("{url}?table_prefix=turns_&sslmode=disable")), server.connect());
+    block_on(acquire(&client, "stuck", TTL).release());
+    user.run("BEGIN; SELECT 1 FROM turns_locks WHERE name = 'stuck' FOR UPDATE");
+    // Names are sent in hexadecimal.
+    let sent = proxies[0].add_trigger(Direction::ToServer, "737475636b", Action::Count, 1);
+    let stuck = (0..20).map(async |index| {
+        let locks = [client.lock("stuck"), client.lock(format!("with {index}"))];
+        client.multi_lock(locks).wait(TIMEOUT).acquire().await.expect("granted").release().await
+    });
+    std::thread::scope(|scope| {
+        scope.spawn(|| block_on(join_all(stuck)));
+        proxies[0].wait_for(|stats| stats.fired(sent) == 1);
+        let cycle = async |index| {
+            client.lock(format!("free {index}")).wait(SHORT_TTL).await.map(drop).is_ok()
+        };
+        let granted = (0..10).all(|index| block_on(cycle(index)));
+        user.run("COMMIT");
+        assert!(granted);
+    });
+}
+
+fn exhausted_limiter_denies_without_locking_its_row(server: &SqlServer) {
+    let client = connect(&format!("{}?table_prefix=denied_", server.url()));
+    let limiter = client.rate_limiter("api", 1, 10 * TTL).fail_open(true);
+    let is_allowed = || block_on(limiter.try_acquire(1)).expect("a decision").allowed;
+    assert_eq!([is_allowed(), is_allowed()], [true, false]);
+    let mut user = server.connect();
+    user.run("BEGIN; SELECT 1 FROM denied_kv FOR UPDATE");
+    assert!(!is_allowed());
 }
 
 fn burst_on_a_limiter_shares_transactions(server: &SqlServer) {
