@@ -320,7 +320,7 @@ impl Attempt {
             graph.remove_edge(owner, request.attempt_id, &request.name);
         }
         match outcome {
-            Some(Err(result)) => result,
+            Some(Err(result)) => result.inspect(|_| place.mark_granted(request.mode)),
             Some(Ok(cycle)) => Err(Error::deadlock(&request.name, cycle)),
             None => Err(self.wait_expired(&request.name)),
         }

@@ -8,9 +8,13 @@
 //! * its `max_queue` is small enough to bound the queue by itself, which keeps that limit exact;
 //! * its owner holds one of the client's leases, because its wait may then be part of a deadlock.
 //!
+//! A request counts from its sending, because it may have to wait. While readers or permits are granted
+//! at once, the limit doubles with each round trip, as in TCP's slow start.
+//!
 //! One of the client's entries, the *reporter*, tells the store how long the backlog is.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -27,6 +31,8 @@ use crate::{Error, Name, Owner, Result};
 
 /// The largest `max_queue` whose callers never join a backlog.
 const MAX_EXACT_LIMIT: u32 = 1000;
+/// How far grants without a wait can raise the limit.
+const MAX_EXTRA_ROOM: usize = 1000;
 /// How long a caller lets its predecessor send first. That future may no longer be polled.
 const PREDECESSOR_TIMEOUT: Duration = Duration::from_millis(100);
 /// The leases of owners are not swept while there are fewer than this.
@@ -57,6 +63,8 @@ struct Callers {
     admitted: BTreeMap<Position, Arc<Caller>>,
     backlog: BTreeMap<Position, Arc<Caller>>,
     reporter: Option<Position>,
+    /// The shared grants since a caller last had to wait.
+    extra_room: usize,
 }
 
 struct Caller {
@@ -71,7 +79,7 @@ struct Caller {
 impl Callers {
     fn has_room_at(&self, position: Position) -> bool {
         let first = (position.0, i64::MIN, 0);
-        self.admitted.range(first..position).nth(MAX_QUEUED - 1).is_none()
+        self.admitted.range(first..position).nth(MAX_QUEUED + self.extra_room - 1).is_none()
     }
 
     fn admit(&mut self, position: Position) {
@@ -143,7 +151,13 @@ impl Backlogs {
             state.waits.extend(owner.map(wait));
         }
         callers.advance();
-        Ok(Place { backlogs: ForkLocal::new(self), name, position, caller })
+        Ok(Place {
+            backlogs: ForkLocal::new(self),
+            name,
+            position,
+            caller,
+            is_shared_grant: AtomicBool::new(false),
+        })
     }
 
     /// Records that `owner` holds `lease`, and admits its waits.
@@ -170,6 +184,7 @@ pub(super) struct Place<'a> {
     name: &'a Name,
     position: Position,
     caller: Arc<Caller>,
+    is_shared_grant: AtomicBool,
 }
 
 impl Place<'_> {
@@ -199,6 +214,10 @@ impl Place<'_> {
         true
     }
 
+    pub(super) fn mark_granted(&self, mode: LockMode) {
+        self.is_shared_grant.store(mode != LockMode::Exclusive, Ordering::Relaxed);
+    }
+
     /// Lets the next caller send its request.
     pub(super) fn mark_sent(&self) {
         let _ = self.caller.sent.set(());
@@ -218,6 +237,11 @@ impl Drop for Place<'_> {
         let Some(callers) = state.locks.get_mut(self.name) else { return };
         callers.admitted.remove(&self.position);
         callers.backlog.remove(&self.position);
+        if self.caller.wait.queued.initialized() {
+            callers.extra_room = 0;
+        } else if *self.is_shared_grant.get_mut() {
+            callers.extra_room = MAX_EXTRA_ROOM.min(callers.extra_room + 1);
+        }
         callers.advance();
         if callers.admitted.is_empty() {
             state.locks.remove(self.name);

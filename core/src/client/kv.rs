@@ -27,10 +27,9 @@ use crate::{Error, ErrorKind, Name, Result};
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time allowed for a listing, which can take many requests.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
-/// How many compare-and-set conflicts a writer retries immediately before it backs off.
-const IMMEDIATE_RETRIES: u32 = 4;
-/// The maximum delay after a compare-and-set conflict.
-const MAX_CONFLICT_DELAY: Duration = Duration::from_millis(20);
+/// The maximum delay after a compare-and-set conflict, in response times and as a duration.
+const MAX_CONFLICT_SLOTS: u32 = 64;
+const MAX_CONFLICT_DELAY: Duration = Duration::from_secs(5);
 
 /// A retrying client for a store's key-value entries.
 #[derive(Clone)]
@@ -238,6 +237,7 @@ impl KvClient {
                 }
             };
             let (version, number) = (found.as_ref().map_or(0, |entry| entry.version), turn.begin());
+            let sent = self.runtime.env.now();
             let write = self.kv()?.compare_and_set(name, version, &value, ttl);
             let response = self.response(self.deadline(), write).await;
             if let Ok((_, current)) = &response {
@@ -249,11 +249,9 @@ impl KvClient {
                     retry = self.retry();
                     found = current;
                     conflicts += 1;
-                    if conflicts > IMMEDIATE_RETRIES {
-                        let delay = (MAX_CONFLICT_DELAY / 10 * (conflicts - IMMEDIATE_RETRIES))
-                            .min(MAX_CONFLICT_DELAY);
-                        let env = &self.runtime.env;
-                        env.sleep_until(env.now() + env.jitter(delay)).await;
+                    if conflicts > 1 {
+                        self.yield_to_other_writers(conflicts, sent).await;
+                        found = self.get(name).await?;
                     }
                 }
                 Err(error) => {
@@ -262,6 +260,15 @@ impl KvClient {
                 }
             }
         }
+    }
+
+    /// Sleeps for a random number of response times, whose range doubles with each conflict, as on
+    /// Ethernet. If all retried at once, each write would fail one request of every other client.
+    async fn yield_to_other_writers(&self, conflicts: u32, sent: BootTime) {
+        let env = &self.runtime.env;
+        let slots = 2_u32.saturating_pow(conflicts).min(MAX_CONFLICT_SLOTS);
+        let delay = env.random_up_to((env.now().since(sent) * slots).min(MAX_CONFLICT_DELAY));
+        env.sleep_until(self.deadline().min(env.now() + delay)).await;
     }
 
     /// Tries once to write `value` if the entry is still at `version`. Returns false after a

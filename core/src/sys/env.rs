@@ -65,17 +65,24 @@ impl Env {
 
     /// Returns `duration` changed randomly by up to 10 % in either direction, so that clients do
     /// not synchronize.
-    ///
-    /// Jitter does not need to be unpredictable, so it uses SplitMix64 (Steele, Lea and Flood,
-    /// OOPSLA 2014), seeded once.
     #[must_use]
     pub fn jitter(&self, duration: Duration) -> Duration {
+        duration.mul_f64(0.9 + 0.2 * self.fraction())
+    }
+
+    /// Returns a random delay of at most `limit`, for clients that have collided.
+    pub(crate) fn random_up_to(&self, limit: Duration) -> Duration {
+        limit.mul_f64(self.fraction())
+    }
+
+    /// Returns a number from 0 to 1. It does not need to be unpredictable, so it comes from SplitMix64
+    /// (Steele, Lea and Flood, OOPSLA 2014), seeded once.
+    fn fraction(&self) -> f64 {
         const STEP: u64 = 0x9E37_79B9_7F4A_7C15;
         let mut mixed = self.jitter.fetch_add(STEP, Ordering::Relaxed);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        let fraction = (mixed >> 40) as f64 / (1_u64 << 24) as f64;
-        duration.mul_f64(0.9 + 0.2 * fraction)
+        (mixed >> 40) as f64 / (1_u64 << 24) as f64
     }
 
     /// Runs `task` in the background.

@@ -15,7 +15,7 @@ use super::LeaseState;
 use super::reaper::Reaper;
 use crate::options::REQUEST_TIMEOUT;
 use crate::runtime::{Schedule, timeout_at};
-use crate::store::{Grant, LeaseRef, RenewResponse, Store, lease_deadline};
+use crate::store::{Grant, LeaseRef, LockMode, RenewResponse, Store, lease_deadline};
 use crate::sys::{BootTime, Env, lock};
 use crate::{Error, ErrorKind, LockOptions, LostReason, Result};
 
@@ -324,10 +324,12 @@ impl Watchdog {
 }
 
 /// Groups leases by store. Leases that are about to expire get batches of their own, because they
-/// need a shorter timeout. The order is kept, so that simulations are reproducible.
+/// need a shorter timeout. So do those that share their lock, whose renewal may have to wait for the
+/// other holders'. The order is kept, so that simulations are reproducible.
 fn batches(mut leases: Vec<Arc<LeaseState>>, now: BootTime) -> Vec<Vec<Arc<LeaseState>>> {
     let key = |lease: &LeaseState| {
-        (Arc::as_ptr(lease.store()).addr(), lease.deadline().since(now) < lease.ttl() / 4)
+        let is_urgent = lease.deadline().since(now) < lease.ttl() / 4;
+        (Arc::as_ptr(lease.store()).addr(), is_urgent, lease.mode() == LockMode::Exclusive)
     };
     let mut batches = Vec::new();
     while let Some(first) = leases.first().map(|lease| key(lease)) {

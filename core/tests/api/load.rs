@@ -9,7 +9,7 @@ use futures_util::future::{join, join_all};
 use leasehold::internal::{MAX_QUEUED, MemoryStore, Shared};
 use leasehold::raw::Env;
 use leasehold::recipes::{Cache, CacheLoad, CacheOptions};
-use leasehold::{Client, ClientOptions, Error, ErrorKind, Lease, Lock, Owner, Result};
+use leasehold::{Client, ClientOptions, Error, ErrorKind, Lease, Lock, LockMode, Owner, Result};
 use leasehold_testkit::VirtualRuntime;
 
 use crate::common::hooked::{Hooked, Hooks, Request, Response};
@@ -48,6 +48,18 @@ impl Hooks for Network {
     }
 }
 
+fn connect(
+    runtime: &VirtualRuntime,
+    shared: &Arc<Shared>,
+    round_trip: Duration,
+) -> (Arc<Hooked<Network>>, Client) {
+    let (requests, is_down) = Default::default();
+    let hooks = Network { env: runtime.env(), round_trip: round_trip.into(), requests, is_down };
+    let network = Arc::new(Hooked::with_hooks(runtime, shared, hooks));
+    let options = with_own_runtime(runtime, ClientOptions::default());
+    (Arc::clone(&network), Client::from_queue_backend(network, options).unwrap())
+}
+
 /// A client whose requests are counted, and another one of the same store.
 struct Setup {
     runtime: VirtualRuntime,
@@ -63,14 +75,8 @@ type Log = Arc<Mutex<Vec<(usize, Result<(), ErrorKind>)>>>;
 impl Setup {
     fn new() -> Self {
         let (runtime, shared) = (VirtualRuntime::new(0), Arc::default());
-        let [(network, client), (_, other)] = [(); 2].map(|()| {
-            let (requests, is_down) = Default::default();
-            let hooks =
-                Network { env: runtime.env(), round_trip: millis(1).into(), requests, is_down };
-            let network = Arc::new(Hooked::with_hooks(&runtime, &shared, hooks));
-            let options = with_own_runtime(&runtime, ClientOptions::default());
-            (Arc::clone(&network), Client::from_queue_backend(network, options).unwrap())
-        });
+        let [(network, client), (_, other)] =
+            [(); 2].map(|()| connect(&runtime, &shared, millis(1)));
         Self { runtime, shared, network, client, other }
     }
 
@@ -362,16 +368,22 @@ fn during_a_known_outage_recipes_fail_at_once_or_fail_open() {
     assert!(it.runtime.run(limiter.clone().fail_open(true).acquire(1, None)).unwrap().allowed);
     assert_eq!(it.runtime.now(), known);
 
-    // The callers still share their load, and the store's return does not cancel it.
+    // The store's return does not cancel a load. Callers that began during it share the next one.
     let loader = async || {
         it.network.is_down.store(false, Ordering::Relaxed);
         it.runtime.env().sleep_until(known + seconds(5)).await;
         value().await
     };
-    let calls =
-        join(open.get_or_compute("key", loader), open.get_or_compute::<_, Error>("key", pending));
-    let (first, second) = it.runtime.run(calls);
-    assert_eq!([first.unwrap(), second.unwrap()], [Some(vec![7]), Some(vec![7])]);
+    let loads = AtomicUsize::new(0);
+    let later = |_| {
+        open.get_or_compute("key", || {
+            loads.fetch_add(1, Ordering::Relaxed);
+            it.load(Ok(None))
+        })
+    };
+    let calls = join(open.get_or_compute("key", loader), join_all((0..50).map(later)));
+    assert_eq!(it.runtime.run(calls).0.unwrap(), Some(vec![7]));
+    assert_eq!(loads.into_inner(), 1);
     assert!(!it.runtime.run(limiter.try_acquire(1)).unwrap().allowed);
 }
 
@@ -382,4 +394,79 @@ fn a_client_that_has_never_reached_its_store_does_not_fail_open() {
     let limiter = it.client.rate_limiter("api", 1, seconds(60)).fail_open(true);
     it.runtime.run(limiter.try_acquire(1)).unwrap_err();
     it.runtime.run(it.cache(|options| options.fail_open = true).get("key")).unwrap_err();
+}
+
+#[test]
+fn a_load_from_an_outage_is_not_shared_after_an_invalidation() {
+    let it = Setup::new();
+    let (cache, env) = (it.cache(|options| options.fail_open = true), it.runtime.env());
+    it.runtime.run(cache.get("key")).unwrap();
+    it.network.is_down.store(true, Ordering::Relaxed);
+    let start = it.runtime.now();
+    let old = cache.get_or_compute("key", async || {
+        it.network.is_down.store(false, Ordering::Relaxed);
+        env.sleep_until(start + seconds(15)).await;
+        it.load(Ok(Some("old"))).await
+    });
+    let new = async {
+        env.sleep_until(start + seconds(12)).await;
+        cache.invalidate("key").await.unwrap();
+        cache.get_or_compute("key", || it.load(Ok(Some("new")))).await
+    };
+    assert_eq!(it.runtime.run(join(old, new)).1.unwrap().unwrap(), b"new");
+}
+
+#[test]
+fn readers_of_a_free_lock_do_not_wait_in_the_backlog() {
+    let it = Setup::new();
+    *it.network.round_trip.lock().unwrap() = millis(100);
+    let read = |_| it.client.rwlock("free").read().wait(seconds(1)).acquire();
+    let leases = it.runtime.run(join_all((0..1000).map(read)));
+    assert_eq!(leases.iter().filter(|lease| lease.is_err()).count(), 0);
+}
+
+#[test]
+fn distant_clients_do_not_retry_their_conflicts_in_lockstep() {
+    const CLIENTS: u64 = 60;
+    let (runtime, shared) = (VirtualRuntime::new(0), Arc::default());
+    let clients: Vec<_> = (0..CLIENTS).map(|_| connect(&runtime, &shared, millis(70))).collect();
+    let count_down = async |(_, client): &(_, Client)| {
+        client.count_down_latch("latch", CLIENTS).count_down(1).await.unwrap()
+    };
+    runtime.run(join_all(clients.iter().map(count_down)));
+    let sent = |(network, _): &(Arc<Hooked<Network>>, _)| network.requests.load(Ordering::Relaxed);
+    let requests: usize = clients.iter().map(sent).sum();
+    assert!(requests < 15 * CLIENTS as usize, "{requests} requests");
+}
+
+/// Never responds to a renewal that includes a read lease, as if its row were always locked.
+struct HotReadLock;
+
+impl Hooks for HotReadLock {
+    fn handle<'a, T: Send + 'a>(
+        &'a self,
+        _: &'a MemoryStore,
+        request: Request<'a>,
+        send: impl FnOnce() -> Response<'a, T> + Send + 'a,
+    ) -> Response<'a, T> {
+        match request {
+            Request::Renew(leases) if leases.iter().any(|it| it.mode == LockMode::Shared) => {
+                Box::pin(pending())
+            }
+            _ => send(),
+        }
+    }
+}
+
+#[test]
+fn a_slow_read_lock_does_not_cost_exclusive_leases() {
+    let runtime = VirtualRuntime::new(0);
+    let backend = Arc::new(Hooked::with_hooks(&runtime, &Arc::default(), HotReadLock));
+    let options = with_own_runtime(&runtime, ClientOptions::default());
+    let client = Client::from_queue_backend(backend, options).unwrap();
+    let acquire = |lock: Lock| runtime.run(lock.acquire()).unwrap();
+    let _readers: Vec<_> = (0..50).map(|_| acquire(client.rwlock("hot").read())).collect();
+    let own: Vec<_> = (0..50).map(|index| acquire(client.lock(format!("{index}")))).collect();
+    runtime.advance(seconds(60));
+    assert!(own.iter().all(Lease::is_held));
 }

@@ -4,9 +4,10 @@
 //! it has none, because it was cancelled, timed out or lost its lease, one of them takes over.
 //!
 //! A follower must not get a result that was invalidated before its own call began. It gets the result
-//! if it joined before the loader started, or if the claim was still intact after it had joined.
+//! if that was before the loader started, or if the claim was still intact after it had joined.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use tokio::sync::SetOnce;
@@ -22,13 +23,17 @@ type Loaded = Result<Option<Vec<u8>>>;
 
 /// The loads of one client that callers can still join.
 #[derive(Default)]
-pub(super) struct Flights(Mutex<HashMap<Name, Arc<Flight>>>);
+pub(super) struct Flights {
+    open: Mutex<HashMap<Name, Arc<Flight>>>,
+    /// Orders the beginnings of calls and of loaders.
+    clock: AtomicU64,
+}
 
 #[derive(Default)]
 struct Flight {
-    /// Set before the loader starts.
-    lease: SetOnce<Arc<LeaseState>>,
-    /// The result, if there is one, and whether the claim was intact.
+    /// Set before the loader starts, with the [time](Flights::now).
+    started: SetOnce<(Arc<LeaseState>, u64)>,
+    /// The result, if there is one, and whether the claim is known to have been intact.
     outcome: SetOnce<Option<(Loaded, bool)>>,
 }
 
@@ -46,7 +51,7 @@ struct Member {
 
 impl Member {
     fn close(&self) {
-        let mut flights = lock(&self.flights.0);
+        let mut flights = lock(&self.flights.open);
         if flights.get(&self.name).is_some_and(|open| Arc::ptr_eq(open, &self.flight)) {
             flights.remove(&self.name);
         }
@@ -54,16 +59,21 @@ impl Member {
 }
 
 impl Flights {
-    pub(super) fn join(self: Arc<Self>, name: &Name) -> Role {
-        let mut flights = lock(&self.0);
+    /// Returns a number that is higher than all earlier ones.
+    pub(super) fn now(&self) -> u64 {
+        self.clock.fetch_add(1, Ordering::SeqCst)
+    }
+
+    /// Adds a caller whose call `began` at that [time](Self::now).
+    pub(super) fn join(self: Arc<Self>, name: &Name, began: u64) -> Role {
+        let mut flights = lock(&self.open);
         let is_first = !flights.contains_key(name);
         let flight = Arc::clone(flights.entry(name.clone()).or_default());
         drop(flights);
-        let is_early = !flight.lease.initialized();
         let member = Member { flights: self, name: name.clone(), flight };
         match is_first {
             true => Role::Leader(Leader(ForkLocal::new(member))),
-            false => Role::Follower(Follower { member, is_early }),
+            false => Role::Follower(Follower { member, began }),
         }
     }
 }
@@ -73,7 +83,7 @@ pub(super) struct Leader(ForkLocal<Member>);
 
 impl Leader {
     pub(super) fn start(&self, lease: &Lease) {
-        let _ = self.0.flight.lease.set(Arc::clone(lease.state()));
+        let _ = self.0.flight.started.set((Arc::clone(lease.state()), self.0.flights.now()));
     }
 
     /// Admits no further followers, and returns whether there are any. The claim is checked afterwards.
@@ -103,18 +113,19 @@ impl Drop for Leader {
 
 pub(super) struct Follower {
     member: Member,
-    is_early: bool,
+    began: u64,
 }
 
 impl Follower {
     /// Waits for the leader. Returns `None` if it has no result for this caller.
     pub(super) async fn result(self) -> Option<Loaded> {
-        let Flight { lease, outcome } = &*self.member.flight;
+        let Flight { started, outcome } = &*self.member.flight;
         // A loader that cannot be cancelled keeps running after its lease has ended.
-        let lease_ended = async { lease.wait().await.finished().await };
+        let lease_ended = async { started.wait().await.0.finished().await };
         let outcome = run_unless(outcome.wait(), lease_ended).await.err();
         self.member.close();
         let (result, is_claim_intact) = outcome?.as_ref()?;
-        (self.is_early || *is_claim_intact).then(|| result.clone())
+        let is_early = started.get().is_some_and(|(_, at)| self.began < *at);
+        (is_early || *is_claim_intact).then(|| result.clone())
     }
 }

@@ -119,7 +119,8 @@ impl CacheGuard {
         };
         if let Some(leader) = leader {
             let result = stored.clone().map(|_| value.map(<[u8]>::to_vec));
-            leader.finish(result, !matches!(stored, Ok(Some(false))));
+            // An error is no outdated value, so every follower gets it.
+            leader.finish(result, matches!(stored, Ok(Some(true)) | Err(_)));
         }
         let stored = stored?.unwrap_or(false);
         self.dirty.fetch_and(!stored, Ordering::SeqCst);
@@ -155,7 +156,7 @@ impl CacheGuard {
             if let Some(error) = self.failure.get().filter(|_| leader.close()) {
                 let is_degraded = self.lease.state().is_degraded();
                 let is_intact =
-                    is_degraded || self.slot.has_claim(&self.claim).await.unwrap_or(false);
+                    !is_degraded && self.slot.has_claim(&self.claim).await.unwrap_or(false);
                 leader.finish(Err(error.clone()), is_intact);
             }
             leader.leave();

@@ -184,8 +184,10 @@ impl Cache {
         let slot = self.slot(key)?;
         let env = &slot.kv.runtime.env;
         let deadline = self.0.lock_options.wait.until(env);
+        let flights = slot.kv.extension::<Flights>();
+        let began = flights.now();
         loop {
-            match slot.kv.extension::<Flights>().join(&slot.name) {
+            match Arc::clone(&flights).join(&slot.name, began) {
                 Role::Leader(leader) => {
                     if let Some(guard) = self.claim_load(&slot, deadline).await? {
                         return Ok(CacheLoad::Guard(Box::new(guard.led_by(leader))));

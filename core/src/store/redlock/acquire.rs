@@ -52,8 +52,7 @@ impl RedlockStore {
                 TryAcquire::Busy(_) => _ = wait.queued.set(()),
             }
             // The whole delay is random, so that clients that split a vote do not collide again.
-            let fraction = f64::from(self.env.attempt_id().as_bytes()[0]) / f64::from(u8::MAX);
-            self.env.sleep_until(self.env.now() + max_delay.mul_f64(fraction)).await;
+            self.env.sleep_until(self.env.now() + self.env.random_up_to(max_delay)).await;
             max_delay = (max_delay * 2).min(MAX_POLL_DELAY);
         }
     }
