@@ -4,9 +4,11 @@
 //! leases when it waits.
 
 use std::cell::RefCell;
-use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use pin_project_lite::pin_project;
 
 use super::Lease;
 use crate::watchdog::LeaseState;
@@ -36,13 +38,8 @@ impl Scope {
     }
 
     /// Runs `work` in this scope.
-    pub async fn run<T>(mut self, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
-        poll_fn(|context| {
-            let _entered = Entered::new(&mut self);
-            work.as_mut().poll(context)
-        })
-        .await
+    pub fn run<T>(self, work: impl Future<Output = T>) -> impl Future<Output = T> {
+        Scoped { scope: self, work }
     }
 
     pub(crate) fn leases(&self) -> &[Arc<LeaseState>] {
@@ -53,6 +50,25 @@ impl Scope {
 impl std::fmt::Debug for Scope {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.leases().iter().map(|lease| &lease.lease_ref().name)).finish()
+    }
+}
+
+pin_project! {
+    /// An async function would store `work` twice (rust-lang/rust#62958).
+    struct Scoped<W> {
+        scope: Scope,
+        #[pin]
+        work: W,
+    }
+}
+
+impl<W: Future> Future for Scoped<W> {
+    type Output = W::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<W::Output> {
+        let this = self.project();
+        let _entered = Entered::new(this.scope);
+        this.work.poll(context)
     }
 }
 
