@@ -151,7 +151,8 @@ fn many_names_are_independent_locks(target: &Target<'_>) {
     let mut held = Vec::with_capacity(count);
     block_on(async {
         for name in 0..count {
-            held.push(lock(&client, name).acquire().await.expect("acquire an uncontended lock"));
+            let lock = lock(&client, name).wait(crate::fixture::EXPIRY_TIMEOUT);
+            held.push(lock.acquire().await.expect("acquire an uncontended lock"));
         }
         let mut tokens: Vec<u64> =
             held.iter().map(|lease| lease.fencing_token().unwrap()).collect();
