@@ -8,15 +8,16 @@ use leasehold::{Error, ErrorKind, Result};
 
 use crate::message::{Acquisition, Input, Request, Spec, Topic, Visitor};
 use crate::operation::Output;
-use crate::values::to_json;
-use crate::{LeaseHandle, Operation, Subscription, visit_messages};
+use crate::{LeaseHandle, Operation, Payload, Subscription, visit_messages};
 
 /// A client, manager, latch or other object, together with the objects that it was opened from.
 ///
 /// A message finds the object that it needs by its type. The default handle is empty, and accepts
 /// the messages that need none.
 #[derive(Clone, Default)]
-pub struct Handle(Vec<Arc<dyn Any + Send + Sync>>);
+pub struct Handle(Arc<[Object]>);
+
+type Object = Arc<dyn Any + Send + Sync>;
 
 impl Handle {
     /// Sends a [`Spec`].
@@ -24,19 +25,19 @@ impl Handle {
     /// # Errors
     /// `INVALID_INPUT` for a malformed message, or the errors of the spec.
     pub fn open(&self, name: &str, json: &str) -> Result<Self> {
-        self.dispatch(name, json)
+        self.dispatch(name, json.into())
     }
 
     /// Sends a [`Request`].
     #[must_use]
-    pub fn start(&self, name: &str, json: &str) -> Operation {
-        self.dispatch(name, json).map_or_else(Operation::failed, |Started(operation)| operation)
+    pub fn start(&self, name: &str, message: Payload) -> Operation {
+        self.dispatch(name, message).map_or_else(Operation::failed, |Started(operation)| operation)
     }
 
     /// Sends an [`Acquisition`].
     #[must_use]
-    pub fn acquire(&self, name: &str, json: &str) -> Operation {
-        self.dispatch(name, json).unwrap_or_else(Operation::failed)
+    pub fn acquire(&self, name: &str, message: Payload) -> Operation {
+        self.dispatch(name, message).unwrap_or_else(Operation::failed)
     }
 
     /// Sends a [`Topic`].
@@ -44,20 +45,28 @@ impl Handle {
     /// # Errors
     /// `INVALID_INPUT` for a malformed message, or the errors of the topic.
     pub fn subscribe(&self, name: &str, json: &str) -> Result<Subscription> {
-        self.dispatch(name, json)
+        self.dispatch(name, json.into())
     }
 
     /// Returns a handle with the objects of both, for a message that needs two.
     #[must_use]
     pub fn join(&self, other: &Self) -> Self {
-        Self([&self.0[..], &other.0[..]].concat())
+        Self(self.0.iter().chain(&*other.0).cloned().collect())
+    }
+
+    /// Returns this handle for a caller that runs under the `enclosing` leases. A message that is
+    /// about a lease still finds this handle's own.
+    #[must_use]
+    pub fn under(&self, enclosing: impl IntoIterator<Item = LeaseHandle>) -> Self {
+        let enclosing = enclosing.into_iter().map(|lease| Arc::new(lease) as Object);
+        Self(enclosing.chain(self.0.iter().cloned()).collect())
     }
 
     /// Returns this handle with one more object. With an `Arc<dyn TransportFactory>`, the clients that
     /// are opened from it reach Redis through that factory.
     #[must_use]
     pub fn with(&self, object: impl Any + Send + Sync) -> Self {
-        self.join(&Self(vec![Arc::new(object)]))
+        Self(self.0.iter().cloned().chain([Arc::new(object) as Object]).collect())
     }
 
     pub(crate) fn find<T: Any>(&self) -> Option<&T> {
@@ -74,11 +83,11 @@ impl Handle {
         self.find().ok_or_else(|| internal(format!("the handle has no {}", type_name::<T>())))
     }
 
-    fn dispatch<'a, R>(&'a self, name: &'a str, json: &'a str) -> Result<R>
+    fn dispatch<'a, R>(&'a self, name: &'a str, message: Payload) -> Result<R>
     where
         Dispatch<'a, R>: Visitor,
     {
-        let mut dispatch = Dispatch { handle: self, name, json, result: None };
+        let mut dispatch = Dispatch { handle: self, name, message: Some(message), result: None };
         visit_messages(&mut dispatch);
         dispatch.result.unwrap_or_else(|| Err(internal(format!("unknown message {name}"))))
     }
@@ -92,7 +101,7 @@ fn internal(problem: String) -> Error {
 struct Dispatch<'a, R> {
     handle: &'a Handle,
     name: &'a str,
-    json: &'a str,
+    message: Option<Payload>,
     result: Option<Result<R>>,
 }
 
@@ -101,21 +110,10 @@ struct Started(Operation);
 
 impl<R> Dispatch<'_, R> {
     fn try_message<T: Input>(&mut self, send: impl FnOnce(T, &Handle) -> Result<R>) {
-        if T::schema_name() == self.name {
-            self.result = Some(parse(self.json).and_then(|message| send(message, self.handle)));
+        if let Some(message) = self.message.take_if(|_| T::schema_name() == self.name) {
+            self.result = Some(message.decode().and_then(|message| send(message, self.handle)));
         }
     }
-}
-
-fn parse<T: Input>(json: &str) -> Result<T> {
-    let mut deserializer = serde_json::Deserializer::from_str(json);
-    serde_path_to_error::deserialize(&mut deserializer).map_err(|error| {
-        let (path, problem) = (error.path().to_string(), error.inner().to_string());
-        let field = path.rsplit('.').next().unwrap_or_default();
-        // The position refers to JSON that the user has never seen.
-        let problem = problem.rsplit_once(" at line ").map_or(&*problem, |(start, _)| start);
-        Error::invalid_input(format!("{field}: {problem}"))
-    })
 }
 
 impl Visitor for Dispatch<'_, Handle> {
@@ -128,7 +126,7 @@ impl Visitor for Dispatch<'_, Started> {
     fn request<T: Request>(&mut self) {
         self.try_message(|request: T, handle| {
             let response = request.run(handle.clone());
-            let work = async { to_json(&response.await?).map(Output::Json) };
+            let work = async { Payload::encode(&response.await?).map(Output::Response) };
             Ok(Started(Operation::spawn(T::CANCELLABLE, work)))
         });
     }
@@ -137,12 +135,7 @@ impl Visitor for Dispatch<'_, Started> {
 impl Visitor for Dispatch<'_, Operation> {
     fn acquisition<T: Acquisition>(&mut self) {
         self.try_message(|acquisition: T, handle| {
-            let lease = handle.scope().run(acquisition.acquire(handle.clone()));
-            let busy = || Output::Json("null".to_owned());
-            Ok(Operation::spawn(
-                true,
-                async move { Ok(lease.await?.map_or_else(busy, Output::Lease)) },
-            ))
+            Ok(Operation::acquire(handle.scope(), acquisition.acquire(handle.clone())))
         });
     }
 }

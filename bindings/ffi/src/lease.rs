@@ -2,12 +2,12 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use leasehold::{Error, Lease, LostReason, MultiLease, ReleaseStatus, Result};
 
-use crate::values::to_json;
 use crate::{CompletionQueue, Handle, Operation, Output};
 
 /// The result of an acquisition: a lease, multiple leases, or a recipe's guard.
@@ -31,6 +31,15 @@ pub(crate) trait Grant: Any + Send + Sync {
 pub(crate) enum Selection<'a> {
     One(&'a Lease),
     All(&'a MultiLease),
+}
+
+impl<'a> Selection<'a> {
+    fn leases(&self) -> &'a [Lease] {
+        match *self {
+            Self::One(lease) => std::slice::from_ref(lease),
+            Self::All(leases) => leases,
+        }
+    }
 }
 
 /// Evaluates the same expression for a `Lease` or a `MultiLease`.
@@ -68,11 +77,59 @@ impl Grant for Part {
 /// One lease, or the leases of a multi-lock. Dropping it never releases a lock, because a garbage
 /// collector may drop it while the caller is still in its critical section.
 #[derive(Clone)]
-pub struct LeaseHandle(Arc<dyn Grant>);
+pub struct LeaseHandle(Arc<Shared>);
+
+struct Shared {
+    /// Present until the drop.
+    held: Option<Held>,
+    /// Whether the leases must outlive their handles.
+    keep_alive: AtomicBool,
+}
+
+/// A plain lease is the common case, and needs no box.
+enum Held {
+    Lease(Lease),
+    Other(Box<dyn Grant>),
+}
+
+impl Drop for Shared {
+    /// Passes the leases that the language has not released to their loss listeners. The core drops
+    /// a listener when its lease ends.
+    fn drop(&mut self) {
+        let Some(held) = self.held.take().filter(|_| *self.keep_alive.get_mut()) else { return };
+        let is_unreleased = |lease: &Lease| lease.is_held() || lease.lost_reason().is_some();
+        if held.grant().selection().leases().iter().any(is_unreleased) {
+            let held = Arc::new(held);
+            for lease in held.grant().selection().leases() {
+                let held = Arc::clone(&held);
+                lease.on_lost(move |_| drop(held));
+            }
+        }
+    }
+}
+
+impl Held {
+    fn grant(&self) -> &dyn Grant {
+        match self {
+            Self::Lease(lease) => lease,
+            Self::Other(grant) => &**grant,
+        }
+    }
+}
+
+impl From<Lease> for LeaseHandle {
+    fn from(lease: Lease) -> Self {
+        Self::holding(Held::Lease(lease))
+    }
+}
 
 impl LeaseHandle {
     pub(crate) fn new(grant: impl Grant) -> Self {
-        Self(Arc::new(grant))
+        Self::holding(Held::Other(Box::new(grant)))
+    }
+
+    fn holding(held: Held) -> Self {
+        Self(Arc::new(Shared { held: Some(held), keep_alive: AtomicBool::new(false) }))
     }
 
     /// Returns the handle that accepts messages about this lease.
@@ -125,10 +182,15 @@ impl LeaseHandle {
         select!(self, it => it.lost_reason()).map(LostReason::code)
     }
 
-    /// Declares that the work under these leases [joins](Handle::join) their handle to that of each
-    /// acquisition and of `Close`. A closing client then tells that work from new work.
+    /// Declares that the work under these leases passes them to [`Handle::under`] for each
+    /// acquisition and for `Close`. A closing client then tells that work from new work.
     pub fn set_scoped(&self) {
         self.leases().iter().for_each(Lease::set_scoped);
+    }
+
+    /// Makes the exit hook leave the leases to expire, because their thread may still be working.
+    pub fn expire_at_exit(&self) {
+        self.leases().iter().for_each(Lease::expire_at_exit);
     }
 
     /// Pushes `id` to `queue` when a lease is lost, or now if one is. Nothing is pushed after a
@@ -139,10 +201,10 @@ impl LeaseHandle {
     }
 
     /// Releases the locks, resigns the leadership, or leaves the barrier without waiting for the other
-    /// members. The operation returns a `ReleaseStatus`.
+    /// members. The operation returns a [status](Output::into_status).
     #[must_use]
     pub fn release(&self) -> Operation {
-        self.0.on_release();
+        self.held().grant().on_release();
         self.start_release()
     }
 
@@ -154,31 +216,32 @@ impl LeaseHandle {
     }
 
     fn start_release(&self) -> Operation {
-        let grant = Arc::clone(&self.0);
+        let handle = self.clone();
         Operation::spawn(false, async move {
-            to_json(&crate::features::ReleaseStatus::from(grant.release().await)).map(Output::Json)
+            let status = match handle.held() {
+                Held::Lease(lease) => lease.release().await,
+                Held::Other(grant) => grant.release().await,
+            };
+            Ok(Output::Released(status.into()))
         })
     }
 
     /// Keeps the leases alive without any handle, until each is released or lost.
     pub(crate) fn keep_alive(&self) {
-        for lease in self.leases() {
-            lease.set_garbage_collected();
-            // The core drops a loss listener when its lease ends, which breaks this cycle.
-            let grant = Arc::clone(&self.0);
-            lease.on_lost(move |_| drop(grant));
-        }
+        self.leases().iter().for_each(Lease::set_garbage_collected);
+        self.0.keep_alive.store(true, Ordering::Release);
+    }
+
+    fn held(&self) -> &Held {
+        self.0.held.as_ref().expect("only the drop takes the grant")
     }
 
     pub(crate) fn selection(&self) -> Selection<'_> {
-        self.0.selection()
+        self.held().grant().selection()
     }
 
     pub(crate) fn leases(&self) -> &[Lease] {
-        match self.selection() {
-            Selection::One(lease) => std::slice::from_ref(lease),
-            Selection::All(leases) => leases,
-        }
+        self.selection().leases()
     }
 
     pub(crate) fn single(&self) -> Result<&Lease> {
@@ -192,7 +255,7 @@ impl LeaseHandle {
 
     /// Returns the grant if it is a `T`. `expected` describes that type in the error.
     pub(crate) fn downcast<T: Grant>(&self, expected: &str) -> Result<&T> {
-        let grant: &dyn Any = &*self.0;
+        let grant: &dyn Any = self.held().grant();
         grant.downcast_ref().ok_or_else(|| Error::invalid_input(format!("this is not {expected}")))
     }
 }

@@ -1,16 +1,18 @@
 //! The language-neutral API that every binding wraps.
 //!
 //! A native module wraps five types: [`Handle`], [`Operation`], [`LeaseHandle`], [`Subscription`]
-//! and [`CompletionQueue`]. Everything else is a named JSON message that is sent to a handle. The
-//! messages are defined in `features/`, and `make stubs` generates their encoders and record types
-//! for each language. A new feature therefore needs no native code.
+//! and [`CompletionQueue`]. Acquiring and releasing a lock are typed calls, because their cost
+//! matters. Everything else is a named JSON message that is sent to a handle. The messages are
+//! defined in `features/`, and `make stubs` generates their encoders and record types for each
+//! language. A new feature therefore needs no native code.
 //!
 //! ```
-//! use leasehold_ffi::{Handle, Output};
+//! use leasehold_ffi::{Handle, LockCall, Output};
 //!
 //! let connect = r#"{"url": "memory://", "client": {"language": "c"}}"#;
 //! let client = Handle::default().open("Connect", connect)?;
-//! let operation = client.acquire("AcquireLock", r#"{"lock": {"name": "x", "ttl": "30s"}}"#);
+//! let options = Handle::default().open("ParseOptions", r#"{"options": {"ttl": "30s"}}"#)?;
+//! let operation = client.lock(&LockCall { name: "x", options: Some(&options), ..LockCall::default() });
 //! assert!(operation.wait_timeout(std::time::Duration::from_secs(10)));
 //! let Output::Lease(lease) = operation.take()? else { panic!("the lock is busy") };
 //! assert!(lease.is_held());
@@ -24,6 +26,7 @@ mod handle;
 mod lease;
 pub mod message;
 mod operation;
+mod payload;
 mod subscription;
 mod values;
 #[cfg(feature = "native")]
@@ -33,15 +36,16 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use completion_queue::CompletionQueue;
 pub use error::error_json;
-pub use features::visit_messages;
+pub use features::{LockCall, ReleaseStatus, visit_messages};
 pub use handle::Handle;
 pub use lease::LeaseHandle;
-pub use leasehold::Error;
 #[cfg(feature = "native")]
 pub use leasehold::internal::stop_renewing;
+pub use leasehold::{Error, ErrorKind};
 #[cfg(feature = "native")]
 pub use leasehold::{release_all, shutdown};
 pub use operation::{Operation, Output};
+pub use payload::Payload;
 pub use subscription::Subscription;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -9,40 +9,45 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use leasehold::internal::ForkLocal;
+use futures_util::{FutureExt, TryFutureExt};
+use leasehold::internal::{ForkLocal, Scope};
 use leasehold::{Error, ErrorKind, Result};
 
 use crate::error::inherited;
-use crate::{CompletionQueue, LeaseHandle, lock};
+use crate::{CompletionQueue, LeaseHandle, Payload, ReleaseStatus, lock};
 
 /// The result of a successful call.
 #[derive(Clone)]
 pub enum Output {
-    /// The response to a request, or `null` for a busy lock.
-    Json(String),
+    /// The response to a request.
+    Response(Payload),
     /// The result of an acquisition.
     Lease(LeaseHandle),
+    /// The result of an acquisition that does not wait, if the lock is busy.
+    Busy,
+    /// The result of a release.
+    Released(ReleaseStatus),
 }
 
 impl Output {
-    /// Returns the response to a request.
+    /// Returns the response to a request, or `null` for another call.
     #[must_use]
-    pub fn into_json(self) -> String {
-        match self {
-            Self::Json(json) => json,
-            Self::Lease(_) => "null".to_owned(),
-        }
+    pub fn into_response(self) -> Payload {
+        if let Self::Response(response) = self { response } else { "null".into() }
     }
 
     /// Returns the lease of an acquisition, or `None` if the lock is busy.
     #[must_use]
     pub fn into_lease(self) -> Option<LeaseHandle> {
-        match self {
-            Self::Json(_) => None,
-            Self::Lease(lease) => Some(lease),
-        }
+        if let Self::Lease(lease) = self { Some(lease) } else { None }
+    }
+
+    /// Returns the status of a release. A request that ends a lease, such as leaving a barrier,
+    /// has released it if it succeeded.
+    #[must_use]
+    pub fn into_status(self) -> ReleaseStatus {
+        if let Self::Released(status) = self { status } else { ReleaseStatus::Released }
     }
 }
 
@@ -65,7 +70,9 @@ struct Shared {
 struct State {
     result: Option<Result<Output>>,
     taken: bool,
-    listeners: Vec<(CompletionQueue, u64)>,
+    listener: Option<(CompletionQueue, u64)>,
+    /// Whether a thread has waited for `done`. Signalling it is a system call even if none has.
+    is_awaited: bool,
 }
 
 impl Operation {
@@ -91,6 +98,17 @@ impl Operation {
         Self { shared: ForkLocal::new(shared), cancellable }
     }
 
+    /// Runs an acquisition for a caller that is in `scope`.
+    pub(crate) fn acquire(
+        scope: Scope,
+        lease: impl Future<Output = Result<Option<LeaseHandle>>> + Send + 'static,
+    ) -> Self {
+        Self::spawn(
+            true,
+            scope.run(lease).map_ok(|lease| lease.map_or(Output::Busy, Output::Lease)),
+        )
+    }
+
     pub(crate) fn failed(error: Error) -> Self {
         Self::spawn(false, std::future::ready(Err(error)))
     }
@@ -105,19 +123,22 @@ impl Operation {
     #[must_use]
     pub fn wait_timeout(&self, timeout: Duration) -> bool {
         self.shared.forked() || {
-            let (state, done) = (lock(&self.shared.state), &self.shared.done);
+            let mut state = lock(&self.shared.state);
+            state.is_awaited |= !timeout.is_zero();
+            let done = &self.shared.done;
             let waited = done.wait_timeout_while(state, timeout, |state| state.result.is_none());
             waited.unwrap_or_else(PoisonError::into_inner).0.result.is_some()
         }
     }
 
     /// Pushes `id` to `queue` when the call finishes. Returns false, and pushes nothing, if it has.
+    /// An operation has one waiter, so this replaces an earlier notification.
     #[must_use]
     pub fn notify(&self, queue: &CompletionQueue, id: u64) -> bool {
         !self.shared.forked() && {
             let mut state = lock(&self.shared.state);
             let pending = state.result.is_none();
-            state.listeners.extend(pending.then(|| (queue.clone(), id)));
+            state.listener = pending.then(|| (queue.clone(), id));
             pending
         }
     }
@@ -193,9 +214,14 @@ impl Shared {
     fn complete(&self, result: Result<Output>) {
         let mut state = lock(&self.state);
         state.result = Some(result);
-        let listeners = std::mem::take(&mut state.listeners);
+        let listener = state.listener.take();
+        let is_awaited = state.is_awaited;
         drop(state);
-        self.done.notify_all();
-        listeners.into_iter().for_each(|(queue, id)| queue.push(id));
+        if is_awaited {
+            self.done.notify_all();
+        }
+        if let Some((queue, id)) = listener {
+            queue.push(id);
+        }
     }
 }

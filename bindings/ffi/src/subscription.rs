@@ -14,31 +14,30 @@ use tokio::sync::Notify;
 
 use crate::error::inherited;
 use crate::message::{EventSource, Record};
-use crate::values::to_json;
-use crate::{Operation, Output, lock};
+use crate::{Operation, Output, Payload, lock};
 
 /// A stream of events. It contacts the store only while a [`ready`](Self::ready) call is pending.
 pub struct Subscription(ForkLocal<Arc<Shared>>);
 
 struct Shared {
-    source: tokio::sync::Mutex<Box<dyn JsonSource>>,
-    event: Mutex<Option<String>>,
+    source: tokio::sync::Mutex<Box<dyn EncodedSource>>,
+    event: Mutex<Option<Payload>>,
 }
 
-trait JsonSource: Send {
-    fn next(&mut self) -> BoxFuture<'_, Result<Option<String>>>;
+trait EncodedSource: Send {
+    fn next(&mut self) -> BoxFuture<'_, Result<Option<Payload>>>;
 }
 
 /// A source, and the encoder of its events.
-impl<T: 'static, S: EventSource<T>> JsonSource for (S, fn(&T) -> Result<String>) {
-    fn next(&mut self) -> BoxFuture<'_, Result<Option<String>>> {
+impl<T: 'static, S: EventSource<T>> EncodedSource for (S, fn(&T) -> Result<Payload>) {
+    fn next(&mut self) -> BoxFuture<'_, Result<Option<Payload>>> {
         Box::pin(async { self.0.next().await?.as_ref().map(self.1).transpose() })
     }
 }
 
 impl Subscription {
     pub(crate) fn new<T: Record>(source: impl EventSource<T>) -> Self {
-        let encode: fn(&T) -> Result<String> = |event| to_json(event);
+        let encode: fn(&T) -> Result<Payload> = |event| Payload::encode(event);
         let source = tokio::sync::Mutex::new(Box::new((source, encode)) as _);
         Self(ForkLocal::new(Arc::new(Shared { source, event: Mutex::default() })))
     }
@@ -55,17 +54,17 @@ impl Subscription {
             let mut source = shared.source.lock().await;
             if lock(&shared.event).is_none() {
                 let Some(event) = source.next().await? else {
-                    return Ok(Output::Json(false.to_string()));
+                    return Ok(Output::Response("false".into()));
                 };
                 *lock(&shared.event) = Some(event);
             }
-            Ok(Output::Json(true.to_string()))
+            Ok(Output::Response("true".into()))
         })
     }
 
-    /// Takes the event that `ready` has found, as JSON. `None` if another caller has taken it.
+    /// Takes the event that `ready` has found. `None` if another caller has taken it.
     #[must_use]
-    pub fn try_next(&self) -> Option<String> {
+    pub fn try_next(&self) -> Option<Payload> {
         (!self.0.forked()).then(|| lock(&self.0.event).take())?
     }
 }

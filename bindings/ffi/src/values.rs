@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
+use leasehold::Result;
 use leasehold::internal::parse_duration;
-use leasehold::{Error, ErrorKind, Result};
 use macro_rules_attribute::apply;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
 use crate::message::{input, record};
 
@@ -45,19 +43,8 @@ impl From<std::time::SystemTime> for Timestamp {
     }
 }
 
-/// A byte string.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Bytes(pub(crate) Vec<u8>);
-
 /// The last arm of a `match` on one of the core's non-exhaustive enums. It is unreachable, because
 /// Clippy rejects a wildcard that covers a known variant: see `features/mod.rs`.
 pub(crate) fn unknown_variant(variant: impl std::fmt::Debug) -> ! {
     unreachable!("the bindings do not know {variant:?}")
-}
-
-pub(crate) fn to_json(value: &impl Serialize) -> Result<String> {
-    serde_json::to_string(value).map_err(|cause| {
-        Error::new(ErrorKind::Internal, "internal error: cannot encode a response")
-            .with_source(cause)
-    })
 }

@@ -16,18 +16,29 @@ const PROTOCOL_HEADER: &str = "package leasehold
 import java.time.Duration
 import java.time.Instant
 import kotlinx.serialization.json.*
+import leasehold.internal.Payload
 
 internal class Spec(val name: String, val json: String)
 
-internal class Acquisition(val name: String, val json: String)
+internal class Acquisition(val name: String, val json: String, val bytes: ByteArray? = null)
 
-internal class Request<T>(val name: String, val json: String, private val convert: (JsonElement) -> T) {
-    fun decode(text: String): T = convert(Json.parseToJsonElement(text))
+internal class Request<T>(
+    val name: String,
+    val json: String,
+    val bytes: ByteArray? = null,
+    private val convert: ByteArray.(JsonElement) -> T,
+) {
+    fun decode(response: Payload): T = response.bytes.convert(Json.parseToJsonElement(response.json))
 }
 
-internal class Topic<T>(val name: String, val json: String, private val convert: (JsonElement) -> T) {
-    fun decode(text: String): T = convert(Json.parseToJsonElement(text))
+internal class Topic<T>(val name: String, val json: String, private val convert: ByteArray.(JsonElement) -> T) {
+    fun decode(event: Payload): T = event.bytes.convert(Json.parseToJsonElement(event.json))
 }
+
+private fun rangeOf(bytes: ByteArray): JsonElement = JsonArray(listOf(JsonPrimitive(0), JsonPrimitive(bytes.size)))
+
+private fun ByteArray.copyOfRange(range: JsonArray): ByteArray =
+    copyOfRange(range[0].jsonPrimitive.int, range[1].jsonPrimitive.int)
 
 private fun fields(vararg fields: Pair<String, JsonElement?>): JsonElement = buildJsonObject {
     for ((name, value) in fields) if (value != null) put(name, value)
@@ -105,8 +116,10 @@ fn message(Message { kind, input, output }: &Message) -> String {
         Type::Unit => ("<Unit>".to_owned(), " {}".to_owned()),
         of => (format!("<{}>", type_name(of)), format!(" {{ v -> {} }}", decode(of, "v"))),
     });
+    let bytes = input.bytes().map(|field| format!(", {}", field.name.to_lower_camel_case()));
+    let bytes = bytes.unwrap_or_default();
     format!(
-        "{}    fun {}({}): {kind}{result} =\n        {kind}(\"{}\", {}.toString()){convert}\n",
+        "{}    fun {}({}): {kind}{result} =\n        {kind}(\"{}\", {}.toString(){bytes}){convert}\n",
         block_comment("    ", &input.doc),
         input.name.to_lower_camel_case(),
         join(&input.fields, ", ", parameter),
@@ -129,7 +142,7 @@ fn encode_fields(input: &Definition) -> String {
 
 fn encode(of: &Type, value: &str) -> String {
     match of {
-        Type::Bytes => format!("JsonArray({value}.map {{ JsonPrimitive(it.toInt() and 0xFF) }})"),
+        Type::Bytes => format!("rangeOf({value})"),
         Type::Named(_) => format!("{value}.toJson()"),
         Type::List(item) => format!("JsonArray({value}.map {{ {} }})", encode(item, "it")),
         Type::Optional(of) => format!("{value}?.let {{ {} }}", encode(of, "it")),
@@ -146,9 +159,10 @@ fn decoder(record: &Definition) -> String {
         true => format!("{name}.valueOf(v.jsonPrimitive.content.uppercase())"),
         false => format!("{name}(\n{fields})"),
     };
-    format!("\ninternal fun to{name}(v: JsonElement): {name} = {value}\n")
+    format!("\nprivate fun ByteArray.to{name}(v: JsonElement): {name} = {value}\n")
 }
 
+/// In the generated code, the receiver is the bytes of the payload.
 fn decode(of: &Type, value: &str) -> String {
     match of {
         Type::Unit => "Unit".into(),
@@ -157,9 +171,7 @@ fn decode(of: &Type, value: &str) -> String {
         Type::Int64 => format!("{value}.jsonPrimitive.long"),
         Type::Float => format!("{value}.jsonPrimitive.double"),
         Type::String => format!("{value}.jsonPrimitive.content"),
-        Type::Bytes => {
-            format!("{value}.jsonArray.map {{ it.jsonPrimitive.int.toByte() }}.toByteArray()")
-        }
+        Type::Bytes => format!("copyOfRange({value}.jsonArray)"),
         Type::Seconds => format!("toDuration({value}.jsonPrimitive.double)"),
         Type::Timestamp => format!("Instant.EPOCH + toDuration({value}.jsonPrimitive.double)"),
         Type::Failure => format!("fromFailure({value})"),

@@ -72,7 +72,12 @@ impl Model {
             named.map(|(name, schema)| Definition::parse(name, schema)).collect()
         };
         let (inputs, records) = (definitions(&collector.inputs), definitions(&collector.records));
-        Self { messages: collector.messages, inputs, records }
+        let model = Self { messages: collector.messages, inputs, records };
+        for input in &model.inputs {
+            let name = &input.name;
+            assert!(input.bytes().is_none(), "move the byte string of {name} into its message");
+        }
+        model
     }
 }
 
@@ -80,6 +85,9 @@ impl Collector {
     fn add<T: Input>(&mut self, kind: &'static str, output: Option<Type>) {
         let input =
             Definition::parse(&T::schema_name(), T::json_schema(&mut self.inputs).as_value());
+        let byte_strings = input.fields.iter().filter(|field| field.of.is_bytes()).count();
+        let limit = usize::from(matches!(kind, "Request" | "Acquisition"));
+        assert!(byte_strings <= limit, "the stubs allow {limit} byte strings in {}", input.name);
         self.messages.push(Message { kind, input, output });
     }
 
@@ -113,6 +121,11 @@ impl Visitor for Collector {
 }
 
 impl Definition {
+    /// Returns the field of a message that is sent beside its JSON.
+    pub(crate) fn bytes(&self) -> Option<&Field> {
+        self.fields.iter().find(|field| field.of.is_bytes())
+    }
+
     fn parse(name: &str, schema: &Value) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let field =
@@ -163,6 +176,13 @@ impl Type {
             "Seconds" => Self::Seconds,
             "Timestamp" => Self::Timestamp,
             name => Self::Named(name.to_owned()),
+        }
+    }
+
+    fn is_bytes(&self) -> bool {
+        match self {
+            Self::Optional(of) => of.is_bytes(),
+            of => matches!(of, Self::Bytes),
         }
     }
 

@@ -31,24 +31,35 @@ from leasehold.errors import LockError, from_failure
 _T = TypeVar("_T")
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
+#: The JSON of a response or an event, and the byte strings that it refers to.
+Payload: TypeAlias = tuple[str, bytes]
+
 
 class _Message:
-    __slots__ = ("json", "name")
+    __slots__ = ("data", "json", "name")
 
-    def __init__(self, name: str, fields: dict[str, object]) -> None:
+    def __init__(self, name: str, fields: dict[str, object], data: bytes | None = None) -> None:
         self.name = name
         self.json = _encode(fields)
+        self.data = data or b""
 
 
 class _MessageWithResult(_Message, Generic[_T]):
     __slots__ = ("_convert",)
 
-    def __init__(self, name: str, fields: dict[str, object], convert: Callable[[Any], _T]) -> None:
-        super().__init__(name, fields)
+    def __init__(
+        self,
+        name: str,
+        fields: dict[str, object],
+        convert: Callable[[Any, bytes], _T],
+        data: bytes | None = None,
+    ) -> None:
+        super().__init__(name, fields, data)
         self._convert = convert
 
-    def decode(self, text: str) -> _T:
-        return self._convert(json.loads(text))
+    def decode(self, payload: Payload) -> _T:
+        text, data = payload
+        return self._convert(json.loads(text), data)
 
 
 class Spec(_Message):
@@ -114,19 +125,23 @@ fn message(Message { kind, input, output }: &Message) -> String {
     });
     let parameters = if fields.is_empty() { parameters } else { format!("*{parameters}") };
     let values = join(fields, ", ", |Field { name, of, .. }| match of {
-        Type::Bytes => format!("\"{name}\": list({name})"),
+        Type::Bytes => format!("\"{name}\": (0, len({name}))"),
         Type::Optional(of) if matches!(**of, Type::Bytes) => {
-            format!("\"{name}\": None if {name} is None else list({name})")
+            format!("\"{name}\": None if {name} is None else (0, len({name}))")
         }
         _ => format!("\"{name}\": {name}"),
     });
     let (result, convert) = output.as_ref().map_or_else(Default::default, |of| {
-        (format!("[{}]", output_type(of, "records.")), format!(", lambda v: {}", decode(of, "v")))
+        (
+            format!("[{}]", output_type(of, "records.")),
+            format!(", lambda v, b: {}", decode(of, "v")),
+        )
     });
+    let data = input.bytes().map(|field| format!(", {}", field.name)).unwrap_or_default();
     let (function, doc) = (name.to_snake_case(), docstring(doc));
     format!(
         "\n\ndef {function}({parameters}) -> {kind}{result}:\n\
-         {doc}    return {kind}(\"{name}\", {{{values}}}{convert})\n"
+         {doc}    return {kind}(\"{name}\", {{{values}}}{convert}{data})\n"
     )
 }
 
@@ -137,15 +152,16 @@ fn decoder(record: &Definition) -> String {
         false => join(&record.fields, ", ", |it| decode(&it.of, &format!("v[\"{}\"]", it.name))),
     };
     format!(
-        "\n\ndef _{function}(v: Any) -> records.{name}:\n    return records.{name}({arguments})\n"
+        "\n\ndef _{function}(v: Any, b: bytes) -> records.{name}:\n    return records.{name}({arguments})\n"
     )
 }
 
+/// In the generated code, `b` has the bytes of the payload.
 fn decode(of: &Type, value: &str) -> String {
     match of {
-        Type::Bytes => format!("bytes({value})"),
+        Type::Bytes => format!("b[slice(*{value})]"),
         Type::Failure => format!("from_failure({value})"),
-        Type::Named(name) => format!("_{}({value})", name.to_snake_case()),
+        Type::Named(name) => format!("_{}({value}, b)", name.to_snake_case()),
         Type::List(item) => format!("tuple({} for x in {value})", decode(item, "x")),
         Type::Optional(of) if decode(of, value) != value => {
             format!("None if {value} is None else {}", decode(of, value))

@@ -56,7 +56,7 @@ fn input(input: &Definition) -> String {
         return declaration(input, "", "String, Argument", "", "");
     }
     let json = format!("\n    var json: String {{ {} }}\n", encode_fields(input));
-    declaration(input, "", "Argument", "var", &json)
+    declaration(input, "", "Argument, Hashable", "var", &json)
 }
 
 fn message(Message { kind, input, output }: &Message) -> String {
@@ -64,9 +64,11 @@ fn message(Message { kind, input, output }: &Message) -> String {
         let default = if of.is_optional() { " = nil" } else { "" };
         format!("{}: {}{default}", member(name), type_name(of))
     });
+    let bytes = input.bytes().map(|field| format!(", bytes: {}", member(&field.name)));
+    let bytes = bytes.unwrap_or_default();
     format!(
         "{}    static func {}({parameters}) -> {kind}{} {{\n        \
-         {kind}(name: \"{}\", json: {})\n    }}\n",
+         {kind}(name: \"{}\", json: {}{bytes})\n    }}\n",
         comment("    ", &input.doc),
         member(&input.name),
         output.as_ref().map(|of| format!("<{}>", type_name(of))).unwrap_or_default(),

@@ -19,11 +19,12 @@ interface Message<Kind> {
   readonly kind: Kind;
   readonly name: string;
   readonly json: string;
+  readonly bytes?: Uint8Array | undefined;
 }
 export type Spec = Message<"Spec">;
 export type Acquisition = Message<"Acquisition">;
-export type Request<T> = Message<"Request"> & { convert(value: any): T };
-export type Topic<T> = Message<"Topic"> & { convert(value: any): T };
+export type Request<T> = Message<"Request"> & { convert(value: any, bytes: Uint8Array): T };
+export type Topic<T> = Message<"Topic"> & { convert(value: any, bytes: Uint8Array): T };
 "#;
 
 pub(crate) fn records(model: &Model) -> String {
@@ -59,30 +60,35 @@ fn definition(definition: &Definition, declare: impl Fn(&Field) -> String) -> St
 
 /// Inputs keep the names of the JSON, so that they need no conversion.
 fn input_field(Field { name, of, .. }: &Field) -> String {
-    let input_type = |of: &Type| match of {
-        Type::Bytes => "readonly number[]".into(),
-        of => type_name(of, ""),
-    };
     match of {
-        Type::Optional(of) => format!("{name}?: {} | undefined", input_type(of)),
-        of => format!("{name}: {}", input_type(of)),
+        Type::Optional(of) => format!("{name}?: {} | undefined", type_name(of, "")),
+        of => format!("{name}: {}", type_name(of, "")),
     }
 }
 
 fn message(Message { kind, input, output }: &Message) -> String {
     let Definition { name, doc, fields, .. } = input;
-    let (parameter, json) = match join(fields, "; ", input_field) {
-        fields if fields.is_empty() => (fields, "\"{}\""),
-        fields => (format!("fields: {{ {fields} }}"), "JSON.stringify(fields)"),
+    let parameter = if fields.is_empty() {
+        String::new()
+    } else {
+        format!("fields: {{ {} }}", join(fields, "; ", input_field))
+    };
+    let payload = match input.bytes() {
+        Some(Field { name, .. }) => format!(
+            "json: JSON.stringify({{ ...fields, {name}: fields.{name} && [0, fields.{name}.length] }}), \
+             bytes: fields.{name}"
+        ),
+        None if fields.is_empty() => "json: \"{}\"".to_owned(),
+        None => "json: JSON.stringify(fields)".to_owned(),
     };
     let (result, convert) = output.as_ref().map_or_else(Default::default, |of| {
-        let convert = format!(", convert: (v) => {}", decode(of, "v"));
+        let convert = format!(", convert: (v, _bytes) => {}", decode(of, "v"));
         (format!("<{}>", type_name(of, "records.")), convert)
     });
     let (function, comment) = (name.to_lower_camel_case(), block_comment("", doc));
     format!(
         "\n{comment}export function {function}({parameter}): {kind}{result} {{\n  \
-         return {{ kind: \"{kind}\", name: \"{name}\", json: {json}{convert} }};\n}}\n"
+         return {{ kind: \"{kind}\", name: \"{name}\", {payload}{convert} }};\n}}\n"
     )
 }
 
@@ -92,17 +98,20 @@ fn decoder(record: &Definition) -> String {
         format!("    {}: {},\n", name.to_lower_camel_case(), decode(of, &format!("v.{name}")))
     });
     let value = if record.is_enum { "v".to_owned() } else { format!("{{\n{fields}  }}") };
-    format!("\nexport function to{name}(v: any): records.{name} {{\n  return {value};\n}}\n")
+    format!(
+        "\nexport function to{name}(v: any, _bytes: Uint8Array): records.{name} {{\n  return {value};\n}}\n"
+    )
 }
 
+/// In the generated code, `_bytes` has the bytes of the payload. Most records do not use them.
 fn decode(of: &Type, value: &str) -> String {
     match of {
         Type::Unit => format!("void {value}"),
-        Type::Bytes => format!("Uint8Array.from({value})"),
+        Type::Bytes => format!("new Uint8Array(_bytes.subarray(...{value}))"),
         Type::Seconds => format!("{value} * 1000"),
         Type::Timestamp => format!("new Date({value} * 1000)"),
         Type::Failure => format!("fromFailure({value})"),
-        Type::Named(name) => format!("to{name}({value})"),
+        Type::Named(name) => format!("to{name}({value}, _bytes)"),
         Type::List(item) => format!("{value}.map((x: any) => {})", decode(item, "x")),
         Type::Optional(of) if decode(of, value) != value => {
             format!("({value} === null ? null : {})", decode(of, value))

@@ -4,7 +4,9 @@ mod common;
 
 use common::*;
 use leasehold::ErrorKind;
-use leasehold_ffi::{CompletionQueue, Handle, LeaseHandle, Operation};
+use leasehold_ffi::{
+    CompletionQueue, Handle, LeaseHandle, LockCall, Operation, Payload, ReleaseStatus,
+};
 use serde_json::{Value, json};
 
 fn client() -> Handle {
@@ -12,11 +14,16 @@ fn client() -> Handle {
 }
 
 fn lock(name: &str) -> Value {
-    json!({ "name": name, "ttl": "1h" })
+    json!({ "name": name, "options": { "ttl": "1h" } })
 }
 
 fn acquire(client: &Handle, name: &str) -> Operation {
-    client.acquire("AcquireLock", &json!({ "lock": lock(name) }).to_string())
+    acquire_with(client, name, json!({ "ttl": "1h" }))
+}
+
+fn acquire_with(client: &Handle, name: &str, options: Value) -> Operation {
+    let options = open(&Handle::default(), "ParseOptions", json!({ "options": options })).unwrap();
+    client.lock(&LockCall { name, options: Some(&options), ..LockCall::default() })
 }
 
 fn held(operation: &Operation) -> LeaseHandle {
@@ -29,21 +36,23 @@ fn await_free(client: &Handle, name: &str) {
 
 /// Runs `test` with each kind of acquisition, after it has finished but before `Operation::take`.
 fn for_each_acquisition(test: impl Fn(&Handle, Operation)) {
+    let test = |client: &Handle, operation: Operation| {
+        assert!(operation.wait_timeout(TIMEOUT));
+        test(client, operation);
+    };
+    for client in [client(), open(&client(), "OpenBatcher", json!({})).unwrap()] {
+        test(&client, acquire(&client, "a"));
+    }
     for (name, message) in [
-        ("AcquireLock", json!({ "lock": lock("a") })),
         ("AcquireAdaptive", json!({ "lock": lock("a") })),
-        ("BatcherAcquire", json!({ "lock": { "name": "a", "ttl": "1h", "wait": "0" } })),
         ("AcquireAll", json!({ "locks": [lock("a"), lock("b")] })),
         ("TryAcquireEach", json!({ "locks": [lock("a"), lock("b")] })),
-        ("Campaign", json!({ "lock": lock("a"), "value": [] })),
+        ("Campaign", json!({ "lock": lock("a"), "value": [0, 0] })),
         ("EnterBarrier", json!({ "lock": lock("a"), "parties": 1 })),
     ] {
         println!("{name}");
         let client = open(&client(), "OpenAdaptiveTtl", json!({})).unwrap();
-        let client = open(&client, "OpenBatcher", json!({})).unwrap();
-        let operation = client.acquire(name, &message.to_string());
-        assert!(operation.wait_timeout(TIMEOUT));
-        test(&client, operation);
+        test(&client, start_acquisition(&client, name, message));
     }
 }
 
@@ -80,8 +89,8 @@ fn cancelling_releases_even_a_taken_lease() {
 #[test]
 fn min_hold_does_not_apply_to_a_lease_that_was_not_taken() {
     let client = client();
-    let message = r#"{"lock": {"name": "a", "ttl": "1h", "min_hold": "1h"}}"#;
-    assert!(client.acquire("AcquireLock", message).wait_timeout(TIMEOUT));
+    let options = json!({ "ttl": "1h", "min_hold": "1h" });
+    assert!(acquire_with(&client, "a", options).wait_timeout(TIMEOUT));
     await_free(&client, "a");
 }
 
@@ -90,11 +99,34 @@ fn a_cancelled_attempt_does_not_block_the_next_call() {
     let client = client();
     for _ in 0..300 {
         let holder =
-            held(&client.acquire("AcquireLock", r#"{"lock": {"name": "a"}, "try_only": true}"#));
+            held(&client.lock(&LockCall { name: "a", try_only: true, ..LockCall::default() }));
         let waiter = acquire(&client, "a");
         assert!(!waiter.is_done());
         waiter.cancel();
         response(&holder.release()).unwrap();
+    }
+}
+
+#[test]
+fn parsed_options_serve_any_client_name_and_owner() {
+    let options = json!({ "options": { "ttl": "1h", "note": "shared" } });
+    let options = open(&Handle::default(), "ParseOptions", options).unwrap();
+    for (client, name, owner) in [(client(), "a", "1f"), (client(), "b", "2e")] {
+        let first =
+            LockCall { name, options: Some(&options), owner: Some(owner), ..LockCall::default() };
+        let holder = held(&client.lock(&first));
+        assert!(holder.remaining().as_secs() > 3000);
+        assert_eq!(inspect(&client, name)["holders"][0]["client"]["note"], "shared");
+        let details = call(&holder.handle(), "DescribeLease", json!({})).unwrap();
+        assert!(details["owner"].as_str().unwrap().ends_with(owner));
+
+        let waiter = client.lock(&LockCall { owner: None, wait: Some("1ms"), ..first });
+        assert_eq!(lease(&waiter).err().unwrap().kind(), ErrorKind::Timeout);
+        for expected in [ReleaseStatus::Released, ReleaseStatus::AlreadyReleased] {
+            let release = holder.release();
+            assert!(release.wait_timeout(TIMEOUT));
+            assert_eq!(release.take().unwrap().into_status(), expected);
+        }
     }
 }
 
@@ -137,13 +169,13 @@ fn an_event_waits_until_it_is_taken() {
     assert_eq!(next_event(&changes), Value::Null);
     changes.ready().cancel();
     let waits = [changes.ready(), changes.ready()];
-    let campaign =
-        client.acquire("Campaign", &json!({ "lock": lock("a"), "value": [7] }).to_string());
+    let json = json!({ "lock": lock("a"), "value": [0, 1] }).to_string();
+    let campaign = client.acquire("Campaign", Payload { json, bytes: vec![7] });
     for wait in waits {
         assert_eq!(response(&wait).unwrap(), true);
         wait.cancel();
     }
-    assert_eq!(next_event(&changes)["value"], json!([7]));
+    assert_eq!(changes.try_next().unwrap().bytes, [7]);
     assert_eq!(changes.try_next(), None);
     campaign.cancel();
     assert_eq!(next_event(&changes), Value::Null, "a cancelled leader resigns");
@@ -173,7 +205,7 @@ fn an_invalid_message_names_its_field() {
             "new_capacity: invalid",
         ),
         (call(&lease, "Extend", json!({ "ttl": "nan" })), "ttl is NaN"),
-        (call(&lease, "Proclaim", json!({ "value": [] })), "this is not a leadership lease"),
+        (call(&lease, "Proclaim", json!({ "value": [0, 0] })), "this is not a leadership lease"),
     ] {
         let error = error.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidInput);
@@ -185,7 +217,7 @@ fn an_invalid_message_names_its_field() {
 fn an_adaptive_lock_records_only_holds_that_the_user_released() {
     let history = open(&Handle::default(), "OpenAdaptiveTtl", json!({})).unwrap();
     let both = client().join(&history);
-    let acquire = || both.acquire("AcquireAdaptive", &json!({ "lock": lock("a") }).to_string());
+    let acquire = || start_acquisition(&both, "AcquireAdaptive", json!({ "lock": lock("a") }));
     for _ in 0..5 {
         let lease = held(&acquire());
         assert!(lease.remaining().as_secs() <= 30, "the requested ttl is ignored");

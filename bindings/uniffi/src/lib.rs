@@ -3,6 +3,9 @@
 //! No function is `async`, because uniffi drops the result if the caller is cancelled between
 //! completion and delivery. There are no callbacks, because a library thread that entered the JVM
 //! would wait for its garbage collector.
+//!
+//! On the JVM, each string, option or record costs an additional native call that allocates or frees
+//! its buffer. The calls of a lock's cycle therefore take one record and return plain values.
 #![allow(unsafe_code, reason = "uniffi generates the C functions")]
 #![allow(missing_docs, reason = "each item is documented in leasehold-ffi")]
 
@@ -34,6 +37,33 @@ impl fmt::Display for Failure {
     }
 }
 
+#[derive(uniffi::Record)]
+pub struct Payload {
+    json: String,
+    bytes: Vec<u8>,
+}
+
+impl From<ffi::Payload> for Payload {
+    fn from(ffi::Payload { json, bytes }: ffi::Payload) -> Self {
+        Self { json, bytes }
+    }
+}
+
+impl From<Payload> for ffi::Payload {
+    fn from(Payload { json, bytes }: Payload) -> Self {
+        Self { json, bytes }
+    }
+}
+
+#[derive(uniffi::Record)]
+pub struct LockCall {
+    name: String,
+    options: Option<Arc<Handle>>,
+    owner: Option<String>,
+    wait: Option<String>,
+    try_only: bool,
+}
+
 #[derive(Default, uniffi::Object)]
 pub struct Handle(ffi::Handle);
 
@@ -48,12 +78,22 @@ impl Handle {
         Ok(Self(self.0.open(name, json)?))
     }
 
-    pub fn start(&self, name: &str, json: &str) -> Operation {
-        Operation(self.0.start(name, json))
+    pub fn start(&self, name: &str, message: Payload) -> Operation {
+        Operation(self.0.start(name, message.into()))
     }
 
-    pub fn acquire(&self, name: &str, json: &str) -> Operation {
-        Operation(self.0.acquire(name, json))
+    pub fn acquire(&self, name: &str, message: Payload) -> Operation {
+        Operation(self.0.acquire(name, message.into()))
+    }
+
+    pub fn lock(&self, call: LockCall) -> Operation {
+        Operation(self.0.lock(&ffi::LockCall {
+            name: &call.name,
+            options: call.options.as_ref().map(|options| &options.0),
+            owner: call.owner.as_deref(),
+            wait: call.wait.as_deref(),
+            try_only: call.try_only,
+        }))
     }
 
     pub fn subscribe(&self, name: &str, json: &str) -> Result<Subscription> {
@@ -62,6 +102,14 @@ impl Handle {
 
     pub fn join(&self, other: &Self) -> Self {
         Self(self.0.join(&other.0))
+    }
+
+    pub fn under(&self, enclosing: Vec<Arc<LeaseHandle>>) -> Self {
+        Self(self.0.under(enclosing.iter().map(|lease| lease.0.clone())))
+    }
+
+    pub fn traced(&self, tracer: &Self, traceparent: &str) -> Result<Self> {
+        Ok(Self(self.0.traced(&tracer.0, traceparent)?))
     }
 }
 
@@ -79,12 +127,24 @@ impl Operation {
         self.0.notify(&queue.0, id.cast_unsigned())
     }
 
-    pub fn take_json(&self) -> Result<String> {
-        Ok(self.0.take()?.into_json())
+    pub fn take_response(&self) -> Result<Payload> {
+        Ok(self.0.take()?.into_response().into())
     }
 
     pub fn take_lease(&self) -> Result<Option<Arc<LeaseHandle>>> {
         Ok(self.0.take()?.into_lease().map(|lease| Arc::new(LeaseHandle(lease))))
+    }
+
+    /// Like `take_lease`, for an acquisition that waits and therefore has a lease.
+    pub fn take_granted(&self) -> Result<LeaseHandle> {
+        let busy = || ffi::Error::new(ffi::ErrorKind::Internal, "internal error: expected a lease");
+        Ok(LeaseHandle(self.0.take()?.into_lease().ok_or_else(busy)?))
+    }
+
+    /// Waits for a release at most for `millis`. Returns the index of its status among the variants
+    /// of `ReleaseStatus`, or -1 if it has not finished.
+    pub fn wait_for_status(&self, millis: u32) -> Result<i8> {
+        Ok(if self.wait_timeout(millis) { self.0.take()?.into_status() as i8 } else { -1 })
     }
 
     pub fn cancel(&self) {
@@ -152,8 +212,8 @@ impl Subscription {
         Operation(self.0.ready())
     }
 
-    pub fn try_next(&self) -> Option<String> {
-        self.0.try_next()
+    pub fn try_next(&self) -> Option<Payload> {
+        self.0.try_next().map(Payload::from)
     }
 }
 

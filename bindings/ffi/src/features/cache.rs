@@ -30,7 +30,8 @@ use macro_rules_attribute::apply;
 
 use crate::lease::{Grant, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
-use crate::values::{Bytes, DurationText, optional};
+use crate::payload::Bytes;
+use crate::values::{DurationText, optional};
 use crate::{Handle, LeaseHandle};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {

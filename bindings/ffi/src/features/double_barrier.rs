@@ -38,7 +38,7 @@ impl Acquisition for EnterBarrier {
         let client = handle.get::<Client>()?;
         let options = self.lock.options(client.defaults())?;
         let barrier = client.double_barrier(&self.lock.name, self.parties);
-        let wait = optional("wait", self.lock.wait.as_ref())?;
+        let wait = optional("wait", self.lock.options.wait.as_ref())?;
         Ok(Some(LeaseHandle::new(barrier.ttl(options.ttl).note(options.note).enter(wait).await?)))
     }
 }

@@ -9,7 +9,7 @@ use super::inspect::ClientInfo;
 use super::lock::LockSpec;
 use crate::lease::{Grant, Selection};
 use crate::message::{Acquisition, EventSource, Request, Topic, Visitor, input, record};
-use crate::values::Bytes;
+use crate::payload::Bytes;
 use crate::{Handle, LeaseHandle};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {

@@ -22,7 +22,6 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     visitor.request::<Extend>();
     visitor.request::<Touch>();
     visitor.request::<CancelMinHold>();
-    visitor.request::<ExpireAtExit>();
     visitor.request::<Downgrade>();
     visitor.request::<Upgrade>();
     visitor.request::<Detach>();
@@ -30,7 +29,8 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
 
 /// The outcome of releasing a lease.
 #[apply(record)]
-pub(crate) enum ReleaseStatus {
+#[derive(Copy, Debug, PartialEq, Eq)]
+pub enum ReleaseStatus {
     /// The lease was released. A reentrant lock stays held until its owner's last lease is released.
     Released,
     /// The store has not confirmed the release. It is retried in the background.
@@ -39,6 +39,19 @@ pub(crate) enum ReleaseStatus {
     Lost,
     /// The lease had already been released or detached.
     AlreadyReleased,
+}
+
+impl ReleaseStatus {
+    /// Returns the status as the stubs spell it.
+    #[must_use]
+    pub fn code(self) -> &'static str {
+        match self {
+            Self::Released => "released",
+            Self::Pending => "pending",
+            Self::Lost => "lost",
+            Self::AlreadyReleased => "already_released",
+        }
+    }
 }
 
 impl From<leasehold::ReleaseStatus> for ReleaseStatus {
@@ -189,19 +202,6 @@ impl Request for CancelMinHold {
 
     async fn run(self, handle: Handle) -> Result<()> {
         handle.get::<LeaseHandle>()?.leases().iter().for_each(Lease::cancel_min_hold);
-        Ok(())
-    }
-}
-
-/// Makes the exit hook leave the leases to expire, because their thread may still be working.
-#[apply(input)]
-struct ExpireAtExit {}
-
-impl Request for ExpireAtExit {
-    type Response = ();
-
-    async fn run(self, handle: Handle) -> Result<()> {
-        handle.get::<LeaseHandle>()?.leases().iter().for_each(Lease::expire_at_exit);
         Ok(())
     }
 }

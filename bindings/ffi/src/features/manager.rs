@@ -67,7 +67,7 @@ enum LockType {
     Semaphore,
 }
 
-/// Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`.
+/// Opens a lock that the configuration describes. Its handle can acquire it, and accepts `Resize`.
 #[apply(input)]
 struct OpenManagedLock {
     name: String,

@@ -7,7 +7,8 @@
 
 use crate::message::Visitor;
 
-pub(crate) use lease::ReleaseStatus;
+pub use lease::ReleaseStatus;
+pub use lock::LockCall;
 
 macro_rules! features {
     ($($feature:ident),*) => {

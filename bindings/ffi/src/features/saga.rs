@@ -22,8 +22,9 @@ use macro_rules_attribute::apply;
 
 use crate::lease::{Grant, Selection};
 use crate::message::{Acquisition, Request, Spec, Visitor, input, record};
+use crate::payload::Bytes;
 use crate::values::unknown_variant;
-use crate::values::{Bytes, DurationText, optional};
+use crate::values::{DurationText, optional};
 use crate::{Handle, LeaseHandle};
 
 pub(super) fn visit(visitor: &mut impl Visitor) {

@@ -1,7 +1,7 @@
 //! Spans for a language's tracing library.
 //!
-//! The language opens a tracer once. For each acquire it opens a parent from the tracer, and joins that
-//! to the lock's handle. It receives the spans after they have ended.
+//! The language opens a tracer once, and passes it to [`Handle::traced`] for each acquire. It receives
+//! the spans after they have ended.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,7 +18,6 @@ pub(super) fn visit(visitor: &mut impl Visitor) {
     // The WebAssembly package has no tracing, to keep its module small.
     if cfg!(feature = "native") {
         visitor.spec::<OpenTracer>();
-        visitor.spec::<OpenTraceParent>();
         visitor.topic::<Spans>();
     }
 }
@@ -68,24 +67,23 @@ impl Topic for Spans {
     }
 }
 
-/// Opens the caller's current span, from a tracer.
-#[apply(input)]
-struct OpenTraceParent {
-    traceparent: String,
-}
-
-impl Spec for OpenTraceParent {
-    fn open(self, handle: &Handle) -> Result<Handle> {
-        let parent = TraceParent::parse(&self.traceparent).ok_or_else(|| {
-            Error::invalid_input(format!("{:?} is not a W3C traceparent", self.traceparent))
+impl Handle {
+    /// Returns this handle for a caller whose current span has this W3C `traceparent`. Its
+    /// acquisitions report their spans to `tracer`, which is from `OpenTracer`.
+    ///
+    /// # Errors
+    /// `INVALID_INPUT` for a malformed `traceparent`.
+    pub fn traced(&self, tracer: &Self, traceparent: &str) -> Result<Self> {
+        let parent = TraceParent::parse(traceparent).ok_or_else(|| {
+            Error::invalid_input(format!("{traceparent:?} is not a W3C traceparent"))
         })?;
-        let spans = handle.get::<SpanBuffer>()?.clone();
+        let spans = tracer.get::<SpanBuffer>()?.clone();
         let tracer: Arc<dyn Tracer> = Arc::new(CallTracer { parent, spans });
-        Ok(Handle::default().with(tracer))
+        Ok(self.with(tracer))
     }
 }
 
-/// Traces `lock` if a parent has been joined to `handle`.
+/// Traces `lock` if `handle` has the caller's span.
 pub(super) fn traced(lock: Lock, handle: &Handle) -> Lock {
     match handle.find::<Arc<dyn Tracer>>() {
         Some(tracer) => lock.tracer(Arc::clone(tracer)),

@@ -19,7 +19,11 @@ pub fn open(parent: &Handle, name: &str, spec: Value) -> Result<Handle> {
 }
 
 pub fn start(handle: &Handle, name: &str, request: Value) -> Operation {
-    handle.start(name, &request.to_string())
+    handle.start(name, request.to_string().as_str().into())
+}
+
+pub fn start_acquisition(handle: &Handle, name: &str, acquisition: Value) -> Operation {
+    handle.acquire(name, acquisition.to_string().as_str().into())
 }
 
 pub fn call(handle: &Handle, name: &str, request: Value) -> Result<Value> {
@@ -32,7 +36,7 @@ pub fn subscribe(handle: &Handle, name: &str, topic: Value) -> Subscription {
 
 pub fn response(operation: &Operation) -> Result<Value> {
     assert!(operation.wait_timeout(TIMEOUT), "timed out");
-    Ok(serde_json::from_str(&operation.take()?.into_json()).expect("JSON"))
+    Ok(serde_json::from_str(&operation.take()?.into_response().json).expect("JSON"))
 }
 
 pub fn lease(operation: &Operation) -> Result<Option<LeaseHandle>> {
@@ -42,7 +46,7 @@ pub fn lease(operation: &Operation) -> Result<Option<LeaseHandle>> {
 
 pub fn next_event(subscription: &Subscription) -> Value {
     assert_eq!(response(&subscription.ready()).expect("an event"), true);
-    serde_json::from_str(&subscription.try_next().expect("an event")).expect("JSON")
+    serde_json::from_str(&subscription.try_next().expect("an event").json).expect("JSON")
 }
 
 pub fn inspect(client: &Handle, name: &str) -> Value {
