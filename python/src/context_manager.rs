@@ -8,7 +8,7 @@
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyString, PyTuple};
+use pyo3::types::{PyDict, PyList, PyString, PyTuple};
 
 use crate::Operation;
 use crate::daemon_threads::protect;
@@ -21,50 +21,63 @@ const MAX_TRIES: usize = 4;
 /// * `_entries`: a list with an entry for each open block. An entry compares by identity, and its
 ///   attribute `operation` is the acquisition.
 /// * `_find_entry()`: returns the entry of the block that is ending, or `None`, without side effects.
-/// * `_exit(entry, type, error, traceback)`: releases the lease.
-/// * `_aexit(entry, type, error, traceback)`: starts the release, and returns an awaitable.
+///   It is not called if there is exactly one entry.
+/// * `_exit(entry, type, error)`: releases the lease.
+/// * `_aexit(entry, type, error)`: starts the release, and returns an awaitable.
 #[pyclass(frozen, subclass, module = "leasehold._native")]
 pub(crate) struct ContextManager;
-
-type Args<'a, 'py> = &'a Bound<'py, PyTuple>;
 
 #[pymethods]
 impl ContextManager {
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
-    fn new(_args: Args<'_, '_>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
+    fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
         protect();
         Self
     }
 
-    #[pyo3(signature = (*args))]
-    fn __exit__<'py>(slf: &Bound<'py, Self>, args: Args<'_, 'py>) -> PyResult<()> {
+    #[pyo3(signature = (error_type, error, _traceback, /))]
+    fn __exit__<'py>(
+        slf: &Bound<'py, Self>,
+        error_type: &Bound<'py, PyAny>,
+        error: &Bound<'py, PyAny>,
+        _traceback: &Bound<'py, PyAny>,
+    ) -> PyResult<()> {
         protect();
-        leave(slf, intern!(slf.py(), "_exit"), args).map(drop)
+        leave(slf, intern!(slf.py(), "_exit"), error_type, error).map(drop)
     }
 
-    #[pyo3(signature = (*args))]
-    fn __aexit__<'py>(slf: &Bound<'py, Self>, args: Args<'_, 'py>) -> PyResult<Bound<'py, PyAny>> {
+    #[pyo3(signature = (error_type, error, _traceback, /))]
+    fn __aexit__<'py>(
+        slf: &Bound<'py, Self>,
+        error_type: &Bound<'py, PyAny>,
+        error: &Bound<'py, PyAny>,
+        _traceback: &Bound<'py, PyAny>,
+    ) -> PyResult<Bound<'py, PyAny>> {
         protect();
-        leave(slf, intern!(slf.py(), "_aexit"), args)
+        leave(slf, intern!(slf.py(), "_aexit"), error_type, error)
     }
 }
 
 fn leave<'py>(
     manager: &Bound<'py, ContextManager>,
     method: &Bound<'py, PyString>,
-    args: Args<'_, 'py>,
+    error_type: &Bound<'py, PyAny>,
+    error: &Bound<'py, PyAny>,
 ) -> PyResult<Bound<'py, PyAny>> {
     let py = manager.py();
+    let entries = manager.getattr(intern!(py, "_entries"))?.cast_into::<PyList>()?;
     let mut interrupt = None;
     let entry = (0..MAX_TRIES).find_map(|_| {
-        let found = manager.call_method0(intern!(py, "_find_entry"));
+        let found = match entries.len() {
+            1 => entries.get_item(0),
+            _ => manager.call_method0(intern!(py, "_find_entry")),
+        };
         let found = found.map_err(|error| _ = interrupt.get_or_insert(error)).ok()?;
         if found.is_none() {
             return Some(None);
         }
         // This fails if another thread has taken the same entry.
-        let entries = manager.getattr(intern!(py, "_entries")).ok()?;
         entries.call_method1(intern!(py, "remove"), (&found,)).ok().map(|_| Some(found))
     });
     let Some(Some(entry)) = entry else {
@@ -72,11 +85,8 @@ fn leave<'py>(
         return Err(interrupt.unwrap_or_else(not_entered));
     };
     let result = match interrupt {
-        Some(error) => Err(error),
-        None => {
-            let args: Vec<_> = std::iter::once(entry.clone()).chain(args).collect();
-            manager.call_method1(method, PyTuple::new(py, args)?)
-        }
+        Some(interrupt) => Err(interrupt),
+        None => manager.call_method1(method, (&entry, error_type, error)),
     };
     if result.is_err() {
         entry.getattr(intern!(py, "operation"))?.cast::<Operation>()?.get().cancel();

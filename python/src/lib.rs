@@ -13,6 +13,7 @@ use leasehold_ffi as ffi;
 use pyo3::exceptions::PyException;
 use pyo3::marker::Ungil;
 use pyo3::prelude::*;
+use pyo3::types::{PyBytes, PyList, PyTuple};
 
 use crate::context_manager::ContextManager;
 use crate::daemon_threads::protect;
@@ -47,6 +48,15 @@ fn raise(error: ffi::Error) -> PyErr {
     Failure::new_err(ffi::error_json(&error))
 }
 
+fn to_payload(json: &str, data: &[u8]) -> ffi::Payload {
+    ffi::Payload { json: json.to_owned(), bytes: data.to_vec() }
+}
+
+fn from_payload(py: Python<'_>, payload: ffi::Payload) -> PyResult<Bound<'_, PyTuple>> {
+    protect();
+    (payload.json, PyBytes::new(py, &payload.bytes)).into_pyobject(py)
+}
+
 #[pyclass(frozen, module = "leasehold._native")]
 struct Handle(ffi::Handle);
 
@@ -62,12 +72,24 @@ impl Handle {
     }
 
     /// Releases the GIL, because a request may write to the audit file.
-    fn start(&self, py: Python<'_>, name: &str, json: &str) -> Operation {
-        Operation(detach(py, || self.0.start(name, json)))
+    fn start(&self, py: Python<'_>, name: &str, json: &str, data: &[u8]) -> Operation {
+        Operation(detach(py, || self.0.start(name, to_payload(json, data))))
     }
 
-    fn acquire(&self, name: &str, json: &str) -> Operation {
-        Operation(self.0.acquire(name, json))
+    fn acquire(&self, name: &str, json: &str, data: &[u8]) -> Operation {
+        Operation(self.0.acquire(name, to_payload(json, data)))
+    }
+
+    fn lock(
+        &self,
+        name: &str,
+        options: &Self,
+        owner: Option<&str>,
+        wait: Option<&str>,
+        try_only: bool,
+    ) -> Operation {
+        let call = ffi::LockCall { name, options: Some(&options.0), owner, wait, try_only };
+        Operation(self.0.lock(&call))
     }
 
     fn subscribe(&self, name: &str, json: &str) -> PyResult<Subscription> {
@@ -76,6 +98,16 @@ impl Handle {
 
     fn join(&self, other: &Self) -> Self {
         Self(self.0.join(&other.0))
+    }
+
+    fn under(&self, enclosing: &Bound<'_, PyList>) -> PyResult<Self> {
+        protect();
+        let leases = enclosing.iter().map(|lease| Ok(lease.cast::<LeaseHandle>()?.get().0.clone()));
+        Ok(Self(self.0.under(leases.collect::<PyResult<Vec<_>>>()?)))
+    }
+
+    fn traced(&self, tracer: &Self, traceparent: &str) -> PyResult<Self> {
+        self.0.traced(&tracer.0, traceparent).map(Self).map_err(raise)
     }
 }
 
@@ -103,12 +135,17 @@ impl Operation {
         detach(py, || self.0.wait_timeout(Duration::from_millis(millis)))
     }
 
-    fn notify(&self, queue: &CompletionQueue, id: u64) -> bool {
-        self.0.notify(&queue.0, id)
+    /// Also runs pending signal handlers, like `is_done`.
+    fn notify(&self, py: Python<'_>, queue: &CompletionQueue, id: i64) -> PyResult<bool> {
+        Ok(!self.is_done(py)? && self.0.notify(&queue.0, id.cast_unsigned()))
     }
 
-    fn take_json(&self) -> PyResult<String> {
-        self.0.take().map(ffi::Output::into_json).map_err(raise)
+    fn take_response<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
+        from_payload(py, self.0.take().map_err(raise)?.into_response())
+    }
+
+    fn take_status(&self) -> PyResult<&'static str> {
+        Ok(self.0.take().map_err(raise)?.into_status().code())
     }
 
     fn take_lease(&self) -> PyResult<Option<LeaseHandle>> {
@@ -154,6 +191,10 @@ impl LeaseHandle {
         self.0.set_scoped();
     }
 
+    fn expire_at_exit(&self) {
+        self.0.expire_at_exit();
+    }
+
     fn remaining_seconds(&self) -> f64 {
         self.0.remaining().as_secs_f64()
     }
@@ -162,8 +203,8 @@ impl LeaseHandle {
         self.0.lost_reason()
     }
 
-    fn notify_lost(&self, queue: &CompletionQueue, id: u64) {
-        self.0.notify_lost(&queue.0, id);
+    fn notify_lost(&self, queue: &CompletionQueue, id: i64) {
+        self.0.notify_lost(&queue.0, id.cast_unsigned());
     }
 
     fn release(&self) -> Operation {
@@ -180,8 +221,8 @@ impl Subscription {
         Operation(self.0.ready())
     }
 
-    fn try_next(&self) -> Option<String> {
-        self.0.try_next()
+    fn try_next<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyTuple>>> {
+        self.0.try_next().map(|event| from_payload(py, event)).transpose()
     }
 }
 
@@ -199,17 +240,18 @@ impl CompletionQueue {
         self.0.descriptor().unwrap_or(-1)
     }
 
+    #[getter]
     fn is_inherited(&self) -> bool {
         self.0.is_inherited()
     }
 
-    fn push(&self, id: u64) {
-        self.0.push(id);
+    fn push(&self, id: i64) {
+        self.0.push(id.cast_unsigned());
     }
 
-    fn drain(&self) -> Vec<u64> {
+    fn drain(&self) -> Vec<i64> {
         protect();
-        self.0.drain()
+        self.0.drain().into_iter().map(u64::cast_signed).collect()
     }
 }
 

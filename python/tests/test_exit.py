@@ -147,10 +147,11 @@ DAEMON_THREADS = {
     "runs Python code under a native frame": """
     inside = threading.Event()
     class Slow(leasehold._native.ContextManager):
+        _entries = []
         def _find_entry(self, sleep=time.sleep):
             inside.set()
             while True: sleep(0.01)
-    threading.Thread(target=Slow().__exit__, daemon=True).start()
+    threading.Thread(target=Slow().__exit__, args=[None] * 3, daemon=True).start()
     inside.wait()
     """,
 }

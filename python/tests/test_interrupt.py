@@ -253,14 +253,14 @@ def test_interrupt_in_aexit_releases_lock(
     kept: list[_LeaseBase] = []
     lock = client.lock("a", ttl=3600)
 
-    def interrupted(self: _LeaseBase, succeeded: bool) -> None:
+    def interrupted(self: _LeaseBase, end_of_block: bool) -> None:
         raise KeyboardInterrupt
 
     async def main() -> None:
         async with lock as lease:
             kept.append(lease)
 
-    monkeypatch.setattr(_LeaseBase, "_start_exit", interrupted)
+    monkeypatch.setattr(_LeaseBase, "_start_release", interrupted)
     loop = asyncio.new_event_loop()
     with pytest.raises(KeyboardInterrupt):
         loop.run_until_complete(main())

@@ -83,6 +83,30 @@ def test_hundreds_of_waiting_tasks_are_all_granted(client: leasehold.Client, run
 
 
 @pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support Python 3.14")
+def test_nested_loop_can_wait_for_a_task_that_was_granted_at_the_same_time() -> None:
+    program = """
+        import asyncio, time, leasehold, nest_asyncio
+        nest_asyncio.apply()
+        client = leasehold.connect("memory://")
+        async def read(nests):
+            async with client.rwlock("a").read():
+                if nests:
+                    asyncio.get_running_loop().run_until_complete(tasks[1])
+        async def main():
+            with client.lock("a"):
+                for nests in True, False:
+                    tasks.append(asyncio.ensure_future(read(nests)))
+                    while client.inspect("a").waiter_count < len(tasks): await asyncio.sleep(0.005)
+            # Both results arrive before the loop runs again.
+            time.sleep(0.2)
+            await tasks[0]
+        tasks = []
+        asyncio.run(main())
+    """
+    assert run_script(program) == (0, "", "")
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support Python 3.14")
 def test_nested_loop_run_inside_task(url: str) -> None:
     """As in a notebook. Both grants arrive together, and the first task waits for the second."""
     code, out, err = run_script(

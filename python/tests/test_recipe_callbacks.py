@@ -315,3 +315,25 @@ def test_advise() -> None:
     assert (advice.store.choice, advice.lock_type.choice) == ("sqlite", "semaphore")
     with pytest.raises(leasehold.InvalidInput, match="cheap"):
         leasehold.advise(cost="cheap")  # type: ignore[arg-type]
+
+
+def test_callers_of_one_client_share_a_failed_load(client: Client) -> None:
+    cache = client.cache("pages", ttl=600)
+
+    async def fail() -> None:
+        await asyncio.sleep(0.05)
+        raise ValueError("the database is down")
+
+    async def main() -> None:
+        async with asyncio.timeout(TIMEOUT):
+            # A caller that arrives after the failure runs the loader itself.
+            errors: dict[type, object] = {}
+            while leasehold.LoadFailed not in errors:
+                calls = [cache.get_or_compute_async("a", fail) for _ in range(2)]
+                results = await asyncio.gather(*calls, return_exceptions=True)
+                errors = {type(error): error for error in results}
+        assert errors.keys() == {ValueError, leasehold.LoadFailed}
+        assert "ValueError: the database is down" in str(errors[leasehold.LoadFailed])
+
+    asyncio.run(main())
+    assert cache.get_or_compute("a", lambda: "loaded") == "loaded"

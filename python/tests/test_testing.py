@@ -89,3 +89,27 @@ def test_pytest_is_optional() -> None:
         TestStore().client().ping()
     """
     assert run_script(program) == (0, "", "")
+
+
+@pytest.mark.parametrize("fail_open", [False, True])
+def test_cache_and_rate_limiter_fail_open_only_on_request(fail_open: bool) -> None:
+    async def main(store: TestStore) -> list[object]:
+        client = store.client()
+        cache = client.cache("pages", ttl=600, fail_open=fail_open)
+        limiter = client.rate_limiter("api", 1, "1h", fail_open=fail_open)
+        assert limiter.try_acquire() and not limiter.try_acquire()
+        with store.outage():
+            load = cache.get_or_compute_async("a", lambda: asyncio.sleep(0, "loaded"))
+            calls = asyncio.gather(load, limiter.try_acquire_async(), return_exceptions=True)
+            while not calls.done():
+                store.advance(0.1)
+                await asyncio.sleep(0.001)
+        return list(calls.result())
+
+    with TestStore() as store:
+        value, decision = asyncio.run(asyncio.wait_for(main(store), TIMEOUT))
+    if fail_open:
+        assert value == "loaded"
+        assert isinstance(decision, leasehold.RateDecision) and decision.allowed
+    else:
+        assert [type(value), type(decision)] == [leasehold.StoreUnavailable] * 2

@@ -10,37 +10,31 @@ import sys
 import threading
 from abc import abstractmethod
 from collections.abc import Coroutine, Sequence
-from types import TracebackType
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+from typing import Any, Generic, Literal, TypeVar, overload
 
 from leasehold import _blocked_loop, _lifecycle, _scope
 from leasehold._entry import Entry, find_entry
-from leasehold._native import ContextManager, LeaseHandle, Operation
+from leasehold._native import ContextManager, Failure, LeaseHandle, Operation
 from leasehold._operation import (
+    lazy_asyncio,
     reject_in_trio,
-    result,
-    result_async,
     running_loop,
-    take,
+    to_exception,
     wait,
     wait_async,
 )
 from leasehold._options import duration, require_bool
-from leasehold._protocol import LockSpec
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.errors import InvalidInput, LockError, LockTimeout
 from leasehold.lease import _LeaseBase
 from leasehold.records import ReleaseStatus
 from leasehold.types import Duration
 
-if TYPE_CHECKING:
-    from leasehold._asyncio import CancelScope
-
 _L = TypeVar("_L", bound=_LeaseBase)
 
 #: Above this many unreleased leases, a lock object stops tracking the lost ones.
 _MAX_TRACKED = 1024
-_LOST_JSON = f'"{ReleaseStatus.LOST}"'
 
 
 class _Acquirable(ContextManager, Generic[_L]):
@@ -49,12 +43,12 @@ class _Acquirable(ContextManager, Generic[_L]):
     ``__exit__`` and ``__aexit__`` are native: see ``src/context_manager.rs``.
     """
 
-    __slots__ = ("_acquired", "_entries", "_name", "_source", "_specs")
+    __slots__ = ("_acquired", "_entries", "_name", "_source", "_targets")
 
-    def __init__(self, source: Source, name: str, specs: Sequence[LockSpec]) -> None:
+    def __init__(self, source: Source, name: str, targets: Sequence[Target]) -> None:
         self._source = source
         self._name = name
-        self._specs = specs
+        self._targets = targets
         self._entries: list[Entry] = []
         # The leases from acquire(), oldest first, each with the thread or task that acquired it.
         self._acquired: dict[_LeaseBase, object] = {}
@@ -114,7 +108,7 @@ class _Acquirable(ContextManager, Generic[_L]):
         limit = _wait_limit(blocking, timeout)
         operation = self._start(not blocking, limit)
         try:
-            _blocked_loop.track(operation, self._source._store_id, self._specs)
+            _blocked_loop.track(operation, self._source._store_id, self._targets)
             await wait_async(operation)
             return self._track(self._take(operation))
         except BaseException as error:
@@ -154,12 +148,15 @@ class _Acquirable(ContextManager, Generic[_L]):
     async def __aenter__(self) -> _L:
         operation = self._start(False, None)
         try:
-            _blocked_loop.track(operation, self._source._store_id, self._specs)
-            await wait_async(operation)
+            _blocked_loop.track(operation, self._source._store_id, self._targets)
+            scope = lazy_asyncio.CancelScope()
+            await lazy_asyncio.wait(operation, scope.dispatcher)
             lease = self._take(operation)
             assert lease is not None, "a blocking acquisition returns a lease or raises"
             entry = Entry(lease, operation, sys._getframe(1))
-            entry.scope = _open_scope(lease)
+            if scope.dispatcher is not None:
+                scope.arm(lease._native, scope.dispatcher)
+                entry.scope = scope
             self._entries.append(entry)
             lease._delivered = True
             _scope.enter(lease)
@@ -169,39 +166,41 @@ class _Acquirable(ContextManager, Generic[_L]):
             raise
 
     def _find_entry(self) -> Entry | None:
-        entries = self._entries
-        return entries[0] if len(entries) == 1 else find_entry(entries, sys._getframe(1))
+        return find_entry(self._entries, sys._getframe(1))
 
     def _exit(
         self,
         entry: Entry,
         error_type: type[BaseException] | None,
         error: BaseException | None,
-        traceback: TracebackType | None,
     ) -> None:
-        lease, succeeded = entry.lease, error_type is None
+        lease = entry.lease
+        succeeded = error_type is None
+        operation = lease._start_release(succeeded)
         try:
-            status = result(lease._start_exit(succeeded), self._name)
-        except LockError:
-            if succeeded:
+            wait(operation)
+            status = lease._status(operation)
+        except BaseException as failure:
+            operation.cancel()
+            if succeeded or not isinstance(failure, LockError):
                 raise
-        else:
-            if succeeded and status == _LOST_JSON:
-                raise lease._lost_error()
+            return
+        if succeeded and status is ReleaseStatus.LOST:
+            raise lease._lost_error()
 
     def _aexit(
         self,
         entry: Entry,
         error_type: type[BaseException] | None,
         error: BaseException | None,
-        traceback: TracebackType | None,
     ) -> Coroutine[Any, Any, None]:
         cancelled_by_loss = entry.scope is not None and entry.scope.close()
-        operation = entry.lease._start_exit(error_type is None)
+        operation = entry.lease._start_release(error_type is None)
         return _finish_aexit(entry, operation, error_type, error, cancelled_by_loss)
 
     def _start(self, try_only: bool, wait: str | None) -> Operation:
-        reject_in_trio()
+        if "sniffio" in sys.modules:
+            reject_in_trio()
         if _lifecycle.unprepared:
             _lifecycle.prepare()
         return self._send(try_only, wait)
@@ -209,13 +208,22 @@ class _Acquirable(ContextManager, Generic[_L]):
     def _wait(self, operation: Operation, blocking: bool) -> _L | None:
         if running_loop() is not None:
             record = _blocked_loop.check if blocking else _blocked_loop.track
-            record(operation, self._source._store_id, self._specs)
+            record(operation, self._source._store_id, self._targets)
         wait(operation)
         return self._take(operation)
 
     def _take(self, operation: Operation) -> _L | None:
-        native = take(operation.take_lease, self._name or None)
-        return None if native is None else self._wrap(native, operation)
+        try:
+            native = operation.take_lease()
+        except Failure as failure:
+            error = to_exception(failure, self._name or None)
+        else:
+            return None if native is None else self._wrap(native, operation)
+        try:
+            raise error
+        finally:
+            # Breaks the cycle through the traceback.
+            del error
 
     def _abandon(self, operation: Operation) -> None:
         operation.cancel()
@@ -275,13 +283,6 @@ def _wait_limit(blocking: bool, timeout: Duration | None) -> str | None:
     return duration("timeout", timeout)
 
 
-def _open_scope(lease: _LeaseBase) -> CancelScope | None:
-    # `wait_async` has imported the module. An import statement would be slower.
-    module = sys.modules["leasehold._asyncio"]
-    task = module.current_task()
-    return None if task is None else module.CancelScope(lease._native, task)
-
-
 async def _finish_aexit(
     entry: Entry,
     operation: Operation,
@@ -296,13 +297,15 @@ async def _finish_aexit(
             raise lease._lost_error()
         return
     try:
-        status = await result_async(operation, lease._native.name())
+        await lazy_asyncio.wait(operation, lazy_asyncio.running_dispatcher())
+        status = lease._status(operation)
     except BaseException as failure:
+        operation.cancel()
         entry.operation.cancel()
         if error_type is None or not isinstance(failure, LockError):
             raise
         return
-    if status == _LOST_JSON and error_type is None:
+    if status is ReleaseStatus.LOST and error_type is None:
         raise lease._lost_error()
     if cancelled_by_loss and isinstance(error, sys.modules["asyncio"].CancelledError):
         raise lease._lost_error() from error

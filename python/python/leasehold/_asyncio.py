@@ -5,14 +5,50 @@ from __future__ import annotations
 import asyncio
 import itertools
 import sys
+import threading
 import weakref
-from typing import Any, TypeAlias
+from collections.abc import Callable
+from contextvars import Context
+from typing import Any
 
+from leasehold import _lifecycle
 from leasehold._callbacks import Dispatcher, thread_dispatcher
 from leasehold._greenlets import YIELD_INTERVAL
 from leasehold._native import LeaseHandle, Operation
 
-_Waiters: TypeAlias = dict[int, tuple[asyncio.Future[None], Operation]]
+
+class _Waiter(asyncio.Future[None]):
+    """The future on which one task waits for an operation.
+
+    An ordinary future would schedule its task for the next iteration of the loop. The dispatcher
+    is itself a callback of the loop, so it can resume the task directly.
+    """
+
+    operation: Operation
+    #: The callback that resumes the task, and the task's context.
+    _resume: tuple[Callable[[Any], object], Context] | None = None
+
+    def add_done_callback(
+        self, fn: Callable[[Any], object], /, *, context: Context | None = None
+    ) -> None:
+        if context is None or self._resume is not None:
+            super().add_done_callback(fn, context=context)
+        else:
+            self._resume = (fn, context)
+
+    def cancel(self, msg: Any = None) -> bool:
+        if (resume := self._resume) is not None:
+            self._resume = None
+            super().add_done_callback(resume[0], context=resume[1])
+        return super().cancel(msg)
+
+    def finish(self) -> None:
+        """Runs the task until it next suspends. A repeated call does nothing."""
+        if not self.done():
+            self.set_result(None)
+        if (resume := self._resume) is not None:
+            self._resume = None
+            resume[1].run(resume[0], self)
 
 
 class AsyncioDispatcher(Dispatcher):
@@ -24,28 +60,35 @@ class AsyncioDispatcher(Dispatcher):
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         super().__init__()
         self.loop = weakref.ref(loop)
-        self.waiters: _Waiters = {}
+        #: The id of the newest waiter. These ids are negative, and those of listeners are not.
+        self.last_waiter = 0
+        self.waiters: dict[int, _Waiter] = {}
         loop.add_reader(self.queue.fileno(), self._drain)
 
     def __del__(self) -> None:
-        if sys.is_finalizing() or not hasattr(self, "waiters") or self.queue.is_inherited():
+        if sys.is_finalizing() or not hasattr(self, "waiters") or self.queue.is_inherited:
             return
         # The loop's tasks will never resume, so a lock granted to one would be held forever.
-        for _, operation in list(self.waiters.values()):
-            operation.cancel()
+        for waiter in list(self.waiters.values()):
+            waiter.operation.cancel()
         # A lease can outlive the loop in which its callbacks were registered.
-        for listener in list(self.listeners.values()):
-            if not isinstance(listener, CancelScope):
+        for listener in map(self.remove, list(self.listeners)):
+            if listener is not None and not isinstance(listener, CancelScope):
                 listener.register(thread_dispatcher())
 
     def _drain(self) -> None:
         keys = self.queue.drain()
         try:
+            loop = asyncio.get_running_loop()
+            # With nest_asyncio, a task can run the loop, and wait for a later task of this batch.
+            is_reentrant = hasattr(loop, "_nest_patched")
             for key in keys:
-                if (waiter := self.waiters.get(key)) is None:
-                    asyncio.get_running_loop().call_soon(self._fire, key)
-                elif not waiter[0].done():
-                    waiter[0].set_result(None)
+                if key not in self.waiters:
+                    loop.call_soon(self._fire, key)
+                elif is_reentrant:
+                    loop.call_soon(self.waiters[key].finish)
+                else:
+                    self.waiters[key].finish()
         except BaseException:
             # After a Ctrl-C the application may run the loop again. A repeated id is ignored.
             for key in keys:
@@ -53,7 +96,7 @@ class AsyncioDispatcher(Dispatcher):
             raise
 
     def _fire(self, key: int) -> None:
-        if (listener := self.listeners.pop(key, None)) is not None:
+        if (listener := self.remove(key)) is not None:
             listener.fire()
 
 
@@ -63,19 +106,28 @@ class CancelScope:
     Like ``asyncio.timeout``, it counts cancellations to tell its own from any other.
     """
 
-    __slots__ = ("__weakref__", "_cancelling", "_fired", "_lease", "_task")
+    __slots__ = ("__weakref__", "_cancelling", "_fired", "_lease", "_task", "dispatcher")
 
-    def __init__(self, lease: LeaseHandle, task: asyncio.Task[Any]) -> None:
-        self._lease: LeaseHandle | None = lease
+    def __init__(self) -> None:
+        """Creates a scope for the calling task. Outside a task, it has no ``dispatcher``."""
+        self._lease: LeaseHandle | None = None
+        self._fired = False
+        self.dispatcher = running_dispatcher()
+        task = None if self.dispatcher is None else asyncio.current_task(self.dispatcher.loop())
+        if task is None:
+            self.dispatcher = None
+            return
         # Weak, so that a long-lived lock object does not keep an abandoned task from its cleanup.
         self._task = weakref.ref(task)
         self._cancelling = task.cancelling()
-        self._fired = False
-        self.register(loop_dispatcher(task.get_loop()))
+
+    def arm(self, lease: LeaseHandle, dispatcher: Dispatcher) -> None:
+        self._lease = lease
+        lease.notify_lost(dispatcher.queue, dispatcher.add(self))
 
     def register(self, dispatcher: Dispatcher) -> None:
         if self._lease is not None:
-            dispatcher.on_lost(self._lease, self)
+            self.arm(self._lease, dispatcher)
 
     def fire(self) -> None:
         if self._lease is not None and (task := self._task()) is not None:
@@ -98,15 +150,39 @@ class CancelScope:
         return task.uncancel() <= self._cancelling
 
 
+class _LastLoop(threading.local):
+    """The event loop that this thread ran last, and a weak proxy of its dispatcher."""
+
+    loop: weakref.ref[asyncio.AbstractEventLoop] | None = None
+    dispatcher: AsyncioDispatcher
+
+
+_last = _LastLoop()
 _dispatchers: weakref.WeakValueDictionary[int, AsyncioDispatcher] = weakref.WeakValueDictionary()
 _immediate_results = itertools.count(1)
 
 
 def loop_dispatcher(loop: asyncio.AbstractEventLoop) -> AsyncioDispatcher:
     dispatcher = _dispatchers.get(id(loop))
-    if dispatcher is None or dispatcher.loop() is not loop or dispatcher.queue.is_inherited():
+    if dispatcher is None or dispatcher.loop() is not loop or dispatcher.queue.is_inherited:
         dispatcher = _dispatchers[id(loop)] = AsyncioDispatcher(loop)
     return dispatcher
+
+
+def running_dispatcher() -> AsyncioDispatcher | None:
+    """Returns the running loop's dispatcher as a weak proxy, which a suspended task may keep."""
+    if (loop := asyncio._get_running_loop()) is None:
+        return None
+    if _last.loop is None or _last.loop() is not loop or _last.dispatcher.queue.is_inherited:
+        _last.loop = None
+        _last.dispatcher = weakref.proxy(loop_dispatcher(loop))
+        _last.loop = weakref.ref(loop)
+    return _last.dispatcher
+
+
+def task_dispatcher() -> AsyncioDispatcher | None:
+    """Like ``running_dispatcher``, but returns ``None`` unless the caller is a task."""
+    return None if current_task() is None else running_dispatcher()
 
 
 def current_task() -> asyncio.Task[Any] | None:
@@ -114,25 +190,24 @@ def current_task() -> asyncio.Task[Any] | None:
     return None if loop is None else asyncio.current_task(loop)
 
 
-async def wait(operation: Operation) -> None:
+async def wait(operation: Operation, dispatcher: AsyncioDispatcher | None) -> None:
     """Suspends the current task until ``operation`` has finished."""
-    if operation.is_done():
+    for hook in _lifecycle.wait_hooks:
+        hook()
+    if dispatcher is None:
+        if operation.is_done():
+            return
+        raise RuntimeError("leasehold can wait only in an asyncio task: use asyncio.ensure_future")
+    key = dispatcher.last_waiter = dispatcher.last_waiter - 1
+    if not operation.notify(dispatcher.queue, key):
         if next(_immediate_results) % YIELD_INTERVAL == 0 and current_task() is not None:
             await asyncio.sleep(0)
-        return None
-    if (task := current_task()) is None:
-        raise RuntimeError("leasehold can wait only in an asyncio task: use asyncio.ensure_future")
-    loop = task.get_loop()
-    dispatcher = loop_dispatcher(loop)
-    waiters, key = dispatcher.waiters, next(dispatcher.ids)
-    if not operation.notify(dispatcher.queue, key):
-        # The operation has just finished. Counts as an immediate result.
-        del dispatcher, task
-        return await wait(operation)
-    del dispatcher, task
-    future = loop.create_future()
+        return
+    waiters = dispatcher.waiters
+    waiter = _Waiter(loop=dispatcher.loop())
+    waiter.operation = operation
+    waiters[key] = waiter
     try:
-        waiters[key] = (future, operation)
-        await future
+        await waiter
     finally:
-        waiters.pop(key, None)
+        del waiters[key]

@@ -12,6 +12,7 @@ from __future__ import annotations
 import _thread
 import contextlib
 import contextvars
+import functools
 import itertools
 import os
 import select
@@ -47,14 +48,21 @@ class Dispatcher:
     def __init__(self) -> None:
         self.queue = CompletionQueue()
         self.ids = itertools.count()
-        self.listeners: weakref.WeakValueDictionary[int, Listener] = weakref.WeakValueDictionary()
+        # Not a WeakValueDictionary, which runs Python code for each insertion and removal.
+        self.listeners: dict[int, weakref.ref[Listener]] = {}
 
-    def on_lost(self, lease: LeaseHandle, listener: Listener) -> None:
-        self.listeners[key := next(self.ids)] = listener
-        lease.notify_lost(self.queue, key)
+    def add(self, listener: Listener) -> int:
+        """Returns a new id that fires ``listener``, for as long as that is alive."""
+        key = next(self.ids)
+        self.listeners[key] = weakref.ref(listener, functools.partial(self.listeners.pop, key))
+        return key
+
+    def remove(self, key: int) -> Listener | None:
+        reference = self.listeners.pop(key, None)
+        return None if reference is None else reference()
 
     def on_done(self, operation: Operation, listener: Listener) -> None:
-        self.listeners[key := next(self.ids)] = listener
+        key = self.add(listener)
         if not operation.notify(self.queue, key):
             self.queue.push(key)
 
@@ -102,7 +110,7 @@ class ThreadDispatcher(Dispatcher):
             while not self._pending:
                 self._poller.poll()
                 self._pending.extend(self.queue.drain())
-            if (listener := self.listeners.pop(self._pending.popleft(), None)) is not None:
+            if (listener := self.remove(self._pending.popleft())) is not None:
                 return listener
 
 
@@ -118,7 +126,7 @@ class LostCallback:
         self._fired = False
 
     def register(self, dispatcher: Dispatcher) -> None:
-        dispatcher.on_lost(self._lease, self)
+        self._lease.notify_lost(dispatcher.queue, dispatcher.add(self))
 
     def fire(self) -> None:
         self._fired = True
@@ -169,7 +177,7 @@ def thread_dispatcher() -> ThreadDispatcher:
     global _thread_dispatcher
     with _mutex:
         # This also detects a fork in C code, such as uWSGI's, which skips Python's hooks.
-        if _thread_dispatcher is None or _thread_dispatcher.queue.is_inherited():
+        if _thread_dispatcher is None or _thread_dispatcher.queue.is_inherited:
             _thread_dispatcher = ThreadDispatcher()
         return _thread_dispatcher
 

@@ -7,7 +7,6 @@ very connection that needs the credentials. The thread ends when its client is c
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import threading
 from collections.abc import Awaitable
@@ -15,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from leasehold import _lifecycle, _protocol
 from leasehold._native import Handle
-from leasehold._operation import ROOT, call_local, open_handle, result, subscribe
+from leasehold._operation import ROOT, call_local, has_event, open_handle, result, subscribe
 from leasehold.errors import Forked
 from leasehold.types import Credentials, CredentialsProvider
 
@@ -68,7 +67,7 @@ class _Server:
         subscription = subscribe(self._channel, topic)
         # Unlike a thread, a greenlet survives a fork.
         with contextlib.suppress(Forked):
-            while json.loads(result(subscription.ready(), None)):
+            while has_event(result(subscription.ready(), None)):
                 if (event := subscription.try_next()) is not None:
                     self._respond(topic.decode(event).id)
             _served.get(os.getpid(), {}).pop(self._channel, None)

@@ -37,7 +37,7 @@ class EventPump(Generic[_T]):
         """Subscribes, unless this process has already. A forked child must call it again."""
         dispatcher = thread_dispatcher()
         with _start_mutex:
-            if self._dispatcher is None or self._dispatcher.queue.is_inherited():
+            if self._dispatcher is None or self._dispatcher.queue.is_inherited:
                 self._mutex = _thread.RLock()
                 self._subscription = subscribe(self._handle, self._topic)
                 self._ready = self._subscription.ready()
@@ -56,7 +56,7 @@ class EventPump(Generic[_T]):
             self.register(thread_dispatcher())
 
     def flush(self) -> None:
-        if self._dispatcher is None or self._dispatcher.queue.is_inherited():
+        if self._dispatcher is None or self._dispatcher.queue.is_inherited:
             return
         # A daemon thread that holds the mutex during finalization never releases it.
         if not self._mutex.acquire(timeout=0 if sys.is_finalizing() else _FLUSH_TIMEOUT):

@@ -26,6 +26,8 @@ exit_hooks: list[Callable[[], None]] = []
 unprepared = True
 #: Whether this child of ``multiprocessing`` has begun to release its leases.
 child_is_exiting = False
+#: The id of the main thread when it was last looked up. A fork or monkey patching changes it.
+_main_ident: int | None = None
 
 
 def prepare() -> None:
@@ -50,8 +52,11 @@ def prepare() -> None:
 
 def in_daemon_thread() -> bool:
     """Returns whether the process can exit while the calling thread is still working."""
-    is_main = threading.get_ident() == threading.main_thread().ident
-    return not is_main and threading.current_thread().daemon
+    global _main_ident
+    ident = threading.get_ident()
+    if ident != _main_ident:
+        _main_ident = threading.main_thread().ident
+    return ident != _main_ident and threading.current_thread().daemon
 
 
 def _run_exit_hooks() -> None:
@@ -98,8 +103,10 @@ def _release_after_threads() -> None:
 
 
 def _after_fork() -> None:
-    global child_is_exiting, unprepared
-    child_is_exiting, unprepared = False, True
+    global _main_ident, child_is_exiting, unprepared
+    _main_ident = None
+    child_is_exiting = False
+    unprepared = True
 
 
 atexit.register(_run_exit_hooks)

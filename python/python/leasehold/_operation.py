@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import json
 import sys
 import threading
@@ -10,11 +11,27 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from leasehold import _greenlets, _lifecycle
 from leasehold._native import Failure, Handle, Operation, Subscription
-from leasehold._protocol import Request, Spec, Topic
+from leasehold._protocol import Payload, Request, Spec, Topic
 from leasehold.errors import from_failure
+
+
+class _LazyAsyncio:
+    """Imports ``leasehold._asyncio`` on first use, because importing asyncio is slow."""
+
+    def __getattr__(self, name: str) -> object:
+        value = getattr(importlib.import_module("leasehold._asyncio"), name)
+        setattr(self, name, value)
+        return value
+
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
+
+    from leasehold import _asyncio
+
+    lazy_asyncio = _asyncio
+else:
+    lazy_asyncio = _LazyAsyncio()
 
 _T = TypeVar("_T")
 
@@ -25,8 +42,6 @@ ROOT = Handle()
 # exceptions. Only the main thread handles signals, so the others can wake less often.
 _MAIN_SLICE_MS = 50
 _OTHER_SLICE_MS = 500
-
-_wait_in_task: Callable[[Operation], Awaitable[None]] | None = None
 
 
 def open_handle(parent: Handle, spec: Spec, name: str | None = None) -> Handle:
@@ -45,37 +60,46 @@ def subscribe(handle: Handle, topic: Topic[Any], name: str | None = None) -> Sub
     raise error
 
 
+def start(handle: Handle, request: Request[Any]) -> Operation:
+    return handle.start(request.name, request.json, request.data)
+
+
 def call_local(handle: Handle, request: Request[_T], name: str | None = None) -> _T:
     """Sends a request that needs no store, and so has finished when ``start`` returns."""
-    return request.decode(take(handle.start(request.name, request.json).take_json, name))
+    return request.decode(take(start(handle, request).take_response, name))
 
 
 def call(handle: Handle, request: Request[_T], name: str | None = None) -> _T:
     """Sends a request, and blocks until its response. ``name`` is the lock's name, for errors."""
-    return request.decode(result(handle.start(request.name, request.json), name))
+    return request.decode(result(start(handle, request), name))
 
 
 async def call_async(handle: Handle, request: Request[_T], name: str | None = None) -> _T:
-    return request.decode(await result_async(handle.start(request.name, request.json), name))
+    return request.decode(await result_async(start(handle, request), name))
 
 
-def result(operation: Operation, name: str | None) -> str:
-    """Blocks until ``operation`` has finished, and returns its JSON. An interrupt cancels it."""
+def result(operation: Operation, name: str | None) -> Payload:
+    """Blocks until ``operation`` has finished, and returns its result. An interrupt cancels it."""
     try:
         wait(operation)
     except BaseException:
         operation.cancel()
         raise
-    return take(operation.take_json, name)
+    return take(operation.take_response, name)
 
 
-async def result_async(operation: Operation, name: str | None) -> str:
+async def result_async(operation: Operation, name: str | None) -> Payload:
     try:
         await wait_async(operation)
     except BaseException:
         operation.cancel()
         raise
-    return take(operation.take_json, name)
+    return take(operation.take_response, name)
+
+
+def has_event(ready: Payload) -> bool:
+    """Decodes the response to ``Subscription.ready``, which is false at the end of the stream."""
+    return ready[0] == "true"
 
 
 def wait(operation: Operation) -> None:
@@ -90,15 +114,7 @@ def wait(operation: Operation) -> None:
 
 
 def wait_async(operation: Operation) -> Awaitable[None]:
-    global _wait_in_task
-    for hook in _lifecycle.wait_hooks:
-        hook()
-    if _wait_in_task is None:
-        # Imported on first use, because importing asyncio is slow.
-        from leasehold._asyncio import wait as wait_in_task
-
-        _wait_in_task = wait_in_task
-    return _wait_in_task(operation)
+    return lazy_asyncio.wait(operation, lazy_asyncio.task_dispatcher())
 
 
 def take(getter: Callable[[], _T], name: str | None) -> _T:
@@ -137,8 +153,7 @@ def reject_in_loop(what: str, alternative: str) -> None:
 
 
 def reject_in_trio() -> None:
-    if (sniffio := sys.modules.get("sniffio")) is None:
-        return
+    sniffio = sys.modules.get("sniffio")
     # Old versions of sniffio have no `thread_local`.
     if getattr(getattr(sniffio, "thread_local", None), "name", None) == "trio":
         raise RuntimeError("leasehold cannot wait in a trio task: use trio.to_thread.run_sync")

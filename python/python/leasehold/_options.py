@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, cast
 
-from leasehold._protocol import LabelSpec, LockSpec, MetricsSpec, RetrySpec, SagaRetrySpec
+from leasehold._protocol import LabelSpec, MetricsSpec, OptionsSpec, RetrySpec, SagaRetrySpec
 from leasehold.errors import InvalidInput
 from leasehold.types import Duration, Name, Owner
 
@@ -102,7 +102,7 @@ def require_bool(what: str, value: bool) -> bool:
     return value
 
 
-def _owner_id(what: str, value: Owner | None) -> str | None:
+def owner_id(what: str, value: Owner | None) -> str | None:
     if not isinstance(value, Owner | None):
         raise type_error(what, value, "the result of client.new_owner()")
     return None if value is None else f"{value.id:x}"
@@ -114,7 +114,7 @@ _CONVERTERS: dict[str, Callable[[str, Any], object]] = {
     "renew": require_bool,
     "max_hold": optional_duration,
     "min_hold": optional_duration,
-    "owner": _owner_id,
+    "owner": owner_id,
     "priority": require_int,
     "deadlock_priority": optional_int,
     "max_queue": optional_int,
@@ -160,9 +160,9 @@ _METRICS_CONVERTERS: dict[str, Callable[[str, Any], object]] = {
 }
 
 
-def lock_spec(name: Name, options: Mapping[str, object]) -> LockSpec:
-    """Converts a name and ``LockOptions``. An option that was not given stays absent."""
-    spec: LockSpec = {"name": require_name(name)}
+def options_spec(options: Mapping[str, object]) -> OptionsSpec:
+    """Converts ``LockOptions`` that have no owner. An option that was not given stays absent."""
+    spec: OptionsSpec = {}
     for option, value in options.items():
         if (convert := _CONVERTERS.get(option)) is None:
             raise TypeError(
@@ -199,11 +199,6 @@ def _convert_dict(
             f"unknown {what} option {quote(key)}: expected one of {', '.join(converters)}"
         )
     return {key: converters[key](f"{what}.{key}", value) for key, value in options.items()}
-
-
-def with_wait(spec: LockSpec, wait: str | None) -> LockSpec:
-    """Returns ``spec``, with ``wait`` in place of its own if one is given."""
-    return spec if wait is None else {**spec, "wait": wait}
 
 
 def page(prefix: Name, after: Name | None, limit: int) -> dict[str, Any]:

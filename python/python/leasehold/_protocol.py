@@ -13,24 +13,35 @@ from leasehold.errors import LockError, from_failure
 _T = TypeVar("_T")
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
+#: The JSON of a response or an event, and the byte strings that it refers to.
+Payload: TypeAlias = tuple[str, bytes]
+
 
 class _Message:
-    __slots__ = ("json", "name")
+    __slots__ = ("data", "json", "name")
 
-    def __init__(self, name: str, fields: dict[str, object]) -> None:
+    def __init__(self, name: str, fields: dict[str, object], data: bytes | None = None) -> None:
         self.name = name
         self.json = _encode(fields)
+        self.data = data or b""
 
 
 class _MessageWithResult(_Message, Generic[_T]):
     __slots__ = ("_convert",)
 
-    def __init__(self, name: str, fields: dict[str, object], convert: Callable[[Any], _T]) -> None:
-        super().__init__(name, fields)
+    def __init__(
+        self,
+        name: str,
+        fields: dict[str, object],
+        convert: Callable[[Any, bytes], _T],
+        data: bytes | None = None,
+    ) -> None:
+        super().__init__(name, fields, data)
         self._convert = convert
 
-    def decode(self, text: str) -> _T:
-        return self._convert(json.loads(text))
+    def decode(self, payload: Payload) -> _T:
+        text, data = payload
+        return self._convert(json.loads(text), data)
 
 
 class Spec(_Message):
@@ -71,24 +82,11 @@ class LabelSpec(TypedDict):
 
 
 class LockSpec(TypedDict):
-    """A lock and its options. An option that is absent comes from the client or the manager."""
+    """A lock within a message."""
 
     name: str
-    capacity: NotRequired[int | None]
-    deadlock_priority: NotRequired[int | None]
-    fair: NotRequired[bool | None]
-    max_hold: NotRequired[str | None]
-    max_queue: NotRequired[int | None]
-    min_hold: NotRequired[str | None]
-    note: NotRequired[str | None]
-    on_unavailable: NotRequired[str | None]
+    options: OptionsSpec
     owner: NotRequired[str | None]
-    permits: NotRequired[int | None]
-    priority: NotRequired[int | None]
-    renew: NotRequired[bool | None]
-    shared: NotRequired[bool | None]
-    ttl: NotRequired[str | None]
-    wait: NotRequired[str | None]
 
 
 LockType: TypeAlias = Literal["exclusive"] | Literal["rwlock"] | Literal["semaphore"]
@@ -101,6 +99,25 @@ class MetricsSpec(TypedDict):
     groups: NotRequired[tuple[str, ...] | None]
     labels: NotRequired[tuple[LabelSpec, ...] | None]
     report_interval: NotRequired[str | None]
+
+
+class OptionsSpec(TypedDict):
+    """A lock's mode and options. An option that is absent comes from the client or the manager."""
+
+    capacity: NotRequired[int | None]
+    deadlock_priority: NotRequired[int | None]
+    fair: NotRequired[bool | None]
+    max_hold: NotRequired[str | None]
+    max_queue: NotRequired[int | None]
+    min_hold: NotRequired[str | None]
+    note: NotRequired[str | None]
+    on_unavailable: NotRequired[str | None]
+    permits: NotRequired[int | None]
+    priority: NotRequired[int | None]
+    renew: NotRequired[bool | None]
+    shared: NotRequired[bool | None]
+    ttl: NotRequired[str | None]
+    wait: NotRequired[str | None]
 
 
 class ReleaseRequestSpec(TypedDict):
@@ -163,12 +180,12 @@ def open_adaptive_ttl() -> Spec:
 
 def estimate() -> Request[records.TtlEstimate]:
     """Returns a history's estimate."""
-    return Request("Estimate", {}, lambda v: _ttl_estimate(v))
+    return Request("Estimate", {}, lambda v, b: _ttl_estimate(v, b))
 
 
 def record_sample(*, hold: str | None = None, wait: str | None = None) -> Request[None]:
     """Adds a hold time, a wait time, or both, to a history."""
-    return Request("RecordSample", {"hold": hold, "wait": wait}, lambda v: v)
+    return Request("RecordSample", {"hold": hold, "wait": wait}, lambda v, b: v)
 
 
 def acquire_adaptive(*, lock: LockSpec) -> Acquisition:
@@ -179,13 +196,13 @@ def acquire_adaptive(*, lock: LockSpec) -> Acquisition:
 
 def advise(*, compliance: Sequence[str], concurrency: int | None = None, consistency: str | None = None, cost: str | None = None, criticality: str | None = None, failure_tolerance: str | None = None, geography: str | None = None, holders: int | None = None, latency: str | None = None, read_mostly: bool | None = None) -> Request[records.Advice]:
     """Recommends a store and its settings. It needs no client, and does no I/O."""
-    return Request("Advise", {"compliance": compliance, "concurrency": concurrency, "consistency": consistency, "cost": cost, "criticality": criticality, "failure_tolerance": failure_tolerance, "geography": geography, "holders": holders, "latency": latency, "read_mostly": read_mostly}, lambda v: _advice(v))
+    return Request("Advise", {"compliance": compliance, "concurrency": concurrency, "consistency": consistency, "cost": cost, "criticality": criticality, "failure_tolerance": failure_tolerance, "geography": geography, "holders": holders, "latency": latency, "read_mostly": read_mostly}, lambda v, b: _advice(v, b))
 
 
 def audit_events() -> Topic[records.AuditEvent]:
     """The audit events of a client or manager that was opened with `audit_events`. It never ends. While
     events are buffered, `ready` finishes immediately."""
-    return Topic("AuditEvents", {}, lambda v: _audit_event(v))
+    return Topic("AuditEvents", {}, lambda v, b: _audit_event(v, b))
 
 
 def cache_open(*, name: str, ttl: str, absent_ttl: str | None = None, fail_open: bool | None = None, lease_ttl: str | None = None, load_timeout: str | None = None, local_capacity: int | None = None, local_ttl: str | None = None, stale_while_revalidate: str | None = None, wait: str | None = None) -> Spec:
@@ -195,17 +212,17 @@ def cache_open(*, name: str, ttl: str, absent_ttl: str | None = None, fail_open:
 
 def cache_get(*, key: str) -> Request[records.CacheEntry | None]:
     """Returns a key's entry, or nothing on a miss. It does not wait for a loader."""
-    return Request("CacheGet", {"key": key}, lambda v: None if v is None else _cache_entry(v))
+    return Request("CacheGet", {"key": key}, lambda v, b: None if v is None else _cache_entry(v, b))
 
 
 def cache_set(*, key: str, value: bytes | None = None) -> Request[None]:
     """Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it."""
-    return Request("CacheSet", {"key": key, "value": None if value is None else list(value)}, lambda v: v)
+    return Request("CacheSet", {"key": key, "value": None if value is None else (0, len(value))}, lambda v, b: v, value)
 
 
 def cache_invalidate(*, key: str) -> Request[None]:
     """Removes a key's value. The result of a load in progress is not cached."""
-    return Request("CacheInvalidate", {"key": key}, lambda v: v)
+    return Request("CacheInvalidate", {"key": key}, lambda v, b: v)
 
 
 def cache_open_miss(*, key: str) -> Spec:
@@ -221,7 +238,7 @@ def cache_begin_load() -> Acquisition:
 
 def cache_loaded() -> Request[records.CacheEntry]:
     """Returns the value of a miss for which `CacheBeginLoad` has returned no lease."""
-    return Request("CacheLoaded", {}, lambda v: _cache_entry(v))
+    return Request("CacheLoaded", {}, lambda v, b: _cache_entry(v, b))
 
 
 def cache_begin_refresh(*, key: str) -> Acquisition:
@@ -239,24 +256,19 @@ def cache_begin_write(*, key: str) -> Acquisition:
 def cache_store(*, value: bytes | None = None) -> Request[bool]:
     """Caches the value that was produced under a lease, or its absence. Returns false if the key was
     invalidated, written or taken over meanwhile. The caller returns its own value in either case."""
-    return Request("CacheStore", {"value": None if value is None else list(value)}, lambda v: v)
+    return Request("CacheStore", {"value": None if value is None else (0, len(value))}, lambda v, b: v, value)
 
 
 def cache_fail(*, error: str) -> Request[None]:
     """Reports that no value was produced under a lease. The client's callers that wait for the load fail
     too, and the error of a refresh is logged."""
-    return Request("CacheFail", {"error": error}, lambda v: v)
+    return Request("CacheFail", {"error": error}, lambda v, b: v)
 
 
 def open_batcher(*, flush_interval: str | None = None, size: int | None = None) -> Spec:
-    """Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing."""
+    """Creates a batcher on a client. Each lock of its handle is acquired as part of the next batch. It
+    needs no closing."""
     return Spec("OpenBatcher", {"flush_interval": flush_interval, "size": size})
-
-
-def batcher_acquire(*, lock: LockSpec, try_only: bool | None = None) -> Acquisition:
-    """Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
-    queue. A lock that has an owner or is not fair is acquired without batching."""
-    return Acquisition("BatcherAcquire", {"lock": lock, "try_only": try_only})
 
 
 def connect(*, url: str, client: ClientSpec) -> Spec:
@@ -266,38 +278,38 @@ def connect(*, url: str, client: ClientSpec) -> Spec:
 
 def default_url(*, ignore_environment: bool) -> Request[str]:
     """Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file."""
-    return Request("DefaultUrl", {"ignore_environment": ignore_environment}, lambda v: v)
+    return Request("DefaultUrl", {"ignore_environment": ignore_environment}, lambda v, b: v)
 
 
 def client_url() -> Request[str | None]:
     """Returns a client's URL without credentials. A client of a test store has none."""
-    return Request("ClientUrl", {}, lambda v: v)
+    return Request("ClientUrl", {}, lambda v, b: v)
 
 
 def new_owner() -> Request[str]:
     """Returns the id of a new owner, as 32 hexadecimal digits."""
-    return Request("NewOwner", {}, lambda v: v)
+    return Request("NewOwner", {}, lambda v, b: v)
 
 
 def ping() -> Request[None]:
     """Checks that a client's store responds."""
-    return Request("Ping", {}, lambda v: v)
+    return Request("Ping", {}, lambda v, b: v)
 
 
 def close(*, timeout: str) -> Request[bool]:
     """Closes a client or a manager, and returns whether its leases were released in time. It does not
     wait for the leases of the handle, which are the caller's own."""
-    return Request("Close", {"timeout": timeout}, lambda v: v)
+    return Request("Close", {"timeout": timeout}, lambda v, b: v)
 
 
 def get_deadlock_stats() -> Request[records.DeadlockStats]:
     """Returns a client's deadlock counters."""
-    return Request("GetDeadlockStats", {}, lambda v: _deadlock_stats(v))
+    return Request("GetDeadlockStats", {}, lambda v, b: _deadlock_stats(v, b))
 
 
 def error_codes() -> Request[tuple[str, ...]]:
     """Returns every error code, for the test that each has an exception."""
-    return Request("ErrorCodes", {}, lambda v: tuple(x for x in v))
+    return Request("ErrorCodes", {}, lambda v, b: tuple(x for x in v))
 
 
 def open_latch(*, name: str, count: int, retention: str | None = None) -> Spec:
@@ -307,17 +319,17 @@ def open_latch(*, name: str, count: int, retention: str | None = None) -> Spec:
 
 def count_down(*, count: int) -> Request[int]:
     """Counts a latch down, and returns the remaining count."""
-    return Request("CountDown", {"count": count}, lambda v: v)
+    return Request("CountDown", {"count": count}, lambda v, b: v)
 
 
 def latch_count() -> Request[int]:
     """Returns a latch's remaining count."""
-    return Request("LatchCount", {}, lambda v: v)
+    return Request("LatchCount", {}, lambda v, b: v)
 
 
 def await_latch(*, wait: str | None = None) -> Request[None]:
     """Waits until a latch is open."""
-    return Request("AwaitLatch", {"wait": wait}, lambda v: v)
+    return Request("AwaitLatch", {"wait": wait}, lambda v, b: v)
 
 
 def open_credentials_channel() -> Spec:
@@ -327,17 +339,17 @@ def open_credentials_channel() -> Spec:
 
 def credentials_requests() -> Topic[records.CredentialsRequest]:
     """The requests of a channel, until its client is closed or dropped."""
-    return Topic("CredentialsRequests", {}, lambda v: _credentials_request(v))
+    return Topic("CredentialsRequests", {}, lambda v, b: _credentials_request(v, b))
 
 
 def provide_credentials(*, id: int, password: str, username: str | None = None) -> Request[None]:
     """Responds to a request with the provider's result."""
-    return Request("ProvideCredentials", {"id": id, "password": password, "username": username}, lambda v: v)
+    return Request("ProvideCredentials", {"id": id, "password": password, "username": username}, lambda v, b: v)
 
 
 def fail_credentials(*, id: int, error_type: str) -> Request[None]:
     """Responds to a request with the type of the provider's exception, whose message may contain a secret."""
-    return Request("FailCredentials", {"id": id, "error_type": error_type}, lambda v: v)
+    return Request("FailCredentials", {"id": id, "error_type": error_type}, lambda v, b: v)
 
 
 def enter_barrier(*, lock: LockSpec, parties: int) -> Acquisition:
@@ -347,57 +359,57 @@ def enter_barrier(*, lock: LockSpec, parties: int) -> Acquisition:
 
 def leave_barrier(*, wait: str | None = None) -> Request[None]:
     """Leaves a barrier, and waits until all members have. If it is cancelled, release the lease."""
-    return Request("LeaveBarrier", {"wait": wait}, lambda v: v)
+    return Request("LeaveBarrier", {"wait": wait}, lambda v, b: v)
 
 
 def campaign(*, lock: LockSpec, value: bytes, try_only: bool | None = None) -> Acquisition:
     """Becomes the leader of the election with the lock's name."""
-    return Acquisition("Campaign", {"lock": lock, "value": list(value), "try_only": try_only})
+    return Acquisition("Campaign", {"lock": lock, "value": (0, len(value)), "try_only": try_only}, value)
 
 
 def proclaim(*, value: bytes) -> Request[None]:
     """Publishes a new value under a leadership lease."""
-    return Request("Proclaim", {"value": list(value)}, lambda v: v)
+    return Request("Proclaim", {"value": (0, len(value))}, lambda v, b: v, value)
 
 
 def get_leader(*, name: str) -> Request[records.Leader | None]:
     """Returns an election's leader, if it has one."""
-    return Request("GetLeader", {"name": name}, lambda v: None if v is None else _leader(v))
+    return Request("GetLeader", {"name": name}, lambda v, b: None if v is None else _leader(v, b))
 
 
 def leader_changes(*, name: str) -> Topic[records.Leader | None]:
     """An election's current leader, and then each change. It never ends."""
-    return Topic("LeaderChanges", {"name": name}, lambda v: None if v is None else _leader(v))
+    return Topic("LeaderChanges", {"name": name}, lambda v, b: None if v is None else _leader(v, b))
 
 
 def lock_events() -> Topic[records.LockEvent]:
     """The events of a client or a manager from now on, until it is closed."""
-    return Topic("LockEvents", {}, lambda v: _lock_event(v))
+    return Topic("LockEvents", {}, lambda v, b: _lock_event(v, b))
 
 
 def fencing_table_sql(*, dialect: str, name: str, param_style: str) -> Request[records.TableSql]:
     """Returns the statements for a table."""
-    return Request("FencingTableSql", {"dialect": dialect, "name": name, "param_style": param_style}, lambda v: _table_sql(v))
+    return Request("FencingTableSql", {"dialect": dialect, "name": name, "param_style": param_style}, lambda v, b: _table_sql(v, b))
 
 
 def fencing_column_sql(*, dialect: str, name: str, placeholder: str) -> Request[records.ColumnSql]:
     """Returns the fragments for a column. `placeholder` stands for the token."""
-    return Request("FencingColumnSql", {"dialect": dialect, "name": name, "placeholder": placeholder}, lambda v: _column_sql(v))
+    return Request("FencingColumnSql", {"dialect": dialect, "name": name, "placeholder": placeholder}, lambda v, b: _column_sql(v, b))
 
 
 def format_header(*, lock: str, fencing_token: int) -> Request[str]:
     """Returns the value of the HTTP header."""
-    return Request("FormatHeader", {"lock": lock, "fencing_token": fencing_token}, lambda v: v)
+    return Request("FormatHeader", {"lock": lock, "fencing_token": fencing_token}, lambda v, b: v)
 
 
 def parse_header(*, value: str) -> Request[records.FencingHeader]:
     """Parses the value of the HTTP header."""
-    return Request("ParseHeader", {"value": value}, lambda v: _fencing_header(v))
+    return Request("ParseHeader", {"value": value}, lambda v, b: _fencing_header(v, b))
 
 
 def get_fencing_constants() -> Request[records.FencingConstants]:
     """Returns the constants."""
-    return Request("GetFencingConstants", {}, lambda v: _fencing_constants(v))
+    return Request("GetFencingConstants", {}, lambda v, b: _fencing_constants(v, b))
 
 
 def open_validator() -> Spec:
@@ -407,28 +419,28 @@ def open_validator() -> Spec:
 
 def validate_token(*, resource: str, fencing_token: int) -> Request[None]:
     """Fails if a validator has seen a higher token for the resource."""
-    return Request("ValidateToken", {"resource": resource, "fencing_token": fencing_token}, lambda v: v)
+    return Request("ValidateToken", {"resource": resource, "fencing_token": fencing_token}, lambda v, b: v)
 
 
 def remove_resource(*, resource: str) -> Request[None]:
     """Removes a resource from a validator."""
-    return Request("RemoveResource", {"resource": resource}, lambda v: v)
+    return Request("RemoveResource", {"resource": resource}, lambda v, b: v)
 
 
 def inspect(*, name: str) -> Request[records.LockInfo]:
     """Returns a snapshot of a lock, through a client or a manager."""
-    return Request("Inspect", {"name": name}, lambda v: _lock_info(v))
+    return Request("Inspect", {"name": name}, lambda v, b: _lock_info(v, b))
 
 
 def list_locks(*, prefix: str, limit: int, after: str | None = None) -> Request[tuple[records.LockInfo, ...]]:
     """Returns a page of a client's locks that are held or waited for."""
-    return Request("ListLocks", {"prefix": prefix, "limit": limit, "after": after}, lambda v: tuple(_lock_info(x) for x in v))
+    return Request("ListLocks", {"prefix": prefix, "limit": limit, "after": after}, lambda v, b: tuple(_lock_info(x, b) for x in v))
 
 
 def force_release(*, name: str, reason: str, foreign: bool, fencing_token: int | None = None) -> Request[int | None]:
     """Ends leases without their holders' cooperation, through a client or a manager. Returns the fencing
     token of the first, which is 0 for another library's lock, or nothing if the lock was not held."""
-    return Request("ForceRelease", {"name": name, "reason": reason, "foreign": foreign, "fencing_token": fencing_token}, lambda v: v)
+    return Request("ForceRelease", {"name": name, "reason": reason, "foreign": foreign, "fencing_token": fencing_token}, lambda v, b: v)
 
 
 def open_job(*, name: str, cron: str | None = None, every: str | None = None, grace: str | None = None, max_run_time: str | None = None, missed: str | None = None, timezone: str | None = None, ttl: str | None = None) -> Spec:
@@ -449,74 +461,69 @@ def job_try_tick() -> Acquisition:
 
 def job_describe_tick() -> Request[float]:
     """Returns the scheduled time of a tick, through its lease. It does not contact the store."""
-    return Request("JobDescribeTick", {}, lambda v: v)
+    return Request("JobDescribeTick", {}, lambda v, b: v)
 
 
 def job_report(*, error: str | None = None) -> Request[None]:
     """Records the outcome of a tick, through its lease and before releasing it. A store error or a lost
     lease does not make it fail. A tick that is released without a report is abandoned."""
-    return Request("JobReport", {"error": error}, lambda v: v)
+    return Request("JobReport", {"error": error}, lambda v, b: v)
 
 
 def job_last_run(*, name: str) -> Request[records.JobRun | None]:
     """Returns the most recent run of a job, if it has run, through a client or a job."""
-    return Request("JobLastRun", {"name": name}, lambda v: None if v is None else _job_run(v))
+    return Request("JobLastRun", {"name": name}, lambda v, b: None if v is None else _job_run(v, b))
 
 
 def describe_lease() -> Request[records.LeaseDetails]:
     """Describes a single lease."""
-    return Request("DescribeLease", {}, lambda v: _lease_details(v))
+    return Request("DescribeLease", {}, lambda v, b: _lease_details(v, b))
 
 
 def check(*, min_remaining: str) -> Request[None]:
     """Fails unless the leases are held and have at least `min_remaining` left."""
-    return Request("Check", {"min_remaining": min_remaining}, lambda v: v)
+    return Request("Check", {"min_remaining": min_remaining}, lambda v, b: v)
 
 
 def lost_error() -> Request[LockError | None]:
     """Returns the error that reports the loss of a lease, if one was lost."""
-    return Request("LostError", {}, lambda v: None if v is None else from_failure(v))
+    return Request("LostError", {}, lambda v, b: None if v is None else from_failure(v))
 
 
 def extend(*, ttl: str) -> Request[None]:
     """Renews the leases now for `ttl`, which later renewals also use."""
-    return Request("Extend", {"ttl": ttl}, lambda v: v)
+    return Request("Extend", {"ttl": ttl}, lambda v, b: v)
 
 
 def touch() -> Request[None]:
     """Restarts the `max_hold` timer."""
-    return Request("Touch", {}, lambda v: v)
+    return Request("Touch", {}, lambda v, b: v)
 
 
 def cancel_min_hold() -> Request[None]:
     """Makes a release free the locks immediately, despite `min_hold`."""
-    return Request("CancelMinHold", {}, lambda v: v)
-
-
-def expire_at_exit() -> Request[None]:
-    """Makes the exit hook leave the leases to expire, because their thread may still be working."""
-    return Request("ExpireAtExit", {}, lambda v: v)
+    return Request("CancelMinHold", {}, lambda v, b: v)
 
 
 def downgrade() -> Request[None]:
     """Turns a write lease into a read lease."""
-    return Request("Downgrade", {}, lambda v: v)
+    return Request("Downgrade", {}, lambda v, b: v)
 
 
 def upgrade() -> Request[None]:
     """Turns the only read lease into a write lease, with a new fencing token."""
-    return Request("Upgrade", {}, lambda v: v)
+    return Request("Upgrade", {}, lambda v, b: v)
 
 
 def detach() -> Request[str]:
     """Ends a lease without releasing its lock, and returns a ticket for `Resume`. Cancelling it before
     it has finished releases the lock."""
-    return Request("Detach", {}, lambda v: v)
+    return Request("Detach", {}, lambda v, b: v)
 
 
-def acquire_lock(*, lock: LockSpec, try_only: bool | None = None) -> Acquisition:
-    """Acquires a lock, through a client or a managed lock."""
-    return Acquisition("AcquireLock", {"lock": lock, "try_only": try_only})
+def parse_options(*, options: OptionsSpec) -> Spec:
+    """Parses options for any number of acquires. The handle refers to no client, so all can share it."""
+    return Spec("ParseOptions", {"options": options})
 
 
 def resume(*, ticket: str) -> Acquisition:
@@ -526,12 +533,12 @@ def resume(*, ticket: str) -> Acquisition:
 
 def resize(*, name: str, new_capacity: int, capacity: int | None = None) -> Request[int]:
     """Changes a semaphore's capacity, through a client or a managed lock. Returns the change's version."""
-    return Request("Resize", {"name": name, "new_capacity": new_capacity, "capacity": capacity}, lambda v: v)
+    return Request("Resize", {"name": name, "new_capacity": new_capacity, "capacity": capacity}, lambda v, b: v)
 
 
 def logs() -> Topic[records.LogEvent]:
     """The log events of this process from now on. It never ends. A forked child must subscribe again."""
-    return Topic("Logs", {}, lambda v: _log_event(v))
+    return Topic("Logs", {}, lambda v, b: _log_event(v, b))
 
 
 def open_manager(*, format: ConfigFormat, config: str, client: ClientSpec) -> Spec:
@@ -540,53 +547,53 @@ def open_manager(*, format: ConfigFormat, config: str, client: ClientSpec) -> Sp
 
 
 def open_managed_lock(*, name: str, lock_type: LockType) -> Spec:
-    """Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`."""
+    """Opens a lock that the configuration describes. Its handle can acquire it, and accepts `Resize`."""
     return Spec("OpenManagedLock", {"name": name, "lock_type": lock_type})
 
 
 def managed_capacity() -> Request[int]:
     """Returns the configured capacity of a managed semaphore."""
-    return Request("ManagedCapacity", {}, lambda v: v)
+    return Request("ManagedCapacity", {}, lambda v, b: v)
 
 
 def get_holder(*, name: str) -> Request[records.HolderInfo | None]:
     """Returns one holder of a manager's lock, if it is held."""
-    return Request("GetHolder", {"name": name}, lambda v: None if v is None else _holder_info(v))
+    return Request("GetHolder", {"name": name}, lambda v, b: None if v is None else _holder_info(v, b))
 
 
 def list_managed_locks(*, prefix: str, limit: int, after: str | None = None) -> Request[tuple[records.StoreLockInfo, ...]]:
     """Returns a page of the locks in all of a manager's stores."""
-    return Request("ListManagedLocks", {"prefix": prefix, "limit": limit, "after": after}, lambda v: tuple(_store_lock_info(x) for x in v))
+    return Request("ListManagedLocks", {"prefix": prefix, "limit": limit, "after": after}, lambda v, b: tuple(_store_lock_info(x, b) for x in v))
 
 
 def check_health() -> Request[tuple[records.StoreHealth, ...]]:
     """Checks all of a manager's stores concurrently."""
-    return Request("CheckHealth", {}, lambda v: tuple(_store_health(x) for x in v))
+    return Request("CheckHealth", {}, lambda v, b: tuple(_store_health(x, b) for x in v))
 
 
 def get_usage(*, name: str) -> Request[records.LockUsage | None]:
     """Returns the use of one lock, if this process uses it."""
-    return Request("GetUsage", {"name": name}, lambda v: None if v is None else _lock_usage(v))
+    return Request("GetUsage", {"name": name}, lambda v, b: None if v is None else _lock_usage(v, b))
 
 
 def list_usage() -> Request[tuple[records.LockUsage, ...]]:
     """Returns the use of every lock that this process uses, by name."""
-    return Request("ListUsage", {}, lambda v: tuple(_lock_usage(x) for x in v))
+    return Request("ListUsage", {}, lambda v, b: tuple(_lock_usage(x, b) for x in v))
 
 
 def metrics_text() -> Request[str]:
     """Returns the metrics in the Prometheus text format."""
-    return Request("MetricsText", {}, lambda v: v)
+    return Request("MetricsText", {}, lambda v, b: v)
 
 
 def collect_metrics() -> Request[tuple[records.MetricFamily, ...]]:
     """Returns the metrics, for a language's own metrics library."""
-    return Request("CollectMetrics", {}, lambda v: tuple(_metric_family(x) for x in v))
+    return Request("CollectMetrics", {}, lambda v, b: tuple(_metric_family(x, b) for x in v))
 
 
 def get_stats() -> Request[records.Stats]:
     """Returns the statistics."""
-    return Request("GetStats", {}, lambda v: _stats(v))
+    return Request("GetStats", {}, lambda v, b: _stats(v, b))
 
 
 def acquire_all(*, locks: Sequence[LockSpec], try_only: bool | None = None, wait: str | None = None) -> Acquisition:
@@ -601,7 +608,7 @@ def try_acquire_each(*, locks: Sequence[LockSpec]) -> Acquisition:
 
 def each_results() -> Request[tuple[records.EachResult, ...]]:
     """Returns one result per requested lock, for the lease of `TryAcquireEach`."""
-    return Request("EachResults", {}, lambda v: tuple(_each_result(x) for x in v))
+    return Request("EachResults", {}, lambda v, b: tuple(_each_result(x, b) for x in v))
 
 
 def open_rate_limiter(*, name: str, limit: int, window: str, algorithm: str | None = None, burst: int | None = None, fail_open: bool | None = None) -> Spec:
@@ -611,13 +618,13 @@ def open_rate_limiter(*, name: str, limit: int, window: str, algorithm: str | No
 
 def rate_limiter_try_acquire(*, weight: int) -> Request[records.RateDecision]:
     """Takes `weight` permits if they are all available, without waiting for them."""
-    return Request("RateLimiterTryAcquire", {"weight": weight}, lambda v: _rate_decision(v))
+    return Request("RateLimiterTryAcquire", {"weight": weight}, lambda v, b: _rate_decision(v, b))
 
 
 def rate_limiter_acquire(*, weight: int, wait: str | None = None) -> Request[records.RateDecision]:
     """Waits until it has taken `weight` permits. It fails with a timeout as soon as they cannot be
     available within `wait`. Without `wait`, it waits forever."""
-    return Request("RateLimiterAcquire", {"weight": weight, "wait": wait}, lambda v: _rate_decision(v))
+    return Request("RateLimiterAcquire", {"weight": weight, "wait": wait}, lambda v, b: _rate_decision(v, b))
 
 
 def service_register(*, name: str, metadata: Sequence[ServiceMetadataInput], id: str | None = None, ttl: str | None = None, wait: str | None = None) -> Acquisition:
@@ -627,39 +634,39 @@ def service_register(*, name: str, metadata: Sequence[ServiceMetadataInput], id:
 
 def service_instance_id() -> Request[str]:
     """Returns the id of the instance that a lease registers, without contacting the store."""
-    return Request("ServiceInstanceId", {}, lambda v: v)
+    return Request("ServiceInstanceId", {}, lambda v, b: v)
 
 
 def service_set_metadata(*, metadata: Sequence[ServiceMetadataInput]) -> Request[None]:
     """Replaces all metadata of the instance that a lease registers."""
-    return Request("ServiceSetMetadata", {"metadata": metadata}, lambda v: v)
+    return Request("ServiceSetMetadata", {"metadata": metadata}, lambda v, b: v)
 
 
 def service_list(*, name: str) -> Request[tuple[records.ServiceInstance, ...]]:
     """Returns a service's live instances, sorted by id."""
-    return Request("ServiceList", {"name": name}, lambda v: tuple(_service_instance(x) for x in v))
+    return Request("ServiceList", {"name": name}, lambda v, b: tuple(_service_instance(x, b) for x in v))
 
 
 def service_changes(*, name: str) -> Topic[tuple[records.ServiceInstance, ...]]:
     """A service's live instances, sorted by id, and then the whole list again after each change. It
     never ends."""
-    return Topic("ServiceChanges", {"name": name}, lambda v: tuple(_service_instance(x) for x in v))
+    return Topic("ServiceChanges", {"name": name}, lambda v, b: tuple(_service_instance(x, b) for x in v))
 
 
 def request_release(*, request: ReleaseRequestSpec) -> Request[records.RequestReleaseResult]:
     """Asks a lock's holders to release it and waits for them, through a client or a manager."""
-    return Request("RequestRelease", {"request": request}, lambda v: _request_release_result(v))
+    return Request("RequestRelease", {"request": request}, lambda v, b: _request_release_result(v, b))
 
 
 def revoke(*, request: ReleaseRequestSpec) -> Request[records.RequestReleaseResult]:
     """Requests a release through a manager, and force-releases the leases that remain."""
-    return Request("Revoke", {"request": request}, lambda v: _request_release_result(v))
+    return Request("Revoke", {"request": request}, lambda v, b: _request_release_result(v, b))
 
 
 def release_requests() -> Topic[records.ReleaseRequest]:
     """The release requests for a single lease, until it ends. Each request goes to one subscription, so
     a lease's listeners should share one."""
-    return Topic("ReleaseRequests", {}, lambda v: _release_request(v))
+    return Topic("ReleaseRequests", {}, lambda v, b: _release_request(v, b))
 
 
 def open_saga(*, name: str, steps: Sequence[SagaStepSpec], retention: str | None = None, ttl: str | None = None) -> Spec:
@@ -670,7 +677,7 @@ def open_saga(*, name: str, steps: Sequence[SagaStepSpec], retention: str | None
 def start_saga(*, id: str, input: bytes, locks: Sequence[SagaStepLocks]) -> Acquisition:
     """Starts a saga through its definition, and always returns the lease of its run. If the id exists,
     it waits until no other process runs that saga, and continues it."""
-    return Acquisition("StartSaga", {"id": id, "input": list(input), "locks": locks})
+    return Acquisition("StartSaga", {"id": id, "input": (0, len(input)), "locks": locks}, input)
 
 
 def resume_saga(*, id: str) -> Acquisition:
@@ -686,18 +693,18 @@ def retry_saga(*, id: str) -> Acquisition:
 
 def get_saga_status(*, id: str) -> Request[records.SagaStatus | None]:
     """Returns the status of a saga of a definition, if it exists."""
-    return Request("GetSagaStatus", {"id": id}, lambda v: None if v is None else _saga_status(v))
+    return Request("GetSagaStatus", {"id": id}, lambda v, b: None if v is None else _saga_status(v, b))
 
 
 def list_sagas() -> Request[tuple[records.SagaStatus, ...]]:
     """Returns all sagas of a definition, sorted by id."""
-    return Request("ListSagas", {}, lambda v: tuple(_saga_status(x) for x in v))
+    return Request("ListSagas", {}, lambda v, b: tuple(_saga_status(x, b) for x in v))
 
 
 def list_unfinished_sagas() -> Request[tuple[str, ...]]:
     """Returns the ids of a definition's unfinished sagas. To recover them, send `ResumeSaga` for each,
     and drive each run that it returns."""
-    return Request("ListUnfinishedSagas", {}, lambda v: tuple(x for x in v))
+    return Request("ListUnfinishedSagas", {}, lambda v, b: tuple(x for x in v))
 
 
 def next_saga_task() -> Acquisition:
@@ -711,22 +718,22 @@ def next_saga_task() -> Acquisition:
 
 def get_saga_run_status() -> Request[records.SagaStatus]:
     """Returns the status of a run's saga, without contacting the store."""
-    return Request("GetSagaRunStatus", {}, lambda v: _saga_status(v))
+    return Request("GetSagaRunStatus", {}, lambda v, b: _saga_status(v, b))
 
 
 def describe_saga_task() -> Request[records.SagaContext]:
     """Describes a task, without contacting the store."""
-    return Request("DescribeSagaTask", {}, lambda v: _saga_context(v))
+    return Request("DescribeSagaTask", {}, lambda v, b: _saga_context(v, b))
 
 
 def complete_saga_task(*, result: bytes | None = None) -> Request[None]:
     """Reports that a task succeeded. It is ignored if the task's lease was lost."""
-    return Request("CompleteSagaTask", {"result": None if result is None else list(result)}, lambda v: v)
+    return Request("CompleteSagaTask", {"result": None if result is None else (0, len(result))}, lambda v, b: v, result)
 
 
 def fail_saga_task(*, error: str, permanent: bool | None = None) -> Request[None]:
     """Reports that a task failed. It is ignored if the task's lease was lost."""
-    return Request("FailSagaTask", {"error": error, "permanent": permanent}, lambda v: v)
+    return Request("FailSagaTask", {"error": error, "permanent": permanent}, lambda v, b: v)
 
 
 def open_tracer() -> Spec:
@@ -734,14 +741,9 @@ def open_tracer() -> Spec:
     return Spec("OpenTracer", {})
 
 
-def open_trace_parent(*, traceparent: str) -> Spec:
-    """Opens the caller's current span, from a tracer."""
-    return Spec("OpenTraceParent", {"traceparent": traceparent})
-
-
 def spans() -> Topic[records.FinishedSpan]:
     """The spans of a tracer. It never ends."""
-    return Topic("Spans", {}, lambda v: _finished_span(v))
+    return Topic("Spans", {}, lambda v, b: _finished_span(v, b))
 
 
 def open_test_store() -> Spec:
@@ -756,218 +758,218 @@ def connect_test_store(*, client: ClientSpec) -> Spec:
 
 def advance(*, duration: str) -> Request[None]:
     """Skips time in a test store. The renewals and expiries in between happen before it finishes."""
-    return Request("Advance", {"duration": duration}, lambda v: v)
+    return Request("Advance", {"duration": duration}, lambda v, b: v)
 
 
 def lose(*, name: str) -> Request[bool]:
     """Ends all leases of a lock in a test store immediately, and returns whether there was one."""
-    return Request("Lose", {"name": name}, lambda v: v)
+    return Request("Lose", {"name": name}, lambda v, b: v)
 
 
 def set_outage(*, outage: bool) -> Request[None]:
     """Starts or ends an outage of a test store."""
-    return Request("SetOutage", {"outage": outage}, lambda v: v)
+    return Request("SetOutage", {"outage": outage}, lambda v, b: v)
 
 
-def _advice(v: Any) -> records.Advice:
-    return records.Advice(_advice_item(v["store"]), _advice_item(v["lock_type"]), _advice_item(v["ttl"]), tuple(_advice_item(x) for x in v["deployment"]), tuple(_advice_item(x) for x in v["monitoring"]), tuple(_advice_item(x) for x in v["security"]), tuple(_advice_conflict(x) for x in v["conflicts"]), v["config"], v["text"])
+def _advice(v: Any, b: bytes) -> records.Advice:
+    return records.Advice(_advice_item(v["store"], b), _advice_item(v["lock_type"], b), _advice_item(v["ttl"], b), tuple(_advice_item(x, b) for x in v["deployment"]), tuple(_advice_item(x, b) for x in v["monitoring"]), tuple(_advice_item(x, b) for x in v["security"]), tuple(_advice_conflict(x, b) for x in v["conflicts"]), v["config"], v["text"])
 
 
-def _advice_conflict(v: Any) -> records.AdviceConflict:
+def _advice_conflict(v: Any, b: bytes) -> records.AdviceConflict:
     return records.AdviceConflict(tuple(x for x in v["requirements"]), v["explanation"])
 
 
-def _advice_item(v: Any) -> records.AdviceItem:
+def _advice_item(v: Any, b: bytes) -> records.AdviceItem:
     return records.AdviceItem(v["choice"], v["reason"])
 
 
-def _audit_action(v: Any) -> records.AuditAction:
+def _audit_action(v: Any, b: bytes) -> records.AuditAction:
     return records.AuditAction(v)
 
 
-def _audit_event(v: Any) -> records.AuditEvent:
-    return records.AuditEvent(v["at"], _client_info(v["actor"]), _audit_action(v["action"]), v["store"], v["lock"], v["fencing_token"], v["reason"], None if v["holder"] is None else _client_info(v["holder"]), _audit_outcome(v["outcome"]), v["error"])
+def _audit_event(v: Any, b: bytes) -> records.AuditEvent:
+    return records.AuditEvent(v["at"], _client_info(v["actor"], b), _audit_action(v["action"], b), v["store"], v["lock"], v["fencing_token"], v["reason"], None if v["holder"] is None else _client_info(v["holder"], b), _audit_outcome(v["outcome"], b), v["error"])
 
 
-def _audit_outcome(v: Any) -> records.AuditOutcome:
+def _audit_outcome(v: Any, b: bytes) -> records.AuditOutcome:
     return records.AuditOutcome(v)
 
 
-def _cache_entry(v: Any) -> records.CacheEntry:
-    return records.CacheEntry(None if v["value"] is None else bytes(v["value"]), v["stale"])
+def _cache_entry(v: Any, b: bytes) -> records.CacheEntry:
+    return records.CacheEntry(None if v["value"] is None else b[slice(*v["value"])], v["stale"])
 
 
-def _client_info(v: Any) -> records.ClientInfo:
+def _client_info(v: Any, b: bytes) -> records.ClientInfo:
     return records.ClientInfo(v["host"], v["pid"], v["language"], v["since"], v["note"])
 
 
-def _column_sql(v: Any) -> records.ColumnSql:
+def _column_sql(v: Any, b: bytes) -> records.ColumnSql:
     return records.ColumnSql(v["definition_sql"], v["set_sql"], v["where_sql"])
 
 
-def _credentials_request(v: Any) -> records.CredentialsRequest:
+def _credentials_request(v: Any, b: bytes) -> records.CredentialsRequest:
     return records.CredentialsRequest(v["id"])
 
 
-def _deadlock_stats(v: Any) -> records.DeadlockStats:
+def _deadlock_stats(v: Any, b: bytes) -> records.DeadlockStats:
     return records.DeadlockStats(v["checks"], v["cycles_found"], v["victims"], v["max_cycle_len"], v["max_chain_len"], v["max_blocked_waiters"], v["truncated_checks"])
 
 
-def _distribution(v: Any) -> records.Distribution:
+def _distribution(v: Any, b: bytes) -> records.Distribution:
     return records.Distribution(v["count"], v["total"], v["p50"], v["p95"], v["p99"], v["max"])
 
 
-def _each_result(v: Any) -> records.EachResult:
+def _each_result(v: Any, b: bytes) -> records.EachResult:
     return records.EachResult(v["part"], None if v["error"] is None else from_failure(v["error"]))
 
 
-def _fencing_constants(v: Any) -> records.FencingConstants:
+def _fencing_constants(v: Any, b: bytes) -> records.FencingConstants:
     return records.FencingConstants(v["http_header"], v["http_stale_status"], v["redis_script"], v["redis_stale_error"])
 
 
-def _fencing_header(v: Any) -> records.FencingHeader:
+def _fencing_header(v: Any, b: bytes) -> records.FencingHeader:
     return records.FencingHeader(v["lock"], v["fencing_token"])
 
 
-def _finished_span(v: Any) -> records.FinishedSpan:
+def _finished_span(v: Any, b: bytes) -> records.FinishedSpan:
     return records.FinishedSpan(v["name"], v["parent"], v["blocker"], v["start_us"], v["end_us"], v["lock"], v["outcome"], v["fencing_token"], v["error"])
 
 
-def _holder_info(v: Any) -> records.HolderInfo:
-    return records.HolderInfo(_lock_mode(v["mode"]), v["permits"], v["fencing_token"], v["remaining_ttl"], v["store_ttl"], _client_info(v["client"]))
+def _holder_info(v: Any, b: bytes) -> records.HolderInfo:
+    return records.HolderInfo(_lock_mode(v["mode"], b), v["permits"], v["fencing_token"], v["remaining_ttl"], v["store_ttl"], _client_info(v["client"], b))
 
 
-def _job_run(v: Any) -> records.JobRun:
-    return records.JobRun(v["scheduled_at"], v["started_at"], v["finished_at"], _job_status(v["status"]), v["error"], v["fencing_token"], _client_info(v["client"]))
+def _job_run(v: Any, b: bytes) -> records.JobRun:
+    return records.JobRun(v["scheduled_at"], v["started_at"], v["finished_at"], _job_status(v["status"], b), v["error"], v["fencing_token"], _client_info(v["client"], b))
 
 
-def _job_status(v: Any) -> records.JobStatus:
+def _job_status(v: Any, b: bytes) -> records.JobStatus:
     return records.JobStatus(v)
 
 
-def _leader(v: Any) -> records.Leader:
-    return records.Leader(v["fencing_token"], bytes(v["value"]), _client_info(v["client"]))
+def _leader(v: Any, b: bytes) -> records.Leader:
+    return records.Leader(v["fencing_token"], b[slice(*v["value"])], _client_info(v["client"], b))
 
 
-def _lease_details(v: Any) -> records.LeaseDetails:
-    return records.LeaseDetails(_lock_mode(v["mode"]), v["epoch"], v["owner"], v["degraded"])
+def _lease_details(v: Any, b: bytes) -> records.LeaseDetails:
+    return records.LeaseDetails(_lock_mode(v["mode"], b), v["epoch"], v["owner"], v["degraded"])
 
 
-def _lock_event(v: Any) -> records.LockEvent:
-    return records.LockEvent(_lock_event_kind(v["kind"]), v["at"], v["lock"], v["fencing_token"], v["duration"], None if v["lost_reason"] is None else _lost_reason(v["lost_reason"]), v["detail"], v["dropped"])
+def _lock_event(v: Any, b: bytes) -> records.LockEvent:
+    return records.LockEvent(_lock_event_kind(v["kind"], b), v["at"], v["lock"], v["fencing_token"], v["duration"], None if v["lost_reason"] is None else _lost_reason(v["lost_reason"], b), v["detail"], v["dropped"])
 
 
-def _lock_event_kind(v: Any) -> records.LockEventKind:
+def _lock_event_kind(v: Any, b: bytes) -> records.LockEventKind:
     return records.LockEventKind(v)
 
 
-def _lock_info(v: Any) -> records.LockInfo:
-    return records.LockInfo(v["name"], tuple(_holder_info(x) for x in v["holders"]), v["holder_count"], tuple(_waiter_info(x) for x in v["waiters"]), v["waiter_count"])
+def _lock_info(v: Any, b: bytes) -> records.LockInfo:
+    return records.LockInfo(v["name"], tuple(_holder_info(x, b) for x in v["holders"]), v["holder_count"], tuple(_waiter_info(x, b) for x in v["waiters"]), v["waiter_count"])
 
 
-def _lock_mode(v: Any) -> records.LockMode:
+def _lock_mode(v: Any, b: bytes) -> records.LockMode:
     return records.LockMode(v)
 
 
-def _lock_stats(v: Any) -> records.LockStats:
-    return records.LockStats(v["name"], v["calls"], v["acquires"], v["busy"], v["timeouts"], v["deadlocks"], v["failures"], v["losses"], v["held"], v["waiting"], _distribution(v["acquire_time"]), _distribution(v["wait_time"]), _distribution(v["hold_time"]))
+def _lock_stats(v: Any, b: bytes) -> records.LockStats:
+    return records.LockStats(v["name"], v["calls"], v["acquires"], v["busy"], v["timeouts"], v["deadlocks"], v["failures"], v["losses"], v["held"], v["waiting"], _distribution(v["acquire_time"], b), _distribution(v["wait_time"], b), _distribution(v["hold_time"], b))
 
 
-def _lock_usage(v: Any) -> records.LockUsage:
+def _lock_usage(v: Any, b: bytes) -> records.LockUsage:
     return records.LockUsage(v["name"], v["held"], v["waiting"], v["idle"], v["last_used"])
 
 
-def _log_event(v: Any) -> records.LogEvent:
-    return records.LogEvent(_log_level(v["level"]), v["message"])
+def _log_event(v: Any, b: bytes) -> records.LogEvent:
+    return records.LogEvent(_log_level(v["level"], b), v["message"])
 
 
-def _log_level(v: Any) -> records.LogLevel:
+def _log_level(v: Any, b: bytes) -> records.LogLevel:
     return records.LogLevel(v)
 
 
-def _lost_reason(v: Any) -> records.LostReason:
+def _lost_reason(v: Any, b: bytes) -> records.LostReason:
     return records.LostReason(v)
 
 
-def _metric_family(v: Any) -> records.MetricFamily:
-    return records.MetricFamily(v["name"], v["help"], _metric_kind(v["kind"]), tuple(x for x in v["bounds"]), tuple(_metric_series(x) for x in v["series"]))
+def _metric_family(v: Any, b: bytes) -> records.MetricFamily:
+    return records.MetricFamily(v["name"], v["help"], _metric_kind(v["kind"], b), tuple(x for x in v["bounds"]), tuple(_metric_series(x, b) for x in v["series"]))
 
 
-def _metric_kind(v: Any) -> records.MetricKind:
+def _metric_kind(v: Any, b: bytes) -> records.MetricKind:
     return records.MetricKind(v)
 
 
-def _metric_series(v: Any) -> records.MetricSeries:
+def _metric_series(v: Any, b: bytes) -> records.MetricSeries:
     return records.MetricSeries(tuple(x for x in v["label_names"]), tuple(x for x in v["label_values"]), v["value"], tuple(x for x in v["buckets"]))
 
 
-def _rate_decision(v: Any) -> records.RateDecision:
+def _rate_decision(v: Any, b: bytes) -> records.RateDecision:
     return records.RateDecision(v["allowed"], v["remaining"], v["retry_after"])
 
 
-def _release_request(v: Any) -> records.ReleaseRequest:
-    return records.ReleaseRequest(_client_info(v["requester"]), v["reason"], v["grace_period"])
+def _release_request(v: Any, b: bytes) -> records.ReleaseRequest:
+    return records.ReleaseRequest(_client_info(v["requester"], b), v["reason"], v["grace_period"])
 
 
-def _release_status(v: Any) -> records.ReleaseStatus:
+def _release_status(v: Any, b: bytes) -> records.ReleaseStatus:
     return records.ReleaseStatus(v)
 
 
-def _request_release_result(v: Any) -> records.RequestReleaseResult:
-    return records.RequestReleaseResult(_request_release_status(v["status"]), v["fencing_token"], None if v["holder"] is None else _client_info(v["holder"]), tuple(x for x in v["others"]))
+def _request_release_result(v: Any, b: bytes) -> records.RequestReleaseResult:
+    return records.RequestReleaseResult(_request_release_status(v["status"], b), v["fencing_token"], None if v["holder"] is None else _client_info(v["holder"], b), tuple(x for x in v["others"]))
 
 
-def _request_release_status(v: Any) -> records.RequestReleaseStatus:
+def _request_release_status(v: Any, b: bytes) -> records.RequestReleaseStatus:
     return records.RequestReleaseStatus(v)
 
 
-def _saga_context(v: Any) -> records.SagaContext:
-    return records.SagaContext(v["saga_id"], v["step"], v["is_compensation"], v["attempt"], v["idempotency_key"], v["action_key"], v["fencing_token"], bytes(v["input"]), tuple(_saga_step_result(x) for x in v["results"]), tuple(_saga_lock(x) for x in v["locks"]))
+def _saga_context(v: Any, b: bytes) -> records.SagaContext:
+    return records.SagaContext(v["saga_id"], v["step"], v["is_compensation"], v["attempt"], v["idempotency_key"], v["action_key"], v["fencing_token"], b[slice(*v["input"])], tuple(_saga_step_result(x, b) for x in v["results"]), tuple(_saga_lock(x, b) for x in v["locks"]))
 
 
-def _saga_lock(v: Any) -> records.SagaLock:
+def _saga_lock(v: Any, b: bytes) -> records.SagaLock:
     return records.SagaLock(v["name"], v["fencing_token"])
 
 
-def _saga_state(v: Any) -> records.SagaState:
+def _saga_state(v: Any, b: bytes) -> records.SagaState:
     return records.SagaState(v)
 
 
-def _saga_status(v: Any) -> records.SagaStatus:
-    return records.SagaStatus(v["id"], _saga_state(v["state"]), v["step"], v["attempts"], bytes(v["input"]), tuple(_saga_step_result(x) for x in v["results"]), v["failed_step"], v["cause"], v["last_error"])
+def _saga_status(v: Any, b: bytes) -> records.SagaStatus:
+    return records.SagaStatus(v["id"], _saga_state(v["state"], b), v["step"], v["attempts"], b[slice(*v["input"])], tuple(_saga_step_result(x, b) for x in v["results"]), v["failed_step"], v["cause"], v["last_error"])
 
 
-def _saga_step_result(v: Any) -> records.SagaStepResult:
-    return records.SagaStepResult(v["step"], bytes(v["value"]))
+def _saga_step_result(v: Any, b: bytes) -> records.SagaStepResult:
+    return records.SagaStepResult(v["step"], b[slice(*v["value"])])
 
 
-def _service_instance(v: Any) -> records.ServiceInstance:
-    return records.ServiceInstance(v["id"], tuple(_service_metadata_entry(x) for x in v["metadata"]), v["fencing_token"], _client_info(v["client"]))
+def _service_instance(v: Any, b: bytes) -> records.ServiceInstance:
+    return records.ServiceInstance(v["id"], tuple(_service_metadata_entry(x, b) for x in v["metadata"]), v["fencing_token"], _client_info(v["client"], b))
 
 
-def _service_metadata_entry(v: Any) -> records.ServiceMetadataEntry:
+def _service_metadata_entry(v: Any, b: bytes) -> records.ServiceMetadataEntry:
     return records.ServiceMetadataEntry(v["key"], v["value"])
 
 
-def _stats(v: Any) -> records.Stats:
-    return records.Stats(_lock_stats(v["total"]), tuple(_lock_stats(x) for x in v["locks"]))
+def _stats(v: Any, b: bytes) -> records.Stats:
+    return records.Stats(_lock_stats(v["total"], b), tuple(_lock_stats(x, b) for x in v["locks"]))
 
 
-def _store_health(v: Any) -> records.StoreHealth:
+def _store_health(v: Any, b: bytes) -> records.StoreHealth:
     return records.StoreHealth(v["store"], v["url"], v["round_trip"], None if v["error"] is None else from_failure(v["error"]), v["held"], v["waiting"])
 
 
-def _store_lock_info(v: Any) -> records.StoreLockInfo:
-    return records.StoreLockInfo(v["store"], _lock_info(v["lock"]))
+def _store_lock_info(v: Any, b: bytes) -> records.StoreLockInfo:
+    return records.StoreLockInfo(v["store"], _lock_info(v["lock"], b))
 
 
-def _table_sql(v: Any) -> records.TableSql:
+def _table_sql(v: Any, b: bytes) -> records.TableSql:
     return records.TableSql(v["create"], tuple(x for x in v["validate"]), v["remove"])
 
 
-def _ttl_estimate(v: Any) -> records.TtlEstimate:
+def _ttl_estimate(v: Any, b: bytes) -> records.TtlEstimate:
     return records.TtlEstimate(v["ttl"], v["wait"], v["samples"], v["hold_p95"], v["wait_p95"], v["contention"], v["summary"])
 
 
-def _waiter_info(v: Any) -> records.WaiterInfo:
-    return records.WaiterInfo(_lock_mode(v["mode"]), v["permits"], _client_info(v["client"]))
+def _waiter_info(v: Any, b: bytes) -> records.WaiterInfo:
+    return records.WaiterInfo(_lock_mode(v["mode"], b), v["permits"], _client_info(v["client"], b))

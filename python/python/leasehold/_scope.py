@@ -7,7 +7,7 @@ the code that closes it. The core decides that, from the leases that a message's
 from __future__ import annotations
 
 import weakref
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
@@ -36,13 +36,19 @@ def record_acquirer(lease: _LeaseBase, caller: object) -> None:
     _acquirers[lease] = weakref.ref(caller)
 
 
+def under_block(handle: Handle) -> Handle:
+    """Adds the lease of the caller's innermost block, if there is one."""
+    block = _innermost.get()
+    while block is not None:
+        reference, block = block
+        if (lease := reference()) is not None and not lease._released:
+            return handle.under([lease._native])
+    return handle
+
+
 def acquire(handle: Handle, message: Acquisition) -> Operation:
     """Starts an acquisition under the lease of the caller's innermost block."""
-    block = _first_open(_innermost.get())
-    if block is not None and (lease := block[0]()) is not None:
-        # A message that is about a lease finds the last one of its handle.
-        handle = lease._native.handle().join(handle)
-    return handle.acquire(message.name, message.json)
+    return under_block(handle).acquire(message.name, message.json, message.data)
 
 
 def with_all(handle: Handle, caller: object) -> Handle:
@@ -52,7 +58,7 @@ def with_all(handle: Handle, caller: object) -> Handle:
     for reference in _acquirers.keyrefs():
         if (lease := reference()) is not None and _acquirers[lease]() is caller:
             leases.append(lease)
-    return _join([*(lease._native.handle() for lease in leases), handle])
+    return handle.under([lease._native for lease in leases])
 
 
 def _first_open(block: _Block | None) -> _Block | None:
@@ -67,9 +73,3 @@ def _leases_of_blocks() -> Iterator[_LeaseBase]:
         reference, block = block
         if (lease := reference()) is not None:
             yield lease
-
-
-def _join(handles: Sequence[Handle]) -> Handle:
-    """Joins by halves, because each join copies both sides."""
-    middle = len(handles) // 2
-    return _join(handles[:middle]).join(_join(handles[middle:])) if middle else handles[0]

@@ -8,13 +8,11 @@ from leasehold import _scope
 from leasehold._native import Handle, Operation
 from leasehold._protocol import Acquisition
 
-#: Returns the handle of the caller's current span, if there is one.
-current_parent: Callable[[], Handle | None] | None = None
+#: Adds the caller's current span to a handle, if there is one.
+add_span: Callable[[Handle], Handle] | None = None
 
 
 def acquire(handle: Handle, message: Acquisition) -> Operation:
     """Starts an acquisition, as a child of the caller's current span."""
-    hook = current_parent
-    if hook is not None and (parent := hook()) is not None:
-        handle = handle.join(parent)
-    return _scope.acquire(handle, message)
+    hook = add_span
+    return _scope.acquire(handle if hook is None else hook(handle), message)

@@ -61,7 +61,7 @@ class AdaptiveLock(_Acquirable[Lease]):
     __slots__ = ("_handle",)
 
     def __init__(self, lock: Lock, history: Handle) -> None:
-        super().__init__(lock._source, lock._name, lock._specs)
+        super().__init__(lock._source, lock._name, lock._targets)
         self._handle = lock._source._handle.join(history)
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
@@ -69,7 +69,7 @@ class AdaptiveLock(_Acquirable[Lease]):
             raise InvalidInput(
                 f"adaptive lock {self._name!r} estimates its wait: omit blocking and timeout"
             )
-        message = _protocol.acquire_adaptive(lock=self._specs[0])
+        message = _protocol.acquire_adaptive(lock=self._targets[0].spec())
         return _tracing.acquire(self._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> Lease:

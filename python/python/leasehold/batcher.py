@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import Unpack
 
-from leasehold import _protocol, _tracing
-from leasehold._native import Operation
+from leasehold import _protocol
 from leasehold._operation import open_handle
-from leasehold._options import lock_spec, with_wait
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.lock import Lock
 from leasehold.types import LockOptions, Name
 
@@ -28,16 +27,4 @@ class Batcher:
         If the lock is busy, the caller then waits in its queue. A lock with an ``owner`` or with
         ``fair=False`` is acquired without batching. The lock cannot be pickled.
         """
-        return _BatchedLock(self, lock_spec(name, options))
-
-
-class _BatchedLock(Lock):
-    __slots__ = ("_handle",)
-
-    def __init__(self, batcher: Batcher, spec: _protocol.LockSpec) -> None:
-        super().__init__(batcher._source, spec)
-        self._handle = batcher._handle
-
-    def _send(self, try_only: bool, wait: str | None) -> Operation:
-        message = _protocol.batcher_acquire(lock=with_wait(self._specs[0], wait), try_only=try_only)
-        return _tracing.acquire(self._handle, message)
+        return Lock(self._source, Target(name, options), self._handle)

@@ -13,7 +13,6 @@ from leasehold._client_base import AuditSink, _ClientBase
 from leasehold._operation import ROOT, call, call_async, call_local
 from leasehold._options import (
     describe_value,
-    lock_spec,
     optional_duration,
     page,
     quote,
@@ -23,6 +22,7 @@ from leasehold._options import (
     type_error,
 )
 from leasehold._recipes import _Recipes
+from leasehold._target import Target
 from leasehold.count_down_latch import CountDownLatch
 from leasehold.double_barrier import DoubleBarrier
 from leasehold.election import Election
@@ -184,18 +184,18 @@ class Client(_ClientBase, _Recipes):
           ``degraded`` lease, **which does not exclude other processes**. See docs/outages.md.
         - ``note``: free text of at most 256 bytes, which ``inspect`` shows.
         """
-        return Lock(self, lock_spec(name, options))
+        return Lock(self, Target(name, options))
 
     def rwlock(self, name: Name, **options: Unpack[LockOptions]) -> RwLock:
         """Returns a read-write lock, used as ``with client.rwlock("prices").read()``.
 
         The options are those of ``lock``.
         """
-        return RwLock(self, lock_spec(name, options))
+        return RwLock(self, Target(name, options))
 
     def semaphore(self, name: Name, capacity: int, **options: Unpack[LockOptions]) -> Semaphore:
         """Returns a semaphore with ``capacity`` permits. The options are those of ``lock``."""
-        return Semaphore(self, lock_spec(name, options), capacity)
+        return Semaphore(self, Target(name, options), capacity)
 
     def multi_lock(
         self, locks: Iterable[Name | Lock], *, wait: Duration | None = None
@@ -205,14 +205,14 @@ class Client(_ClientBase, _Recipes):
         The list has at most 1,000 distinct names or locks of this client. Each lock keeps its
         options, except that ``wait`` applies to the whole list.
         """
-        return MultiLock(self, self._specs(locks), optional_duration("wait", wait))
+        return MultiLock(self, self._targets(locks), optional_duration("wait", wait))
 
     def try_acquire_each(self, locks: Iterable[Name | Lock]) -> TryAcquireEach:
         """Returns a lock that acquires those of ``locks`` that are free, in one request.
 
         The list is like that of ``multi_lock``. The body must check the result for each lock.
         """
-        return TryAcquireEach(self, self._specs(locks))
+        return TryAcquireEach(self, self._targets(locks))
 
     def resume(self, ticket: str) -> Lease:
         """Takes over the lease of a ticket from ``lease.detach()``. The caller must release it.
@@ -265,8 +265,8 @@ class Client(_ClientBase, _Recipes):
         ``ttl`` is how long a crashed member still counts. ``wait`` limits the wait on entering, and
         again on leaving. ``note`` is free text, which ``inspect`` shows.
         """
-        spec = lock_spec(name, {"ttl": ttl, "wait": wait, "note": note})
-        return DoubleBarrier(self, spec, parties)
+        target = Target(name, {"ttl": ttl, "wait": wait, "note": note})
+        return DoubleBarrier(self, target, parties)
 
     @overload
     def locked(
@@ -309,10 +309,11 @@ class Client(_ClientBase, _Recipes):
             raise InvalidInput(f"if_busy is {quote(if_busy)}: expected 'wait' or 'skip'")
         if if_busy == "skip" and options.get("wait") is None:
             options["wait"] = 0
-        spec = lock_spec("" if callable(name) else name, options)
+        # Checks the arguments now, instead of at the first call.
+        Target("" if callable(name) else name, options)
 
         def create_lock(name: Name) -> Lock:
-            return Lock(self, {**spec, "name": require_name(name)})
+            return Lock(self, Target(name, options))
 
         return functools.partial(_decorator.decorate, name, create_lock, if_busy == "skip")
 
@@ -347,18 +348,18 @@ class Client(_ClientBase, _Recipes):
         """Returns the counters of this client's deadlock detection in this process."""
         return call_local(self._handle, _protocol.get_deadlock_stats())
 
-    def _specs(self, locks: Iterable[Name | Lock]) -> builtins.list[_protocol.LockSpec]:
+    def _targets(self, locks: Iterable[Name | Lock]) -> builtins.list[Target]:
         if isinstance(locks, str | bytes):
             raise type_error("locks", locks, "a list of names or locks")
-        specs: builtins.list[_protocol.LockSpec] = []
+        targets: builtins.list[Target] = []
         for item in locks:
             lock = self.lock(item) if isinstance(item, str | bytes) else item
             if not isinstance(lock, Lock):
                 raise TypeError(f"locks contains {describe_value(lock)}: expected a name or a Lock")
             if lock._source is not self:
                 raise InvalidInput(f"lock {lock.name!r} belongs to another client or to a manager")
-            specs += lock._specs
-        return specs
+            targets += lock._targets
+        return targets
 
     def __reduce__(self) -> tuple[Any, ...]:
         if self.url.startswith("memory:"):

@@ -7,9 +7,10 @@ import weakref
 from leasehold import _protocol, _scope
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
-from leasehold._operation import reject_in_loop, result, result_async
-from leasehold._options import optional_duration, require_int, with_wait
+from leasehold._operation import reject_in_loop, result, result_async, start
+from leasehold._options import optional_duration, require_int
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.errors import InvalidInput
 from leasehold.lease import _NamedLease
 from leasehold.types import Duration
@@ -48,14 +49,14 @@ class BarrierGuard(_NamedLease):
 
     def _start_leave(self, wait: str | None) -> Operation:
         request = _protocol.leave_barrier(wait=self._wait if wait is None else wait)
-        operation = self._native.handle().start(request.name, request.json)
+        operation = start(self._native.handle(), request)
         self._released = True
         self._drop_listeners()
         return operation
 
-    def _start_exit(self, succeeded: bool) -> Operation:
-        if not succeeded:
-            return self._start_release()
+    def _start_release(self, end_of_block: bool = False) -> Operation:
+        if not end_of_block:
+            return super()._start_release()
         operation = self._start_leave(None)
         # An interrupt can drop the result of __aexit__ before it is awaited, which cancels the
         # operation. The member must still leave.
@@ -76,13 +77,13 @@ class DoubleBarrier(_Acquirable[BarrierGuard]):
     The others keep waiting for a replacement.
     """
 
-    __slots__ = ("_parties", "_spec")
+    __slots__ = ("_parties", "_target")
 
-    def __init__(self, source: Source, spec: _protocol.LockSpec, parties: int) -> None:
+    def __init__(self, source: Source, target: Target, parties: int) -> None:
         self._parties = require_int("parties", parties)
-        self._spec = spec
+        self._target = target
         # Members do not exclude each other, so there are no locks to check for a deadlock.
-        super().__init__(source, spec["name"], ())
+        super().__init__(source, target.name, ())
 
     @property
     def parties(self) -> int:
@@ -100,9 +101,9 @@ class DoubleBarrier(_Acquirable[BarrierGuard]):
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         if try_only:
             raise InvalidInput(f"barrier {self._name!r} requires blocking=True: limit its wait")
-        spec = with_wait(self._spec, wait)
+        spec = self._target.spec(wait)
         message = _protocol.enter_barrier(lock=spec, parties=self._parties)
         return _scope.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> BarrierGuard:
-        return BarrierGuard(native, operation, self._spec.get("wait"))
+        return BarrierGuard(native, operation, self._target.options.spec.get("wait"))

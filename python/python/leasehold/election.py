@@ -9,8 +9,9 @@ from leasehold import _protocol, _scope
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
 from leasehold._operation import call, call_async, reject_in_loop, result, result_async, subscribe
-from leasehold._options import lock_spec, require_str, with_wait
+from leasehold._options import require_str
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.lease import _NamedLease
 from leasehold.records import Leader, ReleaseStatus
 from leasehold.types import LockOptions
@@ -46,7 +47,7 @@ class Election:
         ``value`` is published while it leads: at most 60 KiB, with a ``str`` encoded as UTF-8. The
         options are those of ``Client.lock``.
         """
-        return Campaign(self._source, lock_spec(self._name, options), _encode(value))
+        return Campaign(self._source, Target(self._name, options), _encode(value))
 
     def leader(self) -> Leader | None:
         """Returns the current leader, if there is one."""
@@ -96,12 +97,12 @@ class Campaign(_Acquirable[Leadership]):
 
     __slots__ = ("_value",)
 
-    def __init__(self, source: Source, spec: _protocol.LockSpec, value: bytes) -> None:
-        super().__init__(source, spec["name"], (spec,))
+    def __init__(self, source: Source, target: Target, value: bytes) -> None:
+        super().__init__(source, target.name, (target,))
         self._value = value
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
-        spec = with_wait(self._specs[0], wait)
+        spec = self._targets[0].spec(wait)
         message = _protocol.campaign(lock=spec, value=self._value, try_only=try_only)
         return _scope.acquire(self._source._handle, message)
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 
 from leasehold import _protocol
 from leasehold._native import Handle
-from leasehold._operation import reject_in_loop, result, result_async, subscribe
+from leasehold._operation import has_event, reject_in_loop, result, result_async, subscribe
 from leasehold.records import LockEvent
 
 _TOPIC = _protocol.lock_events()
@@ -26,13 +26,13 @@ class LockEventStream(Iterator[LockEvent], AsyncIterator[LockEvent]):
 
     def __next__(self) -> LockEvent:
         reject_in_loop("`for`", "`async for`")
-        while result(self._subscription.ready(), None) == "true":
+        while has_event(result(self._subscription.ready(), None)):
             if (event := self._subscription.try_next()) is not None:
                 return _TOPIC.decode(event)
         raise StopIteration
 
     async def __anext__(self) -> LockEvent:
-        while await result_async(self._subscription.ready(), None) == "true":
+        while has_event(await result_async(self._subscription.ready(), None)):
             if (event := self._subscription.try_next()) is not None:
                 return _TOPIC.decode(event)
         raise StopAsyncIteration

@@ -9,8 +9,17 @@ from typing import NoReturn, TypeVar
 
 from leasehold import _lifecycle, _protocol
 from leasehold._callbacks import Listener, LostCallback, current_dispatcher
-from leasehold._native import LeaseHandle, Operation, Subscription
-from leasehold._operation import call, call_async, call_local, result, result_async, subscribe, take
+from leasehold._native import Failure, LeaseHandle, Operation, Subscription
+from leasehold._operation import (
+    call,
+    call_async,
+    call_local,
+    subscribe,
+    take,
+    to_exception,
+    wait,
+    wait_async,
+)
 from leasehold._options import duration
 from leasehold.errors import LockError, LockLost, Unsupported
 from leasehold.lost_event import LostEvent
@@ -20,8 +29,7 @@ from leasehold.types import Duration, Owner
 
 _T = TypeVar("_T")
 
-_STATUS_BY_JSON = {f'"{status}"': status for status in ReleaseStatus}
-_EXPIRE_AT_EXIT = _protocol.expire_at_exit()
+_STATUS_BY_CODE = {status.value: status for status in ReleaseStatus}
 
 
 class _LeaseBase:
@@ -48,7 +56,7 @@ class _LeaseBase:
         self._delivered = False
         if operation is not None and _lifecycle.in_daemon_thread():
             # The thread may be in the middle of a blocking call when the process exits.
-            native.handle().start(_EXPIRE_AT_EXIT.name, _EXPIRE_AT_EXIT.json)
+            native.expire_at_exit()
 
     @property
     def remaining(self) -> float:
@@ -101,11 +109,15 @@ class _LeaseBase:
     def release(self) -> ReleaseStatus:
         """Releases the lease and returns the outcome. It is idempotent, and never affects another
         holder. It waits for the store at most one second, and then continues in the background."""
-        return _STATUS_BY_JSON[result(self._start_release(), self._native.name())]
+        operation = self._start_release()
+        wait(operation)
+        return self._status(operation)
 
     async def release_async(self) -> ReleaseStatus:
         """Like ``release``, for asyncio. If it is cancelled, the release continues."""
-        return _STATUS_BY_JSON[await result_async(self._start_release(), self._native.name())]
+        operation = self._start_release()
+        await wait_async(operation)
+        return self._status(operation)
 
     def on_lost(self, callback: Callable[[LostReason], object]) -> None:
         """Calls ``callback(reason)`` once if the lease is lost, or soon if it already was.
@@ -126,21 +138,25 @@ class _LeaseBase:
     async def _call_async(self, request: _protocol.Request[_T]) -> _T:
         return await call_async(self._native.handle(), request, self._native.name())
 
-    def _start_release(self) -> Operation:
+    def _start_release(self, end_of_block: bool = False) -> Operation:
+        """Starts the release. ``end_of_block`` is true after a ``with`` body that succeeded."""
         operation = self._native.release()
         self._released = True
         self._drop_listeners()
         return operation
 
-    def _start_exit(self, succeeded: bool) -> Operation:
-        """Starts what the end of a ``with`` block does."""
-        return self._start_release()
+    def _status(self, release: Operation) -> ReleaseStatus:
+        try:
+            return _STATUS_BY_CODE[release.take_status()]
+        except Failure as failure:
+            error = to_exception(failure, self._native.name())
+        raise error
 
     def _drop_listeners(self) -> None:
         for listener in self._listeners:
             if isinstance(listener, LostCallback):
                 listener.keep_alive()
-        self._listeners.clear()
+        self._listeners = []
         if self._lost is not None:
             self._lost._wake()
 
@@ -169,7 +185,11 @@ class _LeaseBase:
         )
 
     def __del__(self) -> None:
-        if not getattr(self, "_delivered", False) or self._released:
+        try:
+            if self._released or not self._delivered:
+                return
+        except AttributeError:
+            # An interrupt has ended `__init__`.
             return
         if not sys.is_finalizing() and self._native.any_held():
             # Not a ResourceWarning, which Python hides by default.

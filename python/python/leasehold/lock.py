@@ -5,10 +5,10 @@ from __future__ import annotations
 from leasehold import _protocol, _scope, _tracing
 from leasehold._acquirable import _Acquirable
 from leasehold._entry import Entry
-from leasehold._native import LeaseHandle, Operation
+from leasehold._native import Handle, LeaseHandle, Operation
 from leasehold._operation import call, call_async
-from leasehold._options import with_wait
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.lease import Lease, _LeaseBase
 from leasehold.records import ReleaseStatus
 
@@ -30,10 +30,11 @@ class Lock(_Acquirable[Lease]):
     stay within the process. It can be pickled while it is not held: see ``Client``.
     """
 
-    __slots__ = ()
+    __slots__ = ("_batcher",)
 
-    def __init__(self, source: Source, spec: _protocol.LockSpec) -> None:
-        _Acquirable.__init__(self, source, spec["name"], (spec,))
+    def __init__(self, source: Source, target: Target, batcher: Handle | None = None) -> None:
+        _Acquirable.__init__(self, source, target.name, (target,))
+        self._batcher = batcher
 
     def locked(self) -> bool:
         """Returns whether the lock has a holder in any process. The result may be stale."""
@@ -46,8 +47,12 @@ class Lock(_Acquirable[Lease]):
         return (await call_async(self._source._handle, request, self._name)).holder_count > 0
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
-        message = _protocol.acquire_lock(lock=with_wait(self._specs[0], wait), try_only=try_only)
-        return _tracing.acquire(self._source._handle, message)
+        (target,) = self._targets
+        options = target.options.handle or target.options.parse(target.name)
+        handle = _scope.under_block(self._batcher or self._source._handle)
+        if (add_span := _tracing.add_span) is not None:
+            handle = add_span(handle)
+        return handle.lock(target.name, options, target.owner, wait, try_only)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> Lease:
         return Lease(native, operation)

@@ -12,8 +12,9 @@ from typing import Any, Unpack
 from leasehold import _protocol
 from leasehold._client_base import AuditSink, _ClientBase
 from leasehold._operation import ROOT, call, call_async, call_local, open_handle, reject_in_loop
-from leasehold._options import lock_spec, page, require_name, require_str
+from leasehold._options import page, require_name, require_str
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.lock import Lock
 from leasehold.records import (
     HolderInfo,
@@ -109,8 +110,8 @@ class Manager(_ClientBase):
 
     def semaphore(self, name: Name, **options: Unpack[LockOptions]) -> Semaphore:
         """Returns a semaphore with the configured capacity; see ``lock``."""
-        source, spec = self._resolve(name, "semaphore", options)
-        return Semaphore(source, spec, call_local(source._handle, _protocol.managed_capacity()))
+        source, target = self._resolve(name, "semaphore", options)
+        return Semaphore(source, target, call_local(source._handle, _protocol.managed_capacity()))
 
     def holder(self, name: Name) -> HolderInfo | None:
         """Returns one holder of a lock, or ``None`` if it is free. ``inspect`` lists them all."""
@@ -173,10 +174,10 @@ class Manager(_ClientBase):
 
     def _resolve(
         self, name: Name, lock_type: _protocol.LockType, options: Mapping[str, object]
-    ) -> tuple[Source, _protocol.LockSpec]:
-        spec = lock_spec(name, {key: value for key, value in options.items() if value is not None})
-        message = _protocol.open_managed_lock(name=spec["name"], lock_type=lock_type)
-        return Source(open_handle(self._handle, message, spec["name"]), self._store_id), spec
+    ) -> tuple[Source, Target]:
+        target = Target(name, {key: value for key, value in options.items() if value is not None})
+        message = _protocol.open_managed_lock(name=target.name, lock_type=lock_type)
+        return Source(open_handle(self._handle, message, target.name), self._store_id), target
 
     def __repr__(self) -> str:
         return f"<Manager of {len(self.list_usage())} names in use>"

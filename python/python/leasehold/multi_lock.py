@@ -9,6 +9,7 @@ from leasehold import _protocol, _tracing
 from leasehold._acquirable import _Acquirable
 from leasehold._native import LeaseHandle, Operation
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.errors import LockError
 from leasehold.lease import Lease, _LeaseBase
 
@@ -90,15 +91,14 @@ class MultiLock(_Acquirable[MultiLease]):
 
     __slots__ = ("_wait_limit",)
 
-    def __init__(
-        self, source: Source, specs: Sequence[_protocol.LockSpec], wait: str | None
-    ) -> None:
-        super().__init__(source, ", ".join(spec["name"] for spec in specs), specs)
+    def __init__(self, source: Source, targets: Sequence[Target], wait: str | None) -> None:
+        super().__init__(source, ", ".join(target.name for target in targets), targets)
         self._wait_limit = wait
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
         wait = self._wait_limit if wait is None else wait
-        message = _protocol.acquire_all(locks=self._specs, try_only=try_only, wait=wait)
+        locks = [target.spec() for target in self._targets]
+        message = _protocol.acquire_all(locks=locks, try_only=try_only, wait=wait)
         return _tracing.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> MultiLease:
@@ -114,12 +114,13 @@ class TryAcquireEach(_Acquirable[AcquireResults]):
 
     __slots__ = ()
 
-    def __init__(self, source: Source, specs: Sequence[_protocol.LockSpec]) -> None:
-        super().__init__(source, ", ".join(spec["name"] for spec in specs), specs)
+    def __init__(self, source: Source, targets: Sequence[Target]) -> None:
+        super().__init__(source, ", ".join(target.name for target in targets), targets)
 
     def _send(self, try_only: bool, wait: str | None) -> Operation:
-        message = _protocol.try_acquire_each(locks=self._specs)
+        locks = [target.spec() for target in self._targets]
+        message = _protocol.try_acquire_each(locks=locks)
         return _tracing.acquire(self._source._handle, message)
 
     def _wrap(self, native: LeaseHandle, operation: Operation) -> AcquireResults:
-        return AcquireResults(native, operation, [spec["name"] for spec in self._specs])
+        return AcquireResults(native, operation, [target.name for target in self._targets])

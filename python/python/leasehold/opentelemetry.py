@@ -10,7 +10,7 @@ from opentelemetry.context import Context
 
 from leasehold import _native, _protocol, _tracing
 from leasehold._event_pump import EventPump
-from leasehold._operation import ROOT, open_handle
+from leasehold._operation import ROOT, open_handle, take
 from leasehold.records import FinishedSpan
 
 __all__ = ["instrument", "uninstrument"]
@@ -29,21 +29,21 @@ def instrument(tracer_provider: trace.TracerProvider | None = None) -> None:
     pump = EventPump(handle, _protocol.spans(), functools.partial(_export, tracer))
     atexit.register(pump.flush)
 
-    def current_parent() -> _native.Handle | None:
+    def add_span(source: _native.Handle) -> _native.Handle:
         span = trace.get_current_span().get_span_context()
         if not span.is_valid:
-            return None
+            return source
         # Here, because a forked child needs a thread of its own.
         pump.start()
         traceparent = f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}"
-        return open_handle(handle, _protocol.open_trace_parent(traceparent=traceparent))
+        return take(functools.partial(source.traced, handle, traceparent), None)
 
-    _tracing.current_parent = current_parent
+    _tracing.add_span = add_span
 
 
 def uninstrument() -> None:
     """Stops tracing later acquires. The spans of earlier ones are still delivered."""
-    _tracing.current_parent = None
+    _tracing.add_span = None
 
 
 def _export(tracer: trace.Tracer, span: FinishedSpan) -> None:

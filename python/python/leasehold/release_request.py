@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from leasehold import _protocol
 from leasehold._callbacks import Dispatcher, invoke, thread_dispatcher
 from leasehold._native import Subscription
-from leasehold._operation import reject_in_loop, result, result_async, take
+from leasehold._operation import has_event, reject_in_loop, result, result_async, take
 from leasehold.errors import Forked
 from leasehold.records import ReleaseRequest
 
@@ -36,14 +36,14 @@ class ReleaseRequestStream(Iterator[ReleaseRequest], AsyncIterator[ReleaseReques
         reject_in_loop("`for`", "`async for`")
         # In a forked child the lease has ended.
         with contextlib.suppress(Forked):
-            while result(self._subscription.ready(), self._name) == "true":
+            while has_event(result(self._subscription.ready(), self._name)):
                 if (event := self._subscription.try_next()) is not None:
                     return _decode(event)
         raise StopIteration
 
     async def __anext__(self) -> ReleaseRequest:
         with contextlib.suppress(Forked):
-            while await result_async(self._subscription.ready(), self._name) == "true":
+            while has_event(await result_async(self._subscription.ready(), self._name)):
                 if (event := self._subscription.try_next()) is not None:
                     return _decode(event)
         raise StopAsyncIteration
@@ -73,7 +73,7 @@ class ReleaseRequestListener:
     def fire(self) -> None:
         with self._mutex:
             try:
-                if take(self._ready.take_json, self._name) != "true":
+                if not has_event(take(self._ready.take_response, self._name)):
                     return
             except Forked:
                 return

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from leasehold._protocol import LockSpec
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.lock import Lock
 
 
@@ -14,24 +14,24 @@ class RwLock:
     waiting readers are granted together when a writer releases.
     """
 
-    __slots__ = ("_source", "_spec")
+    __slots__ = ("_source", "_target")
 
-    def __init__(self, source: Source, spec: LockSpec) -> None:
+    def __init__(self, source: Source, target: Target) -> None:
         self._source = source
-        self._spec = spec
+        self._target = target
 
     @property
     def name(self) -> str:
         """The lock's name."""
-        return self._spec["name"]
+        return self._target.name
 
     def read(self) -> Lock:
         """Returns the lock that readers share."""
-        return Lock(self._source, {**self._spec, "shared": True})
+        return Lock(self._source, self._target.with_mode(shared=True))
 
     def write(self) -> Lock:
         """Returns the exclusive lock, which is the same as ``client.lock(name)``."""
-        return Lock(self._source, self._spec)
+        return Lock(self._source, self._target)
 
     def __repr__(self) -> str:
         return f"<RwLock {self.name!r}>"

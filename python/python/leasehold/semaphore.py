@@ -6,6 +6,7 @@ from leasehold import _protocol
 from leasehold._operation import call, call_async
 from leasehold._options import require_int
 from leasehold._source import Source
+from leasehold._target import Target
 from leasehold.lock import Lock
 
 
@@ -18,9 +19,9 @@ class Semaphore(Lock):
 
     __slots__ = ("_capacity",)
 
-    def __init__(self, source: Source, spec: _protocol.LockSpec, capacity: int) -> None:
+    def __init__(self, source: Source, target: Target, capacity: int) -> None:
         self._capacity = require_int("capacity", capacity)
-        super().__init__(source, {**spec, "permits": 1, "capacity": capacity})
+        super().__init__(source, target.with_mode(permits=1, capacity=capacity))
 
     @property
     def capacity(self) -> int:
@@ -33,7 +34,7 @@ class Semaphore(Lock):
         Requests are granted in arrival order, so a large one blocks those behind it. Acquiring
         raises ``InvalidInput`` unless ``count`` is between 1 and the capacity.
         """
-        return Lock(self._source, {**self._specs[0], "permits": require_int("permits", count)})
+        return Lock(self._source, self._targets[0].with_mode(permits=require_int("permits", count)))
 
     def resize(self, permits: int) -> int:
         """Changes the capacity to ``permits``, and returns the version of the change.
