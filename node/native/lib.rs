@@ -7,12 +7,29 @@
 pub mod exit;
 
 use leasehold_ffi as ffi;
-use napi::bindgen_prelude::{Env, Function, Result};
+use napi::bindgen_prelude::{ClassInstance, Env, Function, Result, Uint8Array};
 use napi::threadsafe_function::ThreadsafeFunctionCallMode;
 use napi_derive::napi;
 
 fn throw(error: ffi::Error) -> napi::Error {
     napi::Error::from_reason(ffi::error_json(&error))
+}
+
+#[napi(object)]
+pub struct Payload {
+    pub json: String,
+    /// Absent if there are none, because an array is expensive to create.
+    pub bytes: Option<Uint8Array>,
+}
+
+impl From<ffi::Payload> for Payload {
+    fn from(ffi::Payload { json, bytes }: ffi::Payload) -> Self {
+        Self { json, bytes: (!bytes.is_empty()).then(|| bytes.into()) }
+    }
+}
+
+fn to_payload(json: String, bytes: Option<Uint8Array>) -> ffi::Payload {
+    ffi::Payload { json, bytes: bytes.map(|bytes| bytes.to_vec()).unwrap_or_default() }
 }
 
 #[napi]
@@ -32,13 +49,30 @@ impl Handle {
     }
 
     #[napi]
-    pub fn start(&self, name: String, json: String) -> Operation {
-        Operation(self.0.start(&name, &json))
+    pub fn start(&self, name: String, json: String, bytes: Option<Uint8Array>) -> Operation {
+        Operation(self.0.start(&name, to_payload(json, bytes)))
     }
 
     #[napi]
-    pub fn acquire(&self, name: String, json: String) -> Operation {
-        Operation(self.0.acquire(&name, &json))
+    pub fn acquire(&self, name: String, json: String, bytes: Option<Uint8Array>) -> Operation {
+        Operation(self.0.acquire(&name, to_payload(json, bytes)))
+    }
+
+    #[napi]
+    pub fn lock(
+        &self,
+        name: String,
+        options: &Handle,
+        owner: Option<String>,
+        try_only: bool,
+    ) -> Operation {
+        Operation(self.0.lock(&ffi::LockCall {
+            name: &name,
+            options: Some(&options.0),
+            owner: owner.as_deref(),
+            wait: None,
+            try_only,
+        }))
     }
 
     #[napi]
@@ -49,6 +83,16 @@ impl Handle {
     #[napi]
     pub fn join(&self, other: &Handle) -> Handle {
         Self(self.0.join(&other.0))
+    }
+
+    #[napi]
+    pub fn under(&self, enclosing: Vec<ClassInstance<'_, LeaseHandle>>) -> Handle {
+        Self(self.0.under(enclosing.iter().map(|lease| lease.0.clone())))
+    }
+
+    #[napi]
+    pub fn traced(&self, tracer: &Handle, traceparent: String) -> Result<Handle> {
+        self.0.traced(&tracer.0, &traceparent).map(Self).map_err(throw)
     }
 }
 
@@ -63,8 +107,13 @@ impl Operation {
     }
 
     #[napi]
-    pub fn take_json(&self) -> Result<String> {
-        self.0.take().map(ffi::Output::into_json).map_err(throw)
+    pub fn take_response(&self) -> Result<Payload> {
+        Ok(self.0.take().map_err(throw)?.into_response().into())
+    }
+
+    #[napi]
+    pub fn take_status(&self) -> Result<&'static str> {
+        Ok(self.0.take().map_err(throw)?.into_status().code())
     }
 
     #[napi]
@@ -152,8 +201,8 @@ impl Subscription {
     }
 
     #[napi]
-    pub fn try_next(&self) -> Option<String> {
-        self.0.try_next()
+    pub fn try_next(&self) -> Option<Payload> {
+        self.0.try_next().map(Payload::from)
     }
 }
 

@@ -70,12 +70,6 @@ export class Batcher {
   }
 
   #lock(name: string): Lock {
-    return new BatchedLock(this.#handle, name);
-  }
-}
-
-class BatchedLock extends Lock {
-  protected override acquisition(lock: protocol.LockSpec, tryOnly?: true): protocol.Acquisition {
-    return protocol.batcherAcquire({ lock, try_only: tryOnly });
+    return new Lock(this.#handle, name);
   }
 }

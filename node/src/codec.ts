@@ -27,7 +27,10 @@ export function requireCodec<T>(codec: Codec<T> = JSON_CODEC as Codec<T>): Codec
   return codec;
 }
 
-export function encodeValue<T>(codec: Codec<T>, value: T | null | undefined): number[] | undefined {
+export function encodeValue<T>(
+  codec: Codec<T>,
+  value: T | null | undefined,
+): Uint8Array | undefined {
   return value === null || value === undefined
     ? undefined
     : encodeBytes("the encoded value", codec.encode(value));

@@ -29,8 +29,8 @@ export function openWithCredentials(
   const channel = open(parent, protocol.openCredentialsChannel());
   const client = open(channel, spec);
   const requests = subscribe(channel, protocol.credentialsRequests());
-  forwardEvents("credentials requests", requests, (event) => {
-    void respond(channel, provider, protocol.toCredentialsRequest(event).id);
+  forwardEvents("credentials requests", requests, (event, bytes) => {
+    void respond(channel, provider, protocol.toCredentialsRequest(event, bytes).id);
   });
   return client;
 }

@@ -23,24 +23,35 @@ function firstRunning(frame: Frame | undefined): Frame | undefined {
   return frame;
 }
 
+/** Returns the frame of the work that `lease` protects. Clear its `lease` when that work ends. */
+export function openFrame(lease: LeaseHandle): Frame {
+  if (innermost !== undefined) {
+    lease.setScoped();
+  }
+  return { lease, outer: firstRunning(innermost?.getStore()) };
+}
+
+export function runInFrame<T>(frame: Frame, callback: () => T): T {
+  return innermost === undefined ? callback() : innermost.run(frame, callback);
+}
+
 /** Runs `callback` as the work that `lease` protects. */
 export async function runUnder<T>(lease: LeaseHandle, callback: () => T): Promise<Awaited<T>> {
-  if (innermost === undefined) {
-    return await callback();
-  }
-  lease.setScoped();
-  const frame: Frame = { lease, outer: firstRunning(innermost.getStore()) };
+  const frame = openFrame(lease);
   try {
-    return await innermost.run(frame, callback);
+    return await runInFrame(frame, callback);
   } finally {
     frame.lease = undefined;
   }
 }
 
-/** Adds the leases of the enclosing callbacks. A lease that `handle` has stays the last. */
+/** Adds the leases of the enclosing callbacks. */
 export function withEnclosingLeases(handle: Handle): Handle {
+  const leases = [];
   for (let frame = innermost?.getStore(); frame !== undefined; frame = frame.outer) {
-    handle = frame.lease?.handle().join(handle) ?? handle;
+    if (frame.lease !== undefined) {
+      leases.push(frame.lease);
+    }
   }
-  return handle;
+  return leases.length === 0 ? handle : handle.under(leases);
 }

@@ -2,14 +2,14 @@
 
 import { callIsolated, throwIfAborted } from "./abort.js";
 import { awaitDone, onDone } from "./dispatcher.js";
-import { takeResponse } from "./messages.js";
-import type { Subscription } from "./native.js";
+import { type Converter, decode, takeResponse } from "./messages.js";
+import type { Operation, Subscription } from "./native.js";
 import { emitWarning } from "./platform.js";
 
 /** A stream of events for `for await`. It keeps the process alive while `next()` is pending. */
 export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable {
   readonly #subscription: Subscription;
-  readonly #convert: (value: unknown) => T;
+  readonly #convert: Converter<T>;
   readonly #lock: string | undefined;
   readonly #signal: AbortSignal | undefined;
   readonly #closed = new AbortController();
@@ -17,7 +17,7 @@ export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable
   /** @internal */
   constructor(
     subscription: Subscription,
-    convert: (value: unknown) => T,
+    convert: Converter<T>,
     lock: string | undefined,
     signal: AbortSignal | undefined,
   ) {
@@ -42,13 +42,13 @@ export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable
         break;
       }
       throwIfAborted(signal);
-      if (!takeResponse(ready, this.#lock)) {
+      if (!hasEvent(ready, this.#lock)) {
         break;
       }
       // Another reader of the subscription may have taken the event.
-      const json = this.#subscription.tryNext();
-      if (json !== null) {
-        return { done: false, value: this.#convert(JSON.parse(json)) };
+      const event = this.#subscription.tryNext();
+      if (event !== null) {
+        return { done: false, value: decode(event, this.#convert) };
       }
     }
     return { done: true, value: undefined };
@@ -66,6 +66,11 @@ export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable
   }
 }
 
+/** Returns the result of `Subscription.ready`, which is false at the end of the stream. */
+function hasEvent(ready: Operation, lock?: string): boolean {
+  return takeResponse(ready, lock).json === "true";
+}
+
 /**
  * Calls `listener` with each event until the stream ends, without keeping the process alive. A
  * failure ends it with a process warning, in which `what` names the events.
@@ -73,16 +78,16 @@ export class EventStream<T> implements AsyncIterableIterator<T>, AsyncDisposable
 export function forwardEvents(
   what: string,
   subscription: Subscription,
-  listener: (value: unknown) => void,
+  listener: Converter<void>,
 ): void {
   const ready = subscription.ready();
   // Not a promise, because Cloudflare Workers drop its continuation when the request ends.
   onDone(ready, () => {
     try {
-      if (takeResponse(ready)) {
-        const json = subscription.tryNext();
-        if (json !== null) {
-          callIsolated(() => listener(JSON.parse(json)));
+      if (hasEvent(ready)) {
+        const event = subscription.tryNext();
+        if (event !== null) {
+          callIsolated(() => decode(event, listener));
         }
         forwardEvents(what, subscription, listener);
       }

@@ -1,9 +1,9 @@
 /** The behaviour that single leases and multi-leases share. */
 
 import { addLossListener, awaitDone, removeLossListener } from "./dispatcher.js";
-import { type LockError, LockLostError, withLockName } from "./errors.js";
-import { call, callSync, takeResponse } from "./messages.js";
-import type { LeaseHandle } from "./native.js";
+import { type LockError, LockLostError, fromNativeError, withLockName } from "./errors.js";
+import { call, callSync } from "./messages.js";
+import type { LeaseHandle, Operation } from "./native.js";
 import type { Duration } from "./options.js";
 import { bindContext, emitWarning } from "./platform.js";
 import * as protocol from "./protocol.js";
@@ -123,13 +123,12 @@ export abstract class LeaseBase implements AsyncDisposable {
    * does not respond within a second, it returns `"pending"` and continues in the background.
    */
   async release(): Promise<ReleaseStatus> {
-    const operation = this.native.release();
-    this.markEnded();
+    const operation = this.startRelease();
     const pending = awaitDone(operation);
     if (pending !== undefined) {
       await pending;
     }
-    return protocol.toReleaseStatus(takeResponse(operation, this.name));
+    return this.takeStatus(operation);
   }
 
   /**
@@ -138,6 +137,22 @@ export abstract class LeaseBase implements AsyncDisposable {
    */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release().catch(() => undefined);
+  }
+
+  /** @internal */
+  startRelease(): Operation {
+    const operation = this.native.release();
+    this.markEnded();
+    return operation;
+  }
+
+  /** @internal */
+  takeStatus(release: Operation): ReleaseStatus {
+    try {
+      return release.takeStatus();
+    } catch (error) {
+      throw fromNativeError(error, this.name);
+    }
   }
 
   /** @internal Reports a loss that has not been delivered yet, and stops listening for one. */

@@ -78,8 +78,8 @@ export class Lease extends LeaseBase {
     const listener = bindContext(requireCallback(callback));
     // Reading the signal keeps the lease reachable until it ends.
     void this.signal;
-    forwardEvents("release requests", this.#subscription(), (request) =>
-      listener(protocol.toReleaseRequest(request)),
+    forwardEvents("release requests", this.#subscription(), (request, bytes) =>
+      listener(protocol.toReleaseRequest(request, bytes)),
     );
   }
 

@@ -1,12 +1,15 @@
 /** A handle on a named lock. */
 
+import { throwIfAborted } from "./abort.js";
+import { awaitDone } from "./dispatcher.js";
 import { Lease } from "./lease.js";
-import { acquire, tryAcquire } from "./messages.js";
-import type { Handle } from "./native.js";
+import { forCaller, takeLease } from "./messages.js";
+import type { Handle, Operation } from "./native.js";
 import { LOCK_KEYS, TRY_KEYS, encodeLock } from "./options.js";
 import type { LockOptions, ModeSpec, TryOptions } from "./options.js";
+import { parseOptions } from "./parsed-options.js";
 import { INSPECT } from "./platform.js";
-import * as protocol from "./protocol.js";
+import type * as protocol from "./protocol.js";
 import { forbidUsing, runWithLease, splitArguments } from "./scope.js";
 import type { Callback, ScopeArguments, TryResult } from "./scope.js";
 import { requireOptions } from "./validate.js";
@@ -34,8 +37,9 @@ export class Lock {
 
   /** Waits for the lock and acquires it. See `client.acquire`. */
   async acquire(options?: LockOptions): Promise<Lease> {
-    const message = this.acquisition(this.encode(requireOptions(options, LOCK_KEYS)));
-    return new Lease(this.name, await acquire(this.handle, message, this.name, options?.signal));
+    const operation = this.#start(options, false);
+    await awaitDone(operation, options?.signal && [options.signal]);
+    return this.#take(operation, options)!;
   }
 
   /** Acquires the lock if it is free, and otherwise returns null. See `client.tryAcquire`. */
@@ -49,7 +53,10 @@ export class Lock {
   withLock<T>(options: LockOptions | undefined, callback: LockCallback<T>): Promise<T>;
   async withLock<T>(...args: ScopeArguments<LockOptions, Lease, T>): Promise<T> {
     const [options, callback] = splitArguments(args);
-    return runWithLease(await this.acquire(options), options, callback);
+    // Not `acquire`, to save its promises: see `runWithLease`.
+    const operation = this.#start(options, false);
+    await awaitDone(operation, options?.signal && [options.signal]);
+    return await runWithLease(this.#take(operation, options)!, options, callback);
   }
 
   /** Runs `callback` under the lock if it is free. See `client.tryWithLock`. */
@@ -73,15 +80,22 @@ export class Lock {
     return `<Lock ${JSON.stringify(this.name)}>`;
   }
 
-  /** @internal */
-  protected acquisition(lock: protocol.LockSpec, tryOnly?: true): protocol.Acquisition {
-    return protocol.acquireLock({ lock, try_only: tryOnly });
+  async #tryAcquire(options: TryOptions | undefined): Promise<Lease | null> {
+    const operation = this.#start(options, true);
+    await awaitDone(operation, options?.signal && [options.signal]);
+    return this.#take(operation, options);
   }
 
-  async #tryAcquire(options: TryOptions | undefined): Promise<Lease | null> {
-    const lock = this.encode(requireOptions(options, TRY_KEYS));
-    const message = this.acquisition(lock, true);
-    const lease = await tryAcquire(this.handle, message, this.name, options?.signal);
+  #start(given: LockOptions | undefined, tryOnly: boolean): Operation {
+    const { name, options, owner } = this.encode(
+      requireOptions(given, tryOnly ? TRY_KEYS : LOCK_KEYS),
+    );
+    throwIfAborted(given?.signal);
+    return forCaller(this.handle).lock(name, parseOptions(options, name), owner, tryOnly);
+  }
+
+  #take(operation: Operation, options: TryOptions | undefined): Lease | null {
+    const lease = takeLease(operation, this.name, options?.signal);
     return lease && new Lease(this.name, lease);
   }
 }

@@ -9,7 +9,9 @@ import * as protocol from "./protocol.js";
 export function forwardLogs(): void {
   perThread("logs", () => {
     const subscription = subscribe(ROOT, protocol.logs());
-    forwardEvents("log events", subscription, (event) => publishLog(protocol.toLogEvent(event)));
+    forwardEvents("log events", subscription, (event, bytes) =>
+      publishLog(protocol.toLogEvent(event, bytes)),
+    );
     return subscription;
   });
 }

@@ -4,18 +4,18 @@ import { throwIfAborted } from "./abort.js";
 import { awaitDone } from "./dispatcher.js";
 import { withEnclosingLeases } from "./enclosing.js";
 import { fromNativeError } from "./errors.js";
-import type { Handle, LeaseHandle, Operation, Subscription } from "./native.js";
+import type { Handle, LeaseHandle, Operation, Payload, Subscription } from "./native.js";
 import { native } from "./platform.js";
 import type { Acquisition, Request, Spec, Topic } from "./protocol.js";
 
 /** The handle for messages that need no client. */
 export const ROOT: Handle = new native.Handle();
 
-/** Returns the handle of the caller's current span, if there is one. */
-type TraceHook = () => Handle | undefined;
+/** Adds the caller's current span to a handle, if there is one. */
+type TraceHook = (handle: Handle) => Handle;
 let traceHook: TraceHook | undefined;
 
-/** Makes each later acquisition a child of the span that `hook` returns. */
+/** Makes each later acquisition a child of the span that `hook` adds. */
 export function setTraceHook(hook: TraceHook | undefined): void {
   traceHook = hook;
 }
@@ -37,10 +37,19 @@ export function subscribe(handle: Handle, topic: Topic<unknown>, lock?: string):
   }
 }
 
-/** Returns the parsed response of a finished operation. */
-export function takeResponse(operation: Operation, lock?: string): unknown {
+/** Turns the parsed JSON of a response or an event, and its bytes, into a value. */
+export type Converter<T> = (value: unknown, bytes: Uint8Array) => T;
+
+const NO_BYTES = new Uint8Array();
+
+export function decode<T>(payload: Payload, convert: Converter<T>): T {
+  return convert(JSON.parse(payload.json), payload.bytes ?? NO_BYTES);
+}
+
+/** Returns the response of a finished operation. */
+export function takeResponse(operation: Operation, lock?: string): Payload {
   try {
-    return JSON.parse(operation.takeJson());
+    return operation.takeResponse();
   } catch (error) {
     throw fromNativeError(error, lock);
   }
@@ -48,7 +57,8 @@ export function takeResponse(operation: Operation, lock?: string): unknown {
 
 /** Sends a request that needs no store, and has therefore finished when `start` returns. */
 export function callSync<T>(handle: Handle, request: Request<T>, lock?: string): T {
-  return request.convert(takeResponse(handle.start(request.name, request.json), lock));
+  const operation = handle.start(request.name, request.json, request.bytes);
+  return decode(takeResponse(operation, lock), request.convert);
 }
 
 export async function call<T>(
@@ -58,13 +68,18 @@ export async function call<T>(
   signal?: AbortSignal,
 ): Promise<T> {
   throwIfAborted(signal);
-  const operation = handle.start(request.name, request.json);
+  const operation = handle.start(request.name, request.json, request.bytes);
   const pending = awaitDone(operation, signal && [signal]);
   if (pending !== undefined) {
     await pending;
   }
   throwIfAborted(signal);
-  return request.convert(takeResponse(operation, lock));
+  return decode(takeResponse(operation, lock), request.convert);
+}
+
+/** Returns `handle` with the caller's span and enclosing leases, for one acquisition. */
+export function forCaller(handle: Handle): Handle {
+  return withEnclosingLeases(traceHook?.(handle) ?? handle);
 }
 
 /** Sends an acquisition, and returns null if it only tried and the lock is busy. */
@@ -75,15 +90,24 @@ export async function tryAcquire(
   signal: AbortSignal | undefined,
 ): Promise<LeaseHandle | null> {
   throwIfAborted(signal);
-  const parent = traceHook?.();
-  const operation = withEnclosingLeases(parent ? handle.join(parent) : handle).acquire(
+  const operation = forCaller(handle).acquire(
     acquisition.name,
     acquisition.json,
+    acquisition.bytes,
   );
   const pending = awaitDone(operation, signal && [signal]);
   if (pending !== undefined) {
     await pending;
   }
+  return takeLease(operation, lock, signal);
+}
+
+/** Returns the lease of a finished acquisition, or throws if `signal` has aborted. */
+export function takeLease(
+  operation: Operation,
+  lock: string | undefined,
+  signal: AbortSignal | undefined,
+): LeaseHandle | null {
   if (signal?.aborted) {
     // This releases a lease that was granted before the abort.
     operation.cancel();

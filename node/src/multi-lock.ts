@@ -72,7 +72,7 @@ export async function acquireAll(
 ): Promise<MultiLease | null> {
   const common = requireOptions(options, tryOnly ? TRY_KEYS : LOCK_KEYS);
   const locks = encodeLocks(client, list, common);
-  const message = protocol.acquireAll({ locks, wait: locks[0]?.wait, try_only: tryOnly });
+  const message = protocol.acquireAll({ locks, wait: locks[0]?.options.wait, try_only: tryOnly });
   const lease = await tryAcquire(client, message, joinNames(locks), common.signal);
   return lease && new MultiLease(lease);
 }

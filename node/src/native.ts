@@ -1,6 +1,6 @@
 /** The interface of the native module. The types are documented in bindings/ffi. */
 
-import type { LostReason } from "./records.js";
+import type { LostReason, ReleaseStatus } from "./records.js";
 
 /** Methods that fail throw an `Error` whose message is a `Failure` as JSON. */
 export interface NativeModule {
@@ -10,15 +10,24 @@ export interface NativeModule {
 
 export interface Handle {
   open(name: string, json: string): Handle;
-  start(name: string, json: string): Operation;
-  acquire(name: string, json: string): Operation;
+  start(name: string, json: string, bytes: Uint8Array | undefined): Operation;
+  acquire(name: string, json: string, bytes: Uint8Array | undefined): Operation;
+  lock(name: string, options: Handle, owner: string | undefined, tryOnly: boolean): Operation;
   subscribe(name: string, json: string): Subscription;
   join(other: Handle): Handle;
+  under(enclosing: LeaseHandle[]): Handle;
+  traced(tracer: Handle, traceparent: string): Handle;
+}
+
+export interface Payload {
+  readonly json: string;
+  readonly bytes?: Uint8Array;
 }
 
 export interface Operation {
   notify(queue: CompletionQueue, id: number): boolean;
-  takeJson(): string;
+  takeResponse(): Payload;
+  takeStatus(): ReleaseStatus;
   takeLease(): LeaseHandle | null;
   cancel(): void;
 }
@@ -39,7 +48,7 @@ export interface LeaseHandle {
 
 export interface Subscription {
   ready(): Operation;
-  tryNext(): string | null;
+  tryNext(): Payload | null;
 }
 
 export interface CompletionQueue {

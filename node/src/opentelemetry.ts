@@ -52,17 +52,18 @@ const STATUS_ERROR = 2;
  */
 export function instrument(api: OpenTelemetryApi, provider: TracerProvider = api.trace): void {
   const handle = open(ROOT, protocol.openTracer());
-  forwardEvents("spans", subscribe(handle, protocol.spans()), (span) =>
-    exportSpan(api, provider, protocol.toFinishedSpan(span)),
+  forwardEvents("spans", subscribe(handle, protocol.spans()), (span, bytes) =>
+    exportSpan(api, provider, protocol.toFinishedSpan(span, bytes)),
   );
-  setTraceHook(() => {
+  setTraceHook((source) => {
     const span = api.trace.getActiveSpan()?.spanContext();
     if (span === undefined || !api.trace.isSpanContextValid(span)) {
-      return undefined;
+      return source;
     }
     const flags = (span.traceFlags & 0xff).toString(16).padStart(2, "0");
     const traceparent = `00-${span.traceId}-${span.spanId}-${flags}`.toLowerCase();
-    return open(handle, protocol.openTraceParent({ traceparent }));
+    // The API has validated the context, so this cannot fail.
+    return source.traced(handle, traceparent);
   });
 }
 

@@ -1,7 +1,7 @@
 /** The options for acquiring locks, and their encoding. */
 
 import { type Owner, encodeOwner } from "./owner.js";
-import type { LockSpec } from "./protocol.js";
+import type { LockSpec, OptionsSpec } from "./protocol.js";
 import {
   encodeDuration,
   encodeTtl,
@@ -95,12 +95,19 @@ export const TRY_KEYS = [
 export const LOCK_KEYS = [...TRY_KEYS, "wait", "priority", "deadlockPriority", "maxQueue", "fair"];
 
 /** Selects a read lock or permits. The default is an exclusive lock. */
-export type ModeSpec = Pick<LockSpec, "shared" | "permits" | "capacity">;
+export type ModeSpec = Pick<OptionsSpec, "shared" | "permits" | "capacity">;
 
-/** Absent options stay absent, so that a manager's configuration applies. */
 export function encodeLock(name: string, options: LockOptions, mode?: ModeSpec): LockSpec {
   return {
     name: requireName(name),
+    options: encodeOptions(options, mode),
+    owner: optional(encodeOwner, "owner", options.owner),
+  };
+}
+
+/** Absent options stay absent, so that a manager's configuration applies. */
+function encodeOptions(options: LockOptions, mode: ModeSpec | undefined): OptionsSpec {
+  return {
     shared: mode?.shared,
     permits: mode?.permits,
     capacity: mode?.capacity,
@@ -109,7 +116,6 @@ export function encodeLock(name: string, options: LockOptions, mode?: ModeSpec):
     renew: optional(requireBoolean, "renew", options.renew),
     max_hold: optional(encodeDuration, "maxHold", options.maxHold),
     min_hold: optional(encodeDuration, "minHold", options.minHold),
-    owner: optional(encodeOwner, "owner", options.owner),
     note: optional(requireString, "note", options.note),
     priority: optional(requireInt32, "priority", options.priority),
     deadlock_priority: optional(requireInt32, "deadlockPriority", options.deadlockPriority),

@@ -8,11 +8,12 @@ interface Message<Kind> {
   readonly kind: Kind;
   readonly name: string;
   readonly json: string;
+  readonly bytes?: Uint8Array | undefined;
 }
 export type Spec = Message<"Spec">;
 export type Acquisition = Message<"Acquisition">;
-export type Request<T> = Message<"Request"> & { convert(value: any): T };
-export type Topic<T> = Message<"Topic"> & { convert(value: any): T };
+export type Request<T> = Message<"Request"> & { convert(value: any, bytes: Uint8Array): T };
+export type Topic<T> = Message<"Topic"> & { convert(value: any, bytes: Uint8Array): T };
 
 /** The options of a client or a manager. */
 export interface ClientSpec {
@@ -42,28 +43,12 @@ export interface LabelSpec {
   readonly value: string;
 }
 
-/** A lock and its options. An option that is absent comes from the client or the manager. */
+/** A lock within a message. */
 export interface LockSpec {
   readonly name: string;
-  readonly capacity?: number | undefined;
-  readonly deadlock_priority?: number | undefined;
-  readonly fair?: boolean | undefined;
-  readonly max_hold?: string | undefined;
-  readonly max_queue?: number | undefined;
-  readonly min_hold?: string | undefined;
-  readonly note?: string | undefined;
-  /** `wait`, `fail` or `local`. */
-  readonly on_unavailable?: string | undefined;
+  readonly options: OptionsSpec;
   /** The owner's id, in hexadecimal. */
   readonly owner?: string | undefined;
-  /** Requests this many permits of a semaphore with `capacity` permits. */
-  readonly permits?: number | undefined;
-  readonly priority?: number | undefined;
-  readonly renew?: boolean | undefined;
-  /** Requests a read lock. */
-  readonly shared?: boolean | undefined;
-  readonly ttl?: string | undefined;
-  readonly wait?: string | undefined;
 }
 
 /** The type of a managed lock. */
@@ -81,6 +66,27 @@ export interface MetricsSpec {
   readonly groups?: readonly string[] | undefined;
   readonly labels?: readonly LabelSpec[] | undefined;
   readonly report_interval?: string | undefined;
+}
+
+/** A lock's mode and options. An option that is absent comes from the client or the manager. */
+export interface OptionsSpec {
+  readonly capacity?: number | undefined;
+  readonly deadlock_priority?: number | undefined;
+  readonly fair?: boolean | undefined;
+  readonly max_hold?: string | undefined;
+  readonly max_queue?: number | undefined;
+  readonly min_hold?: string | undefined;
+  readonly note?: string | undefined;
+  /** `wait`, `fail` or `local`. */
+  readonly on_unavailable?: string | undefined;
+  /** Requests this many permits of a semaphore with `capacity` permits. */
+  readonly permits?: number | undefined;
+  readonly priority?: number | undefined;
+  readonly renew?: boolean | undefined;
+  /** Requests a read lock. */
+  readonly shared?: boolean | undefined;
+  readonly ttl?: string | undefined;
+  readonly wait?: string | undefined;
 }
 
 /** The lock and the options of a release request. */
@@ -143,12 +149,12 @@ export function openAdaptiveTtl(): Spec {
 
 /** Returns a history's estimate. */
 export function estimate(): Request<records.TtlEstimate> {
-  return { kind: "Request", name: "Estimate", json: "{}", convert: (v) => toTtlEstimate(v) };
+  return { kind: "Request", name: "Estimate", json: "{}", convert: (v, _bytes) => toTtlEstimate(v, _bytes) };
 }
 
 /** Adds a hold time, a wait time, or both, to a history. */
 export function recordSample(fields: { hold?: string | undefined; wait?: string | undefined }): Request<void> {
-  return { kind: "Request", name: "RecordSample", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "RecordSample", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /**
@@ -161,7 +167,7 @@ export function acquireAdaptive(fields: { lock: LockSpec }): Acquisition {
 
 /** Recommends a store and its settings. It needs no client, and does no I/O. */
 export function advise(fields: { compliance: readonly string[]; concurrency?: number | undefined; consistency?: string | undefined; cost?: string | undefined; criticality?: string | undefined; failure_tolerance?: string | undefined; geography?: string | undefined; holders?: number | undefined; latency?: string | undefined; read_mostly?: boolean | undefined }): Request<records.Advice> {
-  return { kind: "Request", name: "Advise", json: JSON.stringify(fields), convert: (v) => toAdvice(v) };
+  return { kind: "Request", name: "Advise", json: JSON.stringify(fields), convert: (v, _bytes) => toAdvice(v, _bytes) };
 }
 
 /**
@@ -169,7 +175,7 @@ export function advise(fields: { compliance: readonly string[]; concurrency?: nu
  * events are buffered, `ready` finishes immediately.
  */
 export function auditEvents(): Topic<records.AuditEvent> {
-  return { kind: "Topic", name: "AuditEvents", json: "{}", convert: (v) => toAuditEvent(v) };
+  return { kind: "Topic", name: "AuditEvents", json: "{}", convert: (v, _bytes) => toAuditEvent(v, _bytes) };
 }
 
 /** Opens a cache on a client. Keep the handle, because it owns the local tier. */
@@ -179,17 +185,17 @@ export function cacheOpen(fields: { name: string; ttl: string; absent_ttl?: stri
 
 /** Returns a key's entry, or nothing on a miss. It does not wait for a loader. */
 export function cacheGet(fields: { key: string }): Request<records.CacheEntry | null> {
-  return { kind: "Request", name: "CacheGet", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toCacheEntry(v)) };
+  return { kind: "Request", name: "CacheGet", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toCacheEntry(v, _bytes)) };
 }
 
 /** Caches a value of at most 60 KiB, or its absence. A load in progress cannot overwrite it. */
-export function cacheSet(fields: { key: string; value?: readonly number[] | undefined }): Request<void> {
-  return { kind: "Request", name: "CacheSet", json: JSON.stringify(fields), convert: (v) => void v };
+export function cacheSet(fields: { key: string; value?: Uint8Array | undefined }): Request<void> {
+  return { kind: "Request", name: "CacheSet", json: JSON.stringify({ ...fields, value: fields.value && [0, fields.value.length] }), bytes: fields.value, convert: (v, _bytes) => void v };
 }
 
 /** Removes a key's value. The result of a load in progress is not cached. */
 export function cacheInvalidate(fields: { key: string }): Request<void> {
-  return { kind: "Request", name: "CacheInvalidate", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "CacheInvalidate", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Opens one call's miss on a cache. */
@@ -207,7 +213,7 @@ export function cacheBeginLoad(): Acquisition {
 
 /** Returns the value of a miss for which `CacheBeginLoad` has returned no lease. */
 export function cacheLoaded(): Request<records.CacheEntry> {
-  return { kind: "Request", name: "CacheLoaded", json: "{}", convert: (v) => toCacheEntry(v) };
+  return { kind: "Request", name: "CacheLoaded", json: "{}", convert: (v, _bytes) => toCacheEntry(v, _bytes) };
 }
 
 /**
@@ -230,8 +236,8 @@ export function cacheBeginWrite(fields: { key: string }): Acquisition {
  * Caches the value that was produced under a lease, or its absence. Returns false if the key was
  * invalidated, written or taken over meanwhile. The caller returns its own value in either case.
  */
-export function cacheStore(fields: { value?: readonly number[] | undefined }): Request<boolean> {
-  return { kind: "Request", name: "CacheStore", json: JSON.stringify(fields), convert: (v) => v };
+export function cacheStore(fields: { value?: Uint8Array | undefined }): Request<boolean> {
+  return { kind: "Request", name: "CacheStore", json: JSON.stringify({ ...fields, value: fields.value && [0, fields.value.length] }), bytes: fields.value, convert: (v, _bytes) => v };
 }
 
 /**
@@ -239,20 +245,15 @@ export function cacheStore(fields: { value?: readonly number[] | undefined }): R
  * too, and the error of a refresh is logged.
  */
 export function cacheFail(fields: { error: string }): Request<void> {
-  return { kind: "Request", name: "CacheFail", json: JSON.stringify(fields), convert: (v) => void v };
-}
-
-/** Creates a batcher on a client. It accepts `BatcherAcquire`, and needs no closing. */
-export function openBatcher(fields: { flush_interval?: string | undefined; size?: number | undefined }): Spec {
-  return { kind: "Spec", name: "OpenBatcher", json: JSON.stringify(fields) };
+  return { kind: "Request", name: "CacheFail", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /**
- * Like `AcquireLock`, as part of the next batch. If the lock is busy, the caller then waits in its
- * queue. A lock that has an owner or is not fair is acquired without batching.
+ * Creates a batcher on a client. Each lock of its handle is acquired as part of the next batch. It
+ * needs no closing.
  */
-export function batcherAcquire(fields: { lock: LockSpec; try_only?: boolean | undefined }): Acquisition {
-  return { kind: "Acquisition", name: "BatcherAcquire", json: JSON.stringify(fields) };
+export function openBatcher(fields: { flush_interval?: string | undefined; size?: number | undefined }): Spec {
+  return { kind: "Spec", name: "OpenBatcher", json: JSON.stringify(fields) };
 }
 
 /** Creates a client. */
@@ -262,22 +263,22 @@ export function connect(fields: { url: string; client: ClientSpec }): Spec {
 
 /** Returns `LEASEHOLD_URL`, or else the URL of the user's SQLite file. */
 export function defaultUrl(fields: { ignore_environment: boolean }): Request<string> {
-  return { kind: "Request", name: "DefaultUrl", json: JSON.stringify(fields), convert: (v) => v };
+  return { kind: "Request", name: "DefaultUrl", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
 /** Returns a client's URL without credentials. A client of a test store has none. */
 export function clientUrl(): Request<string | null> {
-  return { kind: "Request", name: "ClientUrl", json: "{}", convert: (v) => v };
+  return { kind: "Request", name: "ClientUrl", json: "{}", convert: (v, _bytes) => v };
 }
 
 /** Returns the id of a new owner, as 32 hexadecimal digits. */
 export function newOwner(): Request<string> {
-  return { kind: "Request", name: "NewOwner", json: "{}", convert: (v) => v };
+  return { kind: "Request", name: "NewOwner", json: "{}", convert: (v, _bytes) => v };
 }
 
 /** Checks that a client's store responds. */
 export function ping(): Request<void> {
-  return { kind: "Request", name: "Ping", json: "{}", convert: (v) => void v };
+  return { kind: "Request", name: "Ping", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /**
@@ -285,17 +286,17 @@ export function ping(): Request<void> {
  * wait for the leases of the handle, which are the caller's own.
  */
 export function close(fields: { timeout: string }): Request<boolean> {
-  return { kind: "Request", name: "Close", json: JSON.stringify(fields), convert: (v) => v };
+  return { kind: "Request", name: "Close", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
 /** Returns a client's deadlock counters. */
 export function getDeadlockStats(): Request<records.DeadlockStats> {
-  return { kind: "Request", name: "GetDeadlockStats", json: "{}", convert: (v) => toDeadlockStats(v) };
+  return { kind: "Request", name: "GetDeadlockStats", json: "{}", convert: (v, _bytes) => toDeadlockStats(v, _bytes) };
 }
 
 /** Returns every error code, for the test that each has an exception. */
 export function errorCodes(): Request<readonly string[]> {
-  return { kind: "Request", name: "ErrorCodes", json: "{}", convert: (v) => v.map((x: any) => x) };
+  return { kind: "Request", name: "ErrorCodes", json: "{}", convert: (v, _bytes) => v.map((x: any) => x) };
 }
 
 /** Opens a latch on a client. Keep the handle to count down more than once. */
@@ -305,17 +306,17 @@ export function openLatch(fields: { name: string; count: number; retention?: str
 
 /** Counts a latch down, and returns the remaining count. */
 export function countDown(fields: { count: number }): Request<number> {
-  return { kind: "Request", name: "CountDown", json: JSON.stringify(fields), convert: (v) => v };
+  return { kind: "Request", name: "CountDown", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
 /** Returns a latch's remaining count. */
 export function latchCount(): Request<number> {
-  return { kind: "Request", name: "LatchCount", json: "{}", convert: (v) => v };
+  return { kind: "Request", name: "LatchCount", json: "{}", convert: (v, _bytes) => v };
 }
 
 /** Waits until a latch is open. */
 export function awaitLatch(fields: { wait?: string | undefined }): Request<void> {
-  return { kind: "Request", name: "AwaitLatch", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "AwaitLatch", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Creates a channel. The client that is opened from it gets its credentials through the channel. */
@@ -325,17 +326,17 @@ export function openCredentialsChannel(): Spec {
 
 /** The requests of a channel, until its client is closed or dropped. */
 export function credentialsRequests(): Topic<records.CredentialsRequest> {
-  return { kind: "Topic", name: "CredentialsRequests", json: "{}", convert: (v) => toCredentialsRequest(v) };
+  return { kind: "Topic", name: "CredentialsRequests", json: "{}", convert: (v, _bytes) => toCredentialsRequest(v, _bytes) };
 }
 
 /** Responds to a request with the provider's result. */
 export function provideCredentials(fields: { id: number; password: string; username?: string | undefined }): Request<void> {
-  return { kind: "Request", name: "ProvideCredentials", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "ProvideCredentials", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Responds to a request with the type of the provider's exception, whose message may contain a secret. */
 export function failCredentials(fields: { id: number; error_type: string }): Request<void> {
-  return { kind: "Request", name: "FailCredentials", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "FailCredentials", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Enters a barrier, and waits for the other parties. Uses the lock's name, ttl, wait and note. */
@@ -345,57 +346,57 @@ export function enterBarrier(fields: { lock: LockSpec; parties: number }): Acqui
 
 /** Leaves a barrier, and waits until all members have. If it is cancelled, release the lease. */
 export function leaveBarrier(fields: { wait?: string | undefined }): Request<void> {
-  return { kind: "Request", name: "LeaveBarrier", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "LeaveBarrier", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Becomes the leader of the election with the lock's name. */
-export function campaign(fields: { lock: LockSpec; value: readonly number[]; try_only?: boolean | undefined }): Acquisition {
-  return { kind: "Acquisition", name: "Campaign", json: JSON.stringify(fields) };
+export function campaign(fields: { lock: LockSpec; value: Uint8Array; try_only?: boolean | undefined }): Acquisition {
+  return { kind: "Acquisition", name: "Campaign", json: JSON.stringify({ ...fields, value: fields.value && [0, fields.value.length] }), bytes: fields.value };
 }
 
 /** Publishes a new value under a leadership lease. */
-export function proclaim(fields: { value: readonly number[] }): Request<void> {
-  return { kind: "Request", name: "Proclaim", json: JSON.stringify(fields), convert: (v) => void v };
+export function proclaim(fields: { value: Uint8Array }): Request<void> {
+  return { kind: "Request", name: "Proclaim", json: JSON.stringify({ ...fields, value: fields.value && [0, fields.value.length] }), bytes: fields.value, convert: (v, _bytes) => void v };
 }
 
 /** Returns an election's leader, if it has one. */
 export function getLeader(fields: { name: string }): Request<records.Leader | null> {
-  return { kind: "Request", name: "GetLeader", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toLeader(v)) };
+  return { kind: "Request", name: "GetLeader", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toLeader(v, _bytes)) };
 }
 
 /** An election's current leader, and then each change. It never ends. */
 export function leaderChanges(fields: { name: string }): Topic<records.Leader | null> {
-  return { kind: "Topic", name: "LeaderChanges", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toLeader(v)) };
+  return { kind: "Topic", name: "LeaderChanges", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toLeader(v, _bytes)) };
 }
 
 /** The events of a client or a manager from now on, until it is closed. */
 export function lockEvents(): Topic<records.LockEvent> {
-  return { kind: "Topic", name: "LockEvents", json: "{}", convert: (v) => toLockEvent(v) };
+  return { kind: "Topic", name: "LockEvents", json: "{}", convert: (v, _bytes) => toLockEvent(v, _bytes) };
 }
 
 /** Returns the statements for a table. */
 export function fencingTableSql(fields: { dialect: string; name: string; param_style: string }): Request<records.TableSql> {
-  return { kind: "Request", name: "FencingTableSql", json: JSON.stringify(fields), convert: (v) => toTableSql(v) };
+  return { kind: "Request", name: "FencingTableSql", json: JSON.stringify(fields), convert: (v, _bytes) => toTableSql(v, _bytes) };
 }
 
 /** Returns the fragments for a column. `placeholder` stands for the token. */
 export function fencingColumnSql(fields: { dialect: string; name: string; placeholder: string }): Request<records.ColumnSql> {
-  return { kind: "Request", name: "FencingColumnSql", json: JSON.stringify(fields), convert: (v) => toColumnSql(v) };
+  return { kind: "Request", name: "FencingColumnSql", json: JSON.stringify(fields), convert: (v, _bytes) => toColumnSql(v, _bytes) };
 }
 
 /** Returns the value of the HTTP header. */
 export function formatHeader(fields: { lock: string; fencing_token: number }): Request<string> {
-  return { kind: "Request", name: "FormatHeader", json: JSON.stringify(fields), convert: (v) => v };
+  return { kind: "Request", name: "FormatHeader", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
 /** Parses the value of the HTTP header. */
 export function parseHeader(fields: { value: string }): Request<records.FencingHeader> {
-  return { kind: "Request", name: "ParseHeader", json: JSON.stringify(fields), convert: (v) => toFencingHeader(v) };
+  return { kind: "Request", name: "ParseHeader", json: JSON.stringify(fields), convert: (v, _bytes) => toFencingHeader(v, _bytes) };
 }
 
 /** Returns the constants. */
 export function getFencingConstants(): Request<records.FencingConstants> {
-  return { kind: "Request", name: "GetFencingConstants", json: "{}", convert: (v) => toFencingConstants(v) };
+  return { kind: "Request", name: "GetFencingConstants", json: "{}", convert: (v, _bytes) => toFencingConstants(v, _bytes) };
 }
 
 /** Creates an in-process record of the highest token of each resource. */
@@ -405,22 +406,22 @@ export function openValidator(): Spec {
 
 /** Fails if a validator has seen a higher token for the resource. */
 export function validateToken(fields: { resource: string; fencing_token: number }): Request<void> {
-  return { kind: "Request", name: "ValidateToken", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "ValidateToken", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Removes a resource from a validator. */
 export function removeResource(fields: { resource: string }): Request<void> {
-  return { kind: "Request", name: "RemoveResource", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "RemoveResource", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Returns a snapshot of a lock, through a client or a manager. */
 export function inspect(fields: { name: string }): Request<records.LockInfo> {
-  return { kind: "Request", name: "Inspect", json: JSON.stringify(fields), convert: (v) => toLockInfo(v) };
+  return { kind: "Request", name: "Inspect", json: JSON.stringify(fields), convert: (v, _bytes) => toLockInfo(v, _bytes) };
 }
 
 /** Returns a page of a client's locks that are held or waited for. */
 export function listLocks(fields: { prefix: string; limit: number; after?: string | undefined }): Request<readonly records.LockInfo[]> {
-  return { kind: "Request", name: "ListLocks", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toLockInfo(x)) };
+  return { kind: "Request", name: "ListLocks", json: JSON.stringify(fields), convert: (v, _bytes) => v.map((x: any) => toLockInfo(x, _bytes)) };
 }
 
 /**
@@ -428,7 +429,7 @@ export function listLocks(fields: { prefix: string; limit: number; after?: strin
  * token of the first, which is 0 for another library's lock, or nothing if the lock was not held.
  */
 export function forceRelease(fields: { name: string; reason: string; foreign: boolean; fencing_token?: number | undefined }): Request<number | null> {
-  return { kind: "Request", name: "ForceRelease", json: JSON.stringify(fields), convert: (v) => v };
+  return { kind: "Request", name: "ForceRelease", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
 /** Opens a scheduled job on a client, and validates all options. Give either `cron` or `every`. */
@@ -451,7 +452,7 @@ export function jobTryTick(): Acquisition {
 
 /** Returns the scheduled time of a tick, through its lease. It does not contact the store. */
 export function jobDescribeTick(): Request<Date> {
-  return { kind: "Request", name: "JobDescribeTick", json: "{}", convert: (v) => new Date(v * 1000) };
+  return { kind: "Request", name: "JobDescribeTick", json: "{}", convert: (v, _bytes) => new Date(v * 1000) };
 }
 
 /**
@@ -459,57 +460,52 @@ export function jobDescribeTick(): Request<Date> {
  * lease does not make it fail. A tick that is released without a report is abandoned.
  */
 export function jobReport(fields: { error?: string | undefined }): Request<void> {
-  return { kind: "Request", name: "JobReport", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "JobReport", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Returns the most recent run of a job, if it has run, through a client or a job. */
 export function jobLastRun(fields: { name: string }): Request<records.JobRun | null> {
-  return { kind: "Request", name: "JobLastRun", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toJobRun(v)) };
+  return { kind: "Request", name: "JobLastRun", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toJobRun(v, _bytes)) };
 }
 
 /** Describes a single lease. */
 export function describeLease(): Request<records.LeaseDetails> {
-  return { kind: "Request", name: "DescribeLease", json: "{}", convert: (v) => toLeaseDetails(v) };
+  return { kind: "Request", name: "DescribeLease", json: "{}", convert: (v, _bytes) => toLeaseDetails(v, _bytes) };
 }
 
 /** Fails unless the leases are held and have at least `min_remaining` left. */
 export function check(fields: { min_remaining: string }): Request<void> {
-  return { kind: "Request", name: "Check", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "Check", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Returns the error that reports the loss of a lease, if one was lost. */
 export function lostError(): Request<LockError | null> {
-  return { kind: "Request", name: "LostError", json: "{}", convert: (v) => (v === null ? null : fromFailure(v)) };
+  return { kind: "Request", name: "LostError", json: "{}", convert: (v, _bytes) => (v === null ? null : fromFailure(v)) };
 }
 
 /** Renews the leases now for `ttl`, which later renewals also use. */
 export function extend(fields: { ttl: string }): Request<void> {
-  return { kind: "Request", name: "Extend", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "Extend", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Restarts the `max_hold` timer. */
 export function touch(): Request<void> {
-  return { kind: "Request", name: "Touch", json: "{}", convert: (v) => void v };
+  return { kind: "Request", name: "Touch", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /** Makes a release free the locks immediately, despite `min_hold`. */
 export function cancelMinHold(): Request<void> {
-  return { kind: "Request", name: "CancelMinHold", json: "{}", convert: (v) => void v };
-}
-
-/** Makes the exit hook leave the leases to expire, because their thread may still be working. */
-export function expireAtExit(): Request<void> {
-  return { kind: "Request", name: "ExpireAtExit", json: "{}", convert: (v) => void v };
+  return { kind: "Request", name: "CancelMinHold", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /** Turns a write lease into a read lease. */
 export function downgrade(): Request<void> {
-  return { kind: "Request", name: "Downgrade", json: "{}", convert: (v) => void v };
+  return { kind: "Request", name: "Downgrade", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /** Turns the only read lease into a write lease, with a new fencing token. */
 export function upgrade(): Request<void> {
-  return { kind: "Request", name: "Upgrade", json: "{}", convert: (v) => void v };
+  return { kind: "Request", name: "Upgrade", json: "{}", convert: (v, _bytes) => void v };
 }
 
 /**
@@ -517,12 +513,12 @@ export function upgrade(): Request<void> {
  * it has finished releases the lock.
  */
 export function detach(): Request<string> {
-  return { kind: "Request", name: "Detach", json: "{}", convert: (v) => v };
+  return { kind: "Request", name: "Detach", json: "{}", convert: (v, _bytes) => v };
 }
 
-/** Acquires a lock, through a client or a managed lock. */
-export function acquireLock(fields: { lock: LockSpec; try_only?: boolean | undefined }): Acquisition {
-  return { kind: "Acquisition", name: "AcquireLock", json: JSON.stringify(fields) };
+/** Parses options for any number of acquires. The handle refers to no client, so all can share it. */
+export function parseOptions(fields: { options: OptionsSpec }): Spec {
+  return { kind: "Spec", name: "ParseOptions", json: JSON.stringify(fields) };
 }
 
 /** Takes over a detached lease, through a client. */
@@ -532,12 +528,12 @@ export function resume(fields: { ticket: string }): Acquisition {
 
 /** Changes a semaphore's capacity, through a client or a managed lock. Returns the change's version. */
 export function resize(fields: { name: string; new_capacity: number; capacity?: number | undefined }): Request<number> {
-  return { kind: "Request", name: "Resize", json: JSON.stringify(fields), convert: (v) => v };
+  return { kind: "Request", name: "Resize", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
 /** The log events of this process from now on. It never ends. A forked child must subscribe again. */
 export function logs(): Topic<records.LogEvent> {
-  return { kind: "Topic", name: "Logs", json: "{}", convert: (v) => toLogEvent(v) };
+  return { kind: "Topic", name: "Logs", json: "{}", convert: (v, _bytes) => toLogEvent(v, _bytes) };
 }
 
 /** Creates a manager. */
@@ -545,54 +541,54 @@ export function openManager(fields: { format: ConfigFormat; config: string; clie
   return { kind: "Spec", name: "OpenManager", json: JSON.stringify(fields) };
 }
 
-/** Opens a lock that the configuration describes. It accepts `AcquireLock` and `Resize`. */
+/** Opens a lock that the configuration describes. Its handle can acquire it, and accepts `Resize`. */
 export function openManagedLock(fields: { name: string; lock_type: LockType }): Spec {
   return { kind: "Spec", name: "OpenManagedLock", json: JSON.stringify(fields) };
 }
 
 /** Returns the configured capacity of a managed semaphore. */
 export function managedCapacity(): Request<number> {
-  return { kind: "Request", name: "ManagedCapacity", json: "{}", convert: (v) => v };
+  return { kind: "Request", name: "ManagedCapacity", json: "{}", convert: (v, _bytes) => v };
 }
 
 /** Returns one holder of a manager's lock, if it is held. */
 export function getHolder(fields: { name: string }): Request<records.HolderInfo | null> {
-  return { kind: "Request", name: "GetHolder", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toHolderInfo(v)) };
+  return { kind: "Request", name: "GetHolder", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toHolderInfo(v, _bytes)) };
 }
 
 /** Returns a page of the locks in all of a manager's stores. */
 export function listManagedLocks(fields: { prefix: string; limit: number; after?: string | undefined }): Request<readonly records.StoreLockInfo[]> {
-  return { kind: "Request", name: "ListManagedLocks", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toStoreLockInfo(x)) };
+  return { kind: "Request", name: "ListManagedLocks", json: JSON.stringify(fields), convert: (v, _bytes) => v.map((x: any) => toStoreLockInfo(x, _bytes)) };
 }
 
 /** Checks all of a manager's stores concurrently. */
 export function checkHealth(): Request<readonly records.StoreHealth[]> {
-  return { kind: "Request", name: "CheckHealth", json: "{}", convert: (v) => v.map((x: any) => toStoreHealth(x)) };
+  return { kind: "Request", name: "CheckHealth", json: "{}", convert: (v, _bytes) => v.map((x: any) => toStoreHealth(x, _bytes)) };
 }
 
 /** Returns the use of one lock, if this process uses it. */
 export function getUsage(fields: { name: string }): Request<records.LockUsage | null> {
-  return { kind: "Request", name: "GetUsage", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toLockUsage(v)) };
+  return { kind: "Request", name: "GetUsage", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toLockUsage(v, _bytes)) };
 }
 
 /** Returns the use of every lock that this process uses, by name. */
 export function listUsage(): Request<readonly records.LockUsage[]> {
-  return { kind: "Request", name: "ListUsage", json: "{}", convert: (v) => v.map((x: any) => toLockUsage(x)) };
+  return { kind: "Request", name: "ListUsage", json: "{}", convert: (v, _bytes) => v.map((x: any) => toLockUsage(x, _bytes)) };
 }
 
 /** Returns the metrics in the Prometheus text format. */
 export function metricsText(): Request<string> {
-  return { kind: "Request", name: "MetricsText", json: "{}", convert: (v) => v };
+  return { kind: "Request", name: "MetricsText", json: "{}", convert: (v, _bytes) => v };
 }
 
 /** Returns the metrics, for a language's own metrics library. */
 export function collectMetrics(): Request<readonly records.MetricFamily[]> {
-  return { kind: "Request", name: "CollectMetrics", json: "{}", convert: (v) => v.map((x: any) => toMetricFamily(x)) };
+  return { kind: "Request", name: "CollectMetrics", json: "{}", convert: (v, _bytes) => v.map((x: any) => toMetricFamily(x, _bytes)) };
 }
 
 /** Returns the statistics. */
 export function getStats(): Request<records.Stats> {
-  return { kind: "Request", name: "GetStats", json: "{}", convert: (v) => toStats(v) };
+  return { kind: "Request", name: "GetStats", json: "{}", convert: (v, _bytes) => toStats(v, _bytes) };
 }
 
 /** Acquires all locks or none. Their own waits are ignored. */
@@ -607,7 +603,7 @@ export function tryAcquireEach(fields: { locks: readonly LockSpec[] }): Acquisit
 
 /** Returns one result per requested lock, for the lease of `TryAcquireEach`. */
 export function eachResults(): Request<readonly records.EachResult[]> {
-  return { kind: "Request", name: "EachResults", json: "{}", convert: (v) => v.map((x: any) => toEachResult(x)) };
+  return { kind: "Request", name: "EachResults", json: "{}", convert: (v, _bytes) => v.map((x: any) => toEachResult(x, _bytes)) };
 }
 
 /** Opens a rate limiter on a client. It admits `limit` permits per `window`. */
@@ -617,7 +613,7 @@ export function openRateLimiter(fields: { name: string; limit: number; window: s
 
 /** Takes `weight` permits if they are all available, without waiting for them. */
 export function rateLimiterTryAcquire(fields: { weight: number }): Request<records.RateDecision> {
-  return { kind: "Request", name: "RateLimiterTryAcquire", json: JSON.stringify(fields), convert: (v) => toRateDecision(v) };
+  return { kind: "Request", name: "RateLimiterTryAcquire", json: JSON.stringify(fields), convert: (v, _bytes) => toRateDecision(v, _bytes) };
 }
 
 /**
@@ -625,7 +621,7 @@ export function rateLimiterTryAcquire(fields: { weight: number }): Request<recor
  * available within `wait`. Without `wait`, it waits forever.
  */
 export function rateLimiterAcquire(fields: { weight: number; wait?: string | undefined }): Request<records.RateDecision> {
-  return { kind: "Request", name: "RateLimiterAcquire", json: JSON.stringify(fields), convert: (v) => toRateDecision(v) };
+  return { kind: "Request", name: "RateLimiterAcquire", json: JSON.stringify(fields), convert: (v, _bytes) => toRateDecision(v, _bytes) };
 }
 
 /** Registers an instance of a service, and always returns a lease. Releasing it deregisters. */
@@ -635,17 +631,17 @@ export function serviceRegister(fields: { name: string; metadata: readonly Servi
 
 /** Returns the id of the instance that a lease registers, without contacting the store. */
 export function serviceInstanceId(): Request<string> {
-  return { kind: "Request", name: "ServiceInstanceId", json: "{}", convert: (v) => v };
+  return { kind: "Request", name: "ServiceInstanceId", json: "{}", convert: (v, _bytes) => v };
 }
 
 /** Replaces all metadata of the instance that a lease registers. */
 export function serviceSetMetadata(fields: { metadata: readonly ServiceMetadataInput[] }): Request<void> {
-  return { kind: "Request", name: "ServiceSetMetadata", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "ServiceSetMetadata", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Returns a service's live instances, sorted by id. */
 export function serviceList(fields: { name: string }): Request<readonly records.ServiceInstance[]> {
-  return { kind: "Request", name: "ServiceList", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toServiceInstance(x)) };
+  return { kind: "Request", name: "ServiceList", json: JSON.stringify(fields), convert: (v, _bytes) => v.map((x: any) => toServiceInstance(x, _bytes)) };
 }
 
 /**
@@ -653,17 +649,17 @@ export function serviceList(fields: { name: string }): Request<readonly records.
  * never ends.
  */
 export function serviceChanges(fields: { name: string }): Topic<readonly records.ServiceInstance[]> {
-  return { kind: "Topic", name: "ServiceChanges", json: JSON.stringify(fields), convert: (v) => v.map((x: any) => toServiceInstance(x)) };
+  return { kind: "Topic", name: "ServiceChanges", json: JSON.stringify(fields), convert: (v, _bytes) => v.map((x: any) => toServiceInstance(x, _bytes)) };
 }
 
 /** Asks a lock's holders to release it and waits for them, through a client or a manager. */
 export function requestRelease(fields: { request: ReleaseRequestSpec }): Request<records.RequestReleaseResult> {
-  return { kind: "Request", name: "RequestRelease", json: JSON.stringify(fields), convert: (v) => toRequestReleaseResult(v) };
+  return { kind: "Request", name: "RequestRelease", json: JSON.stringify(fields), convert: (v, _bytes) => toRequestReleaseResult(v, _bytes) };
 }
 
 /** Requests a release through a manager, and force-releases the leases that remain. */
 export function revoke(fields: { request: ReleaseRequestSpec }): Request<records.RequestReleaseResult> {
-  return { kind: "Request", name: "Revoke", json: JSON.stringify(fields), convert: (v) => toRequestReleaseResult(v) };
+  return { kind: "Request", name: "Revoke", json: JSON.stringify(fields), convert: (v, _bytes) => toRequestReleaseResult(v, _bytes) };
 }
 
 /**
@@ -671,7 +667,7 @@ export function revoke(fields: { request: ReleaseRequestSpec }): Request<records
  * a lease's listeners should share one.
  */
 export function releaseRequests(): Topic<records.ReleaseRequest> {
-  return { kind: "Topic", name: "ReleaseRequests", json: "{}", convert: (v) => toReleaseRequest(v) };
+  return { kind: "Topic", name: "ReleaseRequests", json: "{}", convert: (v, _bytes) => toReleaseRequest(v, _bytes) };
 }
 
 /** Opens the definition of a saga on a client. Inspecting sagas requires no steps. */
@@ -683,8 +679,8 @@ export function openSaga(fields: { name: string; steps: readonly SagaStepSpec[];
  * Starts a saga through its definition, and always returns the lease of its run. If the id exists,
  * it waits until no other process runs that saga, and continues it.
  */
-export function startSaga(fields: { id: string; input: readonly number[]; locks: readonly SagaStepLocks[] }): Acquisition {
-  return { kind: "Acquisition", name: "StartSaga", json: JSON.stringify(fields) };
+export function startSaga(fields: { id: string; input: Uint8Array; locks: readonly SagaStepLocks[] }): Acquisition {
+  return { kind: "Acquisition", name: "StartSaga", json: JSON.stringify({ ...fields, input: fields.input && [0, fields.input.length] }), bytes: fields.input };
 }
 
 /**
@@ -702,12 +698,12 @@ export function retrySaga(fields: { id: string }): Acquisition {
 
 /** Returns the status of a saga of a definition, if it exists. */
 export function getSagaStatus(fields: { id: string }): Request<records.SagaStatus | null> {
-  return { kind: "Request", name: "GetSagaStatus", json: JSON.stringify(fields), convert: (v) => (v === null ? null : toSagaStatus(v)) };
+  return { kind: "Request", name: "GetSagaStatus", json: JSON.stringify(fields), convert: (v, _bytes) => (v === null ? null : toSagaStatus(v, _bytes)) };
 }
 
 /** Returns all sagas of a definition, sorted by id. */
 export function listSagas(): Request<readonly records.SagaStatus[]> {
-  return { kind: "Request", name: "ListSagas", json: "{}", convert: (v) => v.map((x: any) => toSagaStatus(x)) };
+  return { kind: "Request", name: "ListSagas", json: "{}", convert: (v, _bytes) => v.map((x: any) => toSagaStatus(x, _bytes)) };
 }
 
 /**
@@ -715,7 +711,7 @@ export function listSagas(): Request<readonly records.SagaStatus[]> {
  * and drive each run that it returns.
  */
 export function listUnfinishedSagas(): Request<readonly string[]> {
-  return { kind: "Request", name: "ListUnfinishedSagas", json: "{}", convert: (v) => v.map((x: any) => x) };
+  return { kind: "Request", name: "ListUnfinishedSagas", json: "{}", convert: (v, _bytes) => v.map((x: any) => x) };
 }
 
 /**
@@ -731,22 +727,22 @@ export function nextSagaTask(): Acquisition {
 
 /** Returns the status of a run's saga, without contacting the store. */
 export function getSagaRunStatus(): Request<records.SagaStatus> {
-  return { kind: "Request", name: "GetSagaRunStatus", json: "{}", convert: (v) => toSagaStatus(v) };
+  return { kind: "Request", name: "GetSagaRunStatus", json: "{}", convert: (v, _bytes) => toSagaStatus(v, _bytes) };
 }
 
 /** Describes a task, without contacting the store. */
 export function describeSagaTask(): Request<records.SagaContext> {
-  return { kind: "Request", name: "DescribeSagaTask", json: "{}", convert: (v) => toSagaContext(v) };
+  return { kind: "Request", name: "DescribeSagaTask", json: "{}", convert: (v, _bytes) => toSagaContext(v, _bytes) };
 }
 
 /** Reports that a task succeeded. It is ignored if the task's lease was lost. */
-export function completeSagaTask(fields: { result?: readonly number[] | undefined }): Request<void> {
-  return { kind: "Request", name: "CompleteSagaTask", json: JSON.stringify(fields), convert: (v) => void v };
+export function completeSagaTask(fields: { result?: Uint8Array | undefined }): Request<void> {
+  return { kind: "Request", name: "CompleteSagaTask", json: JSON.stringify({ ...fields, result: fields.result && [0, fields.result.length] }), bytes: fields.result, convert: (v, _bytes) => void v };
 }
 
 /** Reports that a task failed. It is ignored if the task's lease was lost. */
 export function failSagaTask(fields: { error: string; permanent?: boolean | undefined }): Request<void> {
-  return { kind: "Request", name: "FailSagaTask", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "FailSagaTask", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Creates a tracer. */
@@ -754,14 +750,9 @@ export function openTracer(): Spec {
   return { kind: "Spec", name: "OpenTracer", json: "{}" };
 }
 
-/** Opens the caller's current span, from a tracer. */
-export function openTraceParent(fields: { traceparent: string }): Spec {
-  return { kind: "Spec", name: "OpenTraceParent", json: JSON.stringify(fields) };
-}
-
 /** The spans of a tracer. It never ends. */
 export function spans(): Topic<records.FinishedSpan> {
-  return { kind: "Topic", name: "Spans", json: "{}", convert: (v) => toFinishedSpan(v) };
+  return { kind: "Topic", name: "Spans", json: "{}", convert: (v, _bytes) => toFinishedSpan(v, _bytes) };
 }
 
 /** Creates an empty test store. */
@@ -776,78 +767,78 @@ export function connectTestStore(fields: { client: ClientSpec }): Spec {
 
 /** Skips time in a test store. The renewals and expiries in between happen before it finishes. */
 export function advance(fields: { duration: string }): Request<void> {
-  return { kind: "Request", name: "Advance", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "Advance", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
 /** Ends all leases of a lock in a test store immediately, and returns whether there was one. */
 export function lose(fields: { name: string }): Request<boolean> {
-  return { kind: "Request", name: "Lose", json: JSON.stringify(fields), convert: (v) => v };
+  return { kind: "Request", name: "Lose", json: JSON.stringify(fields), convert: (v, _bytes) => v };
 }
 
 /** Starts or ends an outage of a test store. */
 export function setOutage(fields: { outage: boolean }): Request<void> {
-  return { kind: "Request", name: "SetOutage", json: JSON.stringify(fields), convert: (v) => void v };
+  return { kind: "Request", name: "SetOutage", json: JSON.stringify(fields), convert: (v, _bytes) => void v };
 }
 
-export function toAdvice(v: any): records.Advice {
+export function toAdvice(v: any, _bytes: Uint8Array): records.Advice {
   return {
-    store: toAdviceItem(v.store),
-    lockType: toAdviceItem(v.lock_type),
-    ttl: toAdviceItem(v.ttl),
-    deployment: v.deployment.map((x: any) => toAdviceItem(x)),
-    monitoring: v.monitoring.map((x: any) => toAdviceItem(x)),
-    security: v.security.map((x: any) => toAdviceItem(x)),
-    conflicts: v.conflicts.map((x: any) => toAdviceConflict(x)),
+    store: toAdviceItem(v.store, _bytes),
+    lockType: toAdviceItem(v.lock_type, _bytes),
+    ttl: toAdviceItem(v.ttl, _bytes),
+    deployment: v.deployment.map((x: any) => toAdviceItem(x, _bytes)),
+    monitoring: v.monitoring.map((x: any) => toAdviceItem(x, _bytes)),
+    security: v.security.map((x: any) => toAdviceItem(x, _bytes)),
+    conflicts: v.conflicts.map((x: any) => toAdviceConflict(x, _bytes)),
     config: v.config,
     text: v.text,
   };
 }
 
-export function toAdviceConflict(v: any): records.AdviceConflict {
+export function toAdviceConflict(v: any, _bytes: Uint8Array): records.AdviceConflict {
   return {
     requirements: v.requirements.map((x: any) => x),
     explanation: v.explanation,
   };
 }
 
-export function toAdviceItem(v: any): records.AdviceItem {
+export function toAdviceItem(v: any, _bytes: Uint8Array): records.AdviceItem {
   return {
     choice: v.choice,
     reason: v.reason,
   };
 }
 
-export function toAuditAction(v: any): records.AuditAction {
+export function toAuditAction(v: any, _bytes: Uint8Array): records.AuditAction {
   return v;
 }
 
-export function toAuditEvent(v: any): records.AuditEvent {
+export function toAuditEvent(v: any, _bytes: Uint8Array): records.AuditEvent {
   return {
     at: new Date(v.at * 1000),
-    actor: toClientInfo(v.actor),
-    action: toAuditAction(v.action),
+    actor: toClientInfo(v.actor, _bytes),
+    action: toAuditAction(v.action, _bytes),
     store: v.store,
     lock: v.lock,
     fencingToken: v.fencing_token,
     reason: v.reason,
-    holder: (v.holder === null ? null : toClientInfo(v.holder)),
-    outcome: toAuditOutcome(v.outcome),
+    holder: (v.holder === null ? null : toClientInfo(v.holder, _bytes)),
+    outcome: toAuditOutcome(v.outcome, _bytes),
     error: v.error,
   };
 }
 
-export function toAuditOutcome(v: any): records.AuditOutcome {
+export function toAuditOutcome(v: any, _bytes: Uint8Array): records.AuditOutcome {
   return v;
 }
 
-export function toCacheEntry(v: any): records.CacheEntry {
+export function toCacheEntry(v: any, _bytes: Uint8Array): records.CacheEntry {
   return {
-    value: (v.value === null ? null : Uint8Array.from(v.value)),
+    value: (v.value === null ? null : new Uint8Array(_bytes.subarray(...v.value))),
     stale: v.stale,
   };
 }
 
-export function toClientInfo(v: any): records.ClientInfo {
+export function toClientInfo(v: any, _bytes: Uint8Array): records.ClientInfo {
   return {
     host: v.host,
     pid: v.pid,
@@ -857,7 +848,7 @@ export function toClientInfo(v: any): records.ClientInfo {
   };
 }
 
-export function toColumnSql(v: any): records.ColumnSql {
+export function toColumnSql(v: any, _bytes: Uint8Array): records.ColumnSql {
   return {
     definitionSql: v.definition_sql,
     setSql: v.set_sql,
@@ -865,13 +856,13 @@ export function toColumnSql(v: any): records.ColumnSql {
   };
 }
 
-export function toCredentialsRequest(v: any): records.CredentialsRequest {
+export function toCredentialsRequest(v: any, _bytes: Uint8Array): records.CredentialsRequest {
   return {
     id: v.id,
   };
 }
 
-export function toDeadlockStats(v: any): records.DeadlockStats {
+export function toDeadlockStats(v: any, _bytes: Uint8Array): records.DeadlockStats {
   return {
     checks: v.checks,
     cyclesFound: v.cycles_found,
@@ -883,7 +874,7 @@ export function toDeadlockStats(v: any): records.DeadlockStats {
   };
 }
 
-export function toDistribution(v: any): records.Distribution {
+export function toDistribution(v: any, _bytes: Uint8Array): records.Distribution {
   return {
     count: v.count,
     total: v.total * 1000,
@@ -894,14 +885,14 @@ export function toDistribution(v: any): records.Distribution {
   };
 }
 
-export function toEachResult(v: any): records.EachResult {
+export function toEachResult(v: any, _bytes: Uint8Array): records.EachResult {
   return {
     part: v.part,
     error: (v.error === null ? null : fromFailure(v.error)),
   };
 }
 
-export function toFencingConstants(v: any): records.FencingConstants {
+export function toFencingConstants(v: any, _bytes: Uint8Array): records.FencingConstants {
   return {
     httpHeader: v.http_header,
     httpStaleStatus: v.http_stale_status,
@@ -910,14 +901,14 @@ export function toFencingConstants(v: any): records.FencingConstants {
   };
 }
 
-export function toFencingHeader(v: any): records.FencingHeader {
+export function toFencingHeader(v: any, _bytes: Uint8Array): records.FencingHeader {
   return {
     lock: v.lock,
     fencingToken: v.fencing_token,
   };
 }
 
-export function toFinishedSpan(v: any): records.FinishedSpan {
+export function toFinishedSpan(v: any, _bytes: Uint8Array): records.FinishedSpan {
   return {
     name: v.name,
     parent: v.parent,
@@ -931,82 +922,82 @@ export function toFinishedSpan(v: any): records.FinishedSpan {
   };
 }
 
-export function toHolderInfo(v: any): records.HolderInfo {
+export function toHolderInfo(v: any, _bytes: Uint8Array): records.HolderInfo {
   return {
-    mode: toLockMode(v.mode),
+    mode: toLockMode(v.mode, _bytes),
     permits: v.permits,
     fencingToken: v.fencing_token,
     remainingTtl: v.remaining_ttl * 1000,
     storeTtl: v.store_ttl * 1000,
-    client: toClientInfo(v.client),
+    client: toClientInfo(v.client, _bytes),
   };
 }
 
-export function toJobRun(v: any): records.JobRun {
+export function toJobRun(v: any, _bytes: Uint8Array): records.JobRun {
   return {
     scheduledAt: new Date(v.scheduled_at * 1000),
     startedAt: new Date(v.started_at * 1000),
     finishedAt: (v.finished_at === null ? null : new Date(v.finished_at * 1000)),
-    status: toJobStatus(v.status),
+    status: toJobStatus(v.status, _bytes),
     error: v.error,
     fencingToken: v.fencing_token,
-    client: toClientInfo(v.client),
+    client: toClientInfo(v.client, _bytes),
   };
 }
 
-export function toJobStatus(v: any): records.JobStatus {
+export function toJobStatus(v: any, _bytes: Uint8Array): records.JobStatus {
   return v;
 }
 
-export function toLeader(v: any): records.Leader {
+export function toLeader(v: any, _bytes: Uint8Array): records.Leader {
   return {
     fencingToken: v.fencing_token,
-    value: Uint8Array.from(v.value),
-    client: toClientInfo(v.client),
+    value: new Uint8Array(_bytes.subarray(...v.value)),
+    client: toClientInfo(v.client, _bytes),
   };
 }
 
-export function toLeaseDetails(v: any): records.LeaseDetails {
+export function toLeaseDetails(v: any, _bytes: Uint8Array): records.LeaseDetails {
   return {
-    mode: toLockMode(v.mode),
+    mode: toLockMode(v.mode, _bytes),
     epoch: v.epoch,
     owner: v.owner,
     degraded: v.degraded,
   };
 }
 
-export function toLockEvent(v: any): records.LockEvent {
+export function toLockEvent(v: any, _bytes: Uint8Array): records.LockEvent {
   return {
-    kind: toLockEventKind(v.kind),
+    kind: toLockEventKind(v.kind, _bytes),
     at: new Date(v.at * 1000),
     lock: v.lock,
     fencingToken: v.fencing_token,
     duration: (v.duration === null ? null : v.duration * 1000),
-    lostReason: (v.lost_reason === null ? null : toLostReason(v.lost_reason)),
+    lostReason: (v.lost_reason === null ? null : toLostReason(v.lost_reason, _bytes)),
     detail: v.detail,
     dropped: v.dropped,
   };
 }
 
-export function toLockEventKind(v: any): records.LockEventKind {
+export function toLockEventKind(v: any, _bytes: Uint8Array): records.LockEventKind {
   return v;
 }
 
-export function toLockInfo(v: any): records.LockInfo {
+export function toLockInfo(v: any, _bytes: Uint8Array): records.LockInfo {
   return {
     name: v.name,
-    holders: v.holders.map((x: any) => toHolderInfo(x)),
+    holders: v.holders.map((x: any) => toHolderInfo(x, _bytes)),
     holderCount: v.holder_count,
-    waiters: v.waiters.map((x: any) => toWaiterInfo(x)),
+    waiters: v.waiters.map((x: any) => toWaiterInfo(x, _bytes)),
     waiterCount: v.waiter_count,
   };
 }
 
-export function toLockMode(v: any): records.LockMode {
+export function toLockMode(v: any, _bytes: Uint8Array): records.LockMode {
   return v;
 }
 
-export function toLockStats(v: any): records.LockStats {
+export function toLockStats(v: any, _bytes: Uint8Array): records.LockStats {
   return {
     name: v.name,
     calls: v.calls,
@@ -1018,13 +1009,13 @@ export function toLockStats(v: any): records.LockStats {
     losses: v.losses,
     held: v.held,
     waiting: v.waiting,
-    acquireTime: toDistribution(v.acquire_time),
-    waitTime: toDistribution(v.wait_time),
-    holdTime: toDistribution(v.hold_time),
+    acquireTime: toDistribution(v.acquire_time, _bytes),
+    waitTime: toDistribution(v.wait_time, _bytes),
+    holdTime: toDistribution(v.hold_time, _bytes),
   };
 }
 
-export function toLockUsage(v: any): records.LockUsage {
+export function toLockUsage(v: any, _bytes: Uint8Array): records.LockUsage {
   return {
     name: v.name,
     held: v.held,
@@ -1034,36 +1025,36 @@ export function toLockUsage(v: any): records.LockUsage {
   };
 }
 
-export function toLogEvent(v: any): records.LogEvent {
+export function toLogEvent(v: any, _bytes: Uint8Array): records.LogEvent {
   return {
-    level: toLogLevel(v.level),
+    level: toLogLevel(v.level, _bytes),
     message: v.message,
   };
 }
 
-export function toLogLevel(v: any): records.LogLevel {
+export function toLogLevel(v: any, _bytes: Uint8Array): records.LogLevel {
   return v;
 }
 
-export function toLostReason(v: any): records.LostReason {
+export function toLostReason(v: any, _bytes: Uint8Array): records.LostReason {
   return v;
 }
 
-export function toMetricFamily(v: any): records.MetricFamily {
+export function toMetricFamily(v: any, _bytes: Uint8Array): records.MetricFamily {
   return {
     name: v.name,
     help: v.help,
-    kind: toMetricKind(v.kind),
+    kind: toMetricKind(v.kind, _bytes),
     bounds: v.bounds.map((x: any) => x),
-    series: v.series.map((x: any) => toMetricSeries(x)),
+    series: v.series.map((x: any) => toMetricSeries(x, _bytes)),
   };
 }
 
-export function toMetricKind(v: any): records.MetricKind {
+export function toMetricKind(v: any, _bytes: Uint8Array): records.MetricKind {
   return v;
 }
 
-export function toMetricSeries(v: any): records.MetricSeries {
+export function toMetricSeries(v: any, _bytes: Uint8Array): records.MetricSeries {
   return {
     labelNames: v.label_names.map((x: any) => x),
     labelValues: v.label_values.map((x: any) => x),
@@ -1072,7 +1063,7 @@ export function toMetricSeries(v: any): records.MetricSeries {
   };
 }
 
-export function toRateDecision(v: any): records.RateDecision {
+export function toRateDecision(v: any, _bytes: Uint8Array): records.RateDecision {
   return {
     allowed: v.allowed,
     remaining: v.remaining,
@@ -1080,32 +1071,32 @@ export function toRateDecision(v: any): records.RateDecision {
   };
 }
 
-export function toReleaseRequest(v: any): records.ReleaseRequest {
+export function toReleaseRequest(v: any, _bytes: Uint8Array): records.ReleaseRequest {
   return {
-    requester: toClientInfo(v.requester),
+    requester: toClientInfo(v.requester, _bytes),
     reason: v.reason,
     gracePeriod: v.grace_period * 1000,
   };
 }
 
-export function toReleaseStatus(v: any): records.ReleaseStatus {
+export function toReleaseStatus(v: any, _bytes: Uint8Array): records.ReleaseStatus {
   return v;
 }
 
-export function toRequestReleaseResult(v: any): records.RequestReleaseResult {
+export function toRequestReleaseResult(v: any, _bytes: Uint8Array): records.RequestReleaseResult {
   return {
-    status: toRequestReleaseStatus(v.status),
+    status: toRequestReleaseStatus(v.status, _bytes),
     fencingToken: v.fencing_token,
-    holder: (v.holder === null ? null : toClientInfo(v.holder)),
+    holder: (v.holder === null ? null : toClientInfo(v.holder, _bytes)),
     others: v.others.map((x: any) => x),
   };
 }
 
-export function toRequestReleaseStatus(v: any): records.RequestReleaseStatus {
+export function toRequestReleaseStatus(v: any, _bytes: Uint8Array): records.RequestReleaseStatus {
   return v;
 }
 
-export function toSagaContext(v: any): records.SagaContext {
+export function toSagaContext(v: any, _bytes: Uint8Array): records.SagaContext {
   return {
     sagaId: v.saga_id,
     step: v.step,
@@ -1114,68 +1105,68 @@ export function toSagaContext(v: any): records.SagaContext {
     idempotencyKey: v.idempotency_key,
     actionKey: v.action_key,
     fencingToken: v.fencing_token,
-    input: Uint8Array.from(v.input),
-    results: v.results.map((x: any) => toSagaStepResult(x)),
-    locks: v.locks.map((x: any) => toSagaLock(x)),
+    input: new Uint8Array(_bytes.subarray(...v.input)),
+    results: v.results.map((x: any) => toSagaStepResult(x, _bytes)),
+    locks: v.locks.map((x: any) => toSagaLock(x, _bytes)),
   };
 }
 
-export function toSagaLock(v: any): records.SagaLock {
+export function toSagaLock(v: any, _bytes: Uint8Array): records.SagaLock {
   return {
     name: v.name,
     fencingToken: v.fencing_token,
   };
 }
 
-export function toSagaState(v: any): records.SagaState {
+export function toSagaState(v: any, _bytes: Uint8Array): records.SagaState {
   return v;
 }
 
-export function toSagaStatus(v: any): records.SagaStatus {
+export function toSagaStatus(v: any, _bytes: Uint8Array): records.SagaStatus {
   return {
     id: v.id,
-    state: toSagaState(v.state),
+    state: toSagaState(v.state, _bytes),
     step: v.step,
     attempts: v.attempts,
-    input: Uint8Array.from(v.input),
-    results: v.results.map((x: any) => toSagaStepResult(x)),
+    input: new Uint8Array(_bytes.subarray(...v.input)),
+    results: v.results.map((x: any) => toSagaStepResult(x, _bytes)),
     failedStep: v.failed_step,
     cause: v.cause,
     lastError: v.last_error,
   };
 }
 
-export function toSagaStepResult(v: any): records.SagaStepResult {
+export function toSagaStepResult(v: any, _bytes: Uint8Array): records.SagaStepResult {
   return {
     step: v.step,
-    value: Uint8Array.from(v.value),
+    value: new Uint8Array(_bytes.subarray(...v.value)),
   };
 }
 
-export function toServiceInstance(v: any): records.ServiceInstance {
+export function toServiceInstance(v: any, _bytes: Uint8Array): records.ServiceInstance {
   return {
     id: v.id,
-    metadata: v.metadata.map((x: any) => toServiceMetadataEntry(x)),
+    metadata: v.metadata.map((x: any) => toServiceMetadataEntry(x, _bytes)),
     fencingToken: v.fencing_token,
-    client: toClientInfo(v.client),
+    client: toClientInfo(v.client, _bytes),
   };
 }
 
-export function toServiceMetadataEntry(v: any): records.ServiceMetadataEntry {
+export function toServiceMetadataEntry(v: any, _bytes: Uint8Array): records.ServiceMetadataEntry {
   return {
     key: v.key,
     value: v.value,
   };
 }
 
-export function toStats(v: any): records.Stats {
+export function toStats(v: any, _bytes: Uint8Array): records.Stats {
   return {
-    total: toLockStats(v.total),
-    locks: v.locks.map((x: any) => toLockStats(x)),
+    total: toLockStats(v.total, _bytes),
+    locks: v.locks.map((x: any) => toLockStats(x, _bytes)),
   };
 }
 
-export function toStoreHealth(v: any): records.StoreHealth {
+export function toStoreHealth(v: any, _bytes: Uint8Array): records.StoreHealth {
   return {
     store: v.store,
     url: v.url,
@@ -1186,14 +1177,14 @@ export function toStoreHealth(v: any): records.StoreHealth {
   };
 }
 
-export function toStoreLockInfo(v: any): records.StoreLockInfo {
+export function toStoreLockInfo(v: any, _bytes: Uint8Array): records.StoreLockInfo {
   return {
     store: v.store,
-    lock: toLockInfo(v.lock),
+    lock: toLockInfo(v.lock, _bytes),
   };
 }
 
-export function toTableSql(v: any): records.TableSql {
+export function toTableSql(v: any, _bytes: Uint8Array): records.TableSql {
   return {
     create: v.create,
     validate: v.validate.map((x: any) => x),
@@ -1201,7 +1192,7 @@ export function toTableSql(v: any): records.TableSql {
   };
 }
 
-export function toTtlEstimate(v: any): records.TtlEstimate {
+export function toTtlEstimate(v: any, _bytes: Uint8Array): records.TtlEstimate {
   return {
     ttl: v.ttl * 1000,
     wait: v.wait * 1000,
@@ -1213,10 +1204,10 @@ export function toTtlEstimate(v: any): records.TtlEstimate {
   };
 }
 
-export function toWaiterInfo(v: any): records.WaiterInfo {
+export function toWaiterInfo(v: any, _bytes: Uint8Array): records.WaiterInfo {
   return {
-    mode: toLockMode(v.mode),
+    mode: toLockMode(v.mode, _bytes),
     permits: v.permits,
-    client: toClientInfo(v.client),
+    client: toClientInfo(v.client, _bytes),
   };
 }

@@ -78,7 +78,8 @@ export class Service {
   watch(options?: AbortOptions): ServiceWatcher {
     const { signal } = requireOptions(options, ABORT_KEYS);
     const topic = protocol.serviceChanges({ name: this.name });
-    const convert = (value: unknown) => topic.convert(value).map(decodeInstance);
+    const convert = (value: unknown, bytes: Uint8Array) =>
+      topic.convert(value, bytes).map(decodeInstance);
     return new EventStream(subscribe(this.#client, topic, this.name), convert, this.name, signal);
   }
 

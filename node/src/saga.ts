@@ -128,7 +128,7 @@ export class Saga<I = unknown> {
     const { signal } = requireOptions(options, ABORT_KEYS);
     const message = protocol.startSaga({
       ...encodeId(id),
-      input: encodeValue(this.#codec, input) ?? [],
+      input: encodeValue(this.#codec, input) ?? new Uint8Array(),
       locks: this.#steps.map(({ name, locks = [] }) => ({
         step: name,
         names: requireStrings("locks", typeof locks === "function" ? locks(input) : locks),

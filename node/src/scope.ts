@@ -1,7 +1,8 @@
 /** Runs callbacks under leases. */
 
 import { forwardAbort, throwIfAborted } from "./abort.js";
-import { runUnder } from "./enclosing.js";
+import { awaitDone } from "./dispatcher.js";
+import { openFrame, runInFrame } from "./enclosing.js";
 import { LockLostError } from "./errors.js";
 import type { LeaseBase } from "./lease-base.js";
 import type { Lease } from "./lease.js";
@@ -40,12 +41,18 @@ export function splitArguments<O, L, T>(
     : [first, requireCallback(second)];
 }
 
-/** Runs `callback` and releases `lease`. A loss is thrown only if the callback succeeded. */
+/**
+ * Runs `callback` and releases `lease`. A loss is thrown only if the callback succeeded.
+ *
+ * It calls no other async function on success, because each promise runs the hooks of
+ * `AsyncLocalStorage`.
+ */
 export async function runWithLease<L extends LeaseBase, T>(
   lease: L,
   options: AbortOptions | undefined,
   callback: Callback<L, T>,
 ): Promise<T> {
+  const frame = openFrame(lease.native);
   let result: T;
   try {
     if (options?.signal?.aborted) {
@@ -53,14 +60,18 @@ export async function runWithLease<L extends LeaseBase, T>(
       lease.cancelMinHold();
       throwIfAborted(options.signal);
     }
-    result = await runUnder(lease.native, () => callback(lease));
+    result = await runInFrame(frame, () => callback(lease));
   } catch (error) {
+    frame.lease = undefined;
     await lease.release().catch(() => undefined);
     // Node's own functions wrap the reason of the lease's signal in an `AbortError`.
     const { name, cause } = Object(error) as Partial<Error>;
     throw name === "AbortError" && cause instanceof LockLostError ? cause : error;
   }
-  if ((await lease.release()) === "lost") {
+  frame.lease = undefined;
+  const release = lease.startRelease();
+  await awaitDone(release);
+  if (lease.takeStatus(release) === "lost") {
     throw lease.lostError();
   }
   return result;

@@ -92,14 +92,14 @@ export function requireName(name: string): string {
   return requireString("the lock name", name);
 }
 
-export function encodeBytes(what: string, value: string | Uint8Array): number[] {
+export function encodeBytes(what: string, value: string | Uint8Array): Uint8Array {
   if (typeof value === "string") {
-    return Array.from(new TextEncoder().encode(requireString(what, value)));
+    return new TextEncoder().encode(requireString(what, value));
   }
   if (!(value instanceof Uint8Array)) {
     throw typeError(what, value, "a string or a Uint8Array");
   }
-  return Array.from(value);
+  return value;
 }
 
 function integerCheck(min: number, max: number): (what: string, value: number) => number {

@@ -3,10 +3,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import {
   DeadlockError,
   InvalidInputError,
+  LoadFailedError,
   Manager,
   PermanentFailure,
   advise,
@@ -14,7 +16,7 @@ import {
 } from "leasehold";
 import type { Codec, Job, Tick } from "leasehold";
 
-import { eventually, waitForAbort } from "./helpers.mjs";
+import { TEST_TIMEOUT, eventually, waitForAbort } from "./helpers.mjs";
 
 const never = new Promise<never>(() => {});
 
@@ -198,4 +200,23 @@ test("a manager spreads names over shards", async () => {
   const leases = await Promise.all(names.map((name) => manager.lock(name).acquire()));
   assert.deepEqual(new Set((await manager.list()).map((it) => it.store)), new Set(["a", "b"]));
   await Promise.all(leases.map((lease) => lease.release()));
+});
+
+test("the callers of one client share a failed load", { timeout: TEST_TIMEOUT }, async () => {
+  await using client = connect("memory://");
+  const cache = client.cache("pages", { ttl: "1h" });
+  const failure = new Error("the database is down");
+  const load = (): Promise<unknown> =>
+    cache
+      .getOrCompute("a", () => sleep(50).then(() => Promise.reject(failure)))
+      .catch((error) => error);
+  // A caller that arrives after the failure runs the loader itself.
+  let shared: unknown[] = [];
+  while (shared.length === 0) {
+    shared = (await Promise.all([load(), load()])).filter((error) => error !== failure);
+  }
+  assert.equal(shared.length, 1);
+  assert.ok(shared[0] instanceof LoadFailedError);
+  assert.match(shared[0].message, /the database is down/);
+  assert.equal(await cache.getOrCompute("a", () => "loaded"), "loaded");
 });

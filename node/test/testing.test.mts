@@ -98,3 +98,26 @@ test("tryWithLock runs its callback only if the lock is free", async () => {
     LockLostError,
   );
 });
+
+for (const failOpen of [false, true]) {
+  test(`a cache and a rate limiter during an outage, with failOpen ${failOpen}`, async () => {
+    const store = new TestStore();
+    await using client = store.client();
+    const cache = client.cache("pages", { ttl: "1h", failOpen });
+    const limiter = client.rateLimiter("api", 1, "1h", { failOpen });
+    await limiter.tryAcquire();
+    assert.equal((await limiter.tryAcquire()).allowed, false);
+    store.setOutage(true);
+    const clock = setInterval(() => store.advance("100ms"), 1);
+    const results = await Promise.all([
+      cache.getOrCompute("a", () => "loaded").catch((error) => error.code),
+      limiter.tryAcquire().then(
+        ({ allowed }) => allowed,
+        (error) => error.code,
+      ),
+    ]);
+    clearInterval(clock);
+    store.setOutage(false);
+    assert.deepEqual(results, failOpen ? ["loaded", true] : Array(2).fill("STORE_UNAVAILABLE"));
+  });
+}

@@ -1,0 +1,81 @@
+/** The work of the common calls, as counts that do not depend on the machine's speed or load. */
+
+import assert from "node:assert/strict";
+import { createHook } from "node:async_hooks";
+import { type TestContext, test } from "node:test";
+
+import { InvalidInputError, Owner, connect } from "leasehold";
+
+/** Returns the JSON texts that `work` encodes or parses. */
+async function jsonOf(t: TestContext, work: () => Promise<unknown>): Promise<string[]> {
+  const stringify = t.mock.method(JSON, "stringify");
+  const parse = t.mock.method(JSON, "parse");
+  await work();
+  t.mock.restoreAll();
+  return [
+    ...stringify.mock.calls.map((call) => call.result!),
+    ...parse.mock.calls.map((call) => call.arguments[0]),
+  ];
+}
+
+test("a cycle uses no JSON", async (t) => {
+  await using client = connect("memory://");
+  const batcher = client.batcher({ size: 1 });
+  const cycles = (number: number): Promise<void> =>
+    client.withLock(`a${number}`, { ttl: "30s", owner: new Owner(BigInt(number)) }, async () => {
+      await client
+        .rwlock(`b${number}`)
+        .read()
+        .withLock(() => {});
+      await client
+        .semaphore(`c${number}`, 5)
+        .permits(2)
+        .withLock(() => {});
+      await batcher.withLock(`d${number}`, () => {});
+      const lease = await client.tryAcquire(`e${number}`);
+      assert.equal(await lease?.release(), "released");
+    });
+  await cycles(1);
+  assert.deepEqual(await jsonOf(t, () => cycles(2)), []);
+});
+
+test("each of more sets of options than are cached applies", async () => {
+  await using client = connect("memory://");
+  for (let round = 0; round < 600; round += 1) {
+    const note = `note ${round % 300}`;
+    const info = await client.withLock("a", { note }, () => client.inspect("a"));
+    assert.equal(info.holders[0]?.client.note, note);
+    await assert.rejects(client.acquire("a", { ttl: "soon" }), InvalidInputError);
+  }
+});
+
+test("a cycle creates few promises, because each runs the hooks of AsyncLocalStorage", async () => {
+  await using client = connect("memory://");
+  let promises = 0;
+  const hook = createHook({ init: (_, type) => void (promises += Number(type === "PROMISE")) });
+  const counts = [];
+  // An occasional cycle also yields to the event loop.
+  for (let round = 0; round < 3; round += 1) {
+    promises = 0;
+    hook.enable();
+    await client.withLock("a", () => {});
+    hook.disable();
+    counts.push(promises);
+  }
+  assert.ok(Math.min(...counts) <= 10, `${counts}`);
+});
+
+test("bytes do not cross as JSON", async (t) => {
+  await using client = connect("memory://");
+  const codec = { encode: (value: Uint8Array) => value, decode: (bytes: Uint8Array) => bytes };
+  const cache = client.cache("pages", { ttl: "1h", codec });
+  // A view that starts inside its buffer.
+  const value = Uint8Array.from({ length: 50_000 }, (_, index) => index).subarray(3);
+  const texts = await jsonOf(t, async () => {
+    await cache.set("page", value);
+    assert.deepEqual(await cache.get("page"), value);
+  });
+  assert.ok(texts.length > 0 && texts.join("").length < 200, texts.join("").slice(0, 300));
+  await cache.set("empty", new Uint8Array());
+  assert.deepEqual(await cache.get("empty"), new Uint8Array());
+});
